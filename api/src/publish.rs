@@ -18,6 +18,12 @@ pub struct Publish {
     pub qos: u8,
     /// Whether the message becomes the current value of the topic. If so, an empty payload deletes the value.
     pub retain: bool,
+    /// With `retain`: the time at which the value was true, microseconds since the Unix epoch. The newest wins.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub timestamp_us: Option<u64>,
+    /// With `retain`: write only if the topic holds no value.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub if_absent: bool,
     /// The fields that MQTT carries as properties.
     pub properties: Properties,
     /// The payload, in one of three forms; `payload: ""` is an empty payload.
@@ -34,6 +40,10 @@ struct Members {
     qos: u8,
     #[serde(default)]
     retain: bool,
+    #[serde(default)]
+    timestamp_us: Option<u64>,
+    #[serde(default)]
+    if_absent: bool,
     #[serde(default)]
     properties: Properties,
     #[serde(default, deserialize_with = "present")]
@@ -68,6 +78,8 @@ impl TryFrom<Members> for Publish {
             topic: members.topic,
             qos: members.qos,
             retain: members.retain,
+            timestamp_us: members.timestamp_us,
+            if_absent: members.if_absent,
             properties: members.properties,
             payload: Payload {
                 payload,

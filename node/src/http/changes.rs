@@ -55,6 +55,7 @@ pub(super) const PARAMETERS: &[&str] = &[
     "values",
     "preview",
     "details",
+    "json",
     "timeout",
     "consistency",
     "at_least",

@@ -18,7 +18,7 @@ use crate::service::lists::{Child, Cursor, List, Listing};
 const PATH_PREFIX: &str = "/v1/children/";
 
 /// All parameters; the first one is for topics that are not in the path.
-const PARAMETERS: [&str; 9] = [
+const PARAMETERS: [&str; 10] = [
     "topic",
     "start",
     "limit",
@@ -26,6 +26,7 @@ const PARAMETERS: [&str; 9] = [
     "values",
     "preview",
     "details",
+    "json",
     "consistency",
     "at_least",
 ];

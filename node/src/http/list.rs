@@ -31,6 +31,7 @@ const PARAMETERS: &[&str] = &[
     "values",
     "preview",
     "details",
+    "json",
     "count",
     "consistency",
     "at_least",

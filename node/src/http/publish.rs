@@ -75,6 +75,17 @@ async fn publish(http: &Caller, message: Publish) -> Result<PublishAnswer, Failu
     let metadata = metadata(&message.properties)?;
     refuse_too_large(http, &topic, &metadata, &payload)?;
     let (qos, expiry_s) = (message.qos, message.properties.message_expiry_s);
+    let timestamp_us = message.timestamp_us;
+    let condition = if message.if_absent {
+        Condition::Absent
+    } else {
+        Condition::None
+    };
+    if !message.retain && (message.if_absent || timestamp_us.is_some()) {
+        return Err(invalid(
+            "if_absent and timestamp_us apply to values; add \"retain\":true.".to_owned(),
+        ));
+    }
     let operation = match (message.retain, payload.is_empty()) {
         (false, _) => {
             let event = Event {
@@ -95,31 +106,25 @@ async fn publish(http: &Caller, message: Publish) -> Result<PublishAnswer, Failu
             }
             Operation::Event(event)
         }
-        (true, true) => {
-            let (timestamp_us, condition) = (None, Condition::None);
-            Operation::Delete(Delete {
-                topic,
-                publisher: http.publisher(),
-                timestamp_us,
-                condition,
-                metadata,
-                qos,
-                is_publish: true,
-            })
-        }
-        (true, false) => {
-            let (timestamp_us, condition) = (None, Condition::None);
-            Operation::Put(Put {
-                topic,
-                payload,
-                metadata,
-                publisher: http.publisher(),
-                timestamp_us,
-                expiry_s,
-                condition,
-                qos,
-            })
-        }
+        (true, true) => Operation::Delete(Delete {
+            topic,
+            publisher: http.publisher(),
+            timestamp_us,
+            condition,
+            metadata,
+            qos,
+            is_publish: true,
+        }),
+        (true, false) => Operation::Put(Put {
+            topic,
+            payload,
+            metadata,
+            publisher: http.publisher(),
+            timestamp_us,
+            expiry_s,
+            condition,
+            qos,
+        }),
     };
     match http.write(operation).await? {
         Outcome::Published { revision }

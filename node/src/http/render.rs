@@ -21,6 +21,8 @@ pub(super) struct Shown {
     pub(super) preview: Option<usize>,
     /// The other fields, among them the publisher.
     pub(super) details: bool,
+    /// Whether JSON payloads are embedded, which does not keep their line ends; otherwise they are text.
+    pub(super) json: bool,
 }
 
 impl Shown {
@@ -29,14 +31,16 @@ impl Shown {
         values: true,
         preview: None,
         details: true,
+        json: true,
     };
 
-    /// What `query` requests by `preview` and `details`.
+    /// What `query` requests by `preview`, `details` and `json`.
     pub(super) fn of(query: &Query, values: bool) -> Result<Self, Failure> {
         Ok(Self {
             values,
             preview: query.number("preview")?,
             details: query.flag("details", false)?,
+            json: query.flag("json", true)?,
         })
     }
 }
@@ -54,7 +58,7 @@ pub(super) fn item(topic: &TopicName, record: &TopicRecord, shown: Shown) -> Rec
         expires_at: record.expires_at_us(),
         payload: match cut {
             Some(preview) => Payload::of(beginning(&bytes, preview), None),
-            None if shown.values => Payload::of(&bytes, content_type),
+            None if shown.values => Payload::of(&bytes, content_type.filter(|_| shown.json)),
             None => Payload::default(),
         },
         size: cut.map(|_| bytes.len() as u64),
