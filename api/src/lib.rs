@@ -9,6 +9,7 @@
 //! | [`list`] | a page of records, and the lines of a streamed list |
 //! | [`children`] | the next level below a topic |
 //! | [`mod@write`] | answers to writes and deletes |
+//! | [`defaults`] | the default expiry of subtrees |
 //! | [`publish`] | events and their answers |
 //! | [`changes`] | the change feed |
 //! | [`cluster`] | members and their progress |
@@ -21,6 +22,7 @@
 pub mod changes;
 pub mod children;
 pub mod cluster;
+pub mod defaults;
 pub mod drain;
 pub mod list;
 pub mod problem;

@@ -1,0 +1,38 @@
+//! `/v1/defaults`: the expiry of values that are written to a subtree without one. The deepest subtree wins.
+
+use serde::{Deserialize, Serialize};
+
+/// Body of `PUT /v1/defaults/{topic}`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Defaults {
+    /// Seconds until a value expires; `null`: values of this subtree do not expire, despite a default above it.
+    // Required: an empty body must not switch the expiry off.
+    #[serde(deserialize_with = "Option::deserialize")]
+    pub expiry_s: Option<u32>,
+}
+
+/// The defaults of one subtree; answer to `GET /v1/defaults/{topic}`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SubtreeDefaults {
+    /// The root of the subtree.
+    pub topic: String,
+    /// Seconds until a value expires; `null`: values of this subtree do not expire, despite a default above it.
+    pub expiry_s: Option<u32>,
+}
+
+/// Answer to `GET /v1/defaults`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DefaultsList {
+    /// The revision of the state that is listed.
+    pub revision: u64,
+    /// The subtrees that have defaults, ordered by topic.
+    pub items: Vec<SubtreeDefaults>,
+}
+
+/// Answer to `PUT` and `DELETE /v1/defaults/{topic}`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DefaultsChanged {
+    /// The change applies to writes after this revision.
+    pub revision: u64,
+}
