@@ -11,6 +11,7 @@
 //! | [`mod@write`] | answers to writes and deletes |
 //! | [`defaults`] | the default expiry of subtrees |
 //! | [`publish`] | events and their answers |
+//! | [`transaction`] | conditions, operations and results of transactions |
 //! | [`changes`] | the change feed |
 //! | [`cluster`] | members and their progress |
 //! | [`drain`] | the drain of a node before it stops |
@@ -31,6 +32,7 @@ pub mod record;
 pub mod security;
 pub mod session;
 pub mod timestamp;
+pub mod transaction;
 pub mod write;
 
 /// The media type of one JSON value per line.

@@ -69,6 +69,8 @@ problem_kinds! {
     RouteNotFound = "route-not-found", 404, "There is no such path";
     /// The topic holds no value.
     TopicNotFound = "topic-not-found", 404, "The topic holds no value";
+    /// The subtree has no defaults of its own.
+    DefaultsNotFound = "defaults-not-found", 404, "The subtree has no defaults";
     /// The client has no session.
     SessionNotFound = "session-not-found", 404, "The client has no session";
     /// There is no such user, role or token.
@@ -83,6 +85,8 @@ problem_kinds! {
     LastAdministrator = "last-administrator", 409, "An administrator must remain";
     /// Only JSON can be patched.
     NotJson = "not-json", 409, "The stored value is not JSON";
+    /// A member runs an older version, or does not answer.
+    UpgradeIncomplete = "upgrade-incomplete", 409, "Not all members support this";
     /// Users have the role.
     RoleInUse = "role-in-use", 409, "The role is in use";
     /// A membership change would lose the quorum, or contradicts one in progress.
@@ -99,11 +103,13 @@ problem_kinds! {
     UnsupportedMediaType = "unsupported-media-type", 415, "The encoding of the body is not supported";
     /// The timestamp is too far in the future.
     TimestampAhead = "timestamp-ahead", 422, "The timestamp is too far ahead";
+    /// The idempotency key was sent with another request in the last ten minutes.
+    KeyReused = "key-reused", 422, "The idempotency key belongs to another request";
     /// Too many requests of this kind are in progress.
     TooManyRequests = "too-many-requests", 429, "Too many requests of this kind";
     /// A bug, or damaged data.
     Internal = "internal", 500, "The node failed";
-    /// Part of the API, but not implemented.
+    /// Sent by version 0.1 for routes that it lacks.
     NotImplemented = "not-implemented", 501, "Not implemented yet";
     /// The request had no effect; it is safe to retry.
     Unavailable = "unavailable", 503, "The cluster cannot serve this at present";

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 
+use crate::problem::Problem;
 use crate::record::{Json, Payload};
 
 /// Maximum number of events in one request.
@@ -54,12 +55,12 @@ struct Members {
     json: Option<Box<RawValue>>,
 }
 
-const fn qos_default() -> u8 {
+pub(crate) const fn qos_default() -> u8 {
     1
 }
 
 /// Reads a member that is present, `null` included.
-fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Box<RawValue>>, D::Error> {
+pub(crate) fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Box<RawValue>>, D::Error> {
     Box::deserialize(deserializer).map(Some)
 }
 
@@ -67,13 +68,6 @@ impl TryFrom<Members> for Publish {
     type Error = String;
 
     fn try_from(members: Members) -> Result<Self, String> {
-        let payload = members.payload.as_deref().map_or(Ok(None), text)?;
-        let payload_base64 = members.payload_base64;
-        // Many programs write every member and set unused ones to `null`: `json: null` is the payload only if no other
-        // form is present.
-        let other_form = payload.is_some() || payload_base64.is_some();
-        let json = members.json.filter(|json| !(other_form && json.get() == "null"));
-        let json = json.map(|json| Json::from_request(&json)).transpose();
         Ok(Self {
             topic: members.topic,
             qos: members.qos,
@@ -81,13 +75,33 @@ impl TryFrom<Members> for Publish {
             timestamp_us: members.timestamp_us,
             if_absent: members.if_absent,
             properties: members.properties,
-            payload: Payload {
-                payload,
-                payload_base64,
-                json: json.map_err(|error| error.to_string())?,
-            },
+            payload: payload_of(
+                members.payload.as_deref(),
+                members.payload_base64,
+                members.json.as_deref(),
+            )?,
         })
     }
+}
+
+/// The payload in the three members of a request.
+pub(crate) fn payload_of(
+    payload: Option<&RawValue>,
+    payload_base64: Option<String>,
+    json: Option<&RawValue>,
+) -> Result<Payload, String> {
+    let payload = payload.map_or(Ok(None), text)?;
+
+    // Many programs write every member and set unused ones to `null`: `json: null` is the payload only if no other
+    // form is present.
+    let other_form = payload.is_some() || payload_base64.is_some();
+    let json = json.filter(|json| !(other_form && json.get() == "null"));
+    let json = json.map(Json::from_request).transpose();
+    Ok(Payload {
+        payload,
+        payload_base64,
+        json: json.map_err(|error| error.to_string())?,
+    })
 }
 
 /// The text of the member `payload`; `None` for `null`.
@@ -123,6 +137,16 @@ pub struct Properties {
     /// Name and value of each user property, in order.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub user_properties: Vec<(String, String)>,
+}
+
+/// The result of one message in an array: the same as the response to that message alone.
+#[derive(Debug, Clone, Serialize)]
+#[serde(untagged)]
+pub enum PublishResult {
+    /// It was refused.
+    Problem(Problem),
+    /// It was published.
+    Answer(PublishAnswer),
 }
 
 /// The result for one message.

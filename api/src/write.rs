@@ -39,6 +39,16 @@ pub struct DeleteFilterAnswer {
     pub revision: u64,
     /// Number of topics that were deleted, or would be.
     pub deleted: u64,
+    /// With `unchanged_since`: number of topics that were kept because they had changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kept: Option<u64>,
     /// Whether more topics match than the limit allowed; repeat the request to delete them.
     pub more: bool,
+}
+
+/// Answer to a writer that may not read the topic: the same whatever the topic held.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BlindAnswer {
+    /// A revision that includes the write.
+    pub revision: u64,
 }

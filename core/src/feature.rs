@@ -31,7 +31,7 @@ pub const LEVELS: [Brings; 3] = [
     Brings {
         level: FeatureLevel(3),
         version: "0.2",
-        what: "empty retained messages are delivered even if the topic holds no value; payload format indicator 0 is stored; a restored or recovered cluster continues with revisions that the former one never reached; users, roles and tokens",
+        what: "empty retained messages are delivered even if the topic holds no value; payload format indicator 0 is stored; a restored or recovered cluster continues with revisions that the former one never reached; users, roles and tokens; transactions, idempotency keys and defaults of subtrees",
     },
 ];
 
@@ -53,6 +53,9 @@ pub const RESTARTS_REVISIONS: FeatureLevel = FeatureLevel(3);
 /// The state contains users, roles and tokens; commands carry who sent them, and batches the rules by which they were
 /// judged.
 pub const HAS_SECURITY: FeatureLevel = FeatureLevel(3);
+
+/// Transactions, idempotency keys with their receipts, defaults of subtrees, and deletes by filter that keep changed topics.
+pub const HAS_TRANSACTIONS: FeatureLevel = FeatureLevel(3);
 
 /// The changes of a level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,6 +9,7 @@
 //! | [`limits`] | every limit, with its unit, checked against each other |
 //! | [`topic`] | topic names and filters, parsed once; matching; the filter trie |
 //! | [`metadata`] | content type, user properties and other metadata of a payload, in one canonical encoding |
+//! | [`json`] | JSON payloads: exact comparison and merge patches |
 //! | [`keyspace`] | key kinds and stored formats, one file each; reading by filter, prefix and range |
 //! | [`store`] | the ordered map that holds the state, its in-memory version, and the layer of uncommitted changes |
 //! | [`command`] | replicated commands and their encoding |
@@ -21,6 +22,7 @@
 
 pub mod command;
 pub mod feature;
+pub mod json;
 pub mod keyspace;
 pub mod limits;
 pub mod metadata;

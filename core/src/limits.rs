@@ -65,6 +65,34 @@ pub const TIMESTAMP_AHEAD_MAX_US: u64 = 5_000_000;
 /// Maximum number of topics that one delete by filter deletes.
 pub const DELETE_FILTER_TOPICS_MAX: u32 = 100_000;
 
+/// A transaction reads no further record once its results have this many bytes.
+pub const TRANSACTION_READ_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+/// Most bytes of stored values that one transaction compares or patches.
+pub const TRANSACTION_EXAMINED_BYTES_MAX: usize = 8 * 1024 * 1024;
+
+/// Once the commands of a log entry have read this many bytes of stored values, further ones that would read are deferred. A
+/// short command can read a large value, so the size of the entry does not limit the time and memory that it takes.
+pub const ENTRY_READ_BYTES_MAX: usize = 8 * 1024 * 1024;
+
+/// Deepest nesting of a JSON value that can be compared or patched.
+pub const JSON_DEPTH_MAX: usize = 128;
+
+/// Minimum time for which the outcome of a command with an idempotency key is stored, microseconds of log time.
+pub const RECEIPT_AGE_US: u64 = 10 * 60 * 1_000_000;
+
+/// Maximum number of such receipts.
+pub const RECEIPTS_MAX: u64 = 1_000_000;
+
+/// No further receipt is stored once all have this many bytes. Those of transactions contain the records that were read.
+pub const RECEIPT_BYTES_MAX: u64 = 1024 * 1024 * 1024;
+
+/// Maximum number of receipts that one entry removes.
+pub const RECEIPT_CHUNK_MAX: u32 = 1_000;
+
+/// Maximum number of subtrees with defaults.
+pub const DEFAULTS_MAX: usize = 10_000;
+
 /// Maximum number of records that one expiry entry deletes; the leader proposes another entry while more are due.
 pub const EXPIRY_CHUNK_TOPICS_MAX: u32 = 1_000;
 

@@ -25,6 +25,7 @@
 //! | [`session`] | connections, kept consistent with the replicated sessions |
 //! | [`delivery`] | what each client receives next |
 //! | [`service`] | the API that MQTT and HTTP use |
+//! | `request` | JSON requests and answers that both transports use |
 //! | [`backup`] | the state at one revision as a file |
 //! | [`offline`] | creates data directories from backups and from existing ones |
 //! | [`mqtt`], [`http`] | listeners, tasks, routes |
@@ -53,6 +54,7 @@ pub mod offline;
 pub mod origin;
 pub mod peer;
 pub mod playground;
+mod request;
 pub mod security;
 pub mod server;
 pub mod service;

@@ -152,6 +152,17 @@ const RULES: &[Rule] = &[
         why: "HTTP uses only the service",
     },
     Rule {
+        folder: "node/src/request",
+        forbidden: &[
+            "crate::http",
+            "crate::mqtt",
+            "crate::consensus",
+            "crate::origin",
+            "axum",
+        ],
+        why: "both transports use it, and it uses only the service",
+    },
+    Rule {
         folder: "node/src/status",
         forbidden: &[
             "crate::broker",

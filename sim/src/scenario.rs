@@ -99,6 +99,14 @@ pub const SCENARIOS: &[Scenario] = &[
         turn: |plan| plan.knobs.begins_restored = true,
     },
     Scenario {
+        name: "bank",
+        about: "eight clients move amounts between accounts by transactions, with crashes and partitions in every seed",
+        turn: |plan| {
+            plan.is_bank = true;
+            plan.classes.extend([Class::Crash, Class::Partition]);
+        },
+    },
+    Scenario {
         name: "disks",
         about: "disks fail, are slow, and lose bits",
         turn: |plan| {

@@ -41,6 +41,7 @@ async fn promises_hold_while_processes_links_disks_and_clocks_fail() {
         binary: Some(binary()),
         faults: None,
         measure_failover: None,
+        bank: false,
         volume_mib: 128,
         loopback: false,
         keep: false,

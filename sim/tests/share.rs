@@ -15,7 +15,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use banyan_sim::apart;
 use banyan_sim::invariants::coverage::{
-    Coverage, LEADER_CHANGES, ORIGIN_RESENDS, REFUSED_CORRUPTIONS, REFUSED_READS, SNAPSHOT_INSTALLS,
+    BANK_TRANSFERS, Coverage, LEADER_CHANGES, ORIGIN_RESENDS, REFUSED_CORRUPTIONS, REFUSED_READS, SNAPSHOT_INSTALLS,
 };
 
 /// Together these contain every event in [`MUST_SEE`]. Rarer events are required of a set of a hundred seeds
@@ -75,6 +75,18 @@ fn meta(seeds: &str) {
     let told = String::from_utf8_lossy(&output.stdout);
     println!("{told}");
     assert!(output.status.success(), "a seed is not reproducible:\n{told}");
+}
+
+#[test]
+fn the_bank_keeps_its_balances() {
+    let program = Path::new(env!("CARGO_BIN_EXE_banyan-sim"));
+    let mut coverage = Coverage::default();
+    for seed in 0..3 {
+        let ran = apart::run(program, seed, &["--scenario", "bank", "--minutes", "0.3"]).expect("the simulator runs");
+        assert_eq!(ran.violation.map(|violation| violation.text), None, "seed {seed}");
+        coverage.merge(&ran.coverage);
+    }
+    assert!(coverage.get(BANK_TRANSFERS) >= 100);
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Short forms of the packets that tests send, and parts of those they receive.
 
+use banyan_core::metadata::MetadataBuilder;
 use banyan_core::mqtt::packet::{Ack, Packet, ProtocolVersion, Publish, QoS, Subscribe};
 use bytes::Bytes;
 
@@ -16,6 +17,19 @@ pub fn state(topic: &str, payload: impl AsRef<[u8]>) -> Publish {
 /// A message of QoS 1 that is not retained.
 pub fn event(topic: &str, payload: impl AsRef<[u8]>) -> Publish {
     message(topic, payload, QoS::AtLeastOnce, false)
+}
+
+/// A transaction of QoS 1, to be answered at `response_topic` with the correlation data `42`.
+pub fn transaction(body: impl AsRef<[u8]>, response_topic: &str, properties: &[(&str, &str)]) -> Publish {
+    let mut metadata = MetadataBuilder::new();
+    metadata.response_topic(response_topic).correlation_data(b"42");
+    for (name, value) in properties {
+        metadata.user_property(name, value);
+    }
+    Publish {
+        metadata: metadata.build().expect("valid properties"),
+        ..event("$db/txn", body)
+    }
 }
 
 /// `publish` with user properties.

@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 
-use super::operation::DELETE_FILTER;
 use super::wire::{FieldReader, put_block};
 use super::{Command, DecodeError};
 use crate::feature::{FeatureLevel, HAS_SECURITY};
@@ -168,19 +167,17 @@ impl Batch {
         } else {
             HAS_SECURITY
         };
-        self.commands().try_fold(
-            level,
-            |level, command| Ok(level.max(command?.operation.feature_level())),
-        )
+        self.commands()
+            .try_fold(level, |level, command| Ok(level.max(command?.feature_level())))
     }
 
-    /// Whether a command deletes by filter. Skips over the commands without decoding them.
+    /// Whether a command is a delete by filter or a transaction.
     #[must_use]
-    pub fn deletes_by_filter(&self) -> bool {
+    pub fn may_take_long(&self) -> bool {
         let mut reader = self.reader();
         (0..self.count).any(|_| {
             let command = reader.block().map(|range| reader.within(range));
-            command.is_ok_and(|command| Command::kind(command) == Some(DELETE_FILTER))
+            command.is_ok_and(Command::may_take_long)
         })
     }
 

@@ -45,11 +45,56 @@ fn commands() -> Vec<Command> {
     let with = |packet_id, operation: Operation| Command {
         sender: Some(Sender { fence: 9, packet_id }),
         operation,
+        key: None,
     };
     commands.push(with(Some(65_535), put().into()));
     commands.push(with(None, put().into()));
+    commands.push(with(Some(1), transaction().into()).with_key(Some(RequestKey {
+        id: 1,
+        request: u128::MAX,
+    })));
     commands.extend(session_operations().into_iter().map(|operation| with(None, operation)));
     commands
+}
+
+fn transaction() -> Transaction {
+    let Put {
+        topic,
+        payload,
+        publisher,
+        ..
+    } = put();
+    let expectations = [
+        Expectation::Revision(0),
+        Expectation::Present,
+        Expectation::TimestampBefore(1),
+        Expectation::TimestampAfter(2),
+        Expectation::Payload(payload.clone()),
+        Expectation::Json(payload.clone()),
+    ];
+    let list = ListStep {
+        filters: vec![TopicFilter::parse("a/+").unwrap()],
+        after: Some(topic.clone()),
+        direction: crate::store::Direction::Descending,
+        limit: 3,
+    };
+    Transaction {
+        tests: expectations
+            .map(|expects| Test {
+                topic: topic.clone(),
+                expects,
+            })
+            .into(),
+        then: vec![Step::Write(put().into()), Step::Get(topic.clone()), Step::List(list)],
+        otherwise: vec![Step::Patch(Patch {
+            topic,
+            changes: payload,
+            publisher,
+            expiry_s: Some(5),
+            qos: 1,
+            bytes_max: 99,
+        })],
+    }
 }
 
 fn operations() -> Vec<Operation> {
@@ -100,6 +145,7 @@ fn operations() -> Vec<Operation> {
         filter,
         limit: 10,
         publisher,
+        unchanged_since: None,
     }));
     let client_id = Bytes::from_static("probe-\u{e9}".as_bytes());
     for (will, clean_start) in [(None, false), (Some(will()), true)] {
@@ -128,6 +174,22 @@ fn operations() -> Vec<Operation> {
     }));
     operations.push(Operation::Kick(Kick { client_id }));
     operations.push(Operation::Blind(Box::new(Operation::Put(put()))));
+    operations.push(Operation::Blind(Box::new(transaction().into())));
+    operations.push(Operation::DeleteFilter(DeleteFilter {
+        filter: TopicFilter::parse("a/#").unwrap(),
+        limit: 1,
+        unchanged_since: Some(0),
+        publisher: Bytes::new(),
+    }));
+    for defaults in [None, Some(0), Some(60)] {
+        let defaults = defaults.map(|expiry_s| Defaults {
+            expiry_s: std::num::NonZeroU32::new(expiry_s),
+        });
+        operations.push(Operation::SetDefaults(SetDefaults {
+            topic: put().topic,
+            defaults,
+        }));
+    }
     operations.extend(security_changes().map(|change| {
         let condition = Condition::Revision(7);
         Operation::Security(Box::new(ChangeSecurity { condition, change }))
@@ -514,9 +576,11 @@ fn an_operation_requires_its_kind_of_sender() {
     for operation in operations() {
         let body = encoded(&operation);
         let expected = match operation {
-            Operation::Connect(_) | Operation::CaughtUp(_) | Operation::Kick(_) | Operation::Security(_) => {
-                (false, false)
-            }
+            Operation::Connect(_)
+            | Operation::CaughtUp(_)
+            | Operation::Kick(_)
+            | Operation::Security(_)
+            | Operation::SetDefaults(_) => (false, false),
             Operation::DeleteFilter(_) => (true, false),
             _ => (true, true),
         };

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::wire::{FieldReader, put_block};
 use super::{Batch, DecodeError, MemberChange};
-use crate::feature::FeatureLevel;
+use crate::feature::{FeatureLevel, HAS_TRANSACTIONS};
 
 const VERSION: u8 = 1;
 const HEADER_BYTES: usize = 1 + 8;
@@ -17,6 +17,7 @@ const END_DUE: u8 = 5;
 const LOSE_NODE: u8 = 6;
 const TRIM: u8 = 7;
 const ASSIGN: u8 = 8;
+const DROP_RECEIPTS: u8 = 9;
 const RAISE_LEVEL: u8 = 16;
 const MEMBER_CHANGE: u8 = 17;
 
@@ -70,6 +71,11 @@ pub enum Item {
         /// Maximum number of messages; capped at [`crate::limits::ASSIGN_CHUNK_MESSAGES_MAX`].
         limit: u32,
     },
+    /// Drop the receipts of idempotency keys that are old enough.
+    DropReceipts {
+        /// Maximum number of receipts; capped at [`crate::limits::RECEIPT_CHUNK_MAX`].
+        limit: u32,
+    },
     /// Raise the feature level of the cluster: all members support this one. A level below the current one changes
     /// nothing. The item itself requires only the first level, because the leader proposes it once every member
     /// supports it.
@@ -85,6 +91,7 @@ impl Item {
     pub const fn feature_level(&self) -> FeatureLevel {
         match self {
             Self::MemberChange(_) => MemberChange::FEATURE_LEVEL,
+            Self::DropReceipts { .. } => HAS_TRANSACTIONS,
             _ => FeatureLevel::FIRST,
         }
     }
@@ -141,6 +148,9 @@ impl EntryBuilder {
                 out.extend_from_slice(&keep_us.to_be_bytes());
             }),
             Item::Assign { limit } => self.push_body(ASSIGN, |out| out.extend_from_slice(&limit.to_be_bytes())),
+            Item::DropReceipts { limit } => {
+                self.push_body(DROP_RECEIPTS, |out| out.extend_from_slice(&limit.to_be_bytes()));
+            }
             Item::RaiseLevel(level) => {
                 self.push_body(RAISE_LEVEL, |out| out.extend_from_slice(&level.number().to_be_bytes()));
             }
@@ -208,11 +218,11 @@ impl Entry {
         self.time_us
     }
 
-    /// Whether a command deletes by filter, and so may change a large number of topics.
+    /// Whether a command is a delete by filter or a transaction, and so may visit a large number of topics.
     #[must_use]
-    pub fn deletes_by_filter(&self) -> bool {
+    pub fn may_take_long(&self) -> bool {
         self.items().map_while(Result::ok).any(|item| match item {
-            Item::Batch(batch) => Batch::parse(batch).is_ok_and(|batch| batch.deletes_by_filter()),
+            Item::Batch(batch) => Batch::parse(batch).is_ok_and(|batch| batch.may_take_long()),
             _ => false,
         })
     }
@@ -262,6 +272,7 @@ impl Items<'_> {
                 keep_us: body.u64()?,
             },
             ASSIGN => Item::Assign { limit: body.u32()? },
+            DROP_RECEIPTS => Item::DropReceipts { limit: body.u32()? },
             RAISE_LEVEL => {
                 let level = FeatureLevel::new(body.u16()?);
                 Item::RaiseLevel(level.ok_or(DecodeError::FeatureLevel)?)

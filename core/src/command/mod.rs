@@ -11,12 +11,15 @@
 //! ```text
 //! Entry      version=1 u8 | time_us u64 | item*
 //! item       kind u8 | length u32 | body                 1 Batch, 2 OpenOrigin, 3 Expire, 4 Compact, 5 EndDue, 6 LoseNode,
-//!                                                        7 Trim, 8 Assign, 16 RaiseLevel, 17 MemberChange
+//!                                                        7 Trim, 8 Assign, 9 DropReceipts, 16 RaiseLevel, 17 MemberChange
 //! Batch      version u8 | node_id u64 | incarnation u64 | sequence u64 | deadline_us u64 | count u32 | command*
 //!            | rules u64 in version 2; 0 in version 1
-//! command    length u32 | sender? | kind u8 | body       1 Put, 2 Delete, 3 DeleteFilter, 4 Event, 5 Connect, 6 Disconnect,
+//! command    length u32 | key? | sender? | kind u8 | body
+//!                                                        1 Put, 2 Delete, 3 DeleteFilter, 4 Event, 5 Connect, 6 Disconnect,
 //!                                                        7 Subscribe, 8 Unsubscribe, 9 Release, 10 Progress, 11 CaughtUp,
-//!                                                        12 Kick, 13 Security, 14 Blind
+//!                                                        12 Kick, 13 Security, 14 Blind, 15 DeleteUnchanged,
+//!                                                        16 Transaction, 17 SetDefaults
+//! key        0x21 u8 | id u128 | request u128
 //! sender     0x20 u8 | fence u64 | packet_id u16         packet_id 0: none
 //!
 //! RaiseLevel level u16
@@ -24,6 +27,7 @@
 //! Delete     header | topic | publisher | metadata
 //! Event      header | topic | publisher | metadata | payload, to the end
 //! DeleteFilter  limit u32 | filter | publisher
+//! DeleteUnchanged  unchanged_since u64 | body of a DeleteFilter
 //! header     flags u8 | timestamp_us u64 if bit 0 | expiry_s u32 if bit 1 | revision u64 if bits 2-3 are 1
 //! flags      bits 2-3: 0 no condition, 1 revision, 2 absent, 3 present; bits 4-5: QoS; bit 6 of a delete: PUBLISH; bit 7: 0
 //!
@@ -47,7 +51,15 @@
 //! replayed   count u16 | (filter | kind of replay u8 | replay)*
 //! CaughtUp   position | count u16 | fence u64 *
 //! Kick       client_id
-//! Blind      kind u8 | body of a Put or Delete
+//! Blind      kind u8 | body of a Put, Delete or Transaction
+//! Transaction  count u16 | test* | then: count u16 | step* | otherwise: count u16 | step*
+//! test       topic | kind u8 | body                      1 revision u64, 2 present, 3 timestamp before u64, 4 after u64,
+//!                                                        5 payload, 6 JSON: length u32 | bytes
+//! step       kind u8 | body
+//!            1 Write: length u32 | kind u8 | body of a Put, Delete, DeleteFilter or Event      2 Get: topic
+//!            3 List: flags u8: bit 0 descending, bit 1 after | limit u32 | topic if bit 1 | count u16 | filter*
+//!            4 Patch: header as of an Event | topic | publisher | bytes_max u32 | length u32 | JSON
+//! SetDefaults  topic | flags u8: bit 0 sets | expiry_s u32 if bit 0, 0: none
 //! Security   condition u8: 0 none, 1 revision, 2 absent, 3 present | revision u64 if 1 | kind u8 | body
 //!            1 SetMode: mode u8          2 PutUser: name | keeps password u8 | user     3 SetPassword: name | password
 //!            4 DeleteUser: name          5 PutRole: name | rule*                        6 DeleteRole: name
@@ -66,6 +78,7 @@
 
 mod batch;
 mod connection;
+mod defaults;
 mod entry;
 mod error;
 mod header;
@@ -75,12 +88,14 @@ mod progress;
 mod security;
 mod sender;
 mod subscribe;
+mod transaction;
 mod will;
 pub(crate) mod wire;
 mod write;
 
 pub use batch::{Batch, BatchBuilder, BatchId, Commands};
 pub use connection::{Connect, Disconnect, Kick};
+pub use defaults::{Defaults, SetDefaults};
 pub use entry::{Entry, EntryBuilder, Item, Items};
 pub use error::DecodeError;
 pub use header::Condition;
@@ -88,8 +103,9 @@ pub use member::MemberChange;
 pub use operation::Operation;
 pub use progress::{CaughtUp, Progress, Release, Sent};
 pub use security::{ChangeSecurity, SecurityChange};
-pub use sender::{Command, Sender};
+pub use sender::{Command, RequestKey, Sender};
 pub use subscribe::{ReplayFrom, SessionSubscription, StoredOptions, Subscribe, Unsubscribe};
+pub use transaction::{Expectation, ListStep, Patch, Step, Test, Transaction};
 pub use will::Will;
 pub use write::{Delete, DeleteFilter, Event, Put};
 

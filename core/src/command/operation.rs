@@ -3,13 +3,13 @@
 use super::wire::FieldReader;
 use super::{
     CaughtUp, ChangeSecurity, Connect, DecodeError, Delete, DeleteFilter, Disconnect, Event, Kick, Progress, Put,
-    Release, Subscribe, Unsubscribe,
+    Release, SetDefaults, Step, Subscribe, Transaction, Unsubscribe,
 };
-use crate::feature::{DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_SECURITY};
+use crate::feature::{DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_SECURITY, HAS_TRANSACTIONS};
 
 const PUT: u8 = 1;
 const DELETE: u8 = 2;
-pub(super) const DELETE_FILTER: u8 = 3;
+const DELETE_FILTER: u8 = 3;
 const EVENT: u8 = 4;
 const CONNECT: u8 = 5;
 const DISCONNECT: u8 = 6;
@@ -21,6 +21,9 @@ const CAUGHT_UP: u8 = 11;
 const KICK: u8 = 12;
 const SECURITY: u8 = 13;
 const BLIND: u8 = 14;
+const DELETE_UNCHANGED: u8 = 15;
+const TRANSACTION: u8 = 16;
+const SET_DEFAULTS: u8 = 17;
 
 /// One request of a client, or of a node on behalf of its clients. Each operation has its own outcome: a batch is not
 /// atomic.
@@ -53,8 +56,13 @@ pub enum Operation {
     /// Change users, roles, tokens, or whether the rules apply.
     Security(Box<ChangeSecurity>),
     /// A [`Put`](Self::Put) or [`Delete`](Self::Delete) of a client that may not read the topic. It always takes a
-    /// revision, and its outcome does not depend on the value.
+    /// revision, and its outcome does not depend on the value. In a [`Transaction`](Self::Transaction), this applies to
+    /// every put and delete.
     Blind(Box<Self>),
+    /// Read and write several topics at one revision.
+    Transaction(Box<Transaction>),
+    /// Set the defaults of a subtree.
+    SetDefaults(SetDefaults),
 }
 
 impl Operation {
@@ -71,7 +79,10 @@ impl Operation {
                 let credential = connect.credential.as_ref().map(|_| HAS_SECURITY);
                 will.max(credential).unwrap_or(FeatureLevel::FIRST)
             }
-            Self::Security(_) | Self::Blind(_) => HAS_SECURITY,
+            Self::Security(_) => HAS_SECURITY,
+            Self::Blind(operation) => HAS_SECURITY.max(operation.feature_level()),
+            Self::Transaction(_) | Self::SetDefaults(_) => HAS_TRANSACTIONS,
+            Self::DeleteFilter(delete) if delete.unchanged_since.is_some() => HAS_TRANSACTIONS,
             Self::DeleteFilter(_)
             | Self::Disconnect(_)
             | Self::Subscribe(_)
@@ -107,8 +118,44 @@ impl Operation {
             | Self::CaughtUp(_)
             | Self::Kick(_)
             | Self::Security(_)
-            | Self::Blind(_) => {}
+            | Self::Blind(_)
+            | Self::Transaction(_)
+            | Self::SetDefaults(_) => {}
         }
+    }
+
+    /// Size of the topics, filters, metadata and payloads of a write or event, bytes; 0 for other operations.
+    #[must_use]
+    pub fn written_bytes(&self) -> usize {
+        match self {
+            Self::Put(put) => put.topic.len() + put.payload.len() + put.metadata.as_bytes().len(),
+            Self::Delete(delete) => delete.topic.len() + delete.metadata.as_bytes().len(),
+            Self::DeleteFilter(delete) => delete.filter.as_str().len(),
+            Self::Event(event) => event.topic.len() + event.payload.len() + event.metadata.as_bytes().len(),
+            Self::Blind(operation) => operation.written_bytes(),
+            Self::Transaction(transaction) => transaction.content_bytes(),
+            _ => 0,
+        }
+    }
+
+    /// Whether it may store a value or a message.
+    #[must_use]
+    pub fn adds_data(&self) -> bool {
+        match self {
+            Self::Put(_) | Self::Event(_) => true,
+            Self::Transaction(transaction) => transaction.steps().any(|step| match step {
+                Step::Write(write) => write.adds_data(),
+                Step::Patch(_) => true,
+                Step::Get(_) | Step::List(_) => false,
+            }),
+            _ => false,
+        }
+    }
+
+    /// Whether the encoded operation of `kind` is a delete by filter or a transaction.
+    pub(super) fn may_take_long(kind: u8, mut reader: FieldReader<'_>) -> bool {
+        let kind = if kind == BLIND { reader.u8() } else { Ok(kind) };
+        matches!(kind, Ok(DELETE_FILTER | DELETE_UNCHANGED | TRANSACTION))
     }
 
     /// Appends the encoding.
@@ -133,6 +180,8 @@ impl Operation {
             Self::Kick(kick) => kick.encode(out),
             Self::Security(change) => change.encode(out),
             Self::Blind(operation) => operation.encode(out),
+            Self::Transaction(transaction) => transaction.encode(out),
+            Self::SetDefaults(set) => set.encode(out),
         }
     }
 
@@ -140,6 +189,7 @@ impl Operation {
         match self {
             Self::Put(_) => PUT,
             Self::Delete(_) => DELETE,
+            Self::DeleteFilter(delete) if delete.unchanged_since.is_some() => DELETE_UNCHANGED,
             Self::DeleteFilter(_) => DELETE_FILTER,
             Self::Event(_) => EVENT,
             Self::Connect(_) => CONNECT,
@@ -152,6 +202,16 @@ impl Operation {
             Self::Kick(_) => KICK,
             Self::Security(_) => SECURITY,
             Self::Blind(_) => BLIND,
+            Self::Transaction(_) => TRANSACTION,
+            Self::SetDefaults(_) => SET_DEFAULTS,
+        }
+    }
+
+    /// Decodes a write within a transaction.
+    pub(super) fn decode_step(mut reader: FieldReader<'_>) -> Result<Self, DecodeError> {
+        match reader.u8()? {
+            kind @ (PUT | DELETE | DELETE_FILTER | EVENT) => Self::decode(kind, reader),
+            other => Err(DecodeError::Kind(other)),
         }
     }
 
@@ -160,7 +220,10 @@ impl Operation {
         match kind {
             PUT => Put::decode(&mut reader).map(Self::Put),
             DELETE => Delete::decode(&mut reader).map(Self::Delete),
-            DELETE_FILTER => DeleteFilter::decode(&mut reader).map(Self::DeleteFilter),
+            DELETE_FILTER => DeleteFilter::decode(None, &mut reader).map(Self::DeleteFilter),
+            DELETE_UNCHANGED => DeleteFilter::decode(Some(reader.u64()?), &mut reader).map(Self::DeleteFilter),
+            TRANSACTION => Transaction::decode(&mut reader).map(Self::from),
+            SET_DEFAULTS => SetDefaults::decode(&mut reader).map(Self::SetDefaults),
             EVENT => Event::decode(&mut reader).map(Self::Event),
             CONNECT => Connect::decode(&mut reader).map(Self::Connect),
             DISCONNECT => Disconnect::decode(&mut reader).map(Self::Disconnect),
@@ -172,7 +235,9 @@ impl Operation {
             KICK => Kick::decode(&mut reader).map(Self::Kick),
             SECURITY => ChangeSecurity::decode(&mut reader).map(|change| Self::Security(Box::new(change))),
             BLIND => match reader.u8()? {
-                kind @ (PUT | DELETE) => Self::decode(kind, reader).map(|operation| Self::Blind(Box::new(operation))),
+                kind @ (PUT | DELETE | TRANSACTION) => {
+                    Self::decode(kind, reader).map(|operation| Self::Blind(Box::new(operation)))
+                }
                 other => Err(DecodeError::Kind(other)),
             },
             other => Err(DecodeError::Kind(other)),
@@ -191,4 +256,10 @@ macro_rules! from_operations {
     };
 }
 
-from_operations!(Put Delete DeleteFilter Event Connect Disconnect Subscribe Unsubscribe Release Progress CaughtUp Kick);
+from_operations!(Put Delete DeleteFilter Event Connect Disconnect Subscribe Unsubscribe Release Progress CaughtUp Kick SetDefaults);
+
+impl From<Transaction> for Operation {
+    fn from(transaction: Transaction) -> Self {
+        Self::Transaction(Box::new(transaction))
+    }
+}

@@ -2,9 +2,12 @@
 
 use super::wire::FieldReader;
 use super::{DecodeError, Operation};
+use crate::feature::{FeatureLevel, HAS_TRANSACTIONS};
 
 /// Kind byte of the prefix that contains the sender. No operation uses it.
 const SENDER: u8 = 0x20;
+/// The same for the idempotency key.
+const KEY: u8 = 0x21;
 
 /// An operation, and the connection of the MQTT client that sent it.
 ///
@@ -16,6 +19,17 @@ pub struct Command {
     pub sender: Option<Sender>,
     /// The operation.
     pub operation: Operation,
+    /// With a key, a repetition of the command changes nothing and gets the first outcome.
+    pub key: Option<Box<RequestKey>>,
+}
+
+/// An idempotency key, as hashes that the proposing node computes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RequestKey {
+    /// Hash of the user and the key that its client has chosen.
+    pub id: u128,
+    /// Hash of the request: distinguishes a repetition from another request with the same key.
+    pub request: u128,
 }
 
 /// A connection of an MQTT client, as the replicated state identifies it. Commands of a connection that is no longer in
@@ -36,7 +50,22 @@ impl Command {
         Self {
             sender: Some(Sender { fence, packet_id: None }),
             operation: operation.into(),
+            key: None,
         }
+    }
+
+    /// The same command with the idempotency key `key`.
+    #[must_use]
+    pub fn with_key(mut self, key: Option<RequestKey>) -> Self {
+        self.key = key.map(Box::new);
+        self
+    }
+
+    /// The level that the cluster must have before this command is proposed.
+    #[must_use]
+    pub fn feature_level(&self) -> FeatureLevel {
+        let of_key = self.key.as_ref().map_or(FeatureLevel::FIRST, |_| HAS_TRANSACTIONS);
+        self.operation.feature_level().max(of_key)
     }
 
     /// Appends the encoding.
@@ -49,6 +78,11 @@ impl Command {
             "invalid sender of {:?}",
             self.operation
         );
+        if let Some(key) = &self.key {
+            out.push(KEY);
+            out.extend_from_slice(&key.id.to_be_bytes());
+            out.extend_from_slice(&key.request.to_be_bytes());
+        }
         if let Some(Sender { fence, packet_id }) = self.sender {
             out.push(SENDER);
             out.extend_from_slice(&fence.to_be_bytes());
@@ -57,36 +91,45 @@ impl Command {
         self.operation.encode(out);
     }
 
-    /// The kind of the operation, without decoding it; `None` if the command is truncated before it.
-    pub(super) fn kind(mut reader: FieldReader<'_>) -> Option<u8> {
-        match reader.u8().ok()? {
-            SENDER => {
-                reader.range(size_of::<u64>() + size_of::<u16>()).ok()?;
-                reader.u8().ok()
-            }
-            kind => Some(kind),
-        }
+    /// Whether the encoded command is a delete by filter or a transaction.
+    pub(super) fn may_take_long(mut reader: FieldReader<'_>) -> bool {
+        Prefixes::decode(&mut reader).is_ok_and(|prefixes| Operation::may_take_long(prefixes.kind, reader))
     }
 
     /// Decodes one command, which must use all bytes of `reader`.
     pub(super) fn decode(mut reader: FieldReader<'_>) -> Result<Self, DecodeError> {
-        let mut kind = reader.u8()?;
-        let mut sender = None;
-        if kind == SENDER {
-            let fence = reader.u64()?;
-            let packet_id = match reader.u16()? {
-                0 => None,
-                packet_id => Some(packet_id),
-            };
-            sender = Some(Sender { fence, packet_id });
-            kind = reader.u8()?;
-        }
+        let Prefixes { key, sender, kind } = Prefixes::decode(&mut reader)?;
         let operation = Operation::decode(kind, reader)?;
         if is_allowed(sender, &operation) {
-            Ok(Self { sender, operation })
+            Ok(Self { sender, operation, key })
         } else {
             Err(DecodeError::Sender)
         }
+    }
+}
+
+/// The fields of a command before the body of its operation.
+struct Prefixes {
+    key: Option<Box<RequestKey>>,
+    sender: Option<Sender>,
+    kind: u8,
+}
+
+impl Prefixes {
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        let (mut key, mut sender, mut kind) = (None, None, reader.u8()?);
+        if kind == KEY {
+            let (id, request) = (reader.u128()?, reader.u128()?);
+            key = Some(Box::new(RequestKey { id, request }));
+            kind = reader.u8()?;
+        }
+        if kind == SENDER {
+            let fence = reader.u64()?;
+            let packet_id = Some(reader.u16()?).filter(|packet_id| *packet_id != 0);
+            sender = Some(Sender { fence, packet_id });
+            kind = reader.u8()?;
+        }
+        Ok(Self { key, sender, kind })
     }
 }
 
@@ -100,10 +143,17 @@ const fn is_allowed(sender: Option<Sender>, operation: &Operation) -> bool {
         return false;
     }
     match operation {
-        Operation::Put(_) | Operation::Delete(_) | Operation::Event(_) => true,
+        Operation::Put(_) | Operation::Delete(_) | Operation::Event(_) | Operation::Transaction(_) => true,
         Operation::DeleteFilter(_) => packet_id.is_none(),
-        Operation::Blind(operation) => matches!(**operation, Operation::Put(_) | Operation::Delete(_)),
-        Operation::Connect(_) | Operation::CaughtUp(_) | Operation::Kick(_) | Operation::Security(_) => fence.is_none(),
+        Operation::Blind(operation) => matches!(
+            **operation,
+            Operation::Put(_) | Operation::Delete(_) | Operation::Transaction(_)
+        ),
+        Operation::Connect(_)
+        | Operation::CaughtUp(_)
+        | Operation::Kick(_)
+        | Operation::Security(_)
+        | Operation::SetDefaults(_) => fence.is_none(),
         Operation::Disconnect(_)
         | Operation::Subscribe(_)
         | Operation::Unsubscribe(_)
@@ -118,6 +168,7 @@ impl From<Operation> for Command {
         Self {
             sender: None,
             operation,
+            key: None,
         }
     }
 }

@@ -76,6 +76,10 @@ impl<'a> FieldReader<'a> {
         self.array().map(u64::from_be_bytes)
     }
 
+    pub(crate) fn u128(&mut self) -> Result<u128, DecodeError> {
+        self.array().map(u128::from_be_bytes)
+    }
+
     /// Reads a length of four bytes, and returns the range of that many bytes.
     pub(crate) fn block(&mut self) -> Result<Range<usize>, DecodeError> {
         let length = self.u32()?;
@@ -87,6 +91,11 @@ impl<'a> FieldReader<'a> {
         let length = self.u16()?;
         let range = self.range(usize::from(length))?;
         Ok(self.slice(range))
+    }
+
+    /// Reads a length of four bytes, and that many bytes.
+    pub(crate) fn long_field(&mut self) -> Result<Bytes, DecodeError> {
+        self.block().map(|range| self.slice(range))
     }
 
     pub(crate) fn topic(&mut self) -> Result<TopicName, DecodeError> {
@@ -145,6 +154,11 @@ impl<'a> FieldReader<'a> {
         }
     }
 
+    /// Reads a byte that is 0 or 1.
+    pub(crate) fn flag(&mut self) -> Result<bool, DecodeError> {
+        Ok(self.flags(1)? == 1)
+    }
+
     /// Reads a count of two bytes, and that many values with `read`.
     pub(crate) fn list<T>(
         &mut self,
@@ -187,6 +201,11 @@ pub(crate) fn put_field(out: &mut Vec<u8>, field: &[u8]) {
     let length = u16::try_from(field.len()).expect("a field of a command is limited to 65,535 bytes");
     out.extend_from_slice(&length.to_be_bytes());
     out.extend_from_slice(field);
+}
+
+/// Writes a field with a length of four bytes.
+pub(crate) fn put_long_field(out: &mut Vec<u8>, field: &[u8]) {
+    put_block(out, |out| out.extend_from_slice(field));
 }
 
 /// Writes revision and ordinal.

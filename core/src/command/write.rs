@@ -154,18 +154,21 @@ pub struct DeleteFilter {
     pub filter: TopicFilter,
     /// At most this many; capped at [`crate::limits::DELETE_FILTER_TOPICS_MAX`].
     pub limit: u32,
+    /// Topics that were written after this revision are kept.
+    pub unchanged_since: Option<u64>,
     /// Client identifier or principal of the writer, UTF-8.
     pub publisher: Bytes,
 }
 
 impl DeleteFilter {
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        out.extend(self.unchanged_since.into_iter().flat_map(u64::to_be_bytes));
         out.extend_from_slice(&self.limit.to_be_bytes());
         put_field(out, self.filter.as_str().as_bytes());
         put_field(out, &self.publisher);
     }
 
-    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+    pub(super) fn decode(unchanged_since: Option<u64>, reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let limit = reader.u32()?;
         let filter = reader.filter()?;
         let publisher = reader.publisher()?;
@@ -173,6 +176,7 @@ impl DeleteFilter {
         Ok(Self {
             filter,
             limit,
+            unchanged_since,
             publisher,
         })
     }

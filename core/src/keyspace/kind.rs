@@ -12,6 +12,8 @@ pub enum KeyKind {
     Member = 0x08,
     /// Users, roles, tokens, and whether their rules apply.
     Security = 0x09,
+    /// The defaults of a subtree.
+    Defaults = 0x0A,
     /// A topic's record.
     Topic = 0x10,
     /// The remains of a deleted topic.
@@ -32,15 +34,18 @@ pub enum KeyKind {
     Group = 0x23,
     /// A message stored for sessions that have not received it.
     Message = 0x24,
+    /// The outcome of a command with an idempotency key.
+    Receipt = 0x30,
 }
 
 impl KeyKind {
     /// Every kind, in key order.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 16] = [
         Self::Meta,
         Self::Origin,
         Self::Member,
         Self::Security,
+        Self::Defaults,
         Self::Topic,
         Self::Tombstone,
         Self::Change,
@@ -51,6 +56,7 @@ impl KeyKind {
         Self::Will,
         Self::Group,
         Self::Message,
+        Self::Receipt,
     ];
 
     /// The kind with this byte.

@@ -8,6 +8,7 @@
 //! | 0x02 Origin | node id (u64) | [`OriginRow`] | the node is a member | [`origin`] |
 //! | 0x08 Member | 0x01, node id (u64); 0x02, hash of a token | [`MemberRow`](member::MemberRow); [`TokenRow`](member::TokenRow) | forever, once the node has a goal; until the token has expired and another one is created | [`member`] |
 //! | 0x09 Security | 0x01; 0x02, user; 0x03, role; 0x04, token | [`SecurityRow`](security::SecurityRow) | once something was changed; the user, role or token exists | [`security`] |
+//! | 0x0A Defaults | stored topic | [`crate::command::Defaults`] | they are set | [`defaults`] |
 //! | 0x10 Topic | stored topic | [`TopicRecord`] | the topic holds a value | [`topic`], [`record`] |
 //! | 0x11 Tombstone | stored topic | [`Tombstone`] | the topic was deleted recently | [`tombstone`] |
 //! | 0x12 Change | revision (u64), ordinal (u32) | stored topic | the topic has a record or a tombstone | [`change`] |
@@ -18,12 +19,14 @@
 //! | 0x22 Will | client identifier | [`crate::command::Will`] | the will may still be published | [`will`] |
 //! | 0x23 Group | text of the subscription; or that, 0x00, revision (u64), ordinal (u32) | [`GroupRow`]; empty | it has members; the message was assigned to a lost member and is unassigned | [`group`] |
 //! | 0x24 Message | revision (u64), ordinal (u32) | [`Message`] | a session may still wait for it | [`message`] |
+//! | 0x30 Receipt | 0x01; 0x02, key; 0x03, log time (u64), key | totals; request and outcome; empty | a command with an idempotency key was applied in the last ten minutes | [`receipt`] |
 //!
 //! A *stored topic* is a topic name with `/` as 0x00; see [`topic`] for the reason. [`scan`] reads topics by filter,
 //! prefix and range; [`plan`] determines the rows that a filter must visit.
 
 mod buffer;
 pub mod change;
+pub mod defaults;
 pub mod expiry;
 pub mod group;
 pub mod kind;
@@ -33,6 +36,7 @@ pub mod meta;
 pub mod origin;
 pub mod plan;
 pub mod position;
+pub mod receipt;
 pub mod record;
 pub mod scan;
 pub mod security;

@@ -1,7 +1,7 @@
 //! Judges requests that change something. Requests that read are given narrowed filters instead; see [`Rights::readable`].
 
 use super::{Action, Actions, ClusterRight, Rights};
-use crate::command::{Condition, Operation, Will};
+use crate::command::{Condition, Operation, Step, Transaction, Will};
 use crate::topic::{SubscriptionFilter, TopicName};
 
 /// The right that a client lacks for a request.
@@ -74,6 +74,8 @@ impl Rights {
                 }
                 Ok(Sight::Full)
             }
+            Operation::Transaction(transaction) => self.judge_transaction(transaction),
+            Operation::SetDefaults(_) => self.require(ClusterRight::Admin),
             Operation::Kick(_) => self.require(ClusterRight::Operate),
             Operation::Security(change) => match change.is_about(user) {
                 true => Ok(Sight::Full),
@@ -121,6 +123,39 @@ impl Rights {
             true => Ok(Sight::Full),
             false => Err(Denied::Cluster(right)),
         }
+    }
+
+    /// Judges every part of both branches, so that a refusal does not depend on the state.
+    fn judge_transaction(&self, transaction: &Transaction) -> Result<Sight, Denied> {
+        let read = |topic: &TopicName| match self.permit(Action::Read, topic) {
+            true => Ok(()),
+            false => Err(denied(Action::Read, topic)),
+        };
+        transaction.tests.iter().try_for_each(|test| read(&test.topic))?;
+        let mut sight = Sight::Full;
+        for step in transaction.steps() {
+            match step {
+                Step::Write(write) => {
+                    if self.judge(write, None)? == Sight::Blind {
+                        sight = Sight::Blind;
+                    }
+                }
+                Step::Get(topic) => read(topic)?,
+                Step::Patch(patch) => {
+                    self.judge_write(Action::Put, &patch.topic, Condition::Present)?;
+                }
+                Step::List(list) => {
+                    if let Some(filter) = list
+                        .filters
+                        .iter()
+                        .find(|filter| !self.permit_all(Action::Read, filter))
+                    {
+                        return Err(denied(Action::Read, filter));
+                    }
+                }
+            }
+        }
+        Ok(sight)
     }
 
     fn judge_write(&self, action: Action, topic: &TopicName, condition: Condition) -> Result<Sight, Denied> {

@@ -8,6 +8,7 @@ use crate::feature::{FeatureLevel, UnknownLevel};
 use crate::keyspace::FormatError;
 use crate::limits::SESSION_CHUNK_MAX;
 use crate::planted::{Bug, planted};
+use crate::security::Sight;
 use crate::store::StoreError;
 
 /// The results of applying an entry.
@@ -57,6 +58,7 @@ impl State {
         let entry = Entry::parse(entry.clone())?;
         self.position.log_time_us = self.position.log_time_us.max(entry.time_us());
         self.restart_revisions();
+        self.entry_read_bytes = 0;
         let mut applied = Applied::default();
         for item in entry.items() {
             match item? {
@@ -89,6 +91,7 @@ impl State {
                     limit,
                 } => self.lose_node(node_id, through_fence, limit, &mut applied)?,
                 Item::Assign { limit } => self.assign(limit, &mut applied.assigned)?,
+                Item::DropReceipts { limit } => self.drop_receipts(limit)?,
                 Item::RaiseLevel(level) => {
                     level.check(FeatureLevel::KNOWN)?;
                     self.position.feature_level = self.position.feature_level.max(level);
@@ -182,13 +185,32 @@ impl State {
         batch: BatchId,
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
-        let Command { sender, operation } = command;
+        let Command { sender, operation, key } = command;
+        let Some(key) = key else {
+            return self.apply_operation(sender, operation, batch, applied);
+        };
+        if let Some(outcome) = self.outcome_by_key(&key)? {
+            return Ok(outcome);
+        }
+        let outcome = self.apply_operation(sender, operation, batch, applied)?;
+        self.store_receipt(&key, &outcome);
+        Ok(outcome)
+    }
+
+    fn apply_operation(
+        &mut self,
+        sender: Option<Sender>,
+        operation: Operation,
+        batch: BatchId,
+        applied: &mut Applied,
+    ) -> Result<Outcome, ApplyError> {
         let Some(Sender { fence, packet_id }) = sender else {
             return match operation {
                 Operation::Connect(connect) => self.connect(&connect, batch, applied),
                 Operation::CaughtUp(caught_up) => self.caught_up(&caught_up),
                 Operation::Kick(kick) => self.kick(&kick, applied),
                 Operation::Security(change) => Ok(self.change_security(&change)),
+                Operation::SetDefaults(set) => Ok(self.set_defaults(set)),
                 write => self.write(write, applied),
             };
         };
@@ -215,37 +237,53 @@ impl State {
     /// # Panics
     /// If the operation belongs to a session: decoding refuses such an operation without a sender.
     pub(super) fn write(&mut self, operation: Operation, applied: &mut Applied) -> Result<Outcome, ApplyError> {
-        if let Operation::Blind(operation) = operation {
-            let outcome = self.write(*operation, applied)?;
-            return Ok(self.outcome_for_the_blind(outcome));
-        }
+        self.write_at(self.position.revision + 1, operation, Sight::Full, applied)
+    }
+
+    /// As [`write`](Self::write). Changes get `revision`: the next one, which earlier steps of a transaction may have taken.
+    pub(super) fn write_at(
+        &mut self,
+        revision: u64,
+        operation: Operation,
+        sight: Sight,
+        applied: &mut Applied,
+    ) -> Result<Outcome, ApplyError> {
         let from = applied.changes.len();
         let changes = &mut applied.changes;
         let outcome = match operation {
-            Operation::Put(put) => self.put(put, changes)?,
-            Operation::Delete(delete) => self.delete(delete, changes)?,
-            Operation::DeleteFilter(delete_filter) => self.delete_filter(delete_filter, changes)?,
-            Operation::Event(event) => self.event(event, false, changes),
+            Operation::Put(put) => self.put(put, None, revision, changes)?,
+            Operation::Delete(delete) => self.delete(delete, revision, changes)?,
+            Operation::DeleteFilter(delete_filter) => self.delete_filter(delete_filter, revision, changes)?,
+            Operation::Event(event) => self.event(event, false, revision, changes),
+            Operation::Blind(operation) => return self.write_at(revision, *operation, Sight::Blind, applied),
+            Operation::Transaction(transaction) => return self.transact(*transaction, sight, applied),
             other => unreachable!("decoded with a sender that it does not allow: {other:?}"),
         };
         self.published(&applied.changes[from..], &mut applied.assigned)?;
-        Ok(outcome)
+        Ok(match sight {
+            Sight::Full => outcome,
+            Sight::Blind => self.outcome_for_the_blind(outcome, revision),
+        })
     }
 
     /// The outcome for a client that may not read the topic: a revision, which is taken even if nothing has changed, since
     /// a gap would tell that something has.
-    const fn outcome_for_the_blind(&mut self, outcome: Outcome) -> Outcome {
+    fn outcome_for_the_blind(&mut self, outcome: Outcome, revision: u64) -> Outcome {
         match outcome {
-            Outcome::Applied { revision, .. } | Outcome::Deleted { revision } => Outcome::Published { revision },
-            Outcome::Unchanged { .. } | Outcome::Superseded { .. } | Outcome::NotFound => Outcome::Published {
-                revision: self.next_revision(),
-            },
+            Outcome::Applied { .. }
+            | Outcome::Deleted { .. }
+            | Outcome::Unchanged { .. }
+            | Outcome::Superseded { .. }
+            | Outcome::NotFound => {
+                self.position.revision = revision;
+                Outcome::Published { revision }
+            }
             outcome => outcome,
         }
     }
 
     /// Processes the changes and events of an operation: stores messages and assigns them to members of shared groups.
-    fn published(&mut self, changes: &[Change], assigned: &mut Vec<Assigned>) -> Result<(), ApplyError> {
+    pub(super) fn published(&mut self, changes: &[Change], assigned: &mut Vec<Assigned>) -> Result<(), ApplyError> {
         for change in changes {
             let mut is_needed = change.qos() > 0 && self.interest.wants(&change.topic);
             for text in self.groups.matching(&change.topic) {

@@ -3,7 +3,7 @@
 //!
 //! | kinds | in the image | why |
 //! |---|---|---|
-//! | Origin, Security, Topic, Tombstone, Session, Subscription, Will, Group, Message | yes | the digest includes them |
+//! | Origin, Security, Defaults, Topic, Tombstone, Session, Subscription, Will, Group, Message, Receipt | yes | the digest includes them |
 //! | Change, Expiry, TombstoneAge | no | [`push_indexed`] creates them from topics and tombstones |
 //! | Member | yes, but not in a new data directory | the digest includes it; the desired membership belongs to one cluster |
 //! | Meta | no | the position is stored separately; the membership belongs to one cluster |
@@ -16,6 +16,7 @@ use bytes::Bytes;
 use super::digest::RowSum;
 use super::{Digest, StateView};
 use crate::keyspace::change::change_key;
+use crate::keyspace::defaults::parse_defaults;
 use crate::keyspace::expiry::expiry_key;
 use crate::keyspace::member::{MemberKey, MemberRow, TokenRow, member_of_key};
 use crate::keyspace::meta::Position;
@@ -32,7 +33,8 @@ enum Part {
     Data,
     /// The incarnation and sequence of each node's batches.
     Origins,
-    /// Sessions with their subscriptions and wills, groups and stored messages; users, roles and tokens.
+    /// Sessions with their subscriptions and wills, groups and stored messages; users, roles and tokens; defaults;
+    /// receipts.
     Sessions,
     /// The desired membership of the cluster.
     Members,
@@ -51,7 +53,9 @@ const fn part_of(kind: KeyKind) -> Part {
         | KeyKind::Subscription
         | KeyKind::Will
         | KeyKind::Group
-        | KeyKind::Message => Part::Sessions,
+        | KeyKind::Message
+        | KeyKind::Defaults
+        | KeyKind::Receipt => Part::Sessions,
         KeyKind::Meta | KeyKind::Change | KeyKind::Expiry | KeyKind::TombstoneAge => Part::Left,
     }
 }
@@ -195,6 +199,7 @@ impl ImageSum {
                 MemberKey::Token(_) => drop(TokenRow::parse(value)?),
             },
             KeyKind::Security => drop(SecurityRow::parse(key, value)?),
+            KeyKind::Defaults => drop(parse_defaults(key, value)?),
             KeyKind::Session => self.session_count += 1,
             KeyKind::Message => self.message_count += 1,
             _ => {}

@@ -16,6 +16,9 @@
 //! | `apply` | entries and batches: log time, origin streams, deadlines, senders |
 //! | `outcome` | the results, for the senders of commands, for subscribers and for nodes |
 //! | `write` | puts, deletes and events |
+//! | `transaction` | tests, and several reads and writes at one revision |
+//! | `receipt` | the stored outcomes of commands with an idempotency key |
+//! | `defaults` | expiry for a subtree |
 //! | `winner` | the newest timestamp wins: the exact rule |
 //! | `expire` | the leader's housekeeping: expired values and old tombstones |
 //! | `rows` | a topic's row with its indexes, counts and digest |
@@ -68,9 +71,13 @@
 //!     microseconds, and no delta can start before it. Bounds measured in revisions do not count the gap.
 //! 15. A batch that was judged before the last change that took rights away changes nothing: its origin judges it again.
 //!     Only wills are judged here, by the rights that their client has when they are published.
+//! 16. A transaction is one operation. Only patches can fail, and they are computed first, so a branch that begins
+//!     is completed.
+//! 17. A command whose key has a receipt changes nothing, and gets the stored outcome.
 
 mod apply;
 mod checkpoint;
+mod defaults;
 mod digest;
 mod expire;
 mod founding;
@@ -82,12 +89,14 @@ mod members;
 mod messages;
 mod origin;
 mod outcome;
+mod receipt;
 mod receiver;
 mod recent;
 mod rows;
 mod security;
 mod session;
 mod shared;
+mod transaction;
 mod trim;
 mod view;
 mod waiting;
@@ -117,6 +126,7 @@ use bytes::Bytes;
 use crate::feature::FeatureLevel;
 use crate::keyspace::OriginRow;
 use crate::keyspace::meta::Position;
+use crate::keyspace::receipt::ReceiptTotals;
 use crate::security::Directory;
 use crate::store::Layered;
 
@@ -136,6 +146,7 @@ pub use outcome::{
 };
 pub use receiver::Receiver;
 pub use security::SecurityRefusal;
+pub use transaction::{PatchError, StepResult, Transacted};
 pub use trim::Retention;
 pub use view::{ChangeRow, StateView};
 pub use waiting::{Waiting, WaitingRow};
@@ -154,6 +165,12 @@ pub struct State {
     members: Arc<members::Members>,
     /// Written like `members`.
     directory: Arc<Directory>,
+    /// Written like `members`.
+    defaults: defaults::DefaultsByTopic,
+    /// Written like `members`.
+    receipts: ReceiptTotals,
+    /// Bytes of stored values that transactions of the current entry have read.
+    entry_read_bytes: usize,
     /// Written like `position`.
     membership: Option<Bytes>,
     /// Which of `origins` and `membership` have changed since the last freeze.

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use super::SecurityRefusal;
+use super::{PatchError, SecurityRefusal, Transacted};
 use crate::command::{BatchId, Event};
 use crate::keyspace::TopicRecord;
 use crate::metadata::Metadata;
@@ -11,9 +11,9 @@ use crate::topic::TopicName;
 
 /// The outcome of an operation. It is the same on every node.
 ///
-/// Only `Applied`, `Deleted`, `DeletedMany` of at least one topic and `Published` take a revision and are visible to
-/// subscribers; all others change no topic. The end of a session may also publish its will.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// Only `Applied`, `Deleted`, `DeletedMany` of at least one topic and `Published`, alone or within `Transacted`, are visible
+/// to subscribers; all others change no topic. The end of a session may also publish its will.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
     /// The write was applied: the topic holds the value.
     Applied {
@@ -57,6 +57,8 @@ pub enum Outcome {
         revision: u64,
         /// Number of deleted topics.
         count: u32,
+        /// Number of topics that were kept because they had changed.
+        kept: u64,
         /// Whether more topics match than the limit allowed.
         more: bool,
     },
@@ -65,6 +67,33 @@ pub enum Outcome {
         /// Revision of the event.
         revision: u64,
     },
+    /// A transaction has run one of its branches.
+    Transacted(Box<Transacted>),
+    /// A patch in the selected branch of a transaction is impossible. Nothing changed.
+    Aborted {
+        /// Whether all tests held.
+        succeeded: bool,
+        /// Index of the patch in its branch.
+        step: u16,
+        /// Why it is impossible.
+        reason: PatchError,
+    },
+    /// The values that a transaction compares or patches exceed [`crate::limits::TRANSACTION_EXAMINED_BYTES_MAX`]. Nothing changed.
+    TooCostly,
+    /// The log entry has reached [`crate::limits::ENTRY_READ_BYTES_MAX`]. The transaction changed nothing, and its node proposes it
+    /// again.
+    Deferred,
+    /// The idempotency key belongs to another request. Nothing changed.
+    KeyReused,
+    /// There is no room for the receipt of another idempotency key. Nothing changed.
+    TooManyKeys,
+    /// The defaults of a subtree were set or removed.
+    DefaultsChanged {
+        /// Revision of the change: it applies to later writes.
+        revision: u64,
+    },
+    /// No further subtree can have defaults.
+    TooManyDefaults,
     /// The client is connected.
     Connected {
         /// The fence that all commands of the connection must contain.

@@ -57,6 +57,7 @@ pub struct StateView {
     pub(super) origins: Arc<BTreeMap<u64, OriginRow>>,
     pub(super) members: Arc<Members>,
     pub(super) directory: Arc<Directory>,
+    pub(super) defaults: super::defaults::DefaultsByTopic,
     pub(super) membership: Option<Bytes>,
     pub(super) sessions: OrdMap<Bytes, Arc<Session>>,
     pub(super) groups: Groups,
@@ -118,6 +119,7 @@ impl State {
             origins: Arc::clone(&self.origins),
             members: Arc::clone(self.members()),
             directory: Arc::clone(self.directory()),
+            defaults: self.defaults.clone(),
             membership: self.membership.clone(),
             sessions: self.sessions.by_client(),
             connection_count: self.sessions.connection_count(),
@@ -131,15 +133,17 @@ impl State {
 /// Kinds of rows in the digest of topics, in addition to origins.
 const OF_TOPICS: [KeyKind; 2] = [KeyKind::Topic, KeyKind::Tombstone];
 
-/// Kinds of rows in the digest of sessions, which also covers the desired members, and users with their roles and tokens.
-const OF_SESSIONS: [KeyKind; 7] = [
+/// Kinds of rows in the digest of sessions, which also covers the desired members, accounts, defaults and receipts.
+const OF_SESSIONS: [KeyKind; 9] = [
     KeyKind::Member,
     KeyKind::Security,
+    KeyKind::Defaults,
     KeyKind::Session,
     KeyKind::Subscription,
     KeyKind::Will,
     KeyKind::Group,
     KeyKind::Message,
+    KeyKind::Receipt,
 ];
 
 impl StateView {

@@ -19,7 +19,14 @@ use crate::topic::TopicName;
 const MICROSECONDS_PER_SECOND: u64 = 1_000_000;
 
 impl State {
-    pub(super) fn put(&mut self, put: Put, changes: &mut Vec<Change>) -> Result<Outcome, ApplyError> {
+    /// `inherited_expiry_us` is the time at which the value expires if the put has no expiry of its own.
+    pub(super) fn put(
+        &mut self,
+        put: Put,
+        inherited_expiry_us: Option<u64>,
+        revision: u64,
+        changes: &mut Vec<Change>,
+    ) -> Result<Outcome, ApplyError> {
         let key = TopicKey::of(&put.topic);
         let current = self.current(&key)?;
         if !put.condition.is_met(current.value_revision()) {
@@ -37,17 +44,19 @@ impl State {
                 }
             }
         };
-        let revision = self.next_revision();
+        let ordinal = self.take_ordinal(revision, changes);
         let created_revision = match &current {
             Current::Record(record) => record.head.created_revision,
             Current::Missing | Current::Tombstone(_) => revision,
         };
+        let after = |expiry_s| self.expires_at_us(expiry_s);
+        let expires_at_us = put.expiry_s.map(after).or(inherited_expiry_us);
         let fields = RecordFields {
             revision,
-            ordinal: 0,
+            ordinal,
             created_revision,
             timestamp_us,
-            expires_at_us: put.expiry_s.map(|expiry_s| self.expires_at_us(expiry_s)),
+            expires_at_us: expires_at_us.or_else(|| self.default_expiry_s(&put.topic).map(after)),
             qos: put.qos,
             publisher: &put.publisher,
             metadata: &put.metadata,
@@ -57,14 +66,21 @@ impl State {
         self.store_record(&put.topic, key, &current, &record)?;
         changes.push(Change {
             revision,
-            ordinal: 0,
+            ordinal,
             topic: put.topic,
             kind: ChangeKind::Put { record, qos: put.qos },
         });
         Ok(Outcome::Applied {
             revision,
-            created: created_revision == revision,
+            created: current.value_revision().is_none(),
         })
+    }
+
+    /// Takes `revision` for the change that will follow `changes`, and returns its ordinal.
+    fn take_ordinal(&mut self, revision: u64, changes: &[Change]) -> u32 {
+        self.position.revision = revision;
+        let previous = changes.last().filter(|change| change.revision == revision);
+        previous.map_or(0, |change| change.ordinal + 1)
     }
 
     /// Time of expiry of a value committed now: its interval starts at the commit (§3.3.2.3.3).
@@ -89,7 +105,12 @@ fn event_of(delete: Delete) -> Event {
 }
 
 impl State {
-    pub(super) fn delete(&mut self, delete: Delete, changes: &mut Vec<Change>) -> Result<Outcome, ApplyError> {
+    pub(super) fn delete(
+        &mut self,
+        delete: Delete,
+        revision: u64,
+        changes: &mut Vec<Change>,
+    ) -> Result<Outcome, ApplyError> {
         let key = TopicKey::of(&delete.topic);
         let current = self.current(&key)?;
         if !delete.condition.is_met(current.value_revision()) {
@@ -98,7 +119,7 @@ impl State {
         let timestamp_us = match (delete.timestamp_us, &current) {
             (None, Current::Record(_)) => self.stamp(&current),
             (None, Current::Missing | Current::Tombstone(_)) if delete.is_publish => {
-                return Ok(self.event(event_of(delete), true, changes));
+                return Ok(self.event(event_of(delete), true, revision, changes));
             }
             (None, Current::Missing | Current::Tombstone(_)) => return Ok(Outcome::NotFound),
             (Some(timestamp_us), _) => {
@@ -111,8 +132,8 @@ impl State {
                 }
             }
         };
-        let revision = self.next_revision();
-        self.bury(&delete.topic, key, &current, revision, 0, timestamp_us)?;
+        let ordinal = self.take_ordinal(revision, changes);
+        self.bury(&delete.topic, key, &current, revision, ordinal, timestamp_us)?;
         let deletion = Deletion {
             timestamp_us,
             publisher: delete.publisher,
@@ -122,7 +143,7 @@ impl State {
         };
         changes.push(Change {
             revision,
-            ordinal: 0,
+            ordinal,
             topic: delete.topic,
             kind: ChangeKind::Delete(Box::new(deletion)),
         });
@@ -162,14 +183,14 @@ impl State {
     pub(super) fn delete_filter(
         &mut self,
         delete: DeleteFilter,
+        revision: u64,
         changes: &mut Vec<Change>,
     ) -> Result<Outcome, ApplyError> {
         let limit = delete.limit.min(DELETE_FILTER_TOPICS_MAX);
         // The scan reads a view from before the command, so deletions do not affect it.
         let view = Arc::new(self.layer.view());
         let mut scan = Scan::new(view, Selection::Filter(delete.filter), Direction::Ascending);
-        let revision = self.position.revision + 1;
-        let mut count = 0;
+        let (mut count, mut kept) = (0, 0);
         let mut more = false;
         let mut chunk = Vec::new();
         loop {
@@ -177,6 +198,10 @@ impl State {
             let wanted = (limit - count) as usize + 1;
             let rows_left = scan.next_chunk(wanted.min(CHUNK_TOPICS), CHUNK_BYTES, &mut chunk)?;
             for (topic, record) in chunk.drain(..) {
+                if delete.unchanged_since.is_some_and(|since| record.revision() > since) {
+                    kept += 1;
+                    continue;
+                }
                 if count == limit {
                     more = true;
                     break;
@@ -184,7 +209,8 @@ impl State {
                 let key = TopicKey::of(&topic);
                 let current = Current::Record(StoredRecord::of(&key, &record));
                 let timestamp_us = self.stamp(&current);
-                self.bury(&topic, key, &current, revision, count, timestamp_us)?;
+                let ordinal = self.take_ordinal(revision, changes);
+                self.bury(&topic, key, &current, revision, ordinal, timestamp_us)?;
                 let deletion = Deletion {
                     timestamp_us,
                     publisher: delete.publisher.clone(),
@@ -194,7 +220,7 @@ impl State {
                 };
                 changes.push(Change {
                     revision,
-                    ordinal: count,
+                    ordinal,
                     topic,
                     kind: ChangeKind::Delete(Box::new(deletion)),
                 });
@@ -204,12 +230,10 @@ impl State {
                 break;
             }
         }
-        if count > 0 {
-            self.position.revision = revision;
-        }
         Ok(Outcome::DeletedMany {
             revision: self.position.revision,
             count,
+            kept,
             more,
         })
     }
@@ -217,8 +241,8 @@ impl State {
 
 impl State {
     /// `retain` is that of the PUBLISH.
-    pub(super) fn event(&mut self, event: Event, retain: bool, changes: &mut Vec<Change>) -> Outcome {
-        let revision = self.next_revision();
+    pub(super) fn event(&mut self, event: Event, retain: bool, revision: u64, changes: &mut Vec<Change>) -> Outcome {
+        let ordinal = self.take_ordinal(revision, changes);
         let topic = event.topic.clone();
         let kind = ChangeKind::Event {
             event: Box::new(event),
@@ -227,7 +251,7 @@ impl State {
         };
         changes.push(Change {
             revision,
-            ordinal: 0,
+            ordinal,
             topic,
             kind,
         });

@@ -280,7 +280,11 @@ impl Message {
             subscription_ids,
             message_expiry_s,
             annotations: match (self.revision(), self.timestamp_us) {
-                (Some(revision), Some(timestamp_us)) => Some(Annotations { revision, timestamp_us }),
+                (Some(revision), Some(timestamp_us)) => Some(Annotations {
+                    revision,
+                    timestamp_us,
+                    publisher: &self.publisher,
+                }),
                 _ => None,
             },
             user_properties: &[],

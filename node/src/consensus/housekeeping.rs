@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use banyan_core::command::{EntryBuilder, Item};
 use banyan_core::limits::{
-    ASSIGN_CHUNK_MESSAGES_MAX, COMPACTION_CHUNK_TOMBSTONES_MAX, EXPIRY_CHUNK_TOPICS_MAX, SESSION_CHUNK_MAX,
-    TRIM_CHUNK_MESSAGES_MAX,
+    ASSIGN_CHUNK_MESSAGES_MAX, COMPACTION_CHUNK_TOMBSTONES_MAX, EXPIRY_CHUNK_TOPICS_MAX, RECEIPT_CHUNK_MAX,
+    SESSION_CHUNK_MAX, TRIM_CHUNK_MESSAGES_MAX,
 };
 use banyan_core::state::{Retention, State};
 use banyan_core::store::StoreError;
@@ -78,6 +78,11 @@ impl Housekeeper {
         if state.assign_due() {
             entry.push_item(&Item::Assign {
                 limit: ASSIGN_CHUNK_MESSAGES_MAX,
+            });
+        }
+        if state.next_receipt_due_us().is_some_and(|at| at <= now_us) {
+            entry.push_item(&Item::DropReceipts {
+                limit: RECEIPT_CHUNK_MAX,
             });
         }
         self.lose_nodes(&state, led_since, &mut entry);

@@ -2,7 +2,7 @@
 //!
 //! Most entries are applied under the lock: some microseconds per command. A delete by filter changes up to
 //! [`DELETE_FILTER_TOPICS_MAX`](banyan_core::limits::DELETE_FILTER_TOPICS_MAX) topics in one step, which takes longer
-//! than an election timeout. Such an entry is applied *outside* the lock ([`StateLock::lend`]), on a thread that may
+//! than an election timeout. So may a transaction. Such an entry is applied *outside* the lock ([`StateLock::lend`]), on a thread that may
 //! block:
 //!
 //! - Readers get the state from before the entry until the entry is complete.

@@ -288,7 +288,7 @@ impl SharedState {
 
     async fn apply_commands(self: &Arc<Self>, id: AppliedId, entry: Bytes) -> io::Result<()> {
         // Apply reports entries that cannot be parsed.
-        let takes_long = Entry::parse(entry.clone()).is_ok_and(|entry| entry.deletes_by_filter());
+        let takes_long = Entry::parse(entry.clone()).is_ok_and(|entry| entry.may_take_long());
         let done = if takes_long {
             let shared = Arc::clone(self);
             let work = move |state: &mut State| shared.apply_to(state, id, &entry);

@@ -157,6 +157,7 @@ async fn reads_go_on_while_very_many_topics_are_deleted() {
         filter: TopicFilter::parse("t/#").expect("a filter"),
         limit: u32::MAX,
         publisher: Bytes::new(),
+        unchanged_since: None,
     });
     let entry = entry(&[batch(sequence, [delete])]);
     store.gate.set_closed(true);

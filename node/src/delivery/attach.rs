@@ -60,6 +60,7 @@ pub fn attach(
         fence,
         replicated,
         resumed: session_present.then(|| resume::resumed(&session)),
+        ..Registered::default()
     };
     Ok(Some((driver, registered)))
 }

@@ -75,6 +75,7 @@ impl Applied {
         batch.push(&Command {
             sender: fence.map(|fence| Sender { fence, packet_id: None }),
             operation: operation.into(),
+            key: None,
         });
         let id = BatchId {
             node_id: NODE,

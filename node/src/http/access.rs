@@ -10,7 +10,7 @@ use axum::http::request::Parts;
 use axum::http::{Extensions, HeaderMap};
 use axum::middleware::Next;
 use banyan_api::problem::ProblemKind;
-use banyan_core::command::Operation;
+use banyan_core::command::{Command, Operation, RequestKey, Transaction};
 use banyan_core::security::{Action, ClusterRight};
 use banyan_core::state::Outcome;
 use banyan_core::topic::{TopicFilter, TopicName};
@@ -19,7 +19,9 @@ use super::problem::{Answer, Failure};
 use super::query::Query;
 use super::{Http, changes, cors};
 use crate::net::Peer;
-use crate::security::{Access, Credentials, Login, LoginError, Refused, Standing};
+pub(super) use crate::request::failure::sentence;
+use crate::request::{Requester, transaction};
+use crate::security::{Access, Credentials, Login, LoginError, Standing};
 
 /// What a route needs before its handler runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,6 +43,8 @@ pub(super) struct Caller {
     pub(super) access: Arc<Access>,
     /// The address of the client.
     pub(super) address: IpAddr,
+    /// The `Idempotency-Key` of the request, on routes that support it.
+    pub(super) key: Option<RequestKey>,
 }
 
 impl Deref for Caller {
@@ -60,6 +64,7 @@ impl FromRequestParts<Http> for Caller {
             http: http.clone(),
             access: access.unwrap_or_else(Access::nobody),
             address: address_of(&parts.extensions),
+            key: parts.extensions.get().copied(),
         })
     }
 }
@@ -94,8 +99,37 @@ impl Caller {
 
     /// Carries out `operation` and waits for its outcome.
     pub(super) async fn write(&self, operation: impl Into<Operation>) -> Result<Outcome, Failure> {
-        let written = self.http.service.write(&self.access, operation.into()).await;
+        self.write_with_key(operation.into(), self.key).await
+    }
+
+    /// As [`write`](Self::write), for one of several operations of a request.
+    pub(super) async fn write_with_key(
+        &self,
+        operation: Operation,
+        key: Option<RequestKey>,
+    ) -> Result<Outcome, Failure> {
+        let written = self
+            .service
+            .write(&self.access, Command::from(operation).with_key(key))
+            .await;
         written.map_err(|error| Failure::not_written(&self.access, error))
+    }
+
+    /// Carries out `transaction` and waits for its outcome.
+    pub(super) async fn transact(&self, transaction: Transaction) -> Result<Outcome, Failure> {
+        let command = Command::from(Operation::from(transaction)).with_key(self.key);
+        let committed = transaction::commit(&self.requester(), command).await;
+        committed.map_err(|error| Failure::not_written(&self.access, error))
+    }
+
+    /// The client, for requests that MQTT has too.
+    pub(super) fn requester(&self) -> Requester {
+        Requester {
+            service: self.service.clone(),
+            access: Arc::clone(&self.access),
+            publisher: self.publisher(),
+            packet_bytes_max: self.settings.packet_bytes_max,
+        }
     }
 }
 
@@ -198,37 +232,4 @@ async fn admit(http: &Http, login: &Login) -> Result<Arc<Access>, Failure> {
         };
         Failure::new(kind, sentence(&error))
     })
-}
-
-/// `text` as a sentence of a problem's detail.
-pub(super) fn sentence(text: &dyn std::fmt::Display) -> String {
-    let text = text.to_string();
-    let mut letters = text.chars();
-    let first = letters.next().into_iter().flat_map(char::to_uppercase);
-    first.chain(letters).chain(['.']).collect()
-}
-
-impl Failure {
-    /// The rules do not permit the request.
-    pub(super) fn refused(access: &Access, refused: &Refused) -> Self {
-        let detail = sentence(refused);
-        if access.is_mistaken() && matches!(refused, Refused::Ended(_)) {
-            // They were compared with the users and tokens of an older state.
-            return Self::new(
-                ProblemKind::Unavailable,
-                "The credentials must be checked again, because this node has caught up. Send the request again.",
-            );
-        }
-        if access.is_mistaken() {
-            return Self::new(ProblemKind::InvalidCredentials, sentence(&LoginError::Invalid));
-        }
-        match (access.credential(), refused) {
-            (None, _) => Self::new(
-                ProblemKind::CredentialsRequired,
-                format!("{detail} Send a token (Authorization: Bearer), or a user name with its password (Basic)."),
-            ),
-            (Some(_), Refused::Ended(_)) => Self::new(ProblemKind::InvalidCredentials, detail),
-            (Some(_), Refused::Denied(_)) => Self::new(ProblemKind::Forbidden, detail),
-        }
-    }
 }

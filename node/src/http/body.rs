@@ -18,6 +18,7 @@ use parking_lot::Mutex;
 
 use super::Http;
 use super::problem::Failure;
+use crate::request::failure::too_large;
 
 /// Largest part of an unwanted body that is read before the response is sent, so that the connection can be reused,
 /// bytes.
@@ -179,12 +180,4 @@ impl HttpBody for SharedBody {
     fn size_hint(&self) -> hyper::body::SizeHint {
         self.0.lock().body.size_hint()
     }
-}
-
-/// The error for a body, or a record made from it, that is too large.
-pub(super) fn too_large(bytes_max: usize) -> Failure {
-    Failure::new(
-        ProblemKind::PayloadTooLarge,
-        format!("Payload, topic and properties may take at most {bytes_max} bytes together."),
-    )
 }

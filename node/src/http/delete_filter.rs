@@ -3,6 +3,7 @@
 use axum::Json;
 use axum::http::{HeaderMap, Uri};
 use axum::response::IntoResponse;
+use banyan_api::list::LIMIT_DEFAULT;
 use banyan_api::write::{DELETE_FILTER_LIMIT_DEFAULT, DeleteFilterAnswer};
 use banyan_core::command::{DeleteFilter, Operation};
 use banyan_core::keyspace::Selection;
@@ -15,14 +16,18 @@ use super::access::Caller;
 use super::consistency;
 use super::problem::{Answer, Failure};
 use super::query::Query;
-use super::{not_implemented, topics};
-use crate::service::lists::Listing;
+use super::topics;
+use crate::request::require_upgrade;
+use crate::service::lists::{Listing, PAGE_BYTES_MAX};
 
 /// Deletes one topic or many. Without either parameter the request is refused.
 pub(super) async fn delete_root(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
-    let query = Query::parse(uri.query(), &["topic", "filter", "limit", "dry_run"])?;
+    let query = Query::parse(uri.query(), &["topic", "filter", "limit", "dry_run", "unchanged_since"])?;
     match (query.topic("topic")?, query.filter()?) {
-        (Some(topic), None) => match ["limit", "dry_run"].iter().find(|name| query.get(name).is_some()) {
+        (Some(topic), None) => match ["limit", "dry_run", "unchanged_since"]
+            .iter()
+            .find(|name| query.get(name).is_some())
+        {
             Some(name) => Err(Failure::parameter(name, "can only be used with filter=.")),
             None => topics::delete(&http, topic, &headers).await,
         },
@@ -39,7 +44,6 @@ pub(super) async fn delete_root(http: Caller, uri: Uri, headers: HeaderMap) -> A
 }
 
 async fn delete(http: &Caller, filter: TopicFilter, query: &Query, headers: &HeaderMap) -> Answer {
-    not_implemented::refuse_idempotency_key(headers)?;
     for name in ["if-match", "if-none-match", "banyan-timestamp"] {
         if headers.contains_key(name) {
             return Err(Failure::header(
@@ -55,20 +59,31 @@ async fn delete(http: &Caller, filter: TopicFilter, query: &Query, headers: &Hea
             format_args!("write a number from 1 to {DELETE_FILTER_TOPICS_MAX}."),
         ));
     }
+    let unchanged_since = query.number("unchanged_since")?;
     let delete = DeleteFilter {
         filter: filter.clone(),
         limit,
+        unchanged_since,
         publisher: http.publisher(),
     };
     let operation = Operation::DeleteFilter(delete);
     if query.flag("dry_run", false)? {
         http.judge(&operation)?;
-        return dry_run(http, filter, limit, query).await;
+        return dry_run(http, filter, limit, unchanged_since, query).await;
+    }
+    if unchanged_since.is_some() {
+        require_upgrade(&http.service, "unchanged_since").await?;
     }
     match http.write(operation).await? {
-        Outcome::DeletedMany { revision, count, more } => Ok(Json(DeleteFilterAnswer {
+        Outcome::DeletedMany {
+            revision,
+            count,
+            kept,
+            more,
+        } => Ok(Json(DeleteFilterAnswer {
             revision,
             deleted: u64::from(count),
+            kept: unchanged_since.and(Some(kept)),
             more,
         })
         .into_response()),
@@ -77,18 +92,40 @@ async fn delete(http: &Caller, filter: TopicFilter, query: &Query, headers: &Hea
 }
 
 /// Counts the topics that would be deleted.
-async fn dry_run(http: &Caller, filter: TopicFilter, limit: u32, query: &Query) -> Answer {
+async fn dry_run(
+    http: &Caller,
+    filter: TopicFilter,
+    limit: u32,
+    unchanged_since: Option<u64>,
+    query: &Query,
+) -> Answer {
     let read = consistency::read(http, query).await?;
     let listing = Listing {
         selection: Selection::Filter(filter),
         direction: Direction::Ascending,
         values: false,
     };
-    let matching = http.service.list(&http.access, read.view.clone(), listing);
-    let (deleted, more) = matching.count(u64::from(limit)).await?;
+    let mut matching = http.service.list(&http.access, read.view.clone(), listing);
+    let (mut deleted, mut kept) = (0, 0);
+    let more = 'count: loop {
+        let page = matching.next(LIMIT_DEFAULT, PAGE_BYTES_MAX).await?;
+        for (_, record) in &page.rows {
+            if unchanged_since.is_some_and(|since| record.revision() > since) {
+                kept += 1;
+            } else if deleted == u64::from(limit) {
+                break 'count true;
+            } else {
+                deleted += 1;
+            }
+        }
+        if !page.more {
+            break false;
+        }
+    };
     Ok(Json(DeleteFilterAnswer {
         revision: read.view.revision,
         deleted,
+        kept: unchanged_since.and(Some(kept)),
         more,
     })
     .into_response())

@@ -27,7 +27,7 @@ const BANYAN_USER_PROPERTY: HeaderName = HeaderName::from_static("banyan-user-pr
 const BANYAN_PUBLISHER: HeaderName = HeaderName::from_static("banyan-publisher");
 
 /// The value of a header that may occur only once, as UTF-8.
-fn single<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a str>, Failure> {
+pub(super) fn single<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a str>, Failure> {
     let mut values = headers.get_all(name).iter();
     let Some(value) = values.next() else { return Ok(None) };
     if values.next().is_some() {

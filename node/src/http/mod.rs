@@ -8,7 +8,9 @@
 //! | `topics` | one topic: GET, HEAD, PUT, DELETE |
 //! | `list` | lists by filter, prefix and range; counting; delete by filter in `delete_filter` |
 //! | `children` | the next level below a topic |
-//! | `patch`, `merge_patch` | changes of members of a JSON value |
+//! | `patch`, `transactions` | changes of members of a JSON value; several reads and writes at one revision |
+//! | `defaults` | expiry for a subtree |
+//! | `idempotency` | writes that are safe to repeat |
 //! | `node_topics` | topics beneath `$SYS` |
 //! | `ndjson` | lists as a stream in constant memory |
 //! | `changes`, `feed` | the change feed, by page and as a stream |
@@ -41,16 +43,17 @@ mod cluster;
 mod conditions;
 mod consistency;
 mod cors;
+mod defaults;
 mod delete_filter;
 mod drain;
 mod fallback;
 mod feed;
 mod headers;
 mod health;
+mod idempotency;
 mod linger;
 mod list;
 mod members;
-mod merge_patch;
 mod metrics;
 mod ndjson;
 mod node_topics;
@@ -67,6 +70,7 @@ mod sessions;
 mod snapshot;
 mod stream;
 mod topics;
+mod transactions;
 mod websocket;
 
 use std::sync::Arc;

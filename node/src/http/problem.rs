@@ -4,31 +4,19 @@ use axum::http::header::{ACCEPT_ENCODING, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENT
 use axum::http::{HeaderValue, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use banyan_api::PROBLEM_JSON;
-use banyan_api::problem::{Problem, ProblemKind};
-use banyan_core::state::Outcome;
-use banyan_core::store::StoreError;
-use banyan_core::topic::{TopicFilterError, TopicNameError};
+use banyan_api::problem::ProblemKind;
 
-use crate::security::Access;
+pub(super) use crate::request::failure::{Failure, topic_not_found};
+use crate::service::ReadError;
 use crate::service::lists::ListError;
-use crate::service::{ProposeError, ReadError};
 
 /// Suggested delay before a retry, seconds: by then an election is over.
 const RETRY_AFTER_S: &str = "1";
-
-/// Why a request was not served.
-#[derive(Debug)]
-pub(super) struct Failure(Box<Problem>);
 
 /// What handlers return.
 pub(super) type Answer = Result<Response, Failure>;
 
 impl Failure {
-    /// A problem of `kind`; `detail` says how to correct the request.
-    pub(super) fn new(kind: ProblemKind, detail: impl Into<String>) -> Self {
-        Self(Box::new(Problem::new(kind, detail)))
-    }
-
     /// An invalid query parameter.
     pub(super) fn parameter(name: &str, detail: impl std::fmt::Display) -> Self {
         Self::new(ProblemKind::InvalidParameter, format!("Parameter {name}: {detail}"))
@@ -54,54 +42,6 @@ impl Failure {
     pub(super) fn is_caused_by_node(&self) -> bool {
         self.0.status >= 500 || self.0.status == StatusCode::TOO_MANY_REQUESTS.as_u16()
     }
-
-    /// The problem itself, for a response that contains several.
-    pub(super) fn into_problem(self) -> Problem {
-        *self.0
-    }
-
-    /// The request had no effect and can be repeated.
-    pub(super) fn unavailable(reason: &str) -> Self {
-        Self::new(ProblemKind::Unavailable, reason)
-    }
-
-    /// The error for an outcome other than success.
-    pub(super) fn of_outcome(outcome: &Outcome) -> Self {
-        match *outcome {
-            Outcome::ConditionFailed { current } => {
-                let detail = if current == 0 {
-                    "The topic does not exist. To create it, send If-None-Match: * or no condition.".to_owned()
-                } else {
-                    format!("The topic is at revision {current}. Read it again, then retry with that revision.")
-                };
-                let mut failure = Self::new(ProblemKind::ConditionFailed, detail);
-                failure.0.current_revision = Some(current);
-                failure
-            }
-            Outcome::TimestampAhead { ahead_us } => Self::new(
-                ProblemKind::TimestampAhead,
-                format!(
-                    "The timestamp is {} s ahead of the cluster's clock; at most {} s are allowed. Correct the \
-                     sender's clock, or omit Banyan-Timestamp.",
-                    banyan_api::timestamp::format_us(ahead_us),
-                    banyan_api::timestamp::format_us(banyan_core::limits::TIMESTAMP_AHEAD_MAX_US),
-                ),
-            ),
-            Outcome::NotFound => topic_not_found(),
-            Outcome::TooLate => {
-                Self::unavailable("The write was not committed in time and was dropped. Send it again.")
-            }
-            _ => Self::new(ProblemKind::Internal, "The write returned an unexpected outcome."),
-        }
-    }
-}
-
-/// The topic does not exist.
-pub(super) fn topic_not_found() -> Failure {
-    Failure::new(
-        ProblemKind::TopicNotFound,
-        "Topics below it may exist: list them with prefix=.",
-    )
 }
 
 /// The client has no session.
@@ -112,42 +52,12 @@ pub(super) fn session_not_found() -> Failure {
     )
 }
 
-impl Failure {
-    /// The write of a client with `access` has no outcome.
-    pub(super) fn not_written(access: &Access, error: ProposeError) -> Self {
-        match error {
-            ProposeError::Refused(refused) => Self::refused(access, &refused),
-            ProposeError::Unavailable(reason) => {
-                Self::unavailable(&format!("{reason}. Nothing was written; try again."))
-            }
-            ProposeError::Full(reason) => Self::new(
-                ProblemKind::InsufficientStorage,
-                format!("{reason}. Nothing was written. Only deletes are accepted until there is free space."),
-            ),
-            ProposeError::Unknown(reason) => Self::new(
-                ProblemKind::OutcomeUnknown,
-                format!("{reason}. The write may or may not take effect; read the topic before you write again."),
-            ),
-        }
-    }
-}
-
 impl From<ReadError> for Failure {
     fn from(error: ReadError) -> Self {
         let ReadError::Unavailable(reason) = error;
         Self::unavailable(&format!(
             "{reason}. Try again, or read the state of this node with consistency=local."
         ))
-    }
-}
-
-impl From<StoreError> for Failure {
-    fn from(error: StoreError) -> Self {
-        tracing::error!(%error, "cannot read storage for an HTTP request");
-        Self::new(
-            ProblemKind::Internal,
-            "The node cannot read its storage. Use another node.",
-        )
     }
 }
 
@@ -180,23 +90,10 @@ impl From<ListError> for Failure {
     }
 }
 
-impl From<TopicNameError> for Failure {
-    fn from(error: TopicNameError) -> Self {
-        Self::new(ProblemKind::InvalidTopic, error.to_string())
-    }
-}
-
-impl From<TopicFilterError> for Failure {
-    fn from(error: TopicFilterError) -> Self {
-        Self::new(ProblemKind::InvalidFilter, error.to_string())
-    }
-}
-
 impl IntoResponse for Failure {
     fn into_response(self) -> Response {
         let status = StatusCode::from_u16(self.0.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        let body = serde_json::to_vec(&self.0).unwrap_or_default();
-        let mut response = (status, body).into_response();
+        let mut response = (status, self.to_json()).into_response();
         response
             .headers_mut()
             .insert(CONTENT_TYPE, HeaderValue::from_static(PROBLEM_JSON));
@@ -247,7 +144,11 @@ pub(super) fn method_not_allowed(method: &Method, uri: &Uri) -> Failure {
 
 #[cfg(test)]
 mod tests {
+    use banyan_core::state::Outcome;
+
     use super::*;
+    use crate::security::Access;
+    use crate::service::ProposeError;
 
     #[test]
     fn what_may_have_happened_is_told_from_what_cannot_have() {

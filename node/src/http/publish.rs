@@ -4,129 +4,83 @@ use axum::Json;
 use axum::body::Body;
 use axum::http::{HeaderMap, Uri};
 use axum::response::IntoResponse;
-use banyan_api::problem::{Problem, ProblemKind};
-use banyan_api::publish::{EVENTS_MAX, Properties, Publish, PublishAnswer};
-use banyan_api::record::{decode_base64, within_bounds};
-use banyan_core::command::{Condition, Delete, Event, Operation, Put};
-use banyan_core::metadata::{Metadata, MetadataBuilder};
+use banyan_api::publish::{EVENTS_MAX, Publish, PublishAnswer, PublishResult};
+use banyan_core::command::{Operation, RequestKey, Transaction};
 use banyan_core::state::Outcome;
-use banyan_core::topic::TopicName;
-use bytes::Bytes;
 use futures_util::future::join_all;
-use serde::Serialize;
 
 use super::access::Caller;
+use super::body;
 use super::problem::{Answer, Failure};
 use super::query::Query;
-use super::topics::{refuse_reserved, refuse_too_large};
-use super::{body, not_implemented};
-
-/// The result of one message in an array: the same as the response to that message alone.
-#[derive(Serialize)]
-#[serde(untagged)]
-enum OneOfMany {
-    Answer(PublishAnswer),
-    Problem(Problem),
-}
+use crate::request::{json_text, key, message};
 
 /// Publishes. If a message in an array fails, its result is a problem; the status is 200 nevertheless.
 pub(super) async fn post(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
     Query::parse(uri.query(), &[])?;
-    not_implemented::refuse_idempotency_key(&headers)?;
     let body = body::read(&http, &headers, body).await?;
-    let invalid = |detail: String| Failure::new(ProblemKind::InvalidBody, detail);
-    let text = std::str::from_utf8(&body).map_err(|_| invalid("The body is not UTF-8.".to_owned()))?;
-    if !within_bounds(text) {
-        return Err(invalid(
-            "The body is nested too deeply or contains a number that is too long.".to_owned(),
-        ));
-    }
+    let text = json_text(&body)?;
     if !text.trim_start().starts_with('[') {
-        let message = serde_json::from_str(text).map_err(|error| invalid(format!("Invalid message: {error}.")))?;
-        return Ok(Json(publish(&http, message).await?).into_response());
+        let message =
+            serde_json::from_str(text).map_err(|error| Failure::body(format!("Invalid message: {error}.")))?;
+        return Ok(Json(publish(&http, &message, http.key).await?).into_response());
     }
     let messages: Vec<Publish> =
-        serde_json::from_str(text).map_err(|error| invalid(format!("Invalid array of messages: {error}.")))?;
+        serde_json::from_str(text).map_err(|error| Failure::body(format!("Invalid array of messages: {error}.")))?;
     if messages.len() > EVENTS_MAX {
-        return Err(invalid(format!("A request may contain at most {EVENTS_MAX} messages.")));
+        return Err(Failure::body(format!(
+            "A request may contain at most {EVENTS_MAX} messages."
+        )));
+    }
+    if http.key.is_some() {
+        claim_key(&http, &messages).await?;
     }
     // The futures are polled in order, and each proposes its command when first polled: so this node orders the
     // messages as in the array.
-    let answers = join_all(messages.into_iter().map(|message| publish(&http, message))).await;
-    let answers: Vec<OneOfMany> = answers
+    let key_of = |index| http.key.map(|whole| key::of_part(whole, index));
+    let answers = join_all(
+        (0..)
+            .zip(&messages)
+            .map(|(index, message)| publish(&http, message, key_of(index))),
+    )
+    .await;
+    let problem = |failure: Failure| PublishResult::Problem(failure.into_problem());
+    let results = answers
         .into_iter()
-        .map(|answer| answer.map_or_else(|failure| OneOfMany::Problem(failure.into_problem()), OneOfMany::Answer))
-        .collect();
-    Ok(Json(answers).into_response())
+        .map(|answer| answer.map_or_else(problem, PublishResult::Answer));
+    Ok(Json(results.collect::<Vec<_>>()).into_response())
 }
 
-async fn publish(http: &Caller, message: Publish) -> Result<PublishAnswer, Failure> {
-    let topic = TopicName::parse(&message.topic)?;
-    refuse_reserved(&topic)?;
-    let invalid = |detail: String| Failure::new(ProblemKind::InvalidBody, detail);
-    if message.qos > 1 {
-        return Err(invalid("qos must be 0 or 1.".to_owned()));
+/// Stores a receipt for the whole array, so that no part of another request with the same key takes effect. A client that may
+/// publish none of the messages stores nothing.
+async fn claim_key(http: &Caller, messages: &[Publish]) -> Result<(), Failure> {
+    let requester = http.requester();
+    let mut operations = messages
+        .iter()
+        .flat_map(|message| message::operation(&requester, message));
+    if !operations.any(|operation| http.judge(&operation).is_ok()) {
+        return Ok(());
     }
-    let payload = message
-        .payload
-        .to_bytes()
-        .map_err(|error| invalid(format!("{error}.")))?;
-    let payload = Bytes::from(payload);
-    let metadata = metadata(&message.properties)?;
-    refuse_too_large(http, &topic, &metadata, &payload)?;
-    let (qos, expiry_s) = (message.qos, message.properties.message_expiry_s);
-    let timestamp_us = message.timestamp_us;
-    let condition = if message.if_absent {
-        Condition::Absent
-    } else {
-        Condition::None
-    };
-    if !message.retain && (message.if_absent || timestamp_us.is_some()) {
-        return Err(invalid(
-            "if_absent and timestamp_us apply to values; add \"retain\":true.".to_owned(),
-        ));
+    match http.transact(Transaction::default()).await? {
+        Outcome::Transacted(_) => Ok(()),
+        other => Err(Failure::of_outcome(&other)),
     }
-    let operation = match (message.retain, payload.is_empty()) {
-        (false, _) => {
-            let event = Event {
-                topic,
-                payload,
-                metadata,
-                publisher: http.publisher(),
-                qos,
-                expiry_s,
-            };
-            if qos == 0 {
-                let published = http.service.publish_event(&http.access, event);
-                published.map_err(|refused| Failure::refused(&http.access, &refused))?;
-                return Ok(PublishAnswer {
-                    revision: None,
-                    superseded_by: None,
-                });
-            }
-            Operation::Event(event)
+}
+
+async fn publish(http: &Caller, message: &Publish, key: Option<RequestKey>) -> Result<PublishAnswer, Failure> {
+    let operation = match message::operation(&http.requester(), message)? {
+        // A key needs the log.
+        Operation::Event(event) if event.qos == 0 && key.is_none() => {
+            let published = http.service.publish_event(&http.access, event);
+            published.map_err(|refused| Failure::refused(&http.access, &refused))?;
+            return Ok(PublishAnswer {
+                revision: None,
+                superseded_by: None,
+            });
         }
-        (true, true) => Operation::Delete(Delete {
-            topic,
-            publisher: http.publisher(),
-            timestamp_us,
-            condition,
-            metadata,
-            qos,
-            is_publish: true,
-        }),
-        (true, false) => Operation::Put(Put {
-            topic,
-            payload,
-            metadata,
-            publisher: http.publisher(),
-            timestamp_us,
-            expiry_s,
-            condition,
-            qos,
-        }),
+        operation => operation,
     };
-    match http.write(operation).await? {
+    match http.write_with_key(operation, key).await? {
         Outcome::Published { revision }
         | Outcome::Applied { revision, .. }
         | Outcome::Unchanged { revision }
@@ -145,29 +99,4 @@ async fn publish(http: &Caller, message: Publish) -> Result<PublishAnswer, Failu
         }),
         other => Err(Failure::of_outcome(&other)),
     }
-}
-
-fn metadata(properties: &Properties) -> Result<Metadata, Failure> {
-    let invalid = |detail: String| Failure::new(ProblemKind::InvalidBody, detail);
-    let mut builder = MetadataBuilder::new();
-    if let Some(format) = properties.payload_format {
-        builder.payload_format(format);
-    }
-    if let Some(content_type) = &properties.content_type {
-        builder.content_type(content_type);
-    }
-    if let Some(topic) = &properties.response_topic {
-        builder.response_topic(topic);
-    }
-    if let Some(text) = &properties.correlation_data_base64 {
-        let data =
-            decode_base64(text).map_err(|_| invalid("correlation_data_base64 is not valid base64.".to_owned()))?;
-        builder.correlation_data(&data);
-    }
-    for (name, value) in &properties.user_properties {
-        builder.user_property(name, value);
-    }
-    builder
-        .build()
-        .map_err(|error| invalid(format!("properties: {error}.")))
 }

@@ -65,7 +65,11 @@ fn table() -> Vec<Route> {
         route(PATCH, "/v1/topics/{*topic}", Needs::ByHandler, patch::by_path),
         route(GET, changes::PATH, Needs::ByHandler, changes::get),
         route(POST, "/v1/publish", Needs::ByHandler, publish::post),
-        route(POST, "/v1/transactions", ADMIN, not_implemented::route),
+        route(POST, "/v1/transactions", Needs::ByHandler, super::transactions::post),
+        route(GET, "/v1/defaults", ADMIN, super::defaults::list),
+        route(GET, "/v1/defaults/{*topic}", ADMIN, super::defaults::get),
+        route(PUT, "/v1/defaults/{*topic}", ADMIN, super::defaults::put),
+        route(DELETE, "/v1/defaults/{*topic}", ADMIN, super::defaults::delete),
         route(GET, "/v1/children", Needs::ByHandler, children::get_root),
         route(GET, "/v1/children/{*topic}", Needs::ByHandler, children::get_by_path),
         route(GET, "/v1/security", Needs::Security, security::status),
@@ -170,7 +174,13 @@ pub fn routes() -> impl Iterator<Item = (Method, &'static str)> {
 /// The router of all routes.
 pub(super) fn router(http: &Http) -> Router<Http> {
     let mut paths: Vec<(&'static str, MethodRouter<Http>)> = Vec::new();
-    for route in table() {
+    for mut route in table() {
+        let of_data = ["/v1/topics", "/v1/publish", "/v1/transactions", "/v1/defaults"];
+        if route.methods != GET && of_data.iter().any(|path| route.path.starts_with(path)) {
+            route.handler = route
+                .handler
+                .route_layer(from_fn_with_state(http.clone(), super::idempotency::attach_key));
+        }
         let judge = from_fn_with_state((http.clone(), route.needs), authorize);
         let handler = match route.has_tags {
             true => route.handler.route_layer(judge),

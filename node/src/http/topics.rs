@@ -7,7 +7,7 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use banyan_api::RECORD_JSON;
 use banyan_api::problem::ProblemKind;
-use banyan_api::write::{DeleteAnswer, PutAnswer};
+use banyan_api::write::{BlindAnswer, DeleteAnswer, PutAnswer};
 use banyan_core::command::{Delete, Put};
 use banyan_core::metadata::Metadata;
 use banyan_core::security::Action;
@@ -19,17 +19,14 @@ use super::access::Caller;
 use super::conditions::{self, Verdict, View};
 use super::problem::{Answer, Failure};
 use super::query::{self, Query};
-use super::{Http, body, consistency, headers, node_topics, not_implemented, problem, render};
+use super::{body, consistency, headers, node_topics, problem, render};
+use crate::request::message::{refuse_reserved, refuse_too_large};
 
 /// The path in front of the topic.
 pub(super) const PATH_PREFIX: &str = "/v1/topics/";
 
 /// Parameters for reading one topic, in addition to `topic`.
 const READ_PARAMETERS: &[&str] = &["view", "consistency", "at_least"];
-
-/// Largest size of a PUBLISH without topic, metadata and payload, bytes: fixed header, topic length, packet identifier,
-/// property length, message expiry, and the properties that a delivery adds.
-const PUBLISH_OVERHEAD_BYTES_MAX: usize = 128;
 
 pub(super) async fn get_by_path(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
     let query = Query::parse(uri.query(), READ_PARAMETERS)?;
@@ -60,17 +57,6 @@ pub(super) fn topic_of_path(uri: &Uri, prefix: &str) -> Result<TopicName, Failur
     let decoded =
         query::percent_decode(raw).ok_or_else(|| Failure::new(ProblemKind::InvalidTopic, query::NOT_DECODABLE))?;
     Ok(TopicName::from_utf8(Bytes::from(decoded))?)
-}
-
-/// Refuses topics that only the cluster may write.
-pub(super) fn refuse_reserved(topic: &TopicName) -> Result<(), Failure> {
-    if topic.is_reserved() {
-        return Err(Failure::new(
-            ProblemKind::ReservedTopic,
-            "Topics that begin with $ are read-only. Use another name.",
-        ));
-    }
-    Ok(())
 }
 
 /// Returns the record in the requested view.
@@ -128,7 +114,7 @@ fn accepts_record(headers: &HeaderMap) -> bool {
 async fn put(http: &Caller, topic: TopicName, request: &HeaderMap, body: Body) -> Answer {
     refuse_reserved(&topic)?;
     http.require(Action::Put, &topic)?;
-    not_implemented::refuse_idempotency_key(request)?;
+
     // RFC 9110 §14.5: storing a part as the whole would lose the rest.
     if request.contains_key(CONTENT_RANGE) {
         return Err(Failure::header(
@@ -147,7 +133,7 @@ async fn put(http: &Caller, topic: TopicName, request: &HeaderMap, body: Body) -
             "The body is empty. Send at least one byte, or DELETE the topic.",
         ));
     }
-    refuse_too_large(http, &topic, &metadata, &payload)?;
+    refuse_too_large(&http.requester(), &topic, &metadata, &payload)?;
     let put = Put {
         topic,
         payload,
@@ -193,28 +179,14 @@ pub(super) fn applied(status: StatusCode, revision: u64) -> Response {
 
 /// The answer to a writer that may not read the topic: the same whatever it held.
 fn blind_answer(revision: u64) -> Response {
-    Json(serde_json::json!({ "revision": revision })).into_response()
-}
-
-/// Refuses a record that could not be delivered as one packet.
-pub(super) fn refuse_too_large(
-    http: &Http,
-    topic: &TopicName,
-    metadata: &Metadata,
-    payload: &Bytes,
-) -> Result<(), Failure> {
-    let bytes_max = (http.settings.packet_bytes_max as usize).saturating_sub(PUBLISH_OVERHEAD_BYTES_MAX);
-    if topic.len() + metadata.as_bytes().len() + payload.len() > bytes_max {
-        return Err(body::too_large(bytes_max));
-    }
-    Ok(())
+    Json(BlindAnswer { revision }).into_response()
 }
 
 /// Deletes a topic.
 pub(super) async fn delete(http: &Caller, topic: TopicName, request: &HeaderMap) -> Answer {
     refuse_reserved(&topic)?;
     http.require(Action::Delete, &topic)?;
-    not_implemented::refuse_idempotency_key(request)?;
+
     let delete = Delete {
         condition: conditions::of_write(http, &topic, request).await?,
         topic,

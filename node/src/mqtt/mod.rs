@@ -8,6 +8,8 @@
 //! | `requests` | its requests to the cluster, from CONNECT to its end |
 //! | `held` | CONNECTs that wait for a leader |
 //! | `subscribe` | SUBSCRIBE and UNSUBSCRIBE |
+//! | `transaction` | requests to `$db/txn` and their answers |
+//! | `write_id` | messages that count once, however often they are sent |
 //! | `buffers` | read and write buffers, allocated only while they contain data |
 //! | `large_packets` | memory limit for large incoming packets |
 //! | `refusals` | log lines about packets and filters refused because of settings |
@@ -20,6 +22,8 @@ mod refusals;
 mod requests;
 mod subscribe;
 mod task;
+mod transaction;
+mod write_id;
 
 use std::sync::Arc;
 use std::time::Duration;

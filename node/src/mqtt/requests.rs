@@ -12,9 +12,9 @@ use banyan_core::state::Outcome;
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use super::buffers;
 use super::held::Admitted;
 use super::task::Task;
+use super::{buffers, write_id};
 use crate::security::{Credentials, Ended, Login, LoginError, Refused};
 use crate::service::{Completion, Connecting, ProposeError, Reply, RequestId};
 
@@ -42,8 +42,10 @@ impl Task {
                 Effect::Renew(token) => self.renew(token),
                 Effect::Propose { token, command } => {
                     let completion = Completion::connection(&self.answers, RequestId::Packet(token));
-                    self.service.propose(&self.access, command, completion);
+                    let key = write_id::of_write(&self.service, &self.access, &command.operation);
+                    self.service.propose(&self.access, command.with_key(key), completion);
                 }
+                Effect::Transact { token, sender, request } => self.begin_transaction(token, sender, *request),
                 Effect::PublishEvent(event) => self.publish_event(event),
                 Effect::Subscribe(request) => {
                     let filters = request.subscriptions.iter().map(|new| &new.filter);
@@ -95,6 +97,7 @@ impl Task {
         let command = Command {
             sender: fence.map(|fence| Sender { fence, packet_id: None }),
             operation,
+            key: None,
         };
         let number = self.asked_count;
         self.asked_count += 1;
@@ -319,7 +322,11 @@ impl Task {
         let attached = attached.map_err(|error| io::Error::other(error.to_string()))?;
         Ok(attached.map(|(driver, registered)| {
             self.driver = Some(Box::new(driver));
-            registered
+            Registered {
+                cluster_id: self.service.cluster_id(),
+                time_us: self.service.log_time_us(),
+                ..registered
+            }
         }))
     }
 

@@ -18,7 +18,7 @@ use banyan_core::mqtt::packet::QoS;
 use banyan_core::mqtt::reason::ReasonCode;
 use bytes::BytesMut;
 use futures_util::StreamExt;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, OptionFuture};
 use futures_util::stream::FuturesUnordered;
 use tokio::io::{AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::time::Instant;
@@ -29,6 +29,7 @@ use super::buffers;
 use super::held::Held;
 use super::large_packets::Reservation;
 use super::requests::SessionRequest;
+use super::transaction::RunningTransaction;
 use crate::net::{BoxStream, MessageTooLarge, Peer};
 use crate::security::{Access, Standing};
 use crate::service::clients::{Driver, LOST};
@@ -77,6 +78,7 @@ pub async fn run(
         settings,
         start: Instant::now(),
         held: None,
+        transaction: None,
         driver: None,
         read: BytesMut::new(),
         large_packet: Reservation::None,
@@ -110,6 +112,8 @@ pub(super) struct Task {
     start: Instant,
     /// A CONNECT that waits for a leader, or the check of credentials.
     pub(super) held: Option<Held>,
+    /// The transaction in progress.
+    pub(super) transaction: Option<RunningTransaction>,
     /// Sends messages to the client, from CONNACK until the connection is known to end.
     pub(super) driver: Option<Box<Driver>>,
     read: BytesMut,
@@ -217,6 +221,10 @@ impl Task {
                 }
                 (authenticated, decided) = wait_held => {
                     self.decided(authenticated, decided);
+                    self.take_bytes();
+                }
+                Some((token, ended)) = OptionFuture::from(self.transaction.as_mut()) => {
+                    self.end_transaction(token, ended);
                     self.take_bytes();
                 }
                 () = wait_outbox => {}

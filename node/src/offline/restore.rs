@@ -123,9 +123,9 @@ impl Restore<'_> {
     fn takes(&self, key: &Bytes) -> bool {
         let Some(prefix) = self.prefix else { return true };
         match KeyKind::of_key(key) {
-            Some(KeyKind::Topic | KeyKind::Tombstone) => {
+            Some(KeyKind::Topic | KeyKind::Tombstone | KeyKind::Defaults) => {
                 let (lower, upper) = subtree_range(prefix);
-                // Keys of topics and tombstones differ only in their kind.
+                // These keys differ only in their kind.
                 key[1..] >= lower[1..] && key[1..] < upper[1..]
             }
             _ => false,

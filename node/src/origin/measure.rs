@@ -45,6 +45,8 @@ impl CommandSource {
             | Operation::DeleteFilter(_)
             | Operation::Event(_)
             | Operation::Blind(_)
+            | Operation::Transaction(_)
+            | Operation::SetDefaults(_)
             | Operation::Security(_) => match completion.is_for_connection() {
                 true => Self::Mqtt,
                 false => Self::Http,
@@ -104,6 +106,12 @@ impl CommandResult {
                 | Outcome::NotFound
                 | Outcome::SecurityRefused(_)
                 | Outcome::NotOwner
+                | Outcome::Aborted { .. }
+                | Outcome::TooCostly
+                | Outcome::Deferred
+                | Outcome::KeyReused
+                | Outcome::TooManyKeys
+                | Outcome::TooManyDefaults
                 | Outcome::Fenced
                 | Outcome::TooLate,
             )
@@ -310,6 +318,8 @@ pub(super) fn describe(operation: &Operation) -> (&'static str, String) {
         Operation::CaughtUp(_) => ("caught up", String::new()),
         Operation::Kick(kick) => ("kick", client(&kick.client_id)),
         Operation::Security(_) => ("security", String::new()),
+        Operation::Transaction(transaction) => ("transaction", format!("{} operations", transaction.steps().count())),
+        Operation::SetDefaults(set) => ("set defaults", set.topic.to_string()),
         Operation::Blind(operation) => describe(operation),
     }
 }

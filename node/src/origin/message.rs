@@ -65,10 +65,15 @@ pub fn command_bytes(command: &Command) -> usize {
     const FIXED_BYTES: usize = 64;
     const PART_BYTES: usize = 64;
     let held = match &command.operation {
-        Operation::Put(put) => put.topic.len() + put.payload.len() + put.metadata.as_bytes().len(),
-        Operation::Delete(delete) => delete.topic.len() + delete.metadata.as_bytes().len(),
-        Operation::DeleteFilter(delete) => delete.filter.as_str().len(),
-        Operation::Event(event) => event.topic.len() + event.payload.len() + event.metadata.as_bytes().len(),
+        write @ (Operation::Put(_)
+        | Operation::Delete(_)
+        | Operation::DeleteFilter(_)
+        | Operation::Event(_)
+        | Operation::Blind(_)) => write.written_bytes(),
+        Operation::Transaction(transaction) => {
+            transaction.content_bytes() + (transaction.tests.len() + transaction.steps().count()) * PART_BYTES
+        }
+        Operation::SetDefaults(set) => set.topic.len(),
         Operation::Connect(connect) => connect.client_id.len() + connect.will.as_ref().map_or(0, Will::content_bytes),
         Operation::Subscribe(subscribe) => {
             let filters = subscribe.subscriptions.iter().map(|subscription| &subscription.filter);
@@ -82,7 +87,6 @@ pub fn command_bytes(command: &Command) -> usize {
             (progress.settled.len() + progress.sent.len() + progress.replayed.len()) * PART_BYTES
         }
         Operation::CaughtUp(caught_up) => caught_up.fences.len() * 8,
-        Operation::Blind(operation) => return command_bytes(&Command::from(Operation::clone(operation))),
         // At most some hundred rules.
         Operation::Security(_) => 16 * 1024,
         Operation::Disconnect(_) | Operation::Release(_) | Operation::Kick(_) => 0,

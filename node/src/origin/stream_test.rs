@@ -298,6 +298,7 @@ fn sent_by(fence: u64, operation: Operation, deadline: Instant) -> (Queued, ones
     queued.command = Command {
         sender: Some(Sender { fence, packet_id: None }),
         operation,
+        key: None,
     };
     (queued, reply)
 }

@@ -240,6 +240,7 @@ impl Registry {
             let command = Command {
                 sender: Some(Sender { fence, packet_id: None }),
                 operation: Operation::Disconnect(disconnect),
+                key: None,
             };
             departures.under_way.insert(fence, disconnect);
             origin.propose(command, Completion::connection(answers, RequestId::Session(fence)));

@@ -103,7 +103,7 @@ fn connection_stays_open_after_refused_short_body() {
         ("PUT /v1/topics/%00", 400),
         ("PUT /v1/nowhere", 404),
         ("POST /v1/topics/t", 405),
-        ("POST /v1/transactions", 501),
+        ("PUT /v1/topics/$SYS/x", 403),
     ];
     for (line, _) in refused {
         let length = body.len();
@@ -122,5 +122,5 @@ fn connection_stays_open_after_refused_short_body() {
         .match_indices("HTTP/1.1 ")
         .map(|(at, name)| responses[at + name.len()..][..3].parse::<u16>().unwrap())
         .collect();
-    assert_eq!(statuses, [400, 404, 405, 501, 200]);
+    assert_eq!(statuses, [400, 404, 405, 403, 200]);
 }

@@ -102,7 +102,7 @@ fn invalid_writes_are_refused() {
     put("/v1/topics/t", &[("Banyan-Timestamp", "99999999999")], b"x").is_problem(422, "timestamp-ahead");
     put("/v1/topics/t", &[("Content-Encoding", "gzip")], b"x").is_problem(415, "unsupported-media-type");
     put("/v1/topics/t", &[("Content-Range", "bytes 0-0/10")], b"x").is_problem(400, "invalid-header");
-    put("/v1/topics/t", &[("Idempotency-Key", "1")], b"x").is_problem(501, "not-implemented");
+
     put("/v1/topics/t?dry_run=true", &[], b"x").is_problem(400, "invalid-parameter");
     put("/v1/topics", &[], b"x").is_problem(400, "invalid-parameter");
     let long = "x".repeat(17 * 1024);

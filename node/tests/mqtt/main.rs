@@ -8,6 +8,7 @@
 //! | [`promise`] | the state at one revision R, then every change: under load, with overlaps, with slow readers |
 //! | [`resume`] | `since`, `marker`, `consistency`, expired snapshots |
 //! | [`conditions`] | `if-*`, timestamps, annotations |
+//! | [`transactions`] | `$db/txn`, `write-id` |
 //! | [`expiry`] | Message Expiry Interval |
 //! | [`lifecycle`] | how connections end |
 //! | [`quorum`] | what is served without a quorum |
@@ -36,3 +37,4 @@ mod retained;
 mod slow;
 mod slow_disk;
 mod subscriptions;
+mod transactions;

@@ -38,6 +38,7 @@ mod sessions;
 mod shadow;
 mod switch;
 mod tap;
+mod transactions;
 mod vouched;
 
 use banyan_testing::client::ConnectOptions;

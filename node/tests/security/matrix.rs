@@ -91,7 +91,18 @@ const REQUESTS: &[Request] = &[
     to("PATCH", "/v1/topics/{*topic}").at("/v1/topics/{topic}").with("1"),
     to("GET", "/v1/changes"),
     to("POST", "/v1/publish").with(r#"{"topic":"{topic}","payload":"x"}"#),
-    to("POST", "/v1/transactions"),
+    to("POST", "/v1/transactions")
+        .with(r#"{"then":[{"get":{"topic":"{topic}"}}]}"#)
+        .note("that reads"),
+    to("POST", "/v1/transactions")
+        .with(r#"{"else":[{"delete":{"topic":"{topic}"}}]}"#)
+        .note("that writes"),
+    to("GET", "/v1/defaults"),
+    to("GET", "/v1/defaults/{*topic}").at("/v1/defaults/plant"),
+    to("PUT", "/v1/defaults/{*topic}")
+        .at("/v1/defaults/plant")
+        .with(r#"{"expiry_s":null}"#),
+    to("DELETE", "/v1/defaults/{*topic}").at("/v1/defaults/plant"),
     to("GET", "/v1/children").at("/v1/children?topic=plant"),
     to("GET", "/v1/children/{*topic}").at("/v1/children/plant"),
     to("GET", "/v1/security"),

@@ -153,7 +153,7 @@ impl Link {
                 let question = self.question(Token::Outcome(token));
                 cluster.nodes[self.node].propose(Some(question), command);
             }
-            Effect::PublishEvent(event) => cluster.publish_event(&event),
+            Effect::Transact { .. } | Effect::PublishEvent(event) => cluster.publish_event(&event),
             Effect::Subscribe(request) => {
                 let subscriptions = request.subscriptions.iter().map(stored).collect();
                 let operation = Operation::Subscribe(Subscribe { subscriptions });
@@ -185,6 +185,7 @@ impl Link {
         let command = Command {
             sender: fence.map(|fence| Sender { fence, packet_id: None }),
             operation,
+            key: None,
         };
         let question = self.question(Token::Answer(self.asked_count));
         self.asked.insert(self.asked_count, asked);

@@ -48,6 +48,20 @@ pub fn packet_ids_dropped(_: &mut State, entry: &Bytes) -> Bytes {
     })
 }
 
+/// Idempotency keys leave no receipt.
+pub fn keys_dropped(_: &mut State, entry: &Bytes) -> Bytes {
+    with_each_command(entry, |command| command.key = None)
+}
+
+/// A transaction decides only its first condition.
+pub fn later_conditions_dropped(_: &mut State, entry: &Bytes) -> Bytes {
+    with_each_command(entry, |command| {
+        if let Operation::Transaction(transaction) = &mut command.operation {
+            transaction.tests.truncate(1);
+        }
+    })
+}
+
 /// A session's cursor passes messages without putting them in flight.
 pub fn sent_messages_dropped(_: &mut State, entry: &Bytes) -> Bytes {
     with_each_command(entry, |command| {

@@ -438,6 +438,22 @@ pub const BUGS: &[PlantedBug] = &[
         budget: 100,
         needs: &[Class::Churn],
     },
+    PlantedBug {
+        id: "receipt",
+        planted_in: &[PlantedIn::Entries(entries::keys_dropped)],
+        what: "a repeated request with an idempotency key is decided again",
+        invariants: &["bank"],
+        budget: 10,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "isolation",
+        planted_in: &[PlantedIn::Entries(entries::later_conditions_dropped)],
+        what: "a transaction decides only its first condition",
+        invariants: &["bank"],
+        budget: 10,
+        needs: &[],
+    },
 ];
 
 /// Finds a bug by its id.

@@ -150,6 +150,8 @@ pub struct Plan {
     pub blocking_max: Duration,
     /// The network after the faults have ended.
     pub healing: Healing,
+    /// Whether the clients are those of the bank test.
+    pub is_bank: bool,
 }
 
 /// The network after the faults have ended.
@@ -229,6 +231,7 @@ impl Plan {
             knobs,
             blocking_max: Duration::from_millis(random.random_range(0..=20)),
             healing: Healing::Whole,
+            is_bank: false,
         }
     }
 

@@ -9,10 +9,12 @@
 //! | `operation` | one request of a client, and its answer |
 //! | `subscription` | one subscription, and its deliveries |
 //! | `limited` | what clients with limited rights receive |
+//! | `bank` | transfers between accounts, and reads of all balances |
 //! | `recorder` | collects both from the clients |
 //! | `observation` | the observable state of nodes and their disks at one moment |
 //! | `invariant` | the interface of a check, and the violation it reports |
 
+mod bank;
 mod invariant;
 mod limited;
 mod observation;
@@ -21,6 +23,7 @@ mod recorder;
 mod serial;
 mod subscription;
 
+pub use bank::{ACCOUNTS, Audit, OPENING_BALANCE, Transfer};
 pub use invariant::{Finished, Invariant, Violation};
 pub use limited::{LimitedList, Received, Reception, RuleChange, Sighting};
 pub use observation::{

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::{
-    Answer, Call, Delivery, LimitedList, Operation, Reception, RuleChange, Serial, Sighting, Subscription, Time,
+    Answer, Audit, Call, Delivery, LimitedList, Operation, Reception, RuleChange, Serial, Sighting, Subscription, Time,
+    Transfer,
 };
 use crate::model::Principal;
 
@@ -45,6 +46,10 @@ pub struct History {
     pub sightings: Vec<Sighting>,
     /// Changes of the rules, in order.
     pub rule_changes: Vec<RuleChange>,
+    /// Successful transfers of the bank test.
+    pub transfers: Vec<Transfer>,
+    /// Its reads of all accounts.
+    pub audits: Vec<Audit>,
 }
 
 impl History {
@@ -177,6 +182,16 @@ impl Recorder {
     /// Records a mark that a limited client has received.
     pub fn sighting(&self, sighting: Sighting) {
         self.lock().sightings.push(sighting);
+    }
+
+    /// Records a successful transfer.
+    pub fn transfer(&self, transfer: Transfer) {
+        self.lock().transfers.push(transfer);
+    }
+
+    /// Records a read of all accounts.
+    pub fn audit(&self, audit: Audit) {
+        self.lock().audits.push(audit);
     }
 
     /// Records an acknowledged change of the rules.

@@ -107,6 +107,8 @@ pub const RARE: &str = "rare things";
 pub const REPEATS: &str = "repeated requests";
 /// Nodes that refused to start on a damaged log. Counted by the cluster.
 pub const REFUSED_CORRUPTIONS: &str = "refused corruptions";
+/// Successful transfers of the bank test.
+pub const BANK_TRANSFERS: &str = "bank transfers";
 /// Linearizable reads that were refused without a quorum.
 pub const REFUSED_READS: &str = "minority reads refused";
 
@@ -153,6 +155,8 @@ impl Coverage {
         coverage.add(SHARED_RECEIPTS, receipts().filter(|one| one.shared).count() as u64);
         coverage.add("receipts again", receipts().filter(|one| one.dup).count() as u64);
         let history = finished.history;
+        coverage.add(BANK_TRANSFERS, history.transfers.len() as u64);
+        coverage.add("bank audits", history.audits.len() as u64);
         let messages = history
             .receptions
             .iter()

@@ -80,6 +80,7 @@ mod tests {
                     packet_id: Some(packet_id),
                 }),
                 operation: event("device/1", 4),
+                key: None,
             }));
             assert_eq!(run.finish(&mut ExactlyOnce).is_ok(), ok);
         }

@@ -1,7 +1,7 @@
 //! The invariants, one file each, and the [`Checker`] that checks them for a run.
 //!
 //! A check accepts everything that the design allows, and reports a violation in one sentence. Its tests are hand-made
-//! histories, correct and incorrect ones. Four checks have a name instead of a number.
+//! histories, correct and incorrect ones. Five checks have a name instead of a number.
 //!
 //! | id | invariant | compares |
 //! |---|---|---|
@@ -51,8 +51,10 @@
 //! | membership | nodes at the same log index have the same membership | every moment |
 //! | goals | the membership reaches the desired one after healing | the end of the [run](crate::run) |
 //! | refused | refused requests have no effect | history |
+//! | bank | a transaction takes effect once, and is seen whole or not at all | history |
 //! | protocol | nodes comply with MQTT | history |
 
+pub mod bank;
 pub mod coverage;
 mod divergence;
 
@@ -141,6 +143,7 @@ impl Checker {
             Box::<i46_errors_end::ErrorsEnd>::default(),
             Box::<i05_durable_on_quorum::DurableOnQuorum>::default(),
             Box::new(protocol::Protocol),
+            Box::new(bank::Bank),
             Box::<refused::Refused>::default(),
             Box::<i52_writes_permitted::WritesPermitted>::default(),
             Box::<i58_same_decisions::SameDecisions>::default(),

@@ -12,6 +12,7 @@
 //! | `replay` | the log, entry by entry: log time, origins, batches |
 //! | `sessions` | the connection in force of each client, and wills |
 //! | `topic` | one topic: conditions and timestamps |
+//! | `transaction` | the transactions of the bank test |
 //! | `rules` | users, tokens and what they permit |
 //! | `rows` | the digest, row by row |
 //! | `past` | queries about the past |
@@ -29,6 +30,7 @@ mod sessions;
 #[cfg(test)]
 pub(crate) mod testing;
 mod topic;
+mod transaction;
 
 use bytes::Bytes;
 

@@ -77,6 +77,8 @@ pub struct Replay {
     /// Users, tokens and rules after every change, with its revision.
     pub(super) rules: Vec<(u64, Rules)>,
     pub(super) refused_wills: Vec<RefusedWill>,
+    /// The idempotency keys that were used.
+    pub(super) keys: BTreeSet<u128>,
     /// Nodes that are to leave the cluster.
     leaving: BTreeSet<u64>,
     /// Nodes that have left it.
@@ -152,8 +154,8 @@ impl Replay {
                     limit,
                 } => self.lose_node(index, node_id, through_fence, limit),
                 Item::MemberChange(change) => self.change_members(index, &change),
-                // These items concern messages stored for sessions, and change no topics.
-                Item::Trim { .. } | Item::Assign { .. } => {}
+                // These items concern stored messages and receipts, and change no topics.
+                Item::Trim { .. } | Item::Assign { .. } | Item::DropReceipts { .. } => {}
                 Item::RaiseLevel(level) => self.feature_level = self.feature_level.max(level),
             }
         }
@@ -226,13 +228,17 @@ impl Replay {
             return Ok(());
         }
         for command in batch.commands() {
-            let Command { sender, operation } = command?;
+            let Command { sender, operation, key } = command?;
             // The end of a connection is never too late. Later commands of the connection must not overtake a late one.
             if let Some(Sender { fence, .. }) = sender
                 && is_late
                 && !matches!(operation, Operation::Disconnect(_))
             {
                 self.sessions.take_no_more(fence);
+            }
+            if !is_late && let Operation::Transaction(transaction) = operation {
+                self.transaction(index, *transaction, key.as_deref());
+                continue;
             }
             let Some((publisher, request)) = describe(&operation) else {
                 if !is_late || matches!(operation, Operation::Disconnect(_)) {
@@ -321,7 +327,7 @@ impl Replay {
     /// Applies an operation; returns its outcome, and the timestamp used to find the winner.
     pub(super) fn operation(&mut self, index: u64, operation: Operation) -> (Outcome, Option<u64>) {
         match operation {
-            Operation::Put(put) => self.put(index, put),
+            Operation::Put(put) => self.put(index, put, 0),
             Operation::Delete(delete) => self.delete(index, &delete),
             Operation::DeleteFilter(delete) => (self.delete_filter(index, &delete), None),
             Operation::Event(event) => {
@@ -351,7 +357,12 @@ impl Replay {
         Outcome::Done { revision }
     }
 
-    fn put(&mut self, index: u64, put: command::Put) -> (Outcome, Option<u64>) {
+    pub(super) fn value_of(&self, topic: &TopicName) -> Option<&Value> {
+        self.topics.get(&key_of(topic.as_str()))?.value()
+    }
+
+    /// Ordinal 0 takes the next revision.
+    pub(super) fn put(&mut self, index: u64, put: command::Put, ordinal: u32) -> (Outcome, Option<u64>) {
         let key = key_of(put.topic.as_str());
         let state = self.topics.get(&key);
         let rank = |timestamp_us| (timestamp_us, true, &put.payload[..], &put.metadata.as_bytes()[..]);
@@ -368,10 +379,11 @@ impl Replay {
             Err(outcome) => return (outcome, put.timestamp_us),
         };
         let former = state.and_then(TopicState::value).map(|value| value.created_revision);
-        self.revision += 1;
+        self.revision += u64::from(ordinal == 0);
         let revision = self.revision;
         let value = Value {
             revision,
+            ordinal,
             created_revision: former.unwrap_or(revision),
             timestamp_us,
             expires_at_us: put
@@ -387,7 +399,7 @@ impl Replay {
             timestamp_us,
             expires_at_us: value.expires_at_us,
         };
-        self.change(index, 0, put.topic.as_str(), what);
+        self.change(index, ordinal, put.topic.as_str(), what);
         self.set_topic(key, Some(TopicState::Value(value)));
         (Outcome::Done { revision }, Some(timestamp_us))
     }
@@ -564,7 +576,7 @@ fn text(bytes: &Bytes) -> String {
 fn record(value: &Value) -> Bytes {
     let fields = RecordFields {
         revision: value.revision,
-        ordinal: 0,
+        ordinal: value.ordinal,
         created_revision: value.created_revision,
         timestamp_us: value.timestamp_us,
         expires_at_us: value.expires_at_us,

@@ -307,6 +307,7 @@ fn random_command(log: &mut LogBuilder, rng: &mut StdRng) -> Command {
             Command {
                 sender: Some(Sender { fence, packet_id }),
                 operation,
+                key: None,
             }
         }
         _ => Command::from(random_operation(now_us, rng)),

@@ -52,6 +52,7 @@ pub(crate) fn delete_filter(filter: &str) -> Operation {
         filter: TopicFilter::parse(filter).unwrap(),
         limit: 10_000,
         publisher: Bytes::from_static(b"c1"),
+        unchanged_since: None,
     })
 }
 

@@ -21,6 +21,7 @@ pub(super) enum TopicState {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Value {
     pub(super) revision: u64,
+    pub(super) ordinal: u32,
     pub(super) created_revision: u64,
     pub(super) timestamp_us: u64,
     pub(super) expires_at_us: Option<u64>,

@@ -21,6 +21,7 @@ pub(super) fn acknowledged(history: &History) -> usize {
         .iter()
         .filter(|operation| is_acknowledged(operation))
         .count()
+        + history.transfers.len()
 }
 
 fn is_acknowledged(operation: &Operation) -> bool {

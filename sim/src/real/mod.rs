@@ -79,6 +79,9 @@ pub struct Options {
     /// Kill the leader this many times and measure the time without writes; no other faults.
     #[arg(long, value_name = "KILLS")]
     pub measure_failover: Option<u32>,
+    /// Run the bank test: the clients move amounts between accounts by transactions.
+    #[arg(long, conflicts_with = "measure_failover")]
+    pub bank: bool,
     /// Size of each node's volume, MiB.
     #[arg(long, value_name = "MIB", default_value_t = 128)]
     pub volume_mib: u32,

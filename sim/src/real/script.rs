@@ -51,6 +51,8 @@ const CLIENT_TIMEOUT: Duration = Duration::from_secs(7);
 const DRAIN: Duration = Duration::from_secs(6);
 /// Divisor of the clients' simulated pauses.
 const HURRY: u32 = 3;
+/// Mean time between the transfers of one teller.
+const TELLER_PAUSE: Duration = Duration::from_millis(30);
 /// Minimum rate of acknowledged writes before the first fault. With fewer writes, a run is not meaningful.
 const WRITES_PER_SECOND_MIN: f64 = 5.0;
 /// Longest election timeout of the nodes, with a margin for machines that run builds at the same time.
@@ -95,7 +97,7 @@ pub(super) async fn play(
             probes.finish().await;
         }
         None => {
-            let clients = workload::spawn(&plan(options.seed), &context);
+            let clients = workload::spawn(&plan(options), &context);
             warm_up(&scene, &context.recorder).await?;
             chaos(&scene, &context, kinds, options).await;
             healed_at = scene.now();
@@ -158,8 +160,12 @@ fn context(scene: &Arc<Scene>) -> Context {
 }
 
 /// The simulator's clients with shorter pauses, because real time is more expensive than simulated time.
-fn plan(seed: u64) -> WorkloadPlan {
-    let mut plan = WorkloadPlan::draw(&mut StdRng::seed_from_u64(seed));
+fn plan(options: &Options) -> WorkloadPlan {
+    let mut rng = StdRng::seed_from_u64(options.seed);
+    if options.bank {
+        return WorkloadPlan::bank(TELLER_PAUSE, &mut rng);
+    }
+    let mut plan = WorkloadPlan::draw(&mut rng);
     // The cluster stays open, so all clients may do everything.
     plan.clients.retain(|client| !client.behaviour.needs_rules());
     for client in &mut plan.clients {

@@ -17,10 +17,13 @@ use crate::components::net::{HTTP_PORT, MQTT_PORT, SimNet};
 use crate::components::random::stream;
 use crate::faults::plan::Plan;
 use crate::history::{Answer, Call, Condition, Consistency, Operation, Recorder, Serial, Transport};
+use crate::invariants::bank;
 use crate::workload::{self, Context, Ending, NodeAddresses, Stop};
 
 /// Time for subscribers to receive messages after the last request.
 const DRAIN: Duration = Duration::from_secs(3);
+/// Mean time between the transfers of one teller.
+const TELLER_PAUSE: Duration = Duration::from_millis(600);
 /// The client that tests nodes at the end.
 const LAST_CLIENT: u32 = 99;
 /// Time limit of that test.
@@ -70,7 +73,11 @@ impl Clients {
             finish: CancellationToken::new(),
             shared: Arc::default(),
         };
-        let plan = workload::WorkloadPlan::draw(&mut stream(plan.seed, "workload"));
+        let mut rng = stream(plan.seed, "workload");
+        let plan = match plan.is_bank || cluster.bug().is_some_and(|bug| bug.invariants.contains(&bank::ID)) {
+            true => workload::WorkloadPlan::bank(TELLER_PAUSE, &mut rng),
+            false => workload::WorkloadPlan::draw(&mut rng),
+        };
         let (finish, shared) = (clients.finish.clone(), Arc::clone(&clients.shared));
         cluster.start_clients(async move {
             let workload = workload::spawn(&plan, &context);

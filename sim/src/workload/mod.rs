@@ -17,6 +17,7 @@
 //! | `requester` | reads, writes and lists over HTTP |
 //! | `subscriber` | follows a filter, resumes, reads slowly |
 //! | `twin` | takes over the connection of another client |
+//! | `teller` | moves amounts between accounts by transactions |
 //! | `steward` | the administrator: changes users, tokens and rules |
 //! | `marks` | writes the protected topics, as the administrator |
 //! | `guest` | has limited rights, over MQTT |
@@ -34,6 +35,7 @@ mod requester;
 mod session;
 mod steward;
 mod subscriber;
+mod teller;
 mod topics;
 mod twin;
 mod visitor;
@@ -123,6 +125,7 @@ pub async fn client(plan: ClientPlan, context: Context) {
         Behaviour::Subscriber(behaviour) => subscriber::run(plan.client, behaviour, plan.topics, context, rng).await,
         Behaviour::Device(behaviour) => device::run(plan.client, behaviour, context, rng).await,
         Behaviour::Visitor(behaviour) => visitor::run(plan.client, behaviour, context, rng).await,
+        Behaviour::Teller { pause } => teller::run(plan.client, pause, context, rng).await,
         Behaviour::Twin(behaviour) => twin::run(behaviour, context, rng).await,
         Behaviour::Steward(behaviour) => steward::run(plan.client, behaviour, plan.topics, context, rng).await,
         Behaviour::Guest(behaviour) => guest::run(plan.client, behaviour, plan.topics, context, rng).await,

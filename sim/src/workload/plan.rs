@@ -48,6 +48,11 @@ pub enum Behaviour {
     Guest(Guest),
     /// Has limited rights, over HTTP.
     Reader(Reader),
+    /// Moves amounts between accounts.
+    Teller {
+        /// Mean time between its transfers.
+        pause: Duration,
+    },
 }
 
 impl Behaviour {
@@ -200,6 +205,26 @@ pub struct Subscriber {
 }
 
 impl WorkloadPlan {
+    /// The clients of the bank test: eight tellers with this mean `pause`.
+    #[must_use]
+    pub fn bank(pause: Duration, rng: &mut impl Rng) -> Self {
+        // Tellers have topics of their own.
+        let topics = Topics {
+            hot_count: 0,
+            cold_count: 0,
+            hot_percent: 0,
+        };
+        let teller = |client| ClientPlan {
+            client,
+            seed: rng.random(),
+            topics,
+            behaviour: Behaviour::Teller { pause },
+        };
+        Self {
+            clients: (1..=8).map(teller).collect(),
+        }
+    }
+
     /// Ten clients, of which four have a persistent session and one a short one, and with some seeds one that takes
     /// over another's connection. Each special behaviour is on or off for the whole run, so that rare combinations
     /// occur.

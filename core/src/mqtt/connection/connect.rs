@@ -6,10 +6,12 @@ use bytes::Bytes;
 
 use super::authenticate::Authentication;
 use super::effect::{Authenticated, Effect, RegisterResult, Registered, Resumed};
+use super::publish::annotation;
 use super::{Connection, Inflight, OutboundAliases, Phase, properties, will};
 use crate::limits::CLIENT_ID_BYTES_MAX;
 use crate::mqtt::packet::{ConnAck, Connect, Packet, ProtocolVersion};
 use crate::mqtt::reason::ReasonCode;
+use crate::timestamp::format_timestamp_us;
 
 /// Properties of the client that CONNECT sets for the whole connection.
 #[derive(Debug)]
@@ -172,7 +174,15 @@ impl Connection {
             fence,
             replicated,
             resumed,
+            cluster_id,
+            time_us,
         } = registered;
+        if self.client.annotate {
+            connack.user_properties.extend([
+                annotation(properties::CLUSTER, &format!("{cluster_id:016x}")),
+                annotation(properties::TIME, &format_timestamp_us(time_us)),
+            ]);
+        }
         self.session.fence = fence;
         self.session.replicated = replicated;
         connack.session_present = resumed.is_some(); // [MQTT-3.2.2-2], [MQTT-3.2.2-3]

@@ -15,11 +15,13 @@ use crate::topic::TopicName;
 
 /// Annotations of a delivered value or deletion for clients with `annotate=on`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Annotations {
+pub struct Annotations<'a> {
     /// Its revision.
     pub revision: u64,
     /// Its timestamp, microseconds since the Unix epoch.
     pub timestamp_us: u64,
+    /// Its writer, UTF-8; empty if it is not known.
+    pub publisher: &'a [u8],
 }
 
 /// A message for one subscriber.
@@ -42,7 +44,7 @@ pub struct OutgoingMessage<'a> {
     pub message_expiry_s: Option<u32>,
     /// Annotations of a value or deletion; `None` for an event. Sent only to clients that requested annotations;
     /// `revision` and `timestamp` then replace user properties of these names.
-    pub annotations: Option<Annotations>,
+    pub annotations: Option<Annotations<'a>>,
     /// Additional user properties for this subscriber only (`reset=on`, the `revision` of a marker); they replace user
     /// properties of the same name.
     pub user_properties: &'a [(&'a str, &'a str)],
@@ -227,7 +229,7 @@ impl Connection {
     }
 }
 
-fn encode(message: &OutgoingMessage<'_>, variant: Variant, annotations: Option<Annotations>) -> PublishTemplate {
+fn encode(message: &OutgoingMessage<'_>, variant: Variant, annotations: Option<Annotations<'_>>) -> PublishTemplate {
     let make = |user_properties: &[(&str, &str)]| {
         PublishTemplate::new(
             variant.version,
@@ -240,7 +242,12 @@ fn encode(message: &OutgoingMessage<'_>, variant: Variant, annotations: Option<A
             message.payload,
         )
     };
-    let Some(Annotations { revision, timestamp_us }) = annotations else {
+    let Some(Annotations {
+        revision,
+        timestamp_us,
+        publisher,
+    }) = annotations
+    else {
         return make(message.user_properties);
     };
     let (revision, timestamp) = (revision.to_string(), format_timestamp_us(timestamp_us));
@@ -251,6 +258,13 @@ fn encode(message: &OutgoingMessage<'_>, variant: Variant, annotations: Option<A
     // User properties for this subscriber take precedence.
     let is_replaced = |name: &str| message.user_properties.iter().any(|(other, _)| *other == name);
     let mut user_properties: Vec<_> = annotations.into_iter().filter(|(name, _)| !is_replaced(name)).collect();
+    // Programs may use this name for a property of their own.
+    if let Ok(publisher) = std::str::from_utf8(publisher)
+        && !publisher.is_empty()
+        && message.metadata.user_property(properties::PUBLISHER).is_none()
+    {
+        user_properties.push((properties::PUBLISHER, publisher));
+    }
     user_properties.extend_from_slice(message.user_properties);
     make(&user_properties)
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use super::subscribe::{NewSubscription, Subscription};
-use crate::command::{Command, Disconnect, Event, Will};
+use crate::command::{Command, Disconnect, Event, Sender, Will};
 use crate::mqtt::packet::{Packet, ProtocolVersion, QoS};
 use crate::mqtt::reason::ReasonCode;
 use crate::state::Outcome;
@@ -37,6 +37,16 @@ pub enum Effect {
         token: Token,
         /// The command to replicate, with its sender. It owns its bytes, so it does not keep the read buffer in memory.
         command: Command,
+    },
+    /// Run the transaction that the client has published to `$db/txn`, and publish its answer. The driver then calls
+    /// [`Connection::on_outcome`](super::Connection::on_outcome). The connection reads no further input until then.
+    Transact {
+        /// Returned with the outcome.
+        token: Token,
+        /// The sender of the transaction.
+        sender: Sender,
+        /// The message, whose payload is the transaction.
+        request: Box<Event>,
     },
     /// Send a QoS 0 event to the subscribers of every node, best effort. The driver returns no result.
     PublishEvent(Event),
@@ -146,6 +156,10 @@ pub struct Registered {
     pub replicated: bool,
     /// State of the existing session; `None` if the session is new [MQTT-3.2.2-2], [MQTT-3.2.2-3].
     pub resumed: Option<Resumed>,
+    /// For the annotation `cluster`: a restored cluster has another id, and its revisions mean another state.
+    pub cluster_id: u64,
+    /// For the annotation `time`: log time, microseconds since the Unix epoch.
+    pub time_us: u64,
 }
 
 /// State of a session from its former connections.
@@ -179,6 +193,10 @@ pub enum ProposeResult {
     Outcome(Outcome),
     /// The command was not applied and never will be: DISCONNECT 0x89, the PUBLISH or PUBREL is not acknowledged.
     Unavailable(String),
+    /// The transaction failed, and the answer to it contains the reason: 0x00.
+    Answered,
+    /// The request is not valid: 0x83.
+    Invalid(String),
     /// The client lacks the right to publish this: 0x87.
     Denied(String),
     /// The command was not applied and never will be, because there is no space for it: 0x97.

@@ -127,6 +127,8 @@ pub struct Connection {
     subscriptions: Subscriptions,
     /// A SUBSCRIBE or UNSUBSCRIBE that waits for a pending one.
     held: Option<Packet>,
+    /// The transaction in progress. It may be proposed several times, and later packets must not overtake it.
+    transaction: Option<Token>,
     inflight: Inflight,
     outbound_aliases: OutboundAliases,
     unknown_acks: u64,
@@ -156,6 +158,7 @@ impl Connection {
             inbound_aliases: InboundAliases::default(),
             subscriptions: Subscriptions::default(),
             held: None,
+            transaction: None,
             inflight: Inflight::new(1),
             outbound_aliases: OutboundAliases::new(0),
             unknown_acks: 0,
@@ -245,7 +248,7 @@ impl Connection {
                 let awaits_quota = self.client.version == ProtocolVersion::V3 && self.acks.answers() >= receive_maximum;
                 let busy = self.acks.len() >= 2 * receive_maximum
                     || self.acks.waiting_bytes() >= self.settings.pending_bytes_max.max(1);
-                self.held.is_none() && !awaits_quota && !busy && !self.pace.is_paused()
+                self.held.is_none() && self.transaction.is_none() && !awaits_quota && !busy && !self.pace.is_paused()
             }
         }
     }

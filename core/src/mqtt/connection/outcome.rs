@@ -7,6 +7,7 @@
 //! | superseded by a newer timestamp | 0x00, annotated `superseded` |
 //! | condition failed | 0x83 `condition-failed: current revision N` |
 //! | timestamp too far ahead | 0x83 `timestamp-ahead: …` |
+//! | `write-id` of another message | 0x83 `write-id-reused: …` |
 //! | the right is missing | 0x87 |
 //! | no room | 0x97 |
 //! | too late, unavailable, unknown | none: DISCONNECT 0x89 |
@@ -40,6 +41,13 @@ impl From<ProposeResult> for Verdict {
     fn from(result: ProposeResult) -> Self {
         let outcome = match result {
             ProposeResult::Outcome(outcome) => outcome,
+            ProposeResult::Answered => {
+                return Self::Done {
+                    revision: None,
+                    superseded: None,
+                };
+            }
+            ProposeResult::Invalid(detail) => return Self::Refused(ReasonCode::ImplementationSpecificError, detail),
             ProposeResult::Denied(detail) => return Self::Refused(ReasonCode::NotAuthorized, detail),
             ProposeResult::Full(detail) => return Self::Refused(ReasonCode::QuotaExceeded, detail),
             ProposeResult::Unavailable(detail) | ProposeResult::Unknown(detail) => {
@@ -64,6 +72,17 @@ impl From<ProposeResult> for Verdict {
                 revision: None,
                 superseded: None,
             },
+            Outcome::Transacted(transacted) => Self::Done {
+                revision: Some(transacted.revision),
+                superseded: None,
+            },
+            Outcome::KeyReused => {
+                refused("write-id-reused: another message had this write-id; choose a new one".to_owned())
+            }
+            Outcome::TooManyKeys => Self::Refused(
+                ReasonCode::QuotaExceeded,
+                "too many write-ids and idempotency keys in the last ten minutes".to_owned(),
+            ),
             Outcome::Fenced => Self::Fenced,
             Outcome::ConditionFailed { current } => refused(format!("condition-failed: current revision {current}")),
             Outcome::TimestampAhead { ahead_us } => {
@@ -81,6 +100,11 @@ impl From<ProposeResult> for Verdict {
             | Outcome::SecurityChanged { .. }
             | Outcome::SecurityRefused(_)
             | Outcome::NotOwner
+            | Outcome::Aborted { .. }
+            | Outcome::TooCostly
+            | Outcome::Deferred
+            | Outcome::DefaultsChanged { .. }
+            | Outcome::TooManyDefaults
             | Outcome::Rejudge => Self::Unavailable(Cow::Borrowed("the outcome belongs to another request")),
         }
     }

@@ -21,6 +21,12 @@ use crate::timestamp::{TimestampError, parse_timestamp_us};
 pub(super) const TIMESTAMP: &str = "timestamp";
 /// Revision of a write, of a delivered value, or of the state that a SUBSCRIBE reads.
 pub(super) const REVISION: &str = "revision";
+/// Client identifier or user that has written a delivered value.
+pub(super) const PUBLISHER: &str = "publisher";
+/// In CONNACK, the id of the cluster.
+pub(super) const CLUSTER: &str = "cluster";
+/// In CONNACK, the cluster's clock, written like a timestamp.
+pub(super) const TIME: &str = "time";
 /// In SUBACK, a filter of which the client may read only a part.
 pub(super) const NARROWED: &str = "narrowed";
 /// Revision of the current value, if a write was not applied because its timestamp is older.

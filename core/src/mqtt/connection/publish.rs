@@ -13,6 +13,13 @@ use crate::mqtt::packet::{Ack, Packet, ProtocolVersion, Publish, QoS, UserProper
 use crate::mqtt::reason::ReasonCode;
 use crate::topic::{TopicName, TopicNameError};
 
+/// The topic to which clients publish transactions.
+const TRANSACTION_TOPIC: &str = "$db/txn";
+
+fn is_transaction(topic: &TopicName) -> bool {
+    topic.as_bytes() == TRANSACTION_TOPIC
+}
+
 /// The response to a PUBLISH that is not executed.
 enum Refusal {
     /// Close the connection, as the standard requires.
@@ -38,7 +45,9 @@ impl Connection {
             _ => Answer::None,
         };
         match operation {
-            Ok(Operation::Event(event)) if answer == Answer::None => out.push(Effect::PublishEvent(event)),
+            Ok(Operation::Event(event)) if answer == Answer::None && !is_transaction(&event.topic) => {
+                out.push(Effect::PublishEvent(event));
+            }
             Ok(operation) => {
                 if let Answer::PubRec(packet_id) = answer {
                     self.inbound.insert(packet_id, Stage::Deciding);
@@ -81,15 +90,28 @@ impl Connection {
 
     /// Requests replication of an operation from the driver; the acknowledgement is sent in order.
     pub(super) fn propose(&mut self, answer: Answer, operation: Operation, out: &mut Vec<Effect>) {
-        let token = self.acks.wait(answer, bytes_of(&operation));
+        let token = self.acks.wait(answer, operation.written_bytes());
         let packet_id = match answer {
             Answer::PubRec(packet_id) if self.session.replicated => Some(packet_id),
             _ => None,
         };
         let fence = self.session.fence;
-        let sender = Some(Sender { fence, packet_id });
-        let command = Command { sender, operation };
-        out.push(Effect::Propose { token, command });
+        let sender = Sender { fence, packet_id };
+        out.push(match operation {
+            Operation::Event(request) if is_transaction(&request.topic) => {
+                self.transaction = Some(token);
+                let request = Box::new(request);
+                Effect::Transact { token, sender, request }
+            }
+            operation => {
+                let command = Command {
+                    sender: Some(sender),
+                    operation,
+                    key: None,
+                };
+                Effect::Propose { token, command }
+            }
+        });
     }
 
     /// The response to [`Effect::Propose`]: sends PUBACK, PUBREC or PUBCOMP in order, or closes the connection if the
@@ -101,6 +123,7 @@ impl Connection {
         let Some(answer) = self.acks.waiting(token) else {
             return;
         };
+        self.transaction.take_if(|pending| *pending == token);
         let ack = match (Verdict::from(result), answer) {
             (Verdict::Fenced, _) => {
                 // Another connection has taken over the session [MQTT-3.1.4-3].
@@ -179,7 +202,7 @@ impl Connection {
             ));
         }
         let topic = self.topic(publish)?;
-        if is_read_only(&topic) {
+        if is_read_only(&topic) && (publish.retain || !is_transaction(&topic)) {
             let detail = "topics that begin with $ are read-only for clients".to_owned();
             return Err(Refusal::Answer(ReasonCode::NotAuthorized, detail));
         }
@@ -340,17 +363,6 @@ pub(super) fn is_read_only(topic: &TopicName) -> bool {
 /// Parses the topic name into its own buffer.
 fn own_topic(publish: &Publish) -> Result<TopicName, TopicNameError> {
     TopicName::from_utf8(publish.topic.clone()).map(|topic| topic.detach())
-}
-
-/// Memory used by the operation while it waits for the driver, bytes.
-fn bytes_of(operation: &Operation) -> usize {
-    match operation {
-        Operation::Put(put) => put.topic.len() + put.payload.len() + put.metadata.as_bytes().len(),
-        Operation::Delete(delete) => delete.topic.len() + delete.metadata.as_bytes().len(),
-        Operation::Event(event) => event.topic.len() + event.payload.len() + event.metadata.as_bytes().len(),
-        // A PUBLISH creates only the operations above; that of a PUBREL has no variable size.
-        _ => 0,
-    }
 }
 
 fn refused_topic(error: &TopicNameError) -> Refusal {

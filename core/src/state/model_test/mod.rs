@@ -88,6 +88,7 @@ fn operation() -> impl Strategy<Value = Operation> {
             filter,
             limit,
             publisher: Bytes::new(),
+            unchanged_since: None,
         })
     });
     prop_oneof![10 => put, 4 => delete, 1 => delete_filter, 1 => Just(event("a"))]

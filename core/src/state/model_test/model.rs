@@ -187,6 +187,7 @@ impl Model {
             revision: self.revision,
             count,
             more,
+            kept: 0,
         }
     }
 

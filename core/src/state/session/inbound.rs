@@ -23,7 +23,7 @@ impl State {
         }
         let outcome = self.write(operation, applied)?;
         match outcome {
-            Outcome::ConditionFailed { .. } | Outcome::TimestampAhead { .. } => Ok(outcome),
+            Outcome::ConditionFailed { .. } | Outcome::TimestampAhead { .. } | Outcome::Deferred => Ok(outcome),
             _ => self.change_session(client_id, outcome, |session| {
                 session.inbound.insert(packet_id);
                 Ok(())

@@ -147,6 +147,7 @@ impl Run {
                     packet_id: *packet_id,
                 }),
                 operation: operation.clone(),
+                key: None,
             },
             Order::Progress {
                 client,
@@ -238,7 +239,7 @@ impl Run {
                 panic!("{batch:?}")
             };
             for (command, outcome) in commands.iter().zip(outcomes) {
-                self.model.heard(command, batch.id.node_id, *outcome);
+                self.model.heard(command, batch.id.node_id, outcome.clone());
             }
             let nothing = |outcome: &Outcome| matches!(outcome, Outcome::Fenced | Outcome::TooLate);
             if outcomes.iter().all(nothing) {

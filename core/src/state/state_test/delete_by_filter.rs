@@ -19,7 +19,8 @@ fn all_matches_go_at_one_revision_in_key_order() {
         Outcome::DeletedMany {
             revision: 7,
             count: 4,
-            more: false
+            more: false,
+            kept: 0
         }
     );
     let seen: Vec<_> = changes
@@ -40,7 +41,8 @@ fn the_limit_leaves_the_rest_and_reports_it() {
         Outcome::DeletedMany {
             revision: 7,
             count: 4,
-            more: false
+            more: false,
+            kept: 0
         }
     );
     node.run(put("a", "1"));
@@ -50,7 +52,8 @@ fn the_limit_leaves_the_rest_and_reports_it() {
         Outcome::DeletedMany {
             revision: 10,
             count: 1,
-            more: true
+            more: true,
+            kept: 0
         }
     );
     assert_eq!(
@@ -58,7 +61,8 @@ fn the_limit_leaves_the_rest_and_reports_it() {
         Outcome::DeletedMany {
             revision: 10,
             count: 0,
-            more: true
+            more: true,
+            kept: 0
         }
     );
     assert!(node.get("a").is_none() && node.get("a/b").is_some());
@@ -72,7 +76,8 @@ fn nothing_matched_is_no_change() {
         Outcome::DeletedMany {
             revision: 6,
             count: 0,
-            more: false
+            more: false,
+            kept: 0
         }
     );
     node.run(delete_filter("#", 9));
@@ -91,7 +96,8 @@ fn many_topics_are_taken_chunk_by_chunk() {
         Outcome::DeletedMany {
             revision: 801,
             count: 700,
-            more: true
+            more: true,
+            kept: 0
         }
     );
     assert_eq!(node.state.topic_count(), 100);

@@ -6,8 +6,8 @@ use super::TombstoneBounds;
 use super::testing::*;
 use super::*;
 use crate::command::{
-    BatchId, CaughtUp, Command, Condition, Delete, Disconnect, Item, Kick, Operation, Progress, Put, Release,
-    ReplayFrom, Sent, Unsubscribe, Will,
+    BatchId, CaughtUp, Command, Condition, Delete, Disconnect, Item, Kick, Operation, Patch, Progress, Put, Release,
+    ReplayFrom, Sent, Step, Transaction, Unsubscribe, Will,
 };
 use crate::keyspace::Tombstone;
 use crate::keyspace::scan::Selection;
@@ -19,6 +19,7 @@ use crate::topic::{SubscriptionFilter, TopicFilter};
 mod checkpoints;
 mod compaction;
 mod conditions;
+mod defaults;
 mod delete_by_filter;
 mod empty_retained;
 mod entries;
@@ -28,12 +29,14 @@ mod levels;
 mod members;
 mod messages;
 mod origins;
+mod receipts;
 mod security;
 mod sessions_connect;
 mod sessions_late;
 mod sessions_messages;
 mod sessions_wills;
 mod timestamps;
+mod transactions;
 mod views;
 mod writes;
 
@@ -42,6 +45,24 @@ fn put_at(text: &str, payload: &str, timestamp_us: u64) -> Put {
         timestamp_us: Some(timestamp_us),
         ..put(text, payload)
     }
+}
+
+fn transaction(then: impl IntoIterator<Item = Step>) -> Operation {
+    Operation::from(Transaction {
+        then: Vec::from_iter(then),
+        ..Transaction::default()
+    })
+}
+
+fn patch(text: &str, changes: &'static str) -> Step {
+    Step::Patch(Patch {
+        topic: topic(text),
+        changes: changes.into(),
+        publisher: Bytes::new(),
+        expiry_s: None,
+        qos: 1,
+        bytes_max: u32::MAX,
+    })
 }
 
 fn delete_at(text: &str, timestamp_us: u64) -> Delete {

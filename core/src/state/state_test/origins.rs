@@ -76,7 +76,7 @@ fn after_the_deadline_nothing_is_applied_and_the_sequence_moves_on() {
     assert_eq!(send(&mut node, 1, 1, START_US - 1), late);
     assert_eq!(node.state.revision(), 0);
     assert!(
-        matches!(send(&mut node, 1, 2, START_US), Disposition::Taken(outcomes) if outcomes != [Outcome::TooLate; 2])
+        matches!(send(&mut node, 1, 2, START_US), Disposition::Taken(outcomes) if outcomes != [const { Outcome::TooLate }; 2])
     );
     // Deadlines are compared with log time, not with the time in the entry of a leader whose clock is behind.
     node.now_us -= 1000;

@@ -13,7 +13,13 @@ fn receive(node: &mut Harness, connection: Connection, packet_id: u16, operation
         packet_id: Some(packet_id),
     });
     let operation = operation.into();
-    node.commands(&[Command { sender, operation }]).0.remove(0)
+    node.commands(&[Command {
+        sender,
+        operation,
+        key: None,
+    }])
+    .0
+    .remove(0)
 }
 
 #[test]

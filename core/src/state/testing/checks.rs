@@ -179,6 +179,9 @@ fn verify_rows(rows: &[(Bytes, Bytes)], revision_max: u64) -> (u64, u64) {
             }
             // Checked by `verify_sessions`.
             KeyKind::Session | KeyKind::Subscription | KeyKind::Will => {}
+            KeyKind::Defaults => drop(crate::keyspace::defaults::parse_defaults(key, value).unwrap()),
+            // Checked by the tests of receipts.
+            KeyKind::Receipt => {}
             KeyKind::Security => drop(SecurityRow::parse(key, value).unwrap()),
             KeyKind::Member => match member_of_key(key).unwrap() {
                 MemberKey::Member(_) => drop(MemberRow::parse(value).unwrap()),

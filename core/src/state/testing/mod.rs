@@ -71,6 +71,7 @@ pub(super) fn delete_filter(filter: &str, limit: u32) -> Operation {
         filter,
         limit,
         publisher: Bytes::from_static(b"writer"),
+        unchanged_since: None,
     })
 }
 

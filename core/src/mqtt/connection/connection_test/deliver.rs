@@ -37,6 +37,7 @@ impl Message {
 }
 
 const ANNOTATIONS: Option<Annotations> = Some(Annotations {
+    publisher: b"",
     revision: 31,
     timestamp_us: 1_490_347_944_893_743,
 });

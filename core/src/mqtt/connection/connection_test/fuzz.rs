@@ -203,6 +203,8 @@ fn feed(bytes: &[u8], pieces: &[usize], is_replicated: bool) {
                             fence: FENCE,
                             replicated: is_replicated,
                             resumed,
+                            cluster_id: 0,
+                            time_us: 0,
                         });
                         connection.on_registered(result, 0, &mut next);
                     }
@@ -224,7 +226,7 @@ fn feed(bytes: &[u8], pieces: &[usize], is_replicated: bool) {
                     } => {
                         connection.release(packet_id, &mut next);
                     }
-                    Effect::PublishEvent(_) | Effect::Acknowledged { .. } => {}
+                    Effect::Transact { .. } | Effect::PublishEvent(_) | Effect::Acknowledged { .. } => {}
                     Effect::Close(_) => closed = true,
                 }
             }

@@ -185,6 +185,8 @@ fn replicated(resumed: Option<Resumed>) -> RegisterResult {
         fence: FENCE,
         replicated: true,
         resumed,
+        cluster_id: 0,
+        time_us: 0,
     })
 }
 

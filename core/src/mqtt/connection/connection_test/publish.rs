@@ -160,7 +160,7 @@ fn refusals_of_the_state() {
         let mut harness = Harness::connected(V5);
         let (token, _) = proposed(&harness.publish(put("a", 1)));
         let expected = refusal(1, ReasonCode::ImplementationSpecificError, detail);
-        assert_eq!(harness.outcome(token, outcome), [expected]);
+        assert_eq!(harness.outcome(token, outcome.clone()), [expected]);
 
         let mut harness = Harness::connected(V3);
         let (token, _) = proposed(&harness.publish(put("a", 1)));

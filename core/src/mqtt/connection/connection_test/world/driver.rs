@@ -169,6 +169,8 @@ impl World {
                         fence: FENCE,
                         replicated: self.is_replicated,
                         resumed: self.is_replicated.then(resumed),
+                        cluster_id: 0,
+                        time_us: 0,
                     });
                     let mut out = Vec::new();
                     self.connection.on_registered(result, self.now_ms, &mut out);
@@ -184,6 +186,7 @@ impl World {
                     let proposal = self.proposal(&command);
                     assert!(self.proposals.insert(token, proposal).is_none());
                 }
+                Effect::Transact { .. } => panic!("the client sends no transactions"),
                 Effect::PublishEvent(event) => assert_eq!(event.qos, 0),
                 Effect::Subscribe(request) => assert!(self.subscribe_requests.insert(request.token, request).is_none()),
                 Effect::Unsubscribe { token, filters } => {

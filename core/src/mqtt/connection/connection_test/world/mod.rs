@@ -314,6 +314,7 @@ fn outgoing(topic: &TopicName, qos: QoS) -> OutgoingMessage<'_> {
         subscription_ids: &[5],
         message_expiry_s: None,
         annotations: Some(Annotations {
+            publisher: b"writer",
             revision: 1,
             timestamp_us: 2,
         }),

@@ -1,0 +1,239 @@
+//! `POST /v1/transactions` and `$db/txn`: several reads and writes at one revision.
+//!
+//! Unknown members are refused: a misspelt condition must not turn into an unconditional write.
+
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+
+use crate::problem::Problem;
+use crate::publish::{Properties, Publish, PublishAnswer, payload_of, present, qos_default};
+use crate::record::{Payload, Record};
+use crate::write::{DeleteAnswer, DeleteFilterAnswer, PutAnswer};
+
+/// Maximum number of operations in both branches together, and of conditions.
+pub const OPERATIONS_MAX: usize = 256;
+
+/// Runs `then` if all conditions hold, otherwise `else`: all of the branch or nothing.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Transaction {
+    /// The conditions, decided at commit.
+    #[serde(default, rename = "if")]
+    pub conditions: Vec<Condition>,
+    /// Operations, run in order.
+    #[serde(default)]
+    pub then: Vec<Operation>,
+    /// Operations, run in order.
+    #[serde(default, rename = "else")]
+    pub otherwise: Vec<Operation>,
+}
+
+/// One or more tests of a topic. A topic without a value passes only `absent` and revision 0.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Condition {
+    /// The topic name.
+    pub topic: String,
+    /// The value has this revision; 0: there is none.
+    pub revision: Option<u64>,
+    /// Whether the topic must hold no value.
+    pub absent: Option<bool>,
+    /// Whether the topic must hold a value.
+    pub present: Option<bool>,
+    /// The value is this.
+    pub equals: Option<Expected>,
+    /// The timestamp of the value is lower: Unix time in seconds, milliseconds, microseconds or nanoseconds.
+    pub timestamp_before: Option<Box<RawValue>>,
+    /// The timestamp of the value is greater.
+    pub timestamp_after: Option<Box<RawValue>>,
+}
+
+/// The value that a condition expects.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Expected {
+    /// The payload as text. Give exactly one of `payload`, `payload_base64` and `json`.
+    #[serde(default, deserialize_with = "present")]
+    payload: Option<Box<RawValue>>,
+    /// The payload in base64.
+    payload_base64: Option<String>,
+    /// A JSON value. White space, the order of members and the spelling of numbers do not matter.
+    #[serde(default, deserialize_with = "present")]
+    json: Option<Box<RawValue>>,
+}
+
+impl TryFrom<Expected> for Payload {
+    type Error = String;
+
+    fn try_from(value: Expected) -> Result<Self, String> {
+        payload_of(value.payload.as_deref(), value.payload_base64, value.json.as_deref())
+    }
+}
+
+/// One operation of a branch. Reads see the effects of the operations before them.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Operation {
+    /// Writes a topic.
+    Put(MessageOperation),
+    /// Changes members of a JSON value. If that is impossible, the transaction fails and changes nothing.
+    Patch(PatchOperation),
+    /// Deletes a topic, or all that match a filter.
+    Delete(DeleteOperation),
+    /// Reads a topic.
+    Get(GetOperation),
+    /// Reads the topics that match a filter.
+    List(ListOperation),
+    /// Publishes an event.
+    Publish(MessageOperation),
+}
+
+/// A value or an event.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct MessageOperation {
+    /// The topic name.
+    topic: String,
+    /// The maximum QoS of deliveries.
+    #[serde(default = "qos_default")]
+    qos: u8,
+    /// For `publish`: whether the message becomes the value of the topic, as that of a `put` always does.
+    #[serde(default)]
+    retain: bool,
+    /// The fields that MQTT carries as properties.
+    #[serde(default)]
+    properties: Properties,
+    /// The payload as text. Give exactly one of `payload`, `payload_base64` and `json`.
+    #[serde(default, deserialize_with = "present")]
+    payload: Option<Box<RawValue>>,
+    /// The payload in base64.
+    payload_base64: Option<String>,
+    /// The payload as JSON. Its content type is `application/json` by default.
+    #[serde(default, deserialize_with = "present")]
+    json: Option<Box<RawValue>>,
+}
+
+impl TryFrom<MessageOperation> for Publish {
+    type Error = String;
+
+    fn try_from(mut message: MessageOperation) -> Result<Self, String> {
+        let payload = payload_of(
+            message.payload.as_deref(),
+            message.payload_base64,
+            message.json.as_deref(),
+        )?;
+        if payload.json.is_some() {
+            message
+                .properties
+                .content_type
+                .get_or_insert_with(|| "application/json".to_owned());
+        }
+        Ok(Self {
+            topic: message.topic,
+            qos: message.qos,
+            retain: message.retain,
+            timestamp_us: None,
+            if_absent: false,
+            properties: message.properties,
+            payload,
+        })
+    }
+}
+
+/// A merge patch (RFC 7396). The value keeps its properties and its expiry.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PatchOperation {
+    /// The topic name. No earlier operation of the branch may change it.
+    pub topic: String,
+    /// The patch.
+    pub json: Box<RawValue>,
+}
+
+/// A deletion. Give either `topic` or `filter`.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct DeleteOperation {
+    /// The topic name.
+    pub topic: Option<String>,
+    /// A topic filter.
+    pub filter: Option<String>,
+    /// With `filter`: the maximum number of topics, 10,000 by default.
+    pub limit: Option<u32>,
+}
+
+/// A read of one topic.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct GetOperation {
+    /// The topic name.
+    pub topic: String,
+}
+
+/// A read of several topics.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ListOperation {
+    /// A topic filter.
+    pub filter: String,
+    /// The list begins after this topic.
+    pub after: Option<String>,
+    /// The maximum number of topics, 1,000 by default.
+    pub limit: Option<u32>,
+    /// Ascending by default.
+    pub order: Option<Order>,
+    /// `false` omits the payloads.
+    pub values: Option<bool>,
+}
+
+/// The order of a list, by topic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Order {
+    /// Ascending.
+    Asc,
+    /// Descending.
+    Desc,
+}
+
+/// The answer to a transaction.
+#[derive(Debug, Serialize)]
+pub struct TransactionAnswer {
+    /// Whether all conditions held, so that `then` has run.
+    pub succeeded: bool,
+    /// The revision of all its changes; without any, that of the state that it has read.
+    pub revision: u64,
+    /// One result for each operation of the branch, in order.
+    pub results: Vec<OperationResult>,
+}
+
+/// The answer that an operation has as a request of its own.
+#[derive(Debug, Serialize)]
+#[serde(untagged)]
+pub enum OperationResult {
+    /// `get` or `delete` found no value, or the result of a read is too large.
+    Problem(Problem),
+    /// Of `get`.
+    Record(Box<Record>),
+    /// Of `list`.
+    List(ListResult),
+    /// Of `put` and `patch`.
+    Put(PutAnswer),
+    /// Of `delete` with a filter.
+    DeleteFilter(DeleteFilterAnswer),
+    /// Of `delete` with a topic.
+    Delete(DeleteAnswer),
+    /// Of `publish`; also of `put` and `delete` if the transaction writes a topic that its client may not read.
+    Publish(PublishAnswer),
+}
+
+/// The records that `list` has found.
+#[derive(Debug, Serialize)]
+pub struct ListResult {
+    /// The revision of the transaction.
+    pub revision: u64,
+    /// The records.
+    pub items: Vec<Record>,
+    /// Whether a limit has ended the list. Continue with `after`.
+    pub more: bool,
+}

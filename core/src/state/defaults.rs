@@ -1,0 +1,66 @@
+//! Defaults of subtrees: the expiry of values that are written without one. The deepest subtree decides.
+
+use std::num::NonZeroU32;
+
+use imbl::OrdMap;
+
+use super::{OpenError, Outcome, State, StateView};
+use crate::command::{Defaults, SetDefaults};
+use crate::keyspace::KeyKind;
+use crate::keyspace::defaults::{defaults_key, encode_defaults, parse_defaults};
+use crate::limits::DEFAULTS_MAX;
+use crate::store::{Direction, ReadView};
+use crate::topic::TopicName;
+
+/// By the root of the subtree. Cheap to clone.
+pub(super) type DefaultsByTopic = OrdMap<String, Defaults>;
+
+/// Reads the rows when a state is opened.
+pub(super) fn read(view: &dyn ReadView) -> Result<DefaultsByTopic, OpenError> {
+    let (lower, upper) = KeyKind::Defaults.range();
+    let rows = view.range(&lower, Some(&upper), Direction::Ascending);
+    rows.map(|row| {
+        let (key, value) = row?;
+        let (topic, defaults) = parse_defaults(&key, &value)?;
+        Ok((topic.as_str().to_owned(), defaults))
+    })
+    .collect()
+}
+
+impl State {
+    pub(super) fn set_defaults(&mut self, SetDefaults { topic, defaults }: SetDefaults) -> Outcome {
+        let old = self.defaults.get(topic.as_str()).copied();
+        match (old, defaults) {
+            (None, None) => return Outcome::NotFound,
+            (None, Some(_)) if self.defaults.len() >= DEFAULTS_MAX => return Outcome::TooManyDefaults,
+            (_, Some(defaults)) => self.defaults.insert(topic.as_str().to_owned(), defaults),
+            (Some(_), None) => self.defaults.remove(topic.as_str()),
+        };
+        self.replace_row(
+            defaults_key(&topic),
+            old.map(encode_defaults),
+            defaults.map(encode_defaults),
+        );
+        Outcome::DefaultsChanged {
+            revision: self.next_revision(),
+        }
+    }
+
+    /// The expiry of a value of `topic` that is written without one, seconds.
+    pub(super) fn default_expiry_s(&self, topic: &TopicName) -> Option<u32> {
+        if self.defaults.is_empty() {
+            return None;
+        }
+        let mut subtrees = std::iter::successors(Some(topic.as_str()), |topic| Some(topic.rsplit_once('/')?.0));
+        let deepest = subtrees.find_map(|root| self.defaults.get(root))?;
+        deepest.expiry_s.map(NonZeroU32::get)
+    }
+}
+
+impl StateView {
+    /// The defaults that are set, by the root of their subtree.
+    #[must_use]
+    pub const fn defaults(&self) -> &OrdMap<String, Defaults> {
+        &self.defaults
+    }
+}

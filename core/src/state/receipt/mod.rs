@@ -1,0 +1,103 @@
+//! Commands with an idempotency key take effect once: their outcome is stored as a receipt, which repetitions get.
+//!
+//! A receipt is written by the same log entry as the effects of its command, so no crash or failover separates them.
+
+mod outcome;
+
+use bytes::Bytes;
+
+use super::{ApplyError, OpenError, Outcome, State};
+use crate::command::RequestKey;
+use crate::command::wire::FieldReader;
+use crate::keyspace::KeyKind;
+use crate::keyspace::receipt::{
+    MALFORMED, ReceiptTotals, TOTALS_KEY, VERSION, receipt_age_key, receipt_age_of_key, receipt_key,
+};
+use crate::limits::{
+    ENTRY_READ_BYTES_MAX, RECEIPT_AGE_US, RECEIPT_BYTES_MAX, RECEIPT_CHUNK_MAX, RECEIPTS_MAX, TRIM_CHUNK_BYTES_MAX,
+};
+use crate::store::{Direction, ReadView};
+
+/// Only receipts of transactions are larger, bytes.
+const LARGE_BYTES: usize = 256;
+
+/// Reads the totals when a state is opened.
+pub(super) fn read_totals(view: &dyn ReadView) -> Result<ReceiptTotals, OpenError> {
+    let row = view.get(&TOTALS_KEY)?;
+    Ok(row.as_ref().map(ReceiptTotals::parse).transpose()?.unwrap_or_default())
+}
+
+impl State {
+    /// The outcome of a command with `key` if it must not be applied: the key has a receipt, or there is no room for one.
+    pub(super) fn outcome_by_key(&mut self, key: &RequestKey) -> Result<Option<Outcome>, ApplyError> {
+        let Some(row) = self.layer.get(&receipt_key(key.id))? else {
+            let is_full = self.receipts.count >= RECEIPTS_MAX || self.receipts.bytes >= RECEIPT_BYTES_MAX;
+            return Ok(is_full.then_some(Outcome::TooManyKeys));
+        };
+        let mut reader = FieldReader::new(&row, 0..row.len());
+        match (reader.u8(), reader.u128()) {
+            (Ok(VERSION), Ok(request)) if request != key.request => Ok(Some(Outcome::KeyReused)),
+            (Ok(VERSION), Ok(_)) if row.len() > LARGE_BYTES && self.entry_read_bytes >= ENTRY_READ_BYTES_MAX => {
+                Ok(Some(Outcome::Deferred))
+            }
+            (Ok(VERSION), Ok(_)) => {
+                self.entry_read_bytes += row.len();
+                Ok(Some(outcome::decode(&mut reader).map_err(|_| MALFORMED)?))
+            }
+            _ => Err(MALFORMED.into()),
+        }
+    }
+
+    /// Stores the receipt for `key`, unless `outcome` leaves the request undecided.
+    pub(super) fn store_receipt(&mut self, key: &RequestKey, outcome: &Outcome) {
+        let mut row = [&[VERSION], &key.request.to_be_bytes()[..]].concat();
+        if outcome::encode(outcome, &mut row).is_none() {
+            return;
+        }
+        let (now_us, old) = (self.position.log_time_us, self.receipts);
+        self.set_totals(ReceiptTotals {
+            count: old.count + 1,
+            bytes: old.bytes + row.len() as u64,
+            oldest_us: if old.count == 0 { now_us } else { old.oldest_us },
+        });
+        self.replace_row(receipt_key(key.id), None, Some(row.into()));
+        self.replace_row(receipt_age_key(now_us, key.id), None, Some(Bytes::new()));
+    }
+
+    /// Log time from which the oldest receipt may be dropped.
+    #[must_use]
+    pub fn next_receipt_due_us(&self) -> Option<u64> {
+        (self.receipts.count > 0).then(|| self.receipts.oldest_us.saturating_add(RECEIPT_AGE_US))
+    }
+
+    /// Drops up to `limit` receipts that are old enough, oldest first.
+    pub(super) fn drop_receipts(&mut self, limit: u32) -> Result<(), ApplyError> {
+        let (old, mut left) = (self.receipts, self.receipts);
+        let (lower, (_, upper)) = (receipt_age_key(old.oldest_us, 0), KeyKind::Receipt.range());
+        let view = self.layer.settled_view();
+        for row in view.range(&lower, Some(&upper), Direction::Ascending) {
+            let (age_key, empty) = row?;
+            let (stored_at_us, id) = receipt_age_of_key(&age_key)?;
+            left.oldest_us = stored_at_us;
+            if stored_at_us.saturating_add(RECEIPT_AGE_US) > self.position.log_time_us
+                || old.count - left.count >= limit.min(RECEIPT_CHUNK_MAX).into()
+                || old.bytes - left.bytes >= TRIM_CHUNK_BYTES_MAX as u64
+            {
+                break;
+            }
+            let key = receipt_key(id);
+            let receipt = view.get(&key)?.ok_or(MALFORMED)?;
+            left.count -= 1;
+            left.bytes -= receipt.len() as u64;
+            self.replace_row(key, Some(receipt), None);
+            self.replace_row(age_key, Some(empty), None);
+        }
+        self.set_totals(left);
+        Ok(())
+    }
+
+    fn set_totals(&mut self, totals: ReceiptTotals) {
+        let old = std::mem::replace(&mut self.receipts, totals);
+        self.replace_row(Bytes::from_static(&TOTALS_KEY), old.encode(), totals.encode());
+    }
+}

@@ -1,0 +1,264 @@
+//! Transactions: tests select a branch, whose steps run in order at one revision.
+
+use std::sync::Arc;
+
+use super::rows::{Current, TopicKey};
+use super::{Applied, ApplyError, Outcome, State};
+use crate::command::{Condition, Expectation, ListStep, Operation, Patch, Put, Step, Test, Transaction};
+use crate::json::Json;
+use crate::keyspace::{Scan, Selection, TopicRecord, topic_key};
+use crate::limits::{
+    DELETE_FILTER_TOPICS_MAX, ENTRY_READ_BYTES_MAX, TRANSACTION_EXAMINED_BYTES_MAX, TRANSACTION_READ_BYTES_MAX,
+};
+use crate::security::Sight;
+use crate::store::LayeredView;
+use crate::topic::TopicName;
+
+/// The outcome of a transaction that has run one of its branches.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Transacted {
+    /// Whether all tests held.
+    pub succeeded: bool,
+    /// The revision of its changes; without any, that of the state that it has read.
+    pub revision: u64,
+    /// One for each step of the branch.
+    pub results: Vec<StepResult>,
+}
+
+/// The result of one step.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum StepResult {
+    /// The outcome that the write has by itself.
+    Written(Outcome),
+    /// The records that a get or a list has found.
+    Read {
+        /// In the requested order.
+        rows: Vec<(TopicName, TopicRecord)>,
+        /// Whether there may be others, beyond the limit of the list or beyond [`TRANSACTION_READ_BYTES_MAX`].
+        more: bool,
+    },
+}
+
+/// Why a value cannot be patched. The numbers are stored in receipts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PatchError {
+    /// The topic holds no value.
+    NotFound = 1,
+    /// The value is not JSON.
+    NotJson = 2,
+    /// The result exceeds [`Patch::bytes_max`].
+    TooLarge = 3,
+}
+
+/// A step that cannot fail any more.
+enum ReadyStep {
+    Write(Operation),
+    /// The patched value, and the time at which the former one expires.
+    Patched(Put, Option<u64>),
+    Get(TopicName),
+    List(ListStep),
+}
+
+impl Patch {
+    fn apply_to(self, record: Option<TopicRecord>) -> Result<ReadyStep, PatchError> {
+        let record = record.ok_or(PatchError::NotFound)?;
+        let both = Json::parse(record.payload_bytes()).zip(Json::parse(&self.changes));
+        let payload = both
+            .map(|(value, changes)| value.merged(&changes))
+            .ok_or(PatchError::NotJson)?;
+        if self.topic.len() + record.metadata_bytes().len() + payload.len() > self.bytes_max as usize {
+            return Err(PatchError::TooLarge);
+        }
+        let put = Put {
+            topic: self.topic,
+            payload: payload.into(),
+            metadata: record.metadata(),
+            publisher: self.publisher,
+            timestamp_us: None,
+            expiry_s: self.expiry_s,
+            condition: Condition::None,
+            qos: self.qos,
+        };
+        Ok(ReadyStep::Patched(put, record.expires_at_us()))
+    }
+}
+
+impl ListStep {
+    /// The scan of its topics in `view`.
+    #[must_use]
+    pub fn scan(&self, view: LayeredView) -> Scan {
+        let (view, all) = (
+            Arc::new(view),
+            Selection::Range {
+                prefix: None,
+                start: None,
+                end: None,
+            },
+        );
+        let scan = match &self.after {
+            Some(after) => Scan::resume_after(view, all, self.direction, after),
+            None => Scan::new(view, all, self.direction),
+        };
+        scan.among(&self.filters)
+    }
+}
+
+/// The bytes of records that a transaction may still return.
+struct ReadBudget(usize);
+
+impl ReadBudget {
+    /// Takes the first rows of `found`: at most `limit`, and none after the budget is used up.
+    fn take(&mut self, mut found: Vec<(TopicName, TopicRecord)>, limit: usize) -> StepResult {
+        let mut count = 0;
+        while count < found.len().min(limit) && self.0 > 0 {
+            self.0 = self.0.saturating_sub(row_bytes(&found[count]));
+            count += 1;
+        }
+        let more = count < found.len();
+        found.truncate(count);
+        StepResult::Read { rows: found, more }
+    }
+}
+
+fn row_bytes((topic, record): &(TopicName, TopicRecord)) -> usize {
+    topic.len() + record.as_bytes().len()
+}
+
+impl State {
+    pub(super) fn transact(
+        &mut self,
+        transaction: Transaction,
+        sight: Sight,
+        applied: &mut Applied,
+    ) -> Result<Outcome, ApplyError> {
+        if self.entry_read_bytes >= ENTRY_READ_BYTES_MAX {
+            return Ok(Outcome::Deferred);
+        }
+        let read_bytes_max = self.entry_read_bytes + TRANSACTION_EXAMINED_BYTES_MAX;
+        let mut succeeded = true;
+        for test in &transaction.tests {
+            succeeded = succeeded && self.holds(test)?;
+            if self.entry_read_bytes > read_bytes_max {
+                return Ok(Outcome::TooCostly);
+            }
+        }
+        let branch = if succeeded {
+            transaction.then
+        } else {
+            transaction.otherwise
+        };
+        let mut steps = Vec::with_capacity(branch.len());
+        for (index, step) in branch.into_iter().enumerate() {
+            steps.push(match step {
+                Step::Write(write) => ReadyStep::Write(write),
+                Step::Get(topic) => ReadyStep::Get(topic),
+                Step::List(list) => ReadyStep::List(list),
+                Step::Patch(patch) => {
+                    let record = self.read(&patch.topic)?;
+                    if self.entry_read_bytes > read_bytes_max {
+                        return Ok(Outcome::TooCostly);
+                    }
+                    match patch.apply_to(record) {
+                        Ok(patched) => patched,
+                        Err(reason) => {
+                            return Ok(Outcome::Aborted {
+                                succeeded,
+                                step: index as u16,
+                                reason,
+                            });
+                        }
+                    }
+                }
+            });
+        }
+        let results = self.run_steps(steps, sight, applied)?;
+        Ok(Outcome::Transacted(Box::new(Transacted {
+            succeeded,
+            revision: self.position.revision,
+            results,
+        })))
+    }
+
+    fn run_steps(
+        &mut self,
+        steps: Vec<ReadyStep>,
+        sight: Sight,
+        applied: &mut Applied,
+    ) -> Result<Vec<StepResult>, ApplyError> {
+        let revision = self.position.revision + 1;
+        let first_change = applied.changes.len();
+        let mut budget = ReadBudget(TRANSACTION_READ_BYTES_MAX);
+        let mut results = Vec::with_capacity(steps.len());
+        for step in steps {
+            results.push(match step {
+                ReadyStep::Write(mut write) => {
+                    if let Operation::DeleteFilter(delete) = &mut write {
+                        let changed = (applied.changes.len() - first_change) as u32;
+                        delete.limit = delete.limit.min(DELETE_FILTER_TOPICS_MAX.saturating_sub(changed));
+                    }
+                    StepResult::Written(self.write_at(revision, write, sight, applied)?)
+                }
+                ReadyStep::Patched(put, expires_at_us) => {
+                    let from = applied.changes.len();
+                    let outcome = self.put(put, expires_at_us, revision, &mut applied.changes)?;
+                    self.published(&applied.changes[from..], &mut applied.assigned)?;
+                    StepResult::Written(outcome)
+                }
+                ReadyStep::Get(_) | ReadyStep::List(_) if budget.0 == 0 => StepResult::Read {
+                    rows: Vec::new(),
+                    more: true,
+                },
+                ReadyStep::Get(topic) => {
+                    let record = self.read(&topic)?;
+                    budget.take(Vec::from_iter(record.map(|record| (topic, record))), 1)
+                }
+                ReadyStep::List(list) => self.list(&list, &mut budget)?,
+            });
+        }
+        Ok(results)
+    }
+
+    fn holds(&mut self, Test { topic, expects }: &Test) -> Result<bool, ApplyError> {
+        let Current::Record(stored) = self.current(&TopicKey::of(topic))? else {
+            return Ok(*expects == Expectation::Revision(0));
+        };
+        Ok(match expects {
+            Expectation::Revision(revision) => stored.head.revision == *revision,
+            Expectation::Present => true,
+            Expectation::TimestampBefore(time_us) => stored.head.timestamp_us < *time_us,
+            Expectation::TimestampAfter(time_us) => stored.head.timestamp_us > *time_us,
+            Expectation::Payload(bytes) => self.read(topic)?.is_some_and(|record| record.payload_bytes() == bytes),
+            Expectation::Json(json) => self.read(topic)?.is_some_and(|record| {
+                let value = Json::parse(record.payload_bytes());
+                value.is_some() && value == Json::parse(json)
+            }),
+        })
+    }
+
+    /// The value of `topic`, counted towards the limit of the entry.
+    fn read(&mut self, topic: &TopicName) -> Result<Option<TopicRecord>, ApplyError> {
+        let row = self.layer.get(&topic_key(topic))?;
+        self.entry_read_bytes += row.as_ref().map_or(0, bytes::Bytes::len);
+        Ok(row.map(TopicRecord::parse).transpose()?)
+    }
+
+    fn list(&mut self, list: &ListStep, budget: &mut ReadBudget) -> Result<StepResult, ApplyError> {
+        let limit = list.limit as usize;
+        let mut scan = list.scan(self.layer.view());
+        let (mut found, mut bytes, mut rows_left) = (Vec::new(), 0, true);
+        while rows_left && found.len() < limit && bytes < budget.0 {
+            let count = found.len();
+            rows_left = scan.next_chunk(limit - count, budget.0 - bytes, &mut found)?;
+            bytes += found[count..].iter().map(row_bytes).sum::<usize>();
+        }
+        // One further row shows whether there are more, independent of where the chunks ended.
+        let count = found.len();
+        while rows_left && found.len() == count {
+            rows_left = scan.next_chunk(1, 1, &mut found)?;
+        }
+        let before = budget.0;
+        let result = budget.take(found, limit);
+        self.entry_read_bytes += before - budget.0;
+        Ok(result)
+    }
+}
