@@ -6,12 +6,11 @@ use banyan_api::cluster::{Alarm, ClusterStatus};
 use banyan_api::timestamp::format_utc;
 use serde::Serialize;
 
+use super::concern::has_quorum;
 use crate::client::{Call, Client};
 use crate::error::CliError;
 use crate::output::Output;
 
-/// Kind of the alarm of a node that cannot serve.
-const NO_QUORUM: &str = "no-quorum";
 /// Exit code while there are alarms.
 const ALARMS: u8 = 1;
 const UNAVAILABLE: u8 = 4;
@@ -44,8 +43,7 @@ pub(super) fn run(client: &Client, output: &mut Output<'_>) -> Result<(), CliErr
 }
 
 fn print(status: &ClusterStatus, now: Duration, output: &mut Output<'_>) -> Result<(), CliError> {
-    let is_cut_off = |alarm: &Alarm| alarm.kind == NO_QUORUM && alarm.node_id == status.node_id;
-    let is_unavailable = status.leader.is_none() || status.alarms.iter().any(is_cut_off);
+    let is_unavailable = !has_quorum(status);
     let name = match (is_unavailable, status.alarms.is_empty()) {
         (true, _) => "unavailable",
         (false, false) => "alarms",
@@ -213,11 +211,11 @@ mod tests {
     fn a_node_without_a_quorum_is_unavailable_and_another_is_not() {
         assert_eq!(shown(Format::Table, &status(None, vec![])).1, 4);
         assert_eq!(
-            shown(Format::Table, &status(Some(2), vec![alarm(NO_QUORUM, 1, &[1])])).1,
+            shown(Format::Table, &status(Some(2), vec![alarm("no-quorum", 1, &[1])])).1,
             4
         );
         assert_eq!(
-            shown(Format::Table, &status(Some(2), vec![alarm(NO_QUORUM, 3, &[3])])).1,
+            shown(Format::Table, &status(Some(2), vec![alarm("no-quorum", 3, &[3])])).1,
             1
         );
     }

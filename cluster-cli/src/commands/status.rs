@@ -10,14 +10,22 @@ use crate::output::{Output, bytes_text, duration, or_dash, shorten};
 /// Characters of a digest that are shown; the JSON output has all of them.
 const DIGEST_CHARACTERS: usize = 9;
 
-/// Requests the cluster status from any node and prints it.
+/// Requests the cluster status from any node and prints it. Fails as unavailable without a quorum.
 pub(super) fn run(client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
     let answer = client.fetch::<ClusterStatus>(&Call {
         path: "/v1/cluster",
         ..Call::default()
     });
     match answer {
-        Ok(status) => print(&status, output),
+        Ok(status) if concern::has_quorum(&status) => print(&status, output),
+        Ok(status) => {
+            // A closed output must not turn the exit code into 0.
+            let _ = print(&status, output);
+            Err(CliError::Unavailable(format!(
+                "node {} has no leader with a quorum: {} voters must run and reach each other",
+                status.node_id, status.quorum
+            )))
+        }
         Err(CliError::CredentialsRequired(_)) => print_ready(client, output),
         Err(error) => Err(error),
     }
