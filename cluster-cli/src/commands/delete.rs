@@ -26,6 +26,9 @@ pub(crate) struct Delete {
     /// With --filter: maximum number of topics to delete
     #[arg(long, requires = "filter", conflicts_with = "topic")]
     limit: Option<u32>,
+    /// With --filter: keep topics that were written after this revision, such as that of a dry run or an export
+    #[arg(long, value_name = "REVISION", requires = "filter", conflicts_with = "topic")]
+    unchanged_since: Option<u64>,
     /// With --filter: only count the matching topics
     #[arg(long, requires = "filter", conflicts_with = "topic")]
     dry_run: bool,
@@ -41,6 +44,10 @@ impl Delete {
                 ("topic", self.topic.clone()),
                 ("filter", self.filter.clone()),
                 ("limit", self.limit.map(|limit| limit.to_string())),
+                (
+                    "unchanged_since",
+                    self.unchanged_since.map(|revision| revision.to_string()),
+                ),
                 ("dry_run", self.dry_run.then(|| "true".to_owned())),
             ],
             headers: vec![
