@@ -6,11 +6,14 @@
 )]
 
 mod ask;
+mod broker;
+mod checkpoint;
 mod client;
 mod commands;
 mod error;
 mod hyphen;
 mod output;
+mod pace;
 mod progress;
 
 use std::ffi::OsString;
@@ -37,6 +40,7 @@ struct Arguments {
 
 /// Options of every command.
 #[derive(Debug, Args)]
+#[command(next_help_heading = "Global options")]
 struct Global {
     #[command(flatten)]
     client: ClientOptions,
@@ -71,6 +75,7 @@ fn main() -> ExitCode {
     reason = "a command-line program reports errors on standard error"
 )]
 pub(crate) fn complain(message: &dyn std::fmt::Display) {
+    progress::erase();
     eprintln!("banyanctl: {message}");
 }
 
@@ -145,6 +150,9 @@ mod tests {
             "banyanctl status --endpoint https://a:1 --ca ca.pem --client-cert c.pem --client-key k.pem",
             "banyanctl watch a/# --since 0.7.1",
             "banyanctl watch --from-start",
+            "banyanctl delete --filter a/# --unchanged-since 7",
+            "banyanctl defaults set a --expiry 60",
+            "banyanctl defaults set a/b --no-expiry",
         ] {
             assert!(parse(line).is_ok(), "{line}: {}", parse(line).unwrap_err());
         }
@@ -180,6 +188,9 @@ mod tests {
             "banyanctl member add --learner --replace 3",
             "banyanctl member add --wait --no-wait",
             "banyanctl leader",
+            "banyanctl delete a --unchanged-since 7",
+            "banyanctl defaults set a",
+            "banyanctl defaults set a --expiry 60 --no-expiry",
             "banyanctl watch --since 1 --from-start",
             "banyanctl user set ann --disable --enable",
             "banyanctl token create --for app",

@@ -1,12 +1,16 @@
 //! Progress of long operations, on a terminal.
 
 use std::io::{IsTerminal, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::output::{bytes_text, count_text};
 
 /// Interval at which the line is updated.
 const INTERVAL: Duration = Duration::from_millis(200);
+
+/// Whether the terminal shows a progress line.
+static IS_VISIBLE: AtomicBool = AtomicBool::new(false);
 
 /// A progress line on standard error; absent if that is not a terminal. Removed when this is dropped.
 pub(crate) struct ProgressLine {
@@ -35,6 +39,7 @@ impl ProgressLine {
         }
         self.shown = Some(Instant::now());
         let line = line(self.what, done, expected, bytes, self.started.elapsed());
+        IS_VISIBLE.store(true, Ordering::Relaxed);
         // A terminal that rejects the line shows no progress.
         let _ = write!(std::io::stderr(), "\r\x1b[K{line}");
     }
@@ -60,9 +65,14 @@ fn line(what: &str, done: u64, expected: Option<u64>, bytes: u64, elapsed: Durat
 
 impl Drop for ProgressLine {
     fn drop(&mut self) {
-        if self.shown.is_some() {
-            let _ = write!(std::io::stderr(), "\r\x1b[K");
-        }
+        erase();
+    }
+}
+
+/// Removes the progress line until its next update, so that a message can take its place.
+pub(crate) fn erase() {
+    if IS_VISIBLE.swap(false, Ordering::Relaxed) {
+        let _ = write!(std::io::stderr(), "\r\x1b[K");
     }
 }
 

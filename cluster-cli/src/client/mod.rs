@@ -2,6 +2,7 @@
 
 mod incoming;
 mod options;
+mod retry;
 
 use std::io::{BufRead, BufReader, Read};
 use std::time::Duration;
@@ -9,6 +10,7 @@ use std::time::Duration;
 use self::incoming::Incoming;
 pub(crate) use self::options::ClientOptions;
 use self::options::is_exposed;
+pub(crate) use self::retry::Retrying;
 
 use banyan_api::problem::Problem;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -79,6 +81,7 @@ impl Client {
             let config = Agent::config_builder()
                 .http_status_as_error(false)
                 .timeout_connect(Some(CONNECT_TIMEOUT))
+                .timeout_send_body(Some(BODY_TIMEOUT))
                 .timeout_recv_response(Some(RESPONSE_TIMEOUT))
                 .timeout_recv_body(body_timeout)
                 .tls_config(tls.clone())
@@ -140,6 +143,17 @@ impl Client {
     }
 
     fn send_to(&self, agent: &Agent, endpoint: &str, call: &Call<'_>) -> Result<Answer, CliError> {
+        let response = self.request(agent, endpoint, call)?;
+        answer(response.map_err(|error| not_answered(&error, &call.method))?)?.map_err(CliError::from)
+    }
+
+    /// Sends one request. The outer error is an invalid request, the inner one a missing answer.
+    fn request(
+        &self,
+        agent: &Agent,
+        endpoint: &str,
+        call: &Call<'_>,
+    ) -> Result<Result<Response<Body>, ureq::Error>, CliError> {
         let mut request = Request::builder()
             .method(call.method.clone())
             .uri(format!("{endpoint}{}", target(call)));
@@ -153,25 +167,24 @@ impl Client {
         }
         let usage = |error: ureq::http::Error| CliError::Usage(format!("{endpoint}: {error}"));
         let has_body = call.method == Method::PUT || !call.body.is_empty();
-        let response = if has_body {
+        Ok(if has_body {
             agent.run(request.body(call.body.as_slice()).map_err(usage)?)
         } else {
             agent.run(request.body(()).map_err(usage)?)
-        };
-        answer(response.map_err(|error| not_answered(&error, &call.method))?)
+        })
     }
 }
 
-/// Turns a problem into an error.
-fn answer(response: Response<Body>) -> Result<Answer, CliError> {
+/// Separates successful answers from problems.
+fn answer(response: Response<Body>) -> Result<Result<Answer, Problem>, CliError> {
     let (parts, body) = response.into_parts();
     let answer = Answer(body);
     if parts.status.is_success() {
-        return Ok(answer);
+        return Ok(Ok(answer));
     }
     let body = answer.into_bytes()?;
     match serde_json::from_slice::<Problem>(&body) {
-        Ok(problem) => Err(problem.into()),
+        Ok(problem) => Ok(Err(problem)),
         Err(_) => Err(CliError::Failed(format!(
             "answered {}; is this a Banyan node?",
             parts.status

@@ -2,12 +2,17 @@
 
 mod cert;
 mod children;
+mod completion;
 mod concern;
+mod defaults;
 mod delete;
+mod export;
 mod get;
 mod health;
+mod import;
 mod leader;
 mod list;
+mod man;
 mod member;
 mod node;
 mod patch;
@@ -18,6 +23,7 @@ mod session;
 mod snapshot;
 mod status;
 mod top;
+mod txn;
 mod waiting;
 mod watch;
 
@@ -30,7 +36,7 @@ use crate::output::Output;
 /// The commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Show the members of the cluster and how far each has come
+    /// Show the members of the cluster and how far each has come; exit code 4 without a quorum
     Status,
     /// Show alarms and their remedies; exit code 0 healthy, 1 alarms, 4 unavailable
     Health,
@@ -54,6 +60,15 @@ pub(crate) enum Command {
     List(list::List),
     /// List the next level below a topic, with the number of topics beneath each
     Children(children::Children),
+    /// Send a transaction; exit code 1 if its conditions do not hold
+    Txn(txn::Txn),
+    /// Show and change the default expiry of subtrees
+    #[command(subcommand)]
+    Defaults(defaults::Commands),
+    /// Write values to a file or standard output, one JSON object per line
+    Export(export::Export),
+    /// Copy values from an export, or the retained messages of an MQTT broker, into the cluster
+    Import(Box<import::Import>),
     /// Save the whole state to a file, verify such a file, and restore a new cluster from it
     #[command(subcommand)]
     Snapshot(snapshot::Snapshot),
@@ -88,6 +103,10 @@ pub(crate) enum Command {
     Cert(cert::Cert),
     /// Print changes as they happen; with -o json one object per line
     Watch(watch::Watch),
+    /// Print the completion script for a shell
+    Completion(completion::Completion),
+    /// Write the man pages to a folder
+    Man(man::Man),
 }
 
 impl Command {
@@ -96,6 +115,8 @@ impl Command {
         match self {
             Self::Recover(recover) => Some(recover.run(output)),
             Self::Cert(cert) => Some(cert.run(output)),
+            Self::Completion(completion) => Some(completion.run(output)),
+            Self::Man(man) => Some(man.run()),
             _ => None,
         }
     }
@@ -114,8 +135,12 @@ impl Command {
             Self::Patch(patch) => patch.run(client, output),
             Self::List(list) => list.run(client, output),
             Self::Children(children) => children.run(client, output),
+            Self::Txn(txn) => txn.run(client, output),
+            Self::Defaults(defaults) => defaults.run(client, output),
+            Self::Export(export) => export.run(client, output),
+            Self::Import(import) => import.run(client, output),
             Self::Snapshot(snapshot) => snapshot.run(client, output),
-            Self::Recover(_) | Self::Cert(_) => Ok(()),
+            Self::Recover(_) | Self::Cert(_) | Self::Completion(_) | Self::Man(_) => Ok(()),
             Self::Node(node) => node.run(client, output),
             Self::Session(session) => session.run(client, output),
             Self::Security(security) => security.run(client, output),

@@ -10,6 +10,7 @@ use ureq::http::Method;
 use crate::client::{Call, Client};
 use crate::error::CliError;
 use crate::output::{Output, or_dash};
+use crate::pace::parse_rate;
 
 /// Polling interval of `--wait`.
 const LOOK: Duration = Duration::from_millis(500);
@@ -36,7 +37,7 @@ pub(crate) struct DrainNode {
     #[arg(value_name = "ID")]
     id: Option<u64>,
     /// Clients disconnected per second (as in 200/s), 0 for all at once [default: the node's `drain_rate`]
-    #[arg(long, value_name = "N/s", value_parser = rate)]
+    #[arg(long, value_name = "N/s", value_parser = parse_rate)]
     rate: Option<u32>,
     /// End the drain: the node serves again
     #[arg(long, conflicts_with_all = ["rate", "dry_run", "wait", "force", "for_good", "status"])]
@@ -56,14 +57,6 @@ pub(crate) struct DrainNode {
     /// Print the progress and change nothing
     #[arg(long, conflicts_with_all = ["rate", "dry_run", "wait", "force", "for_good"])]
     status: bool,
-}
-
-/// Parses `200` or `200/s`.
-fn rate(text: &str) -> Result<u32, String> {
-    let number = text.strip_suffix("/s").unwrap_or(text);
-    number
-        .parse()
-        .map_err(|_| "write the number of clients per second, as in 200/s".to_owned())
 }
 
 impl DrainNode {
@@ -227,9 +220,9 @@ mod tests {
 
     #[test]
     fn a_rate_is_clients_a_second() {
-        assert_eq!(rate("200/s"), Ok(200));
-        assert_eq!(rate("0"), Ok(0));
-        assert!(rate("200/min").is_err());
+        assert_eq!(parse_rate("200/s"), Ok(200));
+        assert_eq!(parse_rate("0"), Ok(0));
+        assert!(parse_rate("200/min").is_err());
     }
 
     #[test]

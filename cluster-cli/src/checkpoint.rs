@@ -1,0 +1,70 @@
+//! `--resume`: a small file that records the progress of an export or import.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::error::CliError;
+
+/// The file with the progress of one job.
+pub(crate) struct Checkpoint {
+    path: PathBuf,
+    job: String,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Contents<T> {
+    job: String,
+    progress: T,
+}
+
+impl Checkpoint {
+    /// `job` describes everything that must be equal for a later run to continue this one.
+    pub(crate) fn new(path: PathBuf, job: String) -> Self {
+        Self { path, job }
+    }
+
+    /// The recorded progress; `None` if there is no file.
+    pub(crate) fn load<T: DeserializeOwned>(&self) -> Result<Option<T>, CliError> {
+        let refused = |reason: String| {
+            CliError::Usage(format!(
+                "{}: {reason}; omit --resume to start from the beginning",
+                self.path.display()
+            ))
+        };
+        let bytes = match fs::read(&self.path) {
+            Ok(bytes) => bytes,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(error) => return Err(refused(error.to_string())),
+        };
+        let Contents { job, progress } = serde_json::from_slice(&bytes).map_err(|error| refused(error.to_string()))?;
+        if job != self.job {
+            return Err(refused(format!(
+                "the interrupted run ({job}) differs from this one ({})",
+                self.job
+            )));
+        }
+        Ok(Some(progress))
+    }
+
+    /// Replaces the recorded progress atomically.
+    pub(crate) fn save<T: Serialize>(&self, progress: &T) -> io::Result<()> {
+        let (job, new) = (self.job.clone(), with_suffix(&self.path, ".new"));
+        fs::write(&new, serde_json::to_vec(&Contents { job, progress })?)?;
+        fs::rename(new, &self.path)
+    }
+
+    /// Removes the file, if it exists.
+    pub(crate) fn remove(&self) {
+        let _ = fs::remove_file(&self.path);
+    }
+}
+
+/// Appends `suffix` to the name of a file.
+pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(suffix);
+    name.into()
+}

@@ -1,0 +1,100 @@
+//! `banyanctl defaults`: the expiry of values that are written to a subtree without one.
+
+use banyan_api::defaults::{Defaults, DefaultsChanged, DefaultsList, SubtreeDefaults};
+use banyan_core::topic::TopicName;
+use clap::Subcommand;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use ureq::http::Method;
+
+use crate::client::{Call, Client};
+use crate::error::CliError;
+use crate::output::{Output, duration, or_dash};
+
+/// Subcommands of `defaults`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Commands {
+    /// List the subtrees that have a default
+    List,
+    /// Show the default of a subtree
+    Get {
+        /// The root of the subtree
+        topic: TopicName,
+    },
+    /// Set the expiry of later writes that have none; the deepest subtree wins
+    Set {
+        /// The root of the subtree
+        topic: TopicName,
+        /// Delete values after this many seconds
+        #[arg(long, value_name = "SECONDS", required_unless_present = "no_expiry")]
+        expiry: Option<u32>,
+        /// Values of this subtree do not expire, despite a default above it
+        #[arg(long, conflicts_with = "expiry")]
+        no_expiry: bool,
+    },
+    /// Remove the default of a subtree; stored values keep their expiry
+    Delete {
+        /// The root of the subtree
+        topic: TopicName,
+    },
+}
+
+impl Commands {
+    /// Executes the command.
+    pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
+        let path = match self {
+            Self::List => "/v1/defaults".to_owned(),
+            Self::Get { topic } | Self::Set { topic, .. } | Self::Delete { topic } => {
+                format!("/v1/defaults/{}", utf8_percent_encode(topic.as_str(), NON_ALPHANUMERIC))
+            }
+        };
+        let mut call = Call {
+            path: &path,
+            ..Call::default()
+        };
+        match self {
+            Self::List => {
+                let list: DefaultsList = client.fetch(&call)?;
+                if output.is_json() {
+                    output.json(&list)
+                } else {
+                    print_table(&list.items, output)
+                }
+            }
+            Self::Get { .. } => {
+                let item: SubtreeDefaults = client.fetch(&call)?;
+                if output.is_json() {
+                    output.json(&item)
+                } else {
+                    print_table(&[item], output)
+                }
+            }
+            Self::Set { expiry, .. } => {
+                call.method = Method::PUT;
+                call.headers = vec![("Content-Type", Some("application/json".to_owned()))];
+                call.body = serde_json::to_vec(&Defaults { expiry_s: *expiry })?;
+                print_change(client.fetch(&call)?, output)
+            }
+            Self::Delete { .. } => {
+                call.method = Method::DELETE;
+                print_change(client.fetch(&call)?, output)
+            }
+        }
+    }
+}
+
+fn print_table(items: &[SubtreeDefaults], output: &mut Output<'_>) -> Result<(), CliError> {
+    let row = |item: &SubtreeDefaults| {
+        let expiry = item
+            .expiry_s
+            .map_or_else(|| "never".to_owned(), |seconds| duration(seconds.into()));
+        [item.topic.clone(), expiry, or_dash(item.expiry_s)]
+    };
+    output.table(["TOPIC", "EXPIRY", "SECONDS"], items.iter().map(row).collect())
+}
+
+fn print_change(changed: DefaultsChanged, output: &mut Output<'_>) -> Result<(), CliError> {
+    if output.is_json() {
+        return output.json(&changed);
+    }
+    output.line(&format!("revision {}", changed.revision))
+}

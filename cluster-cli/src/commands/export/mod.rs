@@ -1,0 +1,153 @@
+//! `banyanctl export`: one record per line, and a last line with their count.
+
+mod file;
+mod pages;
+
+use std::io::IsTerminal;
+use std::path::PathBuf;
+
+use banyan_api::list::ListEnd;
+use banyan_core::topic::TopicFilter;
+use clap::Args;
+use serde::{Deserialize, Serialize};
+
+use self::file::PartialFile;
+use self::pages::{Pages, Position};
+use super::ReadOptions;
+use crate::client::{Client, Retrying};
+use crate::complain;
+use crate::error::CliError;
+use crate::output::{Output, bytes_text, count_text};
+use crate::pace::{Pace, parse_rate};
+use crate::progress::ProgressLine;
+
+/// Records per request, and per sync of the file.
+const PAGE_RECORDS: usize = 2_000;
+
+/// Arguments of `export`.
+#[derive(Debug, Args)]
+pub(crate) struct Export {
+    /// The file to create; if it is - or omitted, standard output
+    file: Option<PathBuf>,
+    /// Only topics that match this topic filter
+    #[arg(long, default_value = "#")]
+    filter: TopicFilter,
+    /// Read at most this many values per second
+    #[arg(long, value_name = "N/s", value_parser = parse_rate)]
+    rate: Option<u32>,
+    /// Continue an interrupted export to this file, if there is one
+    #[arg(long)]
+    resume: bool,
+    /// Replace the file if it exists
+    #[arg(long, requires = "file")]
+    overwrite: bool,
+    #[command(flatten)]
+    read: ReadOptions,
+}
+
+/// The part of an export that is written.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Progress {
+    position: Position,
+    count: u64,
+    bytes: u64,
+}
+
+impl Export {
+    /// Exports; prints a summary unless the values go to standard output.
+    pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
+        let Some(path) = self.file.as_ref().filter(|path| path.as_os_str() != "-") else {
+            if self.resume {
+                return Err(CliError::Usage(
+                    "standard output cannot be resumed: name a file".to_owned(),
+                ));
+            }
+            let shows_progress = !std::io::stdout().is_terminal();
+            return self.copy(client, &mut Progress::default(), shows_progress, |lines, _| {
+                output.bytes(lines)
+            });
+        };
+        let (mut file, mut progress) = PartialFile::open(path, self)?;
+        if let Err(error) = self.copy(client, &mut progress, true, |lines, progress| {
+            file.append(lines, progress)
+        }) {
+            match progress.count {
+                0 => file.discard(),
+                _ => complain(&"the export is incomplete; add --resume to continue it"),
+            }
+            return Err(error);
+        }
+        file.finish()?;
+        let Progress { position, count, bytes } = progress;
+        let (revision, latest) = position.revisions.unwrap_or_default();
+        if output.is_json() {
+            return output.json(&serde_json::json!({
+                "exported": count, "bytes": bytes, "revision": revision, "latest_revision": latest,
+            }));
+        }
+        let (count, size) = (count_text(count), bytes_text(bytes));
+        output.line(&format!(
+            "{count} exported to {} ({size}), revision {revision}",
+            path.display()
+        ))
+    }
+
+    /// Passes the lines after `progress` to `write`, a page at a time.
+    fn copy(
+        &self,
+        client: &Client,
+        progress: &mut Progress,
+        shows_progress: bool,
+        mut write: impl FnMut(&[u8], &Progress) -> Result<(), CliError>,
+    ) -> Result<(), CliError> {
+        let mut pages = Pages {
+            nodes: Retrying::new(client),
+            filter: &self.filter,
+            consistency: self.read.consistency.clone(),
+        };
+        let mut pace = Pace::new(self.rate);
+        let mut progress_line = ProgressLine::new("values");
+        let resumed_bytes = progress.bytes;
+        while !progress.position.is_end {
+            let records = pages.next(&mut progress.position, pace.batch_size(PAGE_RECORDS))?;
+            let mut lines = Vec::new();
+            for record in &records {
+                push_line(record, &mut lines)?;
+            }
+            progress.count += records.len() as u64;
+            if progress.position.is_end {
+                let (revision, _) = progress.position.revisions.unwrap_or_default();
+                push_line(
+                    &ListEnd {
+                        revision,
+                        end: true,
+                        count: Some(progress.count),
+                        next: None,
+                    },
+                    &mut lines,
+                )?;
+            }
+            progress.bytes += lines.len() as u64;
+            write(&lines, progress)?;
+            if shows_progress {
+                progress_line.show(progress.count, None, progress.bytes - resumed_bytes);
+            }
+            pace.wait(records.len());
+        }
+        if let Some((lowest, highest)) = progress.position.revisions
+            && lowest != highest
+        {
+            complain(&format_args!(
+                "warning: after an interruption, the export contains values of revisions {lowest} to {highest}; \
+                 `banyanctl watch --since {lowest}` prints the changes since it began"
+            ));
+        }
+        Ok(())
+    }
+}
+
+fn push_line(value: &impl Serialize, lines: &mut Vec<u8>) -> Result<(), CliError> {
+    serde_json::to_writer(&mut *lines, value)?;
+    lines.push(b'\n');
+    Ok(())
+}

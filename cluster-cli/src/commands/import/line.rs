@@ -1,0 +1,139 @@
+//! Parses one line of an export or of a streamed list.
+
+use banyan_api::list::ListEnd;
+use banyan_api::record::decode_base64;
+use banyan_core::metadata::{Metadata, MetadataBuilder};
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Deserializer};
+use serde_json::error::Category;
+use serde_json::value::RawValue;
+
+use super::value::Value;
+
+/// An earlier expiry (1973) is a time in another unit.
+const EXPIRES_AT_MIN_US: u64 = 100_000_000_000_000;
+
+/// A line that is not empty.
+pub(super) enum Line {
+    Value {
+        /// The value, or the reason to reject it.
+        value: Result<Value, String>,
+        /// Whether a node has written the line, so that an end must follow.
+        is_listed: bool,
+    },
+    End(ListEnd),
+}
+
+/// The members of a [`banyan_api::record::Record`]. That type requires members that a person does not write, ignores
+/// misspelled ones, and does not keep the text of `json`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "an object with topic and payload")]
+struct Members<'a> {
+    topic: String,
+    payload: Option<String>,
+    payload_base64: Option<String>,
+    #[serde(default, borrow, deserialize_with = "present")]
+    json: Option<&'a RawValue>,
+    timestamp: Option<u64>,
+    expires_at: Option<u64>,
+    content_type: Option<String>,
+    payload_format: Option<u8>,
+    response_topic: Option<String>,
+    correlation_data_base64: Option<String>,
+    user_properties: Option<Vec<(String, String)>>,
+    truncated: Option<bool>,
+    revision: Option<IgnoredAny>,
+    #[serde(rename = "created_revision")]
+    _created_revision: Option<IgnoredAny>,
+    #[serde(rename = "publisher")]
+    _publisher: Option<IgnoredAny>,
+    #[serde(rename = "size")]
+    _size: Option<IgnoredAny>,
+}
+
+/// Reads a member that is present, `null` included.
+fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<&'de RawValue>, D::Error> {
+    Deserialize::deserialize(deserializer).map(Some)
+}
+
+impl Line {
+    pub(super) fn parse(line: &[u8]) -> Self {
+        let invalid = |reason| Self::Value {
+            value: Err(reason),
+            is_listed: false,
+        };
+        let Ok(line) = std::str::from_utf8(line) else {
+            return invalid("not UTF-8: convert the file, and write binary payloads as payload_base64".to_owned());
+        };
+        match serde_json::from_str::<Members<'_>>(line) {
+            Ok(members) => Self::Value {
+                is_listed: members.revision.is_some(),
+                value: members.into_value(),
+            },
+            Err(error) => serde_json::from_str(line).map_or_else(|_| invalid(explain(&error)), Self::End),
+        }
+    }
+}
+
+fn explain(error: &serde_json::Error) -> String {
+    let advice = match error.classify() {
+        Category::Eof => "the line is cut off; copy or export the file again",
+        Category::Data => {
+            r#"write {"topic":"a/b","payload":"text"}, other JSON as "json", times as whole microseconds"#
+        }
+        Category::Syntax | Category::Io => "write one JSON object per line, and end lines with LF or CRLF",
+    };
+    format!(
+        "{}: {advice}",
+        error.to_string().replace(" at line 1 column ", " at column ")
+    )
+}
+
+impl Members<'_> {
+    fn into_value(self) -> Result<Value, String> {
+        if self.truncated == Some(true) {
+            return Err("the payload is only a preview: list the topics without `preview`".to_owned());
+        }
+        if let Some(time) = self.expires_at.filter(|time| *time < EXPIRES_AT_MIN_US) {
+            return Err(format!(
+                "expires_at {time} is before 1974: write microseconds since 1970, or null"
+            ));
+        }
+        let metadata = self.metadata()?;
+        let payload = match (self.payload, self.payload_base64, self.json.map(RawValue::get)) {
+            (Some(text), None, None | Some("null")) => text.into_bytes(),
+            (None, Some(text), None | Some("null")) => decode_base64(&text).map_err(|error| error.to_string())?,
+            (None, None, Some(json)) => json.into(),
+            _ => return Err(banyan_api::record::PayloadError::Forms.to_string()),
+        };
+        Ok(Value {
+            topic: self.topic.parse().map_err(|error| format!("{error}"))?,
+            payload,
+            metadata,
+            timestamp_us: self.timestamp,
+            expires_at_us: self.expires_at,
+        })
+    }
+
+    fn metadata(&self) -> Result<Metadata, String> {
+        let mut builder = MetadataBuilder::new();
+        // Lists contain 0 for a value without this property.
+        if let Some(format @ 1..) = self.payload_format {
+            builder.payload_format(format);
+        }
+        if let Some(content_type) = &self.content_type {
+            builder.content_type(content_type);
+        }
+        if let Some(topic) = &self.response_topic {
+            builder.response_topic(topic);
+        }
+        if let Some(text) = &self.correlation_data_base64 {
+            let invalid = "correlation_data_base64 is not base64 of the standard alphabet with padding";
+            builder.correlation_data(&decode_base64(text).map_err(|_| invalid)?);
+        }
+        for (name, value) in self.user_properties.iter().flatten() {
+            builder.user_property(name, value);
+        }
+        builder.build().map_err(|error| error.to_string())
+    }
+}

@@ -1,0 +1,89 @@
+//! `banyanctl import`: copies values into the cluster. Every write is safe to repeat.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `from_file`, `from_broker` | the two sources |
+//! | `lines`, `line` | NDJSON: splitting the input, and parsing one line |
+//! | `value` | a value, and the requests that write it |
+//! | `target` | version and limits of the cluster |
+//! | `writer` | batches, repetitions and their results |
+//! | `summary` | the counts |
+
+mod from_broker;
+mod from_file;
+mod line;
+mod lines;
+mod summary;
+mod target;
+mod value;
+mod writer;
+
+use std::path::PathBuf;
+
+use banyan_core::topic::TopicFilter;
+use clap::Args;
+
+use self::target::Target;
+use self::writer::Writer;
+use crate::broker::{Broker, BrokerOptions};
+use crate::client::Client;
+use crate::error::CliError;
+use crate::output::Output;
+use crate::pace::parse_rate;
+
+/// Arguments of `import`.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "A value with a timestamp replaces only an older one; a value without is written only if its topic \
+    has none. Exit code 1 if values are rejected or the source is incomplete; all others are imported."
+)]
+pub(crate) struct Import {
+    /// A file with one JSON object per line, or a broker as mqtt://USER@HOST:PORT or mqtts://…; if it is - or omitted,
+    /// standard input
+    source: Option<PathBuf>,
+    /// Only topics that match this topic filter
+    #[arg(long)]
+    filter: Option<TopicFilter>,
+    /// Write nothing; report the values that are invalid or too large. Access rules are not checked
+    #[arg(long)]
+    dry_run: bool,
+    /// Replace newer values and deletions too; all values get the current time as their timestamp
+    #[arg(long)]
+    overwrite: bool,
+    /// Write only topics that have no value
+    #[arg(long, conflicts_with = "overwrite")]
+    if_absent: bool,
+    /// Write at most this many values per second
+    #[arg(long, value_name = "N/s", value_parser = parse_rate)]
+    rate: Option<u32>,
+    /// Continue an interrupted import of this file, if there is one
+    #[arg(long, conflicts_with = "dry_run")]
+    resume: bool,
+    /// Accept an export from which lines were removed
+    #[arg(long)]
+    partial: bool,
+    #[command(flatten)]
+    broker: BrokerOptions,
+}
+
+impl Import {
+    /// Imports and prints the counts.
+    pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
+        let path = self.source.as_deref().filter(|path| path.as_os_str() != "-");
+        let url = path.and_then(|path| path.to_str()).filter(|text| text.contains("://"));
+        if self.resume && !path.is_some_and(std::path::Path::is_file) {
+            let text = "--resume needs a file that exists; for other sources, repeat the import without it";
+            return Err(CliError::Usage(text.to_owned()));
+        }
+        let writer = || Target::connect(client).map(|target| Writer::new(target, self));
+        let summary = match url {
+            Some(url) => from_broker::import(&Broker::new(url, &self.broker)?, self, writer()?)?,
+            None if self.broker != BrokerOptions::default() => {
+                let text = "the options for a broker need one as the source: write mqtt://HOST:PORT";
+                return Err(CliError::Usage(text.to_owned()));
+            }
+            None => from_file::import(lines::Lines::open(path)?, path, self, writer()?)?,
+        };
+        summary.report(output)
+    }
+}

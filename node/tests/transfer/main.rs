@@ -1,0 +1,7 @@
+//! `banyanctl export`, `import` and other commands for scripts, against nodes in processes of their own.
+
+mod broker;
+mod commands;
+mod files;
+mod interruptions;
+mod support;
