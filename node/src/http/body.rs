@@ -8,7 +8,7 @@ use std::time::Duration;
 use axum::body::{Body, HttpBody};
 use axum::extract::Request;
 use axum::http::header::{CONNECTION, CONTENT_ENCODING, CONTENT_LENGTH, EXPECT};
-use axum::http::{HeaderMap, HeaderValue};
+use axum::http::{HeaderMap, HeaderValue, Version};
 use axum::middleware::Next;
 use axum::response::Response;
 use banyan_api::problem::ProblemKind;
@@ -75,12 +75,13 @@ async fn collect(body: Body, bytes_max: usize) -> Result<Option<Bytes>, axum::Er
 
 /// Calls the route, then handles the unread part of the body. A short remainder is read. With a longer one the response
 /// announces that it is the last on this connection, and is sent while the client is still sending: [`super::linger`]
-/// makes sure that it arrives.
+/// makes sure that it arrives. HTTP/2 resets only the stream of the request.
 pub(super) async fn finish(request: Request, next: Next) -> Response {
     if request.body().is_end_stream() {
         return next.run(request).await;
     }
     let expects_continue = request.headers().contains_key(EXPECT);
+    let is_http1 = request.version() < Version::HTTP_2;
     let (parts, body) = request.into_parts();
     let rest = SharedBody::new(body);
     let body = Body::new(rest.clone());
@@ -91,7 +92,7 @@ pub(super) async fn finish(request: Request, next: Next) -> Response {
         && tokio::time::timeout(DISCARD_TIMEOUT, discard(rest))
             .await
             .unwrap_or(false);
-    if !is_finished {
+    if is_http1 && !is_finished {
         response
             .headers_mut()
             .insert(CONNECTION, HeaderValue::from_static("close"));

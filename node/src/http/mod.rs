@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `routes` | the table of all routes, with the right that each needs |
 //! | `access` | who sends a request, and what it may do |
-//! | `serve`, `linger` | connections: limits, timeouts, graceful close |
+//! | `serve`, `activity`, `linger` | connections: limits, timeouts, graceful close |
 //! | `topics` | one topic: GET, HEAD, PUT, DELETE |
 //! | `list` | lists by filter, prefix and range; counting; delete by filter in `delete_filter` |
 //! | `children` | the next level below a topic |
@@ -33,6 +33,7 @@
 )]
 
 mod access;
+mod activity;
 mod body;
 mod byte_stream;
 mod changes;

@@ -1,4 +1,5 @@
-//! Connections: HTTP/1.1 on our own listeners, with limits on count, header size and time, and a graceful close.
+//! Connections: HTTP/1.1 and HTTP/2 on our own listeners, with limits on count, header size and time, and a graceful
+//! close. The first bytes select the version, with and without TLS.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -6,26 +7,44 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::extract::ConnectInfo;
-use axum::http::header::{ALLOW, CONNECTION, CONTENT_LENGTH};
-use axum::http::{HeaderValue, Request, StatusCode};
-use axum::response::Response;
+use axum::http::header::{ALLOW, CONNECTION, CONTENT_LENGTH, HOST};
+use axum::http::{HeaderValue, Request, StatusCode, Version};
+use axum::response::{IntoResponse, Response};
+use banyan_api::problem::ProblemKind;
 use hyper::body::Incoming;
-use hyper::server::conn::http1;
 use hyper::service::{Service as _, service_fn};
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::server::conn::auto;
 use hyper_util::service::TowerToHyperService;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::activity::Activity;
 use super::linger::{LingeringStream, Unread};
+use super::problem::Failure;
 use crate::net::{BoxStream, Listener, Peer};
 use crate::simulation;
 
 /// Largest number of connections; further ones wait in the listener's backlog.
 const CONNECTIONS_MAX: usize = 10_000;
 
-/// Largest number of headers in a request.
+/// Largest number of open HTTP/2 requests of all connections. Each can hold as much memory as a connection of HTTP/1.1.
+const STREAMS_MAX: usize = CONNECTIONS_MAX;
+
+/// Largest number of open requests of one HTTP/2 connection; RFC 9113 §6.5.2 recommends at least 100.
+const STREAMS_PER_CONNECTION_MAX: u32 = 100;
+
+/// Read-ahead of all request bodies of one HTTP/2 connection, bytes.
+const CONNECTION_WINDOW_BYTES: u32 = 1024 * 1024;
+
+/// Read-ahead of one of them, bytes.
+const STREAM_WINDOW_BYTES: u32 = 256 * 1024;
+
+/// Send buffer of one HTTP/2 response, bytes.
+const SEND_BUFFER_BYTES: usize = 64 * 1024;
+
+/// Largest number of headers in a request of HTTP/1.1.
 const HEADERS_MAX: usize = 100;
 
 /// Largest size of a request line and headers, bytes; also the read-ahead of a body.
@@ -45,6 +64,7 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
 pub async fn serve(mut listener: Box<dyn Listener>, app: Router, shutdown: CancellationToken) {
     let connections = TaskTracker::new();
     let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let streams = Arc::new(Semaphore::new(STREAMS_MAX));
     loop {
         let accepted = tokio::select! {
             biased;
@@ -57,9 +77,9 @@ pub async fn serve(mut listener: Box<dyn Listener>, app: Router, shutdown: Cance
         };
         match accepted {
             Ok((stream, peer, slot)) => {
-                let (app, shutdown) = (app.clone(), shutdown.clone());
+                let (app, streams, shutdown) = (app.clone(), Arc::clone(&streams), shutdown.clone());
                 connections.spawn(async move {
-                    connection(stream, peer, app, shutdown).await;
+                    connection(stream, peer, app, streams, shutdown).await;
                     drop(slot);
                 });
             }
@@ -79,45 +99,93 @@ pub async fn serve(mut listener: Box<dyn Listener>, app: Router, shutdown: Cance
     }
 }
 
-/// Serves one connection to its end.
-async fn connection(stream: BoxStream, peer: Peer, app: Router, shutdown: CancellationToken) {
+/// Serves one connection to its end. Each of its HTTP/2 requests takes a permit of `streams`.
+async fn connection(stream: BoxStream, peer: Peer, app: Router, streams: Arc<Semaphore>, shutdown: CancellationToken) {
     let app = TowerToHyperService::new(app);
-    let address = peer.address;
     let unread = Unread::default();
+    let activity = Activity::new();
     let stream = LingeringStream::new(stream, unread.clone());
-    let service = service_fn(move |mut request: Request<Incoming>| {
+    let service = service_fn(|mut request: Request<Incoming>| {
         request.extensions_mut().insert(ConnectInfo(peer.address));
         request.extensions_mut().insert(peer.clone());
-        let responding = app.call(request);
+        let admitted = if request.version() == Version::HTTP_2 {
+            copy_authority_to_host(&mut request);
+            let slot = Arc::clone(&streams).try_acquire_owned();
+            slot.map(|slot| Some(activity.begin(slot)))
+        } else {
+            activity.set_http1();
+            Ok(None)
+        };
+        let admitted = admitted.map(|open| (open, app.call(request)));
         let unread = unread.clone();
         async move {
+            let Ok((open, responding)) = admitted else {
+                let detail = "Too many requests are open on this node. Try again soon, or use another node.";
+                return Ok(Failure::new(ProblemKind::TooManyRequests, detail).into_response());
+            };
             let mut response = responding.await?;
             complete_headers(&mut response);
             // `body::finish` sets this header if part of the request is unread.
             let is_last = response.headers().get(CONNECTION).is_some_and(|value| value == "close");
             unread.set(is_last);
-            Ok::<_, Infallible>(response)
+            Ok::<_, Infallible>(match open {
+                Some(open) => response.map(|body| open.until_sent(body)),
+                None => response,
+            })
         }
     });
-    let connection = http1::Builder::new()
+    let builder = builder();
+    let mut connection = std::pin::pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
+    let ended = tokio::select! {
+        biased;
+        ended = connection.as_mut() => ended,
+        _ = shutdown.run_until_cancelled(activity.ceased(HEADER_TIMEOUT)) => {
+            connection.as_mut().graceful_shutdown();
+            // Requests that were sent before the client received GOAWAY are still answered.
+            let abandoned = async {
+                tokio::time::sleep(SHUTDOWN_GRACE).await;
+                activity.ceased(SHUTDOWN_GRACE).await;
+            };
+            tokio::select! {
+                biased;
+                ended = connection => ended,
+                () = abandoned => Err("the client is idle or does not read".into()),
+            }
+        }
+    };
+    if let Err(error) = ended {
+        tracing::debug!(address = %peer.address, %error, "HTTP connection ended early");
+    }
+}
+
+/// The limits of both versions. Those on reset streams and CONTINUATION frames keep the library's defaults.
+fn builder() -> auto::Builder<TokioExecutor> {
+    let mut builder = auto::Builder::new(TokioExecutor::new());
+    builder
+        .http1()
         .timer(TokioTimer::new())
         .auto_date_header(!simulation::is_active())
         .header_read_timeout(HEADER_TIMEOUT)
         .max_headers(HEADERS_MAX)
-        .max_buf_size(HEADER_BYTES_MAX)
-        .serve_connection(TokioIo::new(stream), service)
-        .with_upgrades();
-    let mut connection = std::pin::pin!(connection);
-    let ended = tokio::select! {
-        biased;
-        ended = connection.as_mut() => ended,
-        () = shutdown.cancelled() => {
-            connection.as_mut().graceful_shutdown();
-            connection.await
-        }
-    };
-    if let Err(error) = ended {
-        tracing::debug!(%address, %error, "HTTP connection ended early");
+        .max_buf_size(HEADER_BYTES_MAX);
+    // Without extended CONNECT (RFC 8441), browsers open a connection of HTTP/1.1 for each WebSocket.
+    builder
+        .http2()
+        .timer(TokioTimer::new())
+        .auto_date_header(!simulation::is_active())
+        .max_concurrent_streams(STREAMS_PER_CONNECTION_MAX)
+        .max_header_list_size(HEADER_BYTES_MAX as u32)
+        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        .max_send_buf_size(SEND_BUFFER_BYTES);
+    builder
+}
+
+/// Replaces `Host` by `:authority` (RFC 9113 §8.3.1), so that the routes treat both versions alike.
+fn copy_authority_to_host(request: &mut Request<Incoming>) {
+    let authority = request.uri().authority();
+    if let Some(Ok(host)) = authority.map(|authority| HeaderValue::from_str(authority.as_str())) {
+        request.headers_mut().insert(HOST, host);
     }
 }
 

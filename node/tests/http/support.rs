@@ -137,6 +137,11 @@ impl Node {
         response
     }
 
+    /// Its service.
+    pub(crate) fn service(&self) -> &banyan_node::service::Service {
+        self.node.service()
+    }
+
     /// Its MQTT address.
     pub(crate) fn mqtt(&self) -> std::net::SocketAddr {
         self.node.mqtt()

@@ -100,7 +100,7 @@ fn mqtt_and_http_over_tls_1_2_and_1_3() {
         exercise(tunnel::open(move || tunnel::tls(address, Arc::clone(&config))));
 
         tunnel::run(async {
-            let config = secure.authority.client(None, &[version], &["h2", "http/1.1"]);
+            let config = secure.authority.client(None, &[version], &["http/1.1"]);
             let mut stream = tunnel::tls(secure.https(), config).await.unwrap();
             assert_eq!(stream.get_ref().1.alpn_protocol(), Some(&b"http/1.1"[..]));
             assert_eq!(stream.get_ref().1.protocol_version(), Some(version.version));
@@ -198,6 +198,21 @@ fn partial_socket_writes_complete_without_flush() {
             () = serve => {}
             () = read => {}
         }
+    });
+}
+
+#[test]
+fn https_prefers_http2() {
+    let secure = Secure::start();
+    tunnel::run(async {
+        let config = secure.authority.client(None, &[&TLS13], &["http/1.1", "h2"]);
+        let stream = tunnel::tls(secure.https(), config).await.unwrap();
+        assert_eq!(stream.get_ref().1.alpn_protocol(), Some(&b"h2"[..]));
+        let (mut client, connection) = h2::client::handshake(stream).await.unwrap();
+        tokio::spawn(connection);
+        let request = ureq::http::Request::get("https://localhost/health/live");
+        let (response, _) = client.send_request(request.body(()).unwrap(), true).unwrap();
+        assert_eq!(response.await.unwrap().status(), 200);
     });
 }
 

@@ -50,14 +50,14 @@ impl ClientConfigs {
         let config = builder
             .with_single_cert(files.chain(contents)?, files.key(contents)?)
             .map_err(TlsError::Pair)?;
-        let speaking = |protocol: &[u8]| {
+        let speaking = |protocols: &[&str]| {
             let mut config = config.clone();
-            config.alpn_protocols = vec![protocol.to_vec()];
+            config.alpn_protocols = protocols.iter().map(|protocol| protocol.as_bytes().to_vec()).collect();
             Arc::new(config)
         };
         Ok(Self {
-            mqtt: speaking(b"mqtt"),
-            http: speaking(b"http/1.1"),
+            mqtt: speaking(&["mqtt"]),
+            http: speaking(&["h2", "http/1.1"]),
         })
     }
 }
