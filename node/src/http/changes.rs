@@ -29,7 +29,7 @@ use super::feed::{self, Format, Reset};
 use super::problem::{Answer, Failure};
 use super::query::Query;
 use super::render::Shown;
-use super::{Http, render};
+use super::{Http, gzip, render};
 use crate::blocking;
 use crate::security::{Access, Readable, Standing};
 use crate::service::lists::PAGE_BYTES_MAX;
@@ -335,7 +335,7 @@ async fn respond(http: &Caller, query: &Query, headers: &HeaderMap, kind: Kind, 
         Kind::Stream(format) => feed::respond(http, reader, format, limit, reset, slot(http)?),
     };
     read.annotate(response.headers_mut());
-    Ok(response)
+    Ok(gzip::if_accepted(headers, response))
 }
 
 fn kind(query: &Query) -> Result<Kind, Failure> {

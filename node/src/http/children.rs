@@ -1,6 +1,6 @@
 //! `GET /v1/children/{topic}`: the next level below a topic, with the number of topics beneath each.
 
-use axum::http::Uri;
+use axum::http::{HeaderMap, Uri};
 use banyan_api::children::{self, ChildrenPage};
 use banyan_api::list::LIMIT_DEFAULT;
 use banyan_core::keyspace::Selection;
@@ -11,7 +11,7 @@ use super::access::Caller;
 use super::problem::{Answer, Failure};
 use super::query::Query;
 use super::render::Shown;
-use super::{list, render, topics};
+use super::{gzip, list, render, topics};
 use crate::service::lists::{Child, Cursor, List, Listing};
 
 /// The path in front of the topic.
@@ -31,17 +31,17 @@ const PARAMETERS: [&str; 10] = [
     "at_least",
 ];
 
-pub(super) async fn get_root(http: Caller, uri: Uri) -> Answer {
+pub(super) async fn get_root(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
     let query = Query::parse(uri.query(), &PARAMETERS)?;
-    answer(&http, query.topic("topic")?, &query).await
+    answer(&http, query.topic("topic")?, &query, &headers).await
 }
 
-pub(super) async fn get_by_path(http: Caller, uri: Uri) -> Answer {
+pub(super) async fn get_by_path(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
     let query = Query::parse(uri.query(), &PARAMETERS[1..])?;
-    answer(&http, Some(topics::topic_of_path(&uri, PATH_PREFIX)?), &query).await
+    answer(&http, Some(topics::topic_of_path(&uri, PATH_PREFIX)?), &query, &headers).await
 }
 
-async fn answer(http: &Caller, parent: Option<TopicName>, query: &Query) -> Answer {
+async fn answer(http: &Caller, parent: Option<TopicName>, query: &Query, headers: &HeaderMap) -> Answer {
     let limit = list::limit(query, false)?.unwrap_or(LIMIT_DEFAULT);
     let (mut list, read) = match query.get("cursor") {
         Some(cursor) => (resume(http, cursor, parent.as_ref(), query)?, None),
@@ -61,7 +61,7 @@ async fn answer(http: &Caller, parent: Option<TopicName>, query: &Query) -> Answ
     if let Some(read) = read {
         read.annotate(response.headers_mut());
     }
-    Ok(response)
+    Ok(gzip::if_accepted(headers, response))
 }
 
 /// Everything beneath `parent`, from the child `start` on.

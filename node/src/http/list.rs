@@ -14,7 +14,7 @@ use super::consistency::{self, Read};
 use super::problem::{Answer, Failure};
 use super::query::Query;
 use super::render::Shown;
-use super::{conditions, ndjson, render, topics};
+use super::{conditions, gzip, ndjson, render, topics};
 use crate::service::lists::{Cursor, List, Listing, PAGE_BYTES_MAX};
 
 /// All parameters of this route.
@@ -82,7 +82,7 @@ pub(super) async fn get_root(http: Caller, uri: Uri, headers: HeaderMap) -> Answ
         true => ndjson::respond(&http, list, limit, shown)?,
         false => page(list, limit.unwrap_or(LIMIT_DEFAULT), shown).await?,
     };
-    Ok(finish(response, read))
+    Ok(gzip::if_accepted(&headers, finish(response, read)))
 }
 
 /// Starts a list with the consistency that the query requests. Also returns the read that provided its view; `None` for

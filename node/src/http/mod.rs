@@ -23,6 +23,7 @@
 //! | `cors` | requests from web pages |
 //! | `websocket`, `byte_stream` | MQTT over WebSocket: the upgrade, and the resulting byte stream |
 //! | `render`, `problem` | responses and errors |
+//! | `gzip` | compression of lists and feeds |
 //! | `fallback` | unknown paths and methods, and `OPTIONS` |
 //! | `not_implemented` | documented routes that are not implemented yet |
 //!
@@ -46,6 +47,7 @@ mod delete_filter;
 mod drain;
 mod fallback;
 mod feed;
+mod gzip;
 mod headers;
 mod health;
 mod linger;
