@@ -18,6 +18,10 @@ pub struct ListPage {
     /// With `count=true`: the number of matching records. `items` is empty then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count: Option<u64>,
+    /// With `contains` or `value_contains`: the number of topics examined for this page, at most 100,000. Such a page
+    /// may have no items and still have a `next`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scanned: Option<u64>,
     /// The records, ordered by topic, with `/` before every other character. May be fewer than `limit`, because the
     /// size of a page is limited in bytes too.
     pub items: Vec<Record>,
@@ -35,6 +39,9 @@ pub struct ListEnd {
     /// With `count=true`: the number of matching records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count: Option<u64>,
+    /// With `contains` or `value_contains`: the number of topics examined.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scanned: Option<u64>,
     /// If `limit` ended the stream: the cursor of the remaining records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,

@@ -93,7 +93,7 @@ fn resume(http: &Caller, cursor: &str, parent: Option<&TopicName>, query: &Query
         selection, direction, ..
     } = cursor.listing();
     let is_same = matches!(selection, Selection::Range { prefix, end: None, .. } if prefix.as_ref() == parent);
-    if !is_same || *direction != Direction::Ascending {
+    if !is_same || *direction != Direction::Ascending || !cursor.search.is_empty() {
         return Err(Failure::parameter("cursor", "belongs to another list."));
     }
     if query.get("start").is_some() || query.get("values").is_some() {

@@ -1,4 +1,4 @@
-//! `GET /v1/topics`: lists topics by filter, by prefix, or from a start to an end; also counts them.
+//! `GET /v1/topics`: lists topics by filter, by prefix, or from a start to an end; also searches and counts them.
 
 use axum::Json;
 use axum::http::header::{ACCEPT, VARY};
@@ -15,7 +15,7 @@ use super::problem::{Answer, Failure};
 use super::query::Query;
 use super::render::Shown;
 use super::{conditions, gzip, ndjson, render, topics};
-use crate::service::lists::{Cursor, List, Listing, PAGE_BYTES_MAX};
+use crate::service::lists::{Cursor, List, Listing, Search};
 
 /// All parameters of this route.
 const PARAMETERS: &[&str] = &[
@@ -25,6 +25,8 @@ const PARAMETERS: &[&str] = &[
     "prefix",
     "start",
     "end",
+    "contains",
+    "value_contains",
     "limit",
     "cursor",
     "order",
@@ -38,7 +40,16 @@ const PARAMETERS: &[&str] = &[
 ];
 
 /// The parameters that select the contents of a list. A cursor contains their values.
-const LISTING_PARAMETERS: &[&str] = &["filter", "prefix", "start", "end", "order", "values"];
+const LISTING_PARAMETERS: &[&str] = &[
+    "filter",
+    "prefix",
+    "start",
+    "end",
+    "order",
+    "values",
+    "contains",
+    "value_contains",
+];
 
 /// Returns one topic if `topic` is given, otherwise a list.
 pub(super) async fn get_root(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
@@ -57,7 +68,12 @@ pub(super) async fn get_root(http: Caller, uri: Uri, headers: HeaderMap) -> Answ
     let stream = accepts_ndjson(&headers);
     let limit = limit(&query, stream)?;
     if query.flag("count", false)? {
-        refuse(&query, &["cursor", "limit"], &[], "cannot be combined with count=true.")?;
+        refuse(
+            &query,
+            &["cursor", "limit", "contains", "value_contains"],
+            &[],
+            "cannot be combined with count=true.",
+        )?;
         let (list, read) = begin(&http, listing(&query)?, &query).await?;
         let revision = list.revision();
         let (count, _) = list.count(u64::MAX).await?;
@@ -73,9 +89,16 @@ pub(super) async fn get_root(http: Caller, uri: Uri, headers: HeaderMap) -> Answ
         };
         return Ok(finish(response, read));
     }
+    let search = Search {
+        name: query.needle("contains")?,
+        value: query.needle("value_contains")?,
+    };
     let (list, read) = match query.get("cursor") {
-        Some(cursor) => (resume(&http, cursor, &query)?, None),
-        None => begin(&http, listing(&query)?, &query).await?,
+        Some(cursor) => (resume(&http, cursor, &search, &query)?, None),
+        None => {
+            let (list, read) = begin(&http, listing(&query)?, &query).await?;
+            (list.with_search(search), read)
+        }
     };
     let shown = Shown::of(&query, list.listing().values)?;
     let response = match stream {
@@ -98,7 +121,7 @@ pub(super) async fn begin(http: &Caller, listing: Listing, query: &Query) -> Res
 }
 
 /// Continues a list from a cursor. Parameters that the query repeats must match the cursor.
-fn resume(http: &Caller, cursor: &str, query: &Query) -> Result<List, Failure> {
+fn resume(http: &Caller, cursor: &str, search: &Search, query: &Query) -> Result<List, Failure> {
     let cursor = Cursor::decode(cursor)?;
     if LISTING_PARAMETERS.iter().any(|name| query.get(name).is_some()) {
         let (repeated, continued) = (listing(query)?, cursor.listing());
@@ -108,6 +131,8 @@ fn resume(http: &Caller, cursor: &str, query: &Query) -> Result<List, Failure> {
             .any(|name| query.get(name).is_some());
         if (selects && repeated.selection != continued.selection)
             || !agrees("order", repeated.direction == continued.direction)
+            || !agrees("contains", search.name == cursor.search.name)
+            || !agrees("value_contains", search.value == cursor.search.value)
             || !agrees("values", repeated.values == continued.values)
         {
             return Err(Failure::parameter(
@@ -121,16 +146,14 @@ fn resume(http: &Caller, cursor: &str, query: &Query) -> Result<List, Failure> {
 
 /// Returns the next page of a list.
 async fn page(mut list: List, limit: usize, shown: Shown) -> Answer {
-    let page = list.next(limit, PAGE_BYTES_MAX).await?;
-    let next = page
-        .rows
-        .last()
-        .filter(|_| page.more)
-        .map(|last| list.cursor_after(last));
+    let page = list.find_page(limit).await?;
+    let next = page.continues_after.as_ref().map(|last| list.cursor_after(last));
+    let scanned = list.is_search().then_some(page.scanned as u64);
     let revision = list.revision();
     render::respond(page.rows.len(), move || ListPage {
         revision,
         count: None,
+        scanned,
         items: page
             .rows
             .iter()

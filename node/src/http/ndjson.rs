@@ -11,7 +11,7 @@ use banyan_api::problem::ProblemKind;
 
 use super::problem::Failure;
 use super::render::Shown;
-use super::stream::{self, CHUNK_BYTES, CHUNK_ROWS, Closed, Writer};
+use super::stream::{self, Closed, Writer};
 use super::{Http, render};
 use crate::service::lists::List;
 
@@ -50,6 +50,8 @@ pub(super) fn respond(http: &Http, list: List, limit: Option<usize>, shown: Show
         let written = tokio::select! {
             biased;
             () = http.shutdown.cancelled() => Err(Broken::Source),
+            // A search may write nothing for a long time.
+            () = writer.closed() => Err(Broken::Closed),
             written = write_lines(&http, list, limit, shown, &writer) => written,
         };
         if let Err(Broken::Source) = written {
@@ -72,21 +74,23 @@ async fn write_lines(
     let mut end = ListEnd {
         revision: list.revision(),
         end: true,
+        scanned: list.is_search().then_some(0),
         ..ListEnd::default()
     };
     loop {
-        let page = list.next(remaining.min(CHUNK_ROWS), CHUNK_BYTES).await;
+        let page = list.find_chunk(remaining).await;
         // A failure logs an error of the storage.
         let page = page.map_err(Failure::from)?;
         remaining -= page.rows.len();
+        end.scanned = end.scanned.map(|scanned| scanned + page.scanned as u64);
         let mut chunk = Vec::new();
         for (topic, record) in &page.rows {
             line(&render::item(topic, record, shown), &mut chunk)?;
         }
         // A draining node ends a long list, which the client continues with the cursor.
-        let last = !page.more || remaining == 0 || http.service.drain().ends_lists();
+        let last = page.continues_after.is_none() || remaining == 0 || http.service.drain().ends_lists();
         if last {
-            end.next = page.rows.last().filter(|_| page.more).map(|row| list.cursor_after(row));
+            end.next = page.continues_after.as_ref().map(|row| list.cursor_after(row));
             line(&end, &mut chunk)?;
         }
         drop(page);
@@ -109,7 +113,7 @@ pub(super) fn end_only(revision: u64, count: u64) -> Response {
         revision,
         end: true,
         count: Some(count),
-        next: None,
+        ..ListEnd::default()
     };
     // The values are numbers: this cannot fail.
     let _ = render::json_line(&end, &mut bytes);

@@ -10,6 +10,10 @@ use banyan_core::topic::{TopicFilter, TopicName};
 use percent_encoding::percent_decode_str;
 
 use super::problem::Failure;
+use crate::service::needle::Needle;
+
+/// Longest text to search for, bytes.
+const NEEDLE_BYTES_MAX: usize = 256;
 
 /// The parameters of a request.
 #[derive(Debug)]
@@ -84,6 +88,17 @@ impl Query {
             // The same answer as for a topic in the path.
             Err(error) if name == "topic" => Err(error.into()),
             Err(error) => Err(Failure::parameter(name, error)),
+        }
+    }
+
+    /// A parameter that is a text to search for; absent is empty.
+    pub(super) fn needle(&self, name: &str) -> Result<Needle, Failure> {
+        match self.get(name).unwrap_or_default() {
+            text if text.len() <= NEEDLE_BYTES_MAX => Ok(Needle::new(text)),
+            _ => Err(Failure::parameter(
+                name,
+                format_args!("write at most {NEEDLE_BYTES_MAX} bytes."),
+            )),
         }
     }
 

@@ -12,6 +12,7 @@
 //! | [`lists`] | lists of topics and their cursors |
 //! | [`members`] | membership changes |
 //! | [`metrics`] | metrics |
+//! | [`needle`] | search for a text, ignoring case |
 //! | [`sessions`] | waiting messages of sessions |
 //! | `refusals`, `verdicts` | what the nodes tell each other about logins |
 //! | [`peer_requests`], [`events`] | requests and events from other nodes |
@@ -25,6 +26,7 @@ mod first_status;
 pub mod lists;
 pub mod members;
 pub mod metrics;
+pub mod needle;
 pub mod peer_requests;
 mod refusals;
 pub mod sessions;

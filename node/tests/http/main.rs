@@ -18,6 +18,7 @@ mod options;
 mod pages;
 mod patches;
 mod publish;
+mod search;
 mod support;
 mod timestamps;
 mod topics;

@@ -4,11 +4,12 @@
 //! every node and after every restart, so the revision alone identifies a view.
 //!
 //! ```text
-//! cursor   base64url( version=1 u8 | shard=0 u32 | node_id u64 | position | crc32c u32 of all before it )
+//! cursor   base64url( version=1 u8 | shard=0 u32 | node_id u64 | position | search | crc32c u32 of all before it )
+//! search   name | value; only for a search, so that versions without searches refuse just these cursors
 //! position revision u64 | flags u8 | levels u16 with bit 2 | selection | after topic
 //! flags    bit 0: descending, bit 1: without values, bit 2: after a whole branch
 //! selection  1 u8 | filter        2 u8 | prefix | start | end
-//! topic, filter, prefix, start, end   length u16 | bytes; length 0: none
+//! topic, filter, prefix, start, end, name, value   length u16 | bytes; length 0: none
 //! ```
 
 use banyan_core::keyspace::{Scan, Selection};
@@ -16,8 +17,9 @@ use banyan_core::state::StateView;
 use banyan_core::store::Direction;
 use banyan_core::topic::{TopicFilter, TopicName};
 
-use super::ListError;
+use super::{ListError, Search};
 use crate::security::{Access, Readable};
+use crate::service::needle::Needle;
 
 const VERSION: u8 = 1;
 const FLAG_DESCENDING: u8 = 1;
@@ -80,6 +82,8 @@ pub struct Cursor {
     pub(super) node_id: u64,
     /// The position.
     pub(super) position: ListPosition,
+    /// The texts that listed topics must contain.
+    pub search: Search,
 }
 
 impl Cursor {
@@ -89,6 +93,10 @@ impl Cursor {
         bytes.extend_from_slice(&0u32.to_be_bytes());
         bytes.extend_from_slice(&self.node_id.to_be_bytes());
         self.position.encode(&mut bytes);
+        if !self.search.is_empty() {
+            put_text(&mut bytes, self.search.name.as_str());
+            put_text(&mut bytes, self.search.value.as_str());
+        }
         let checksum = crc32c::crc32c(&bytes);
         bytes.extend_from_slice(&checksum.to_be_bytes());
         banyan_api::record::encode_base64url(&bytes)
@@ -120,7 +128,18 @@ impl Cursor {
         }
         let node_id = reader.u64()?;
         let position = ListPosition::decode(&mut reader)?;
-        reader.0.is_empty().then_some(Self { node_id, position })
+        let search = match reader.0.is_empty() {
+            true => Search::default(),
+            false => Search {
+                name: Needle::new(reader.text()?),
+                value: Needle::new(reader.text()?),
+            },
+        };
+        reader.0.is_empty().then_some(Self {
+            node_id,
+            position,
+            search,
+        })
     }
 }
 
@@ -287,6 +306,7 @@ mod tests {
         };
         Cursor {
             node_id: 3,
+            search: Search::default(),
             position: ListPosition {
                 revision: 42,
                 listing,

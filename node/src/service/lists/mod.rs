@@ -10,6 +10,7 @@
 //! | `views` | the views that cursors read |
 //! | `page` | pages of a scan on this node |
 //! | `remote` | pages requested by and from other nodes |
+//! | `search` | topics whose name or value contains a text |
 //! | `children` | the next level below a topic |
 //! | `node_topics` | topics beneath `$SYS`, which are not part of the state |
 //! | this one | [`List`] |
@@ -25,6 +26,7 @@ mod cursor;
 mod node_topics;
 mod page;
 mod remote;
+mod search;
 mod views;
 
 use std::sync::Arc;
@@ -37,6 +39,7 @@ pub use self::children::{Child, Children};
 pub use self::cursor::{Cursor, Listing};
 pub use self::page::{PAGE_BYTES_MAX, Page, Row};
 pub use self::remote::PAGE_REQUEST;
+pub use self::search::{Found, Search};
 pub(super) use self::views::ListViews;
 
 use self::cursor::ListPosition;
@@ -77,6 +80,7 @@ pub enum ListError {
 pub struct List {
     service: Service,
     listing: Listing,
+    search: Search,
     access: Arc<Access>,
     /// What the client may read, by the rules of this revision.
     readable: Readable,
@@ -120,6 +124,7 @@ impl Service {
             access: Arc::clone(access),
             readable,
             rules,
+            search: Search::default(),
             revision: view.revision,
             node_id: self.node_id(),
             view: Some(view),
@@ -141,6 +146,7 @@ impl Service {
             access: Arc::clone(access),
             readable,
             rules,
+            search: Search::default(),
             revision: self.local_view().revision,
             node_id: self.node_id(),
             view: None,
@@ -153,7 +159,11 @@ impl Service {
     /// # Errors
     /// [`ListError::Expired`] if this node should have the view but does not; [`ListError::Storage`].
     pub fn resume_list(&self, access: &Arc<Access>, cursor: Cursor) -> Result<List, ListError> {
-        let Cursor { node_id, position } = cursor;
+        let Cursor {
+            node_id,
+            position,
+            search,
+        } = cursor;
         let (rules, readable) = (access.revision(), position.listing.readable(access));
         let is_own = node_id == self.node_id();
         let (listing, revision) = (position.listing.clone(), position.revision);
@@ -168,6 +178,7 @@ impl Service {
                 access: Arc::clone(access),
                 readable,
                 rules,
+                search,
                 revision,
                 node_id,
                 view: None,
@@ -188,6 +199,7 @@ impl Service {
             access: Arc::clone(access),
             readable,
             rules,
+            search,
             revision,
             node_id,
             view,
@@ -273,6 +285,7 @@ impl List {
         let cursor = Cursor {
             node_id: self.node_id,
             position,
+            search: self.search.clone(),
         };
         cursor.encode()
     }

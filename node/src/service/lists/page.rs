@@ -73,6 +73,6 @@ impl LocalPages {
     }
 }
 
-fn row_bytes((topic, record): &Row) -> usize {
+pub(super) fn row_bytes((topic, record): &Row) -> usize {
     topic.len() + record.as_bytes().len()
 }
