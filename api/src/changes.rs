@@ -31,7 +31,7 @@ pub struct ChangesPage {
 }
 
 /// A line of a continuous feed without a change: the reader has received everything up to `revision`. Sent when the
-/// reader has caught up, and periodically while nothing changes.
+/// reader has caught up, after each batch of a feed with `interval_ms`, and periodically while no change matches.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {
     /// Everything up to this revision was delivered.

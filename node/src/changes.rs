@@ -75,7 +75,7 @@ impl Inner {
 /// Approximate memory of a change without its topic and payload, bytes.
 const CHANGE_OVERHEAD_BYTES: usize = 160;
 
-fn is_event(change: &Change) -> bool {
+pub(crate) fn is_event(change: &Change) -> bool {
     matches!(change.kind, ChangeKind::Event { .. })
 }
 

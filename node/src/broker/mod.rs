@@ -17,6 +17,7 @@
 //! | `index` | subscriptions by topic filter |
 //! | `shares` | deliveries on their way to the outboxes |
 //! | `lagging` | filling the outboxes of lagging connections |
+//! | `watches` | positions of recent changes by filter, for change feeds |
 //! | `status`, `traffic` | the node's `$SYS` topics, and the counters behind them |
 //! | this one | connections, subscriptions, dispatch |
 
@@ -29,6 +30,7 @@ mod outbox;
 mod shares;
 mod status;
 mod traffic;
+mod watches;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -51,6 +53,7 @@ pub use lagging::Turns;
 pub use message::{Marker, Message, qos_of, send_retained};
 pub use outbox::{Delivery, Item, Outbox};
 pub use traffic::{Traffic, TrafficCounts};
+pub use watches::{ChangeWatch, Upcoming, Watches};
 
 use crate::changes::{ChangeBatch, ChangeRing, Read};
 
@@ -71,6 +74,7 @@ pub struct Broker {
     fallen_behind: AtomicU64,
     gaps: AtomicU64,
     traffic: Traffic,
+    watches: Watches,
     /// The last published status of this node, by topic.
     status: Mutex<BTreeMap<TopicName, Bytes>>,
 }
@@ -94,6 +98,7 @@ impl Broker {
             fallen_behind: AtomicU64::new(0),
             gaps: AtomicU64::new(0),
             traffic: Traffic::default(),
+            watches: Watches::default(),
             status: Mutex::default(),
         }
     }
@@ -101,6 +106,7 @@ impl Broker {
     /// Makes the dispatcher start with the changes after `revision`.
     pub fn start_after(&self, revision: u64) {
         self.index.lock().dispatched(revision);
+        self.watches.skip_through(revision);
     }
 
     /// Registers a connection, so that it can be found and closed.
@@ -150,6 +156,12 @@ impl Broker {
     #[must_use]
     pub fn traffic(&self) -> &Traffic {
         &self.traffic
+    }
+
+    /// The watches of change feeds.
+    #[must_use]
+    pub fn watches(&self) -> &Watches {
+        &self.watches
     }
 
     /// Messages passed to connections so far.
@@ -322,6 +334,7 @@ impl Broker {
                     has_events,
                 } => {
                     self.skip_through(revision, has_events);
+                    self.watches.skip_through(revision);
                     position = next;
                 }
                 Read::Batches(batches, _) if batches.is_empty() => {
@@ -332,6 +345,9 @@ impl Broker {
                 Read::Batches(batches, next) => {
                     position = next;
                     self.dispatch_batches(&batches);
+                    for batch in &batches {
+                        self.watches.dispatch(batch);
+                    }
                     // Let the tasks that were just woken run on this thread.
                     tokio::task::yield_now().await;
                 }

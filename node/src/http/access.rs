@@ -86,6 +86,14 @@ impl Caller {
         required.map_err(|refused| Failure::refused(&self.access, &refused))
     }
 
+    /// As [`require_some`](Self::require_some), for each of `filters`.
+    pub(super) fn require_some_of_each(&self, filters: &[TopicFilter]) -> Result<(), Failure> {
+        match filters {
+            [] => self.require_some(None),
+            _ => filters.iter().try_for_each(|filter| self.require_some(Some(filter))),
+        }
+    }
+
     /// Judges `operation` without carrying it out.
     pub(super) fn judge(&self, operation: &Operation) -> Result<(), Failure> {
         let judged = self.access.judge(operation).map(drop);
@@ -162,7 +170,7 @@ fn token_in_url(request: &Request) -> Result<Option<String>, Failure> {
     {
         return Ok(None);
     }
-    let query = Query::parse(uri.query(), changes::PARAMETERS)?;
+    let query = Query::parse_with_filters(uri.query(), changes::PARAMETERS)?;
     match query.get("feed") {
         Some("eventsource") => Ok(query.get("access_token").map(str::to_owned)),
         _ => Err(Failure::parameter(

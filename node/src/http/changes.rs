@@ -13,29 +13,25 @@ use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderValue, Uri};
 use axum::response::Response;
-use banyan_api::changes::{ChangeItem, ChangesPage};
+use banyan_api::changes::ChangesPage;
 use banyan_api::list::{LIMIT_DEFAULT, LIMIT_MAX};
 use banyan_api::problem::ProblemKind;
-use banyan_api::record::Record;
-use banyan_core::state::{ChangeRow, StateView};
-use banyan_core::store::StoreError;
-use banyan_core::topic::TopicFilter;
+use banyan_core::state::StateView;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 use super::access::Caller;
+use super::change_reader::ChangeReader;
 use super::consistency::{self, Read};
-use super::feed::{self, Format, Reset};
+use super::feed::{self, Feed, Format, Reset};
 use super::problem::{Answer, Failure};
 use super::query::Query;
 use super::render::Shown;
 use super::{Http, gzip, render};
-use crate::blocking;
-use crate::security::{Access, Readable, Standing};
 use crate::service::lists::PAGE_BYTES_MAX;
 
-/// Rows read before the task yields to others.
-const CHUNK_ROWS: usize = 256;
+/// The longest `interval_ms`. Shorter than the interval of heartbeats, so that it does not delay them.
+const INTERVAL_MS_MAX: usize = 10_000;
 
 /// Default `timeout` of `feed=longpoll`, seconds.
 const LONGPOLL_S_DEFAULT: u64 = 30;
@@ -57,6 +53,7 @@ pub(super) const PARAMETERS: &[&str] = &[
     "details",
     "json",
     "timeout",
+    "interval_ms",
     "consistency",
     "at_least",
 ];
@@ -71,7 +68,7 @@ pub(super) struct Position {
     /// The reader started without data, so it does not need deletions up to this revision, even if they are no longer
     /// stored.
     pub(super) base: u64,
-    /// [`Readable::mark`] of what the reader could read; 0: everything.
+    /// [`crate::security::Readable::mark`] of what the reader could read; 0: everything.
     pub(super) rules: u32,
 }
 
@@ -177,99 +174,6 @@ impl std::fmt::Display for Position {
     }
 }
 
-/// Reads changes from a position onwards.
-#[derive(Debug)]
-pub(super) struct ChangeReader {
-    filter: Option<TopicFilter>,
-    access: Arc<Access>,
-    /// What it could read when it began.
-    readable: Readable,
-    shown: Shown,
-    /// Everything up to this position was read.
-    pub(super) position: Position,
-}
-
-impl ChangeReader {
-    /// Whether the reader may not read anything any more, or may read more than when it began: then it continues with its cursor,
-    /// and gets everything again.
-    pub(super) fn has_ended(&self) -> bool {
-        matches!(self.access.standing(), Standing::Ended(_))
-            || self.access.readable(self.filter.as_ref()).is_wider_than(&self.readable)
-    }
-
-    /// Resolves when its credentials have expired.
-    pub(super) fn expired(&self) -> impl Future<Output = ()> + use<> {
-        Arc::clone(&self.access).expired()
-    }
-
-    /// Appends the next matching changes in `view` to `out`: at most `rows_max`, and about `bytes_max` bytes. Returns
-    /// whether there are more; if not, the position is after everything in `view`.
-    pub(super) async fn read(
-        &mut self,
-        view: &StateView,
-        rows_max: usize,
-        bytes_max: usize,
-        out: &mut Vec<ChangeItem>,
-    ) -> Result<bool, StoreError> {
-        let mut bytes = 0;
-        // A feed may stay open for days: the rules of the moment apply.
-        let readable = self.access.readable(self.filter.as_ref());
-        if readable.is_wider_than(&self.readable) {
-            // The reader begins again: it has skipped something that it may read now.
-            return Ok(false);
-        }
-        if readable != self.readable {
-            self.position.rules = readable.mark();
-            self.readable = readable.clone();
-        }
-        loop {
-            let rows = blocking::read(view.may_block(), || {
-                view.changes_after(self.position.revision, self.position.ordinal, CHUNK_ROWS)
-            })?;
-            let last = rows.len() < CHUNK_ROWS;
-            for row in rows {
-                if out.len() >= rows_max || bytes >= bytes_max {
-                    return Ok(true);
-                }
-                self.position.revision = row.revision;
-                self.position.ordinal = row.ordinal;
-                if readable.contains(&row.topic) {
-                    bytes += row.topic.len() + row.record.as_ref().map_or(0, |record| record.as_bytes().len());
-                    out.push(self.item(&row));
-                }
-            }
-            if last {
-                if view.revision >= self.position.revision {
-                    self.position = Position {
-                        rules: self.position.rules,
-                        ..Position::behind(view.revision)
-                    };
-                }
-                return Ok(false);
-            }
-            tokio::task::yield_now().await;
-        }
-    }
-
-    fn item(&self, row: &ChangeRow) -> ChangeItem {
-        let deleted_at = row.tombstone.as_ref().map_or(0, |tombstone| tombstone.timestamp_us);
-        let record = match &row.record {
-            Some(record) => render::item(&row.topic, record, self.shown),
-            None => Record {
-                topic: row.topic.as_str().to_owned(),
-                revision: row.revision,
-                timestamp: deleted_at,
-                ..Record::default()
-            },
-        };
-        ChangeItem {
-            cursor: self.position.to_string(),
-            deleted: row.record.is_none(),
-            record,
-        }
-    }
-}
-
 /// The requested kind of feed.
 enum Kind {
     Normal,
@@ -279,7 +183,7 @@ enum Kind {
 
 /// Returns changes as a page or as a stream.
 pub(super) async fn get(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
-    let query = Query::parse(uri.query(), PARAMETERS)?;
+    let query = Query::parse_with_filters(uri.query(), PARAMETERS)?;
     let kind = kind(&query)?;
     let limit = query.number::<usize>("limit")?;
     if limit == Some(0) || limit.is_some_and(|limit| limit > LIMIT_MAX && !matches!(kind, Kind::Stream(_))) {
@@ -296,14 +200,21 @@ pub(super) async fn get(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
 }
 
 async fn respond(http: &Caller, query: &Query, headers: &HeaderMap, kind: Kind, limit: Option<usize>) -> Answer {
-    let filter = query.filter()?;
-    http.require_some(filter.as_ref())?;
+    let interval_ms = query.number_up_to("interval_ms", INTERVAL_MS_MAX)?;
+    if interval_ms.is_some() && !matches!(kind, Kind::Stream(_)) {
+        return Err(Failure::parameter(
+            "interval_ms",
+            "can only be used with feed=continuous or feed=eventsource.",
+        ));
+    }
+    let filters = query.filters()?;
+    http.require_some_of_each(&filters)?;
     let read = consistency::read(http, query).await?;
     let last_event_id = match kind {
         Kind::Stream(Format::EventStream) => headers.get("last-event-id").filter(|id| !id.is_empty()),
         _ => None,
     };
-    let readable = http.access.readable(filter.as_ref());
+    let readable = http.access.readable_of_any(&filters);
     let rules = readable.mark();
     let (mut position, reset) = match last_event_id {
         Some(id) => resume(id, query, &read, rules),
@@ -319,20 +230,23 @@ async fn respond(http: &Caller, query: &Query, headers: &HeaderMap, kind: Kind, 
         }
     };
     position.rules = rules;
-    let reader = ChangeReader {
-        filter,
-        access: Arc::clone(&http.access),
-        readable,
-        shown: Shown::of(query, query.flag("values", true)?)?,
-        position,
-    };
+    let shown = Shown::of(query, query.flag("values", true)?)?;
+    let reader = ChangeReader::new(Arc::clone(&http.access), filters, readable, shown, position);
     let mut response = match kind {
         Kind::Normal => normal(&read, reader, limit).await?,
         Kind::LongPoll(timeout) => {
             let _slot = slot(http)?;
             long_poll(http, reader, limit, timeout, read.view.clone()).await?
         }
-        Kind::Stream(format) => feed::respond(http, reader, format, limit, reset, slot(http)?),
+        Kind::Stream(format) => {
+            let feed = Feed {
+                reader,
+                format,
+                remaining: limit.unwrap_or(usize::MAX),
+                interval: interval_ms.map(|interval_ms| Duration::from_millis(interval_ms as u64)),
+            };
+            feed::respond(http, feed, reset, slot(http)?)
+        }
     };
     read.annotate(response.headers_mut());
     Ok(gzip::if_accepted(headers, response))
@@ -401,15 +315,6 @@ fn can_resume(position: &Position, read: &Read) -> bool {
     position.is_complete_in(&read.view) && !(read.is_linearizable && position.is_ahead_of(&read.view))
 }
 
-/// Returns an error if deletions after the position are no longer stored.
-fn refuse_too_old(position: &Position, view: &StateView) -> Result<(), Failure> {
-    if position.is_complete_in(view) {
-        Ok(())
-    } else {
-        Err(too_old(view))
-    }
-}
-
 /// The error after which the reader must start again.
 fn too_old(view: &StateView) -> Failure {
     Failure::since_too_old(Position::behind(view.compacted_revision).to_string())
@@ -443,27 +348,27 @@ async fn long_poll(
     mut view: StateView,
 ) -> Result<Response, Failure> {
     let deadline = Instant::now() + timeout;
-    let mut applied = http.service.applied_revision();
+    let mut is_last = false;
     loop {
         let page = page_of(&view, &mut reader, limit).await?;
-        if !page.items.is_empty() || reader.has_ended() {
+        if is_last || !page.items.is_empty() || reader.has_ended() {
             return render::respond(page.items.len(), move || page).await;
         }
-        let revision = view.revision;
         drop(view);
-        let waited = tokio::select! {
+        // An empty page is read again too, so that its cursor is current.
+        is_last = tokio::select! {
             biased;
-            () = http.shutdown.cancelled() => false,
-            () = http.service.drain().begins() => false,
-            waited = tokio::time::timeout_at(deadline, applied.wait_for(|applied| *applied > revision)) => {
-                waited.is_ok_and(|applied| applied.is_ok())
-            }
+            () = http.shutdown.cancelled() => true,
+            () = http.service.drain().begins() => true,
+            () = tokio::time::sleep_until(deadline) => true,
+            () = reader.expired() => true,
+            () = reader.wait(&http.service) => false,
         };
-        if !waited {
-            return render::respond(page.items.len(), move || page).await;
-        }
+        http.service.wait_for_feed_turn().await;
         view = http.service.local_view();
-        refuse_too_old(&reader.position, &view)?;
+        if !reader.can_continue_in(&view) {
+            return Err(too_old(&view));
+        }
     }
 }
 

@@ -4,6 +4,11 @@
 //! The stream holds no view: it reads a chunk from a fresh one, writes it, and continues from the position it reached.
 //! When it has caught up, and periodically after that, it writes [`Progress`], so that a reader gets a current cursor
 //! even if its filter matches nothing.
+//!
+//! With an interval, the chunks of a batch are read from one view, so that the batch contains each topic once.
+
+use std::convert::Infallible;
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::http::HeaderValue;
@@ -11,11 +16,26 @@ use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::Response;
 use banyan_api::changes::Progress;
 use banyan_api::{EVENT_STREAM, NDJSON};
+use banyan_core::state::StateView;
 use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::Instant;
 
-use super::changes::ChangeReader;
+use super::change_reader::ChangeReader;
 use super::stream::{self, CHUNK_BYTES, CHUNK_ROWS, Closed, Writer};
 use super::{Http, render};
+
+/// Longest time for which a batch keeps its view. A slower client gets the remainder from fresh views.
+const BATCH_VIEW_TIME_MAX: Duration = Duration::from_secs(2);
+
+/// A stream of changes.
+pub(super) struct Feed {
+    pub(super) reader: ChangeReader,
+    pub(super) format: Format,
+    /// Number of changes after which the stream ends.
+    pub(super) remaining: usize,
+    /// Shortest time from the start of one batch of changes to the next.
+    pub(super) interval: Option<Duration>,
+}
 
 /// The format of the stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,19 +84,13 @@ fn stream_of(body: Body, format: Format) -> Response {
     response
 }
 
-/// Streams changes until `limit` of them were written, the client disconnects, or the node drains or stops. Holds
-/// `slot` until then.
-pub(super) fn respond(
-    http: &Http,
-    reader: ChangeReader,
-    format: Format,
-    limit: Option<usize>,
-    reset: Option<Reset>,
-    slot: OwnedSemaphorePermit,
-) -> Response {
+/// Streams changes until the limit is reached, the client disconnects, or the node drains or stops. Holds `slot` until
+/// then.
+pub(super) fn respond(http: &Http, feed: Feed, reset: Option<Reset>, slot: OwnedSemaphorePermit) -> Response {
+    let format = feed.format;
     let (writer, body) = stream::body(http.settings.stall_timeout);
     let http = http.clone();
-    let expired = reader.expired();
+    let expired = feed.reader.expired();
     let streaming = http.service.drain().streaming();
     tokio::spawn(async move {
         let ended = tokio::select! {
@@ -85,7 +99,7 @@ pub(super) fn respond(
             () = http.service.drain().begins() => Ended::Done,
             () = writer.closed() => Ended::Done,
             () = expired => Ended::Done,
-            ended = run(&http, reader, format, limit, reset, &writer) => ended,
+            Err(ended) = feed.run(&http, reset, &writer) => ended,
         };
         if let Ended::Broken(reason) = ended {
             writer.abort(reason).await;
@@ -95,81 +109,86 @@ pub(super) fn respond(
     stream_of(body, format)
 }
 
-/// Writes changes as they are applied.
-async fn run(
-    http: &Http,
-    mut reader: ChangeReader,
-    format: Format,
-    limit: Option<usize>,
-    reset: Option<Reset>,
-    writer: &Writer,
-) -> Ended {
-    let mut applied = http.service.applied_revision();
-    let mut remaining = limit.unwrap_or(usize::MAX);
-    let mut announced = false;
-    if format == Format::EventStream {
-        let mut head = RETRY.to_vec();
-        if let Some(Reset { id }) = reset {
-            // An event without data is not dispatched (HTML standard, §9.2.6).
-            head.extend_from_slice(format!("id:{id}\nevent: reset\ndata: {{\"reset\":true}}\n\n").as_bytes());
+impl Feed {
+    /// Writes changes as they are applied.
+    async fn run(mut self, http: &Http, reset: Option<Reset>, writer: &Writer) -> Result<Infallible, Ended> {
+        if self.format == Format::EventStream {
+            let mut head = RETRY.to_vec();
+            if let Some(Reset { id }) = reset {
+                // An event without data is not dispatched (HTML standard, §9.2.6).
+                head.extend_from_slice(format!("id:{id}\nevent: reset\ndata: {{\"reset\":true}}\n\n").as_bytes());
+            }
+            writer.write(head).await?;
         }
-        if let Err(closed) = writer.write(head).await {
-            return closed.into();
+        let mut heartbeat_at = Instant::now();
+        loop {
+            let begun = Instant::now();
+            let has_written = self.catch_up(http, writer).await?;
+            let is_progress_due = begun >= heartbeat_at || has_written && self.interval.is_some();
+            if is_progress_due {
+                write_progress(&self.reader, self.format, writer).await?;
+            }
+            if is_progress_due || has_written {
+                heartbeat_at = Instant::now() + http.settings.heartbeat;
+            }
+            if let Some(interval) = self.interval.filter(|_| has_written) {
+                tokio::time::sleep_until(begun + interval).await;
+            }
+            let _ = tokio::time::timeout_at(heartbeat_at, self.reader.wait(&http.service)).await;
+            http.service.wait_for_feed_turn().await;
         }
     }
-    loop {
-        let mut seen = *applied.borrow_and_update();
+
+    /// Writes the changes that this node has applied. Returns whether there were any.
+    async fn catch_up(&mut self, http: &Http, writer: &Writer) -> Result<bool, Ended> {
+        let remaining_before = self.remaining;
+        let keep_until = Instant::now() + BATCH_VIEW_TIME_MAX;
+        let mut kept = None;
         loop {
-            if reader.has_ended() {
-                return Ended::Done;
-            }
-            let view = http.service.local_view();
-            if !reader.position.is_complete_in(&view) {
-                return Ended::Broken("the reader fell behind: deletions after its cursor are no longer kept");
-            }
-            seen = seen.max(view.revision);
-            let mut items = Vec::new();
-            let Ok(more) = reader
-                .read(&view, remaining.min(CHUNK_ROWS), CHUNK_BYTES, &mut items)
-                .await
-            else {
-                return Ended::Broken("the node cannot read its storage");
-            };
-            drop(view);
-            remaining -= items.len();
-            let mut chunk = Vec::new();
-            for item in &items {
-                if format.write(&item.cursor, None, item, &mut chunk).is_err() {
-                    return Ended::Broken("a change cannot be written as JSON");
+            let view = kept.take().unwrap_or_else(|| http.service.local_view());
+            let (chunk, more) = self.next_chunk(&view).await?;
+            kept = (more && self.interval.is_some() && Instant::now() < keep_until).then_some(view);
+            let mut writing = std::pin::pin!(writer.write(chunk));
+            match tokio::time::timeout_at(keep_until, &mut writing).await {
+                Ok(written) => written?,
+                Err(_) => {
+                    kept = None;
+                    writing.await?;
                 }
             }
-            if let Err(closed) = writer.write(chunk).await {
-                return closed.into();
-            }
-            if remaining == 0 {
-                return Ended::Done;
+            if self.remaining == 0 {
+                return Err(Ended::Done);
             }
             if !more {
-                break;
+                return Ok(self.remaining < remaining_before);
             }
         }
-        if !announced {
-            announced = true;
-            if let Err(ended) = write_progress(&reader, format, writer).await {
-                return ended;
-            }
+    }
+
+    /// Reads and encodes the next changes in `view`. Also returns whether more follow.
+    async fn next_chunk(&mut self, view: &StateView) -> Result<(Vec<u8>, bool), Ended> {
+        if self.reader.has_ended() {
+            return Err(Ended::Done);
         }
-        // Wait for a newer revision, or until a heartbeat is due.
-        let newer = async { applied.wait_for(|applied| *applied > seen).await.is_ok() };
-        match tokio::time::timeout(http.settings.heartbeat, newer).await {
-            Ok(true) => {}
-            Ok(false) => return Ended::Done,
-            Err(_) => {
-                if let Err(ended) = write_progress(&reader, format, writer).await {
-                    return ended;
-                }
-            }
+        if !self.reader.can_continue_in(view) {
+            return Err(Ended::Broken(
+                "the reader fell behind: deletions after its cursor are no longer kept",
+            ));
         }
+        let mut items = Vec::new();
+        let reading = self
+            .reader
+            .read(view, self.remaining.min(CHUNK_ROWS), CHUNK_BYTES, &mut items);
+        let more = reading
+            .await
+            .map_err(|_| Ended::Broken("the node cannot read its storage"))?;
+        self.remaining -= items.len();
+        let mut chunk = Vec::new();
+        for item in &items {
+            let written = self.format.write(&item.cursor, None, item, &mut chunk);
+            written.map_err(|_| Ended::Broken("a change cannot be written as JSON"))?;
+        }
+        Ok((chunk, more))
     }
 }
 

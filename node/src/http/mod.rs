@@ -11,7 +11,7 @@
 //! | `patch`, `merge_patch` | changes of members of a JSON value |
 //! | `node_topics` | topics beneath `$SYS` |
 //! | `ndjson` | lists as a stream in constant memory |
-//! | `changes`, `feed` | the change feed, by page and as a stream |
+//! | `changes`, `change_reader`, `feed` | the change feed, by page and as a stream |
 //! | `publish` | events and retained messages |
 //! | `sessions` | MQTT sessions: list, show and end |
 //! | `security` | users, roles and tokens |
@@ -37,6 +37,7 @@ mod access;
 mod activity;
 mod body;
 mod byte_stream;
+mod change_reader;
 mod changes;
 mod children;
 mod cluster;

@@ -1,9 +1,10 @@
-//! Query parameters: percent-decoded once, each name at most once. Unknown names are refused, so that a misspelt
-//! `fliter=` does not list everything.
+//! Query parameters: percent-decoded once, each name at most once except for the filters of a feed.
+//! Unknown names are refused, so that a misspelt `fliter=` does not list everything.
 //!
 //! A `+` is a space, as in HTML forms, with one exception: a whole level `+` of `filter` is MQTT's wildcard, since
 //! people type it unencoded. A level that consists of one space is written `%20`.
 
+use std::collections::BTreeSet;
 use std::str::FromStr;
 
 use banyan_core::topic::{TopicFilter, TopicName};
@@ -11,6 +12,9 @@ use percent_encoding::percent_decode_str;
 
 use super::problem::Failure;
 use crate::service::needle::Needle;
+
+/// Largest number of filters of a feed.
+const FILTERS_MAX: usize = 32;
 
 /// Longest text to search for, bytes.
 const NEEDLE_BYTES_MAX: usize = 256;
@@ -22,6 +26,15 @@ pub(super) struct Query(Vec<(String, String)>);
 impl Query {
     /// Parses the part of the URI after `?`.
     pub(super) fn parse(raw: Option<&str>, allowed: &[&str]) -> Result<Self, Failure> {
+        Self::parse_up_to(raw, allowed, 1)
+    }
+
+    /// As [`parse`](Self::parse), but `filter` may be repeated.
+    pub(super) fn parse_with_filters(raw: Option<&str>, allowed: &[&str]) -> Result<Self, Failure> {
+        Self::parse_up_to(raw, allowed, FILTERS_MAX)
+    }
+
+    fn parse_up_to(raw: Option<&str>, allowed: &[&str], filters_max: usize) -> Result<Self, Failure> {
         let mut pairs: Vec<(String, String)> = Vec::new();
         for pair in raw.unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
@@ -37,8 +50,12 @@ impl Query {
                     format_args!("unknown parameter. Known: {known}."),
                 ));
             }
-            if pairs.iter().any(|(other, _)| other == name) {
-                return Err(Failure::parameter(name, "given twice; give it once."));
+            let count_max = if name == "filter" { filters_max } else { 1 };
+            if pairs.iter().filter(|(other, _)| other == name).count() == count_max {
+                return Err(match count_max {
+                    1 => Failure::parameter(name, "given twice; give it once."),
+                    _ => Failure::parameter(name, format_args!("given too often; give at most {count_max}.")),
+                });
             }
             let spaced = if name == "filter" {
                 blanks_in_filter(value)
@@ -100,6 +117,23 @@ impl Query {
                 format_args!("write at most {NEEDLE_BYTES_MAX} bytes."),
             )),
         }
+    }
+
+    /// A parameter that is a whole number from 1 to `max`.
+    pub(super) fn number_up_to(&self, name: &str, max: usize) -> Result<Option<usize>, Failure> {
+        match self.number(name)? {
+            Some(number) if !(1..=max).contains(&number) => {
+                Err(Failure::parameter(name, format_args!("write 1 to {max}.")))
+            }
+            number => Ok(number),
+        }
+    }
+
+    /// The distinct values of `filter`, sorted, so that their order has no effect on cursors.
+    pub(super) fn filters(&self) -> Result<Vec<TopicFilter>, Failure> {
+        let given = self.0.iter().filter(|(name, _)| name == "filter");
+        let filters: Result<BTreeSet<_>, _> = given.map(|(_, text)| TopicFilter::parse(text)).collect();
+        Ok(filters?.into_iter().collect())
     }
 
     /// The parameter `filter`.

@@ -89,10 +89,11 @@ pub enum Refused {
     Ended(#[from] Ended),
 }
 
-/// The topics that a client reads: those of a filter that it may read.
+/// The topics that a client reads: those of its filters that it may read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Readable {
-    filter: Option<TopicFilter>,
+    /// Empty: all topics.
+    requested: Vec<TopicFilter>,
     /// `None`: all of them.
     among: Option<Vec<TopicFilter>>,
 }
@@ -136,10 +137,15 @@ impl Readable {
     /// Whether `topic` is one of them.
     #[must_use]
     pub fn contains(&self, topic: &TopicName) -> bool {
-        match &self.among {
-            Some(filters) => filters.iter().any(|filter| filter.matches(topic)),
-            None => self.filter.as_ref().is_none_or(|filter| filter.matches(topic)),
-        }
+        self.filters()
+            .is_none_or(|filters| filters.iter().any(|filter| filter.matches(topic)))
+    }
+
+    /// Filters that together match exactly these topics; `None`: all topics.
+    #[must_use]
+    pub fn filters(&self) -> Option<&[TopicFilter]> {
+        let requested = Some(self.requested.as_slice()).filter(|requested| !requested.is_empty());
+        self.among().or(requested)
     }
 }
 
@@ -601,7 +607,21 @@ impl Access {
         let all = TopicFilter::parse("#").ok();
         Readable {
             among: filter.or(all.as_ref()).and_then(|filter| self.among(filter)),
-            filter: filter.cloned(),
+            requested: filter.into_iter().cloned().collect(),
+        }
+    }
+
+    /// The topics that match one of `filters` and that the client may read; without filters, all that it may read.
+    #[must_use]
+    pub fn readable_of_any(&self, filters: &[TopicFilter]) -> Readable {
+        if filters.len() <= 1 {
+            return self.readable(filters.first());
+        }
+        let parts = |filter: &TopicFilter| self.among(filter).unwrap_or_else(|| vec![filter.clone()]);
+        let among: Vec<_> = filters.iter().flat_map(parts).collect();
+        Readable {
+            among: (among != filters).then_some(among),
+            requested: filters.to_vec(),
         }
     }
 }

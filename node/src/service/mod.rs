@@ -8,6 +8,7 @@
 //! | [`clients`] | MQTT clients: their connections, messages and counters |
 //! | [`drain`] | moving clients away before the node stops |
 //! | [`feature`] | the feature level of the cluster |
+//! | [`feeds`] | waking of change feeds |
 //! | [`status`], `first_status` | status of the node and its cluster |
 //! | [`lists`] | lists of topics and their cursors |
 //! | [`members`] | membership changes |
@@ -22,6 +23,7 @@ pub mod clients;
 pub mod drain;
 pub mod events;
 pub mod feature;
+pub mod feeds;
 mod first_status;
 pub mod lists;
 pub mod members;
@@ -43,7 +45,7 @@ use banyan_core::state::{Receiver, StateView};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 
 pub use crate::consensus::members::plan::MemberPlan;
@@ -146,6 +148,7 @@ struct Inner {
     guard: Guard,
     drain: Drain,
     list_views: ListViews,
+    feed_turns: Semaphore,
     /// The last receiver of each shared subscription, for events of QoS 0.
     turns: Mutex<BTreeMap<Bytes, Bytes>>,
     revision: watch::Receiver<u64>,
@@ -200,6 +203,7 @@ impl Service {
             peers,
             alarms,
             drain: Drain::default(),
+            feed_turns: Semaphore::new(feeds::FEED_TURNS),
             turns: Mutex::default(),
             revision,
             heard,

@@ -8,6 +8,7 @@ mod children;
 mod cursors;
 mod early;
 mod event_source;
+mod feeds;
 mod gzip;
 mod http2;
 mod lists;

@@ -51,9 +51,7 @@ fn cursor_continues_the_search_at_any_node() {
 fn page_ends_after_100_000_topics_and_a_stream_does_not() {
     let node = Node::start();
     for branch in 0..100 {
-        let entry = |number| json!({ "topic": format!("t/{branch}/{number}"), "payload": "x", "retain": true });
-        let body = Value::from_iter((0..1_000).map(entry)).to_string();
-        assert_eq!(node.call("POST", "/v1/publish", &[], body.as_bytes()).status, 200);
+        node.put_all((0..1_000).map(|number| format!("t/{branch}/{number}")), "x");
     }
     node.put("z/last", "x");
     let first = node.get("/v1/topics?contains=last").json();

@@ -1,6 +1,6 @@
 //! Test nodes, and one-line requests to them.
 
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
@@ -149,6 +149,26 @@ impl Node {
 
     pub(crate) fn get(&self, path: &str) -> Answer {
         self.call("GET", path, &[], b"")
+    }
+
+    /// The lines of a stream of NDJSON, which fails after a minute.
+    pub(crate) fn json_lines(&self, path: &str) -> impl Iterator<Item = Value> + use<> {
+        let request = self.agent.get(format!("{}{path}", self.url)).config();
+        let response = request
+            .timeout_global(Some(Duration::from_secs(60)))
+            .build()
+            .call()
+            .unwrap();
+        assert_eq!(response.status(), 200);
+        let lines = BufReader::new(response.into_body().into_reader()).lines();
+        lines.map(|line| line.unwrap().parse().unwrap())
+    }
+
+    /// Writes `payload` to all `topics` with one request.
+    pub(crate) fn put_all(&self, topics: impl Iterator<Item = String>, payload: &str) {
+        let entry = |topic| serde_json::json!({ "topic": topic, "payload": payload, "retain": true });
+        let body = Value::from_iter(topics.map(entry)).to_string();
+        assert_eq!(self.call("POST", "/v1/publish", &[], body.as_bytes()).status, 200);
     }
 
     /// Writes a topic and returns its revision.

@@ -1,0 +1,180 @@
+//! Reads the changes that one client requests and may read, and waits for further ones.
+
+use std::sync::Arc;
+
+use banyan_api::changes::ChangeItem;
+use banyan_api::record::Record;
+use banyan_core::keyspace::MessagePosition;
+use banyan_core::state::{ChangeRow, StateView};
+use banyan_core::store::StoreError;
+use banyan_core::topic::TopicFilter;
+
+use super::changes::Position;
+use super::render::{self, Shown};
+use crate::blocking;
+use crate::security::{Access, Readable, Standing};
+use crate::service::Service;
+use crate::service::feeds::ChangeWatch;
+
+/// Rows read before the task yields to others.
+const CHUNK_ROWS: usize = 256;
+
+/// Reads changes from a position onwards.
+pub(super) struct ChangeReader {
+    filters: Vec<TopicFilter>,
+    access: Arc<Access>,
+    /// What it could read when it began.
+    readable: Readable,
+    shown: Shown,
+    /// Set when it first waits. It remains sufficient, because `readable` only shrinks.
+    watch: Option<ChangeWatch>,
+    /// Everything up to this position was read.
+    pub(super) position: Position,
+}
+
+impl ChangeReader {
+    /// Starts after `position`. `readable` is the part of `filters` that `access` permits.
+    pub(super) fn new(
+        access: Arc<Access>,
+        filters: Vec<TopicFilter>,
+        readable: Readable,
+        shown: Shown,
+        position: Position,
+    ) -> Self {
+        Self {
+            filters,
+            access,
+            readable,
+            shown,
+            watch: None,
+            position,
+        }
+    }
+
+    /// Waits until there may be a change to read, or the reader may [have ended](Self::has_ended).
+    pub(super) async fn wait(&mut self, service: &Service) {
+        let position = self.message_position();
+        let watch = self.watch.get_or_insert_with(|| service.watch_changes(&self.readable));
+        service.wait_for_change(watch, position).await;
+    }
+
+    /// Whether `view` still contains all changes that the reader needs, including deletions.
+    pub(super) fn can_continue_in(&mut self, view: &StateView) -> bool {
+        self.skip_unmatched(view);
+        self.position.is_complete_in(view)
+    }
+
+    /// Advances over the changes in `view` that the watch excludes. Returns the number of rows to read next.
+    fn skip_unmatched(&mut self, view: &StateView) -> usize {
+        let position = self.message_position();
+        let Some(upcoming) = self.watch.as_ref().and_then(|watch| watch.after(position)) else {
+            return CHUNK_ROWS;
+        };
+        let through = upcoming.skip_through.min(MessagePosition::end_of(view.revision));
+        if through > position {
+            self.position.revision = through.revision;
+            self.position.ordinal = through.ordinal;
+        }
+        match upcoming.count {
+            // The view may be ahead of the watch.
+            0 => CHUNK_ROWS,
+            count => count.min(CHUNK_ROWS),
+        }
+    }
+
+    const fn message_position(&self) -> MessagePosition {
+        MessagePosition {
+            revision: self.position.revision,
+            ordinal: self.position.ordinal,
+        }
+    }
+
+    /// Whether the reader may not read anything any more, or may read more than when it began: then it continues with its cursor,
+    /// and gets everything again.
+    pub(super) fn has_ended(&self) -> bool {
+        matches!(self.access.standing(), Standing::Ended(_))
+            || self.access.readable_of_any(&self.filters).is_wider_than(&self.readable)
+    }
+
+    /// Resolves when its credentials have expired.
+    pub(super) fn expired(&self) -> impl Future<Output = ()> + use<> {
+        Arc::clone(&self.access).expired()
+    }
+
+    /// Appends the next matching changes in `view` to `out`: at most `rows_max`, and about `bytes_max` bytes. Returns
+    /// whether there are more; if not, the position is after everything in `view`.
+    pub(super) async fn read(
+        &mut self,
+        view: &StateView,
+        rows_max: usize,
+        bytes_max: usize,
+        out: &mut Vec<ChangeItem>,
+    ) -> Result<bool, StoreError> {
+        let mut bytes = 0;
+        // A feed may stay open for days: the rules of the moment apply.
+        let readable = self.access.readable_of_any(&self.filters);
+        if readable.is_wider_than(&self.readable) {
+            // The reader begins again: it has skipped something that it may read now.
+            return Ok(false);
+        }
+        if readable != self.readable {
+            self.position.rules = readable.mark();
+            self.readable = readable.clone();
+        }
+        let mut unyielded_rows = 0;
+        loop {
+            let chunk_rows = self.skip_unmatched(view);
+            if self.message_position() >= MessagePosition::end_of(view.revision) {
+                break;
+            }
+            let rows = blocking::read(view.may_block(), || {
+                view.changes_after(self.position.revision, self.position.ordinal, chunk_rows)
+            })?;
+            let last = rows.len() < chunk_rows;
+            for row in rows {
+                if out.len() >= rows_max || bytes >= bytes_max {
+                    return Ok(true);
+                }
+                self.position.revision = row.revision;
+                self.position.ordinal = row.ordinal;
+                if readable.contains(&row.topic) {
+                    bytes += row.topic.len() + row.record.as_ref().map_or(0, |record| record.as_bytes().len());
+                    out.push(self.item(&row));
+                }
+            }
+            if last {
+                break;
+            }
+            unyielded_rows += chunk_rows;
+            if unyielded_rows >= CHUNK_ROWS {
+                unyielded_rows = 0;
+                tokio::task::yield_now().await;
+            }
+        }
+        if view.revision >= self.position.revision {
+            self.position = Position {
+                rules: self.position.rules,
+                ..Position::behind(view.revision)
+            };
+        }
+        Ok(false)
+    }
+
+    fn item(&self, row: &ChangeRow) -> ChangeItem {
+        let deleted_at = row.tombstone.as_ref().map_or(0, |tombstone| tombstone.timestamp_us);
+        let record = match &row.record {
+            Some(record) => render::item(&row.topic, record, self.shown),
+            None => Record {
+                topic: row.topic.as_str().to_owned(),
+                revision: row.revision,
+                timestamp: deleted_at,
+                ..Record::default()
+            },
+        };
+        ChangeItem {
+            cursor: self.position.to_string(),
+            deleted: row.record.is_none(),
+            record,
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! Wakes the change feeds that have caught up, without delaying writers.
+
+use banyan_core::keyspace::MessagePosition;
+
+use super::Service;
+pub use crate::broker::ChangeWatch;
+use crate::security::Readable;
+
+/// Number of feeds that continue before the runtime polls its sockets again.
+pub(super) const FEED_TURNS: usize = 4;
+
+impl Service {
+    /// Watches the changes of the topics in `readable`.
+    #[must_use]
+    pub fn watch_changes(&self, readable: &Readable) -> ChangeWatch {
+        self.0.broker.watches().watch(readable.filters())
+    }
+
+    /// Waits until a change after `position` may match `watch`, or the rules have changed after it.
+    pub async fn wait_for_change(&self, watch: &ChangeWatch, position: MessagePosition) {
+        tokio::select! {
+            biased;
+            () = watch.changed_after(position) => {}
+            () = self.rules_changed_after(position.revision) => {}
+        }
+    }
+
+    /// Lets other tasks run before a woken feed reads. One write can wake thousands of feeds: they queue here instead of
+    /// in front of the next write, and each then reads all changes that were applied meanwhile.
+    pub async fn wait_for_feed_turn(&self) {
+        let _turn = self.0.feed_turns.acquire().await;
+        tokio::task::yield_now().await;
+    }
+
+    async fn rules_changed_after(&self, revision: u64) {
+        let (mut rules, mut applied) = (self.guard().rules().follow(), self.applied_revision());
+        let changed = rules
+            .wait_for(|rules| rules.revision() > revision)
+            .await
+            .map(|rules| rules.revision());
+        // Rules are published before the state that contains them.
+        if let Ok(changed) = changed
+            && applied.wait_for(|applied| *applied >= changed).await.is_ok()
+        {
+            return;
+        }
+        std::future::pending().await
+    }
+}
