@@ -11,6 +11,7 @@
 //! | [`mod@write`] | answers to writes and deletes |
 //! | [`publish`] | events and their answers |
 //! | [`changes`] | the change feed |
+//! | [`messages`] | samples of messages |
 //! | [`cluster`] | members and their progress |
 //! | [`drain`] | the drain of a node before it stops |
 //! | [`session`] | MQTT sessions |
@@ -23,6 +24,7 @@ pub mod children;
 pub mod cluster;
 pub mod drain;
 pub mod list;
+pub mod messages;
 pub mod problem;
 pub mod publish;
 pub mod record;

@@ -191,6 +191,30 @@ impl Message {
         &self.publisher
     }
 
+    /// The payload; empty for a deletion.
+    #[must_use]
+    pub fn payload(&self) -> &Bytes {
+        &self.payload
+    }
+
+    /// The properties that the publisher has set.
+    #[must_use]
+    pub fn metadata(&self) -> &Metadata {
+        &self.metadata
+    }
+
+    /// Timestamp of the change, or log time at which the event was received, microseconds; `None` for a status topic.
+    #[must_use]
+    pub fn time_us(&self) -> Option<u64> {
+        self.timestamp_us.or((self.made_at_us > 0).then_some(self.made_at_us))
+    }
+
+    /// Log time at which the message expires, microseconds.
+    #[must_use]
+    pub fn expires_at_us(&self) -> Option<u64> {
+        self.expires_at_us
+    }
+
     /// QoS of the PUBLISH.
     #[must_use]
     pub fn qos(&self) -> QoS {

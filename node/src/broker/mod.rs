@@ -18,6 +18,7 @@
 //! | `shares` | deliveries on their way to the outboxes |
 //! | `lagging` | filling the outboxes of lagging connections |
 //! | `watches` | positions of recent changes by filter, for change feeds |
+//! | `taps` | samples of messages, for observers without a session |
 //! | `status`, `traffic` | the node's `$SYS` topics, and the counters behind them |
 //! | this one | connections, subscriptions, dispatch |
 
@@ -29,6 +30,7 @@ mod message;
 mod outbox;
 mod shares;
 mod status;
+mod taps;
 mod traffic;
 mod watches;
 
@@ -52,6 +54,7 @@ use index::Index;
 pub use lagging::Turns;
 pub use message::{Marker, Message, qos_of, send_retained};
 pub use outbox::{Delivery, Item, Outbox};
+pub use taps::{Tap, TapCounts, Taps};
 pub use traffic::{Traffic, TrafficCounts};
 pub use watches::{ChangeWatch, Upcoming, Watches};
 
@@ -74,6 +77,7 @@ pub struct Broker {
     fallen_behind: AtomicU64,
     gaps: AtomicU64,
     traffic: Traffic,
+    taps: Taps,
     watches: Watches,
     /// The last published status of this node, by topic.
     status: Mutex<BTreeMap<TopicName, Bytes>>,
@@ -98,6 +102,7 @@ impl Broker {
             fallen_behind: AtomicU64::new(0),
             gaps: AtomicU64::new(0),
             traffic: Traffic::default(),
+            taps: Taps::default(),
             watches: Watches::default(),
             status: Mutex::default(),
         }
@@ -162,6 +167,12 @@ impl Broker {
     #[must_use]
     pub fn watches(&self) -> &Watches {
         &self.watches
+    }
+
+    /// The taps of message streams.
+    #[must_use]
+    pub fn taps(&self) -> &Taps {
+        &self.taps
     }
 
     /// Messages passed to connections so far.
@@ -295,6 +306,7 @@ impl Broker {
 
     /// Delivers an event of QoS 0, which is not in the log, received at log time `received_at_us`.
     pub fn dispatch_event(&self, event: Event, received_at_us: u64) {
+        self.taps.dispatch_event(&event, received_at_us);
         let message = Message::of_event(event, received_at_us);
         let mut index = self.index.lock();
         self.dropped.fetch_add(index.miss(&message), Ordering::Relaxed);
@@ -334,6 +346,7 @@ impl Broker {
                     has_events,
                 } => {
                     self.skip_through(revision, has_events);
+                    self.taps.skip();
                     self.watches.skip_through(revision);
                     position = next;
                 }
@@ -347,6 +360,7 @@ impl Broker {
                     self.dispatch_batches(&batches);
                     for batch in &batches {
                         self.watches.dispatch(batch);
+                        self.taps.dispatch(batch);
                     }
                     // Let the tasks that were just woken run on this thread.
                     tokio::task::yield_now().await;

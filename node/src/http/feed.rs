@@ -75,7 +75,8 @@ pub(super) fn connect_again() -> Response {
     stream_of(Body::from(RETRY), Format::EventStream)
 }
 
-fn stream_of(body: Body, format: Format) -> Response {
+/// The response with a stream in `format`.
+pub(super) fn stream_of(body: Body, format: Format) -> Response {
     let content_type = if format == Format::Lines { NDJSON } else { EVENT_STREAM };
     let mut response = Response::new(body);
     let headers = response.headers_mut();

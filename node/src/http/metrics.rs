@@ -24,7 +24,7 @@ enum About {
     Read,
     /// Writes or deletes a topic, or publishes messages.
     Write,
-    /// Change feeds.
+    /// Change feeds and message streams.
     Changes,
     /// The cluster and its sessions.
     Cluster,
@@ -61,7 +61,7 @@ impl About {
         }
         if begins("/v1/publish") || begins("/v1/transactions") {
             Self::Write
-        } else if begins("/v1/changes") {
+        } else if begins("/v1/changes") || begins("/v1/messages") {
             Self::Changes
         } else if begins("/v1/cluster") || begins("/v1/sessions") {
             Self::Cluster

@@ -12,6 +12,7 @@
 //! | `node_topics` | topics beneath `$SYS` |
 //! | `ndjson` | lists as a stream in constant memory |
 //! | `changes`, `change_reader`, `feed` | the change feed, by page and as a stream |
+//! | `messages` | samples of messages as a stream |
 //! | `publish` | events and retained messages |
 //! | `sessions` | MQTT sessions: list, show and end |
 //! | `security` | users, roles and tokens |
@@ -55,6 +56,7 @@ mod linger;
 mod list;
 mod members;
 mod merge_patch;
+mod messages;
 mod metrics;
 mod ndjson;
 mod node_topics;
@@ -104,6 +106,8 @@ pub struct HttpSettings {
     pub snapshots_max: usize,
     /// Largest number of open change feeds.
     pub feeds_max: usize,
+    /// Largest number of open message streams. The dispatcher counts every matching message for each.
+    pub message_streams_max: usize,
     /// Handles connections that begin as a WebSocket at `/mqtt`; `None` disables them.
     pub mqtt: Option<ServeMqtt>,
     /// Origins of the pages that may open such a connection; empty: all origins.
@@ -122,6 +126,7 @@ impl Default for HttpSettings {
             list_streams_max: 256,
             snapshots_max: 2,
             feeds_max: 10_000,
+            message_streams_max: 128,
             mqtt: None,
             websocket_origins: Arc::default(),
             cors_origins: Arc::default(),
@@ -137,6 +142,7 @@ struct Http {
     list_streams: Arc<Semaphore>,
     snapshots: Arc<Semaphore>,
     feeds: Arc<Semaphore>,
+    message_streams: Arc<Semaphore>,
     counts: Arc<metrics::HttpCounts>,
     shutdown: CancellationToken,
 }
@@ -150,6 +156,7 @@ pub fn router(service: Service, settings: HttpSettings, shutdown: CancellationTo
         list_streams: Arc::new(Semaphore::new(settings.list_streams_max)),
         snapshots: Arc::new(Semaphore::new(settings.snapshots_max)),
         feeds: Arc::new(Semaphore::new(settings.feeds_max)),
+        message_streams: Arc::new(Semaphore::new(settings.message_streams_max)),
         settings: Arc::new(settings),
         counts: Arc::default(),
         shutdown,

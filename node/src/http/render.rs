@@ -49,20 +49,15 @@ impl Shown {
 pub(super) fn item(topic: &TopicName, record: &TopicRecord, shown: Shown) -> Record {
     let metadata = record.metadata();
     let content_type = metadata.content_type();
-    let bytes = record.payload();
-    let cut = shown.preview.filter(|preview| shown.values && bytes.len() > *preview);
+    let (payload, size) = payload(&record.payload(), content_type, shown);
     let mut item = Record {
         topic: topic.as_str().to_owned(),
         revision: record.revision(),
         timestamp: record.timestamp_us(),
         expires_at: record.expires_at_us(),
-        payload: match cut {
-            Some(preview) => Payload::of(beginning(&bytes, preview), None),
-            None if shown.values => Payload::of(&bytes, content_type.filter(|_| shown.json)),
-            None => Payload::default(),
-        },
-        size: cut.map(|_| bytes.len() as u64),
-        truncated: cut.is_some(),
+        payload,
+        size,
+        truncated: size.is_some(),
         content_type: content_type.map(str::to_owned),
         ..Record::default()
     };
@@ -78,6 +73,15 @@ pub(super) fn item(topic: &TopicName, record: &TopicRecord, shown: Shown) -> Rec
         item.publisher = Some(record.publisher().to_owned());
     }
     item
+}
+
+/// A payload as JSON, and its whole size if the preview has cut it.
+pub(super) fn payload(bytes: &[u8], content_type: Option<&str>, shown: Shown) -> (Payload, Option<u64>) {
+    match shown.preview.filter(|preview| bytes.len() > *preview) {
+        _ if !shown.values => (Payload::default(), None),
+        Some(preview) => (Payload::of(beginning(bytes, preview), None), Some(bytes.len() as u64)),
+        None => (Payload::of(bytes, content_type.filter(|_| shown.json)), None),
+    }
 }
 
 /// Number of items from which a response is made on a thread that may block, as this takes milliseconds.

@@ -9,7 +9,7 @@ use banyan_core::security::ClusterRight;
 
 use super::access::{Needs, authorize};
 use super::{
-    Http, changes, children, cluster, conditions, delete_filter, drain, health, list, members, metrics,
+    Http, changes, children, cluster, conditions, delete_filter, drain, health, list, members, messages, metrics,
     not_implemented, patch, publish, security, sessions, snapshot, topics, websocket,
 };
 
@@ -63,6 +63,7 @@ fn table() -> Vec<Route> {
         route(PUT, "/v1/topics/{*topic}", Needs::ByHandler, topics::put_by_path),
         route(DELETE, "/v1/topics/{*topic}", Needs::ByHandler, topics::delete_by_path),
         route(PATCH, "/v1/topics/{*topic}", Needs::ByHandler, patch::by_path),
+        route(GET, "/v1/messages", Needs::ByHandler, messages::get),
         route(GET, changes::PATH, Needs::ByHandler, changes::get),
         route(POST, "/v1/publish", Needs::ByHandler, publish::post),
         route(POST, "/v1/transactions", ADMIN, not_implemented::route),

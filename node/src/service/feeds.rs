@@ -1,9 +1,9 @@
-//! Wakes the change feeds that have caught up, without delaying writers.
+//! Connects change feeds and message streams to the dispatcher, without delaying writers.
 
 use banyan_core::keyspace::MessagePosition;
 
 use super::Service;
-pub use crate::broker::ChangeWatch;
+pub use crate::broker::{ChangeWatch, Message, Tap};
 use crate::security::Readable;
 
 /// Number of feeds that continue before the runtime polls its sockets again.
@@ -14,6 +14,16 @@ impl Service {
     #[must_use]
     pub fn watch_changes(&self, readable: &Readable) -> ChangeWatch {
         self.0.broker.watches().watch(readable.filters())
+    }
+
+    /// Samples the future messages of `readable`, which was made from at least one filter: `kept_max` per period.
+    #[must_use]
+    pub fn tap_messages(&self, readable: &Readable, kept_max: u64) -> Tap {
+        let filters = readable.filters().unwrap_or_default();
+        self.0
+            .broker
+            .taps()
+            .open(filters, self.0.replica.applied().revision, kept_max)
     }
 
     /// Waits until a change after `position` may match `watch`, or the rules have changed after it.

@@ -8,7 +8,7 @@
 //! | [`clients`] | MQTT clients: their connections, messages and counters |
 //! | [`drain`] | moving clients away before the node stops |
 //! | [`feature`] | the feature level of the cluster |
-//! | [`feeds`] | waking of change feeds |
+//! | [`feeds`] | change feeds and message streams |
 //! | [`status`], `first_status` | status of the node and its cluster |
 //! | [`lists`] | lists of topics and their cursors |
 //! | [`members`] | membership changes |

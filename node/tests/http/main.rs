@@ -12,6 +12,7 @@ mod feeds;
 mod gzip;
 mod http2;
 mod lists;
+mod messages;
 mod metrics;
 mod names;
 mod node_topics;

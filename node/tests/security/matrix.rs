@@ -90,6 +90,10 @@ const REQUESTS: &[Request] = &[
     to("DELETE", "/v1/topics/{*topic}").at("/v1/topics/{topic}"),
     to("PATCH", "/v1/topics/{*topic}").at("/v1/topics/{topic}").with("1"),
     to("GET", "/v1/changes"),
+    // A valid request would never end; `streams` tests its contents.
+    to("GET", "/v1/messages")
+        .at("/v1/messages?rate=0")
+        .note("of readable topics"),
     to("POST", "/v1/publish").with(r#"{"topic":"{topic}","payload":"x"}"#),
     to("POST", "/v1/transactions"),
     to("GET", "/v1/children").at("/v1/children?topic=plant"),
