@@ -15,6 +15,7 @@
 //! | [`cluster`] | members and their progress |
 //! | [`drain`] | the drain of a node before it stops |
 //! | [`session`] | MQTT sessions |
+//! | [`group`] | groups of shared subscriptions |
 //! | [`security`] | users, roles and tokens |
 //! | [`problem`] | errors, RFC 9457 |
 //! | [`timestamp`] | times as text |
@@ -23,6 +24,7 @@ pub mod changes;
 pub mod children;
 pub mod cluster;
 pub mod drain;
+pub mod group;
 pub mod list;
 pub mod messages;
 pub mod problem;

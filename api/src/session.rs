@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 pub struct Sessions {
     /// The revision of the state that was read.
     pub revision: u64,
-    /// Sessions, by client identifier, with the number of their subscriptions.
+    /// Sessions, by client identifier or by lag, with the number of their subscriptions.
     pub items: Vec<Session>,
-    /// Start of the next page; absent on the last.
+    /// Start of the next page; `null` on the last, and with `order=lag`.
     pub next: Option<String>,
 }
 

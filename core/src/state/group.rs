@@ -12,6 +12,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
 
+use super::StateView;
 use crate::keyspace::MessagePosition;
 use crate::keyspace::group::RevisionGap;
 use crate::limits::GROUP_UNACKNOWLEDGED_MAX;
@@ -86,6 +87,29 @@ impl Group {
     #[must_use]
     pub fn unacknowledged(&self, client_id: &[u8]) -> u32 {
         self.members.get(client_id).map_or(0, |member| member.unacknowledged)
+    }
+
+    /// The subscription of the group.
+    #[must_use]
+    pub const fn filter(&self) -> &SharedFilter {
+        &self.filter
+    }
+
+    /// Client identifiers of the members, in order.
+    pub fn client_ids(&self) -> impl Iterator<Item = &Bytes> {
+        self.members.keys()
+    }
+
+    /// The position after which messages wait, if any do.
+    #[must_use]
+    pub const fn cursor(&self) -> Option<MessagePosition> {
+        self.cursor
+    }
+
+    /// Number of waiting messages that lost members have returned.
+    #[must_use]
+    pub fn returned_count(&self) -> usize {
+        self.returned.len()
     }
 
     /// Members, connected or not.
@@ -249,6 +273,15 @@ impl Groups {
             });
         }
         texts
+    }
+}
+
+impl StateView {
+    /// The groups after `after`, in the order of their texts `$share/GROUP/FILTER`.
+    pub fn groups_after<'a>(&'a self, after: Option<&'a [u8]>) -> impl Iterator<Item = &'a Group> {
+        let lower = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let groups = self.groups.by_text.range::<_, [u8]>((lower, Bound::Unbounded));
+        groups.map(|(_, group)| &**group)
     }
 }
 

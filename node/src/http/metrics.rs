@@ -63,7 +63,7 @@ impl About {
             Self::Write
         } else if begins("/v1/changes") || begins("/v1/messages") {
             Self::Changes
-        } else if begins("/v1/cluster") || begins("/v1/sessions") {
+        } else if begins("/v1/cluster") || begins("/v1/sessions") || begins("/v1/groups") {
             Self::Cluster
         } else if begins("/health") || path == "/metrics" {
             Self::Monitoring

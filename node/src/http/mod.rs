@@ -15,6 +15,7 @@
 //! | `messages` | samples of messages as a stream |
 //! | `publish` | events and retained messages |
 //! | `sessions` | MQTT sessions: list, show and end |
+//! | `groups` | groups of shared subscriptions |
 //! | `security` | users, roles and tokens |
 //! | `snapshot` | a backup as a stream |
 //! | `drain` | draining a member before it stops |
@@ -49,6 +50,7 @@ mod delete_filter;
 mod drain;
 mod fallback;
 mod feed;
+mod groups;
 mod gzip;
 mod headers;
 mod health;

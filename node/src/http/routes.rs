@@ -9,8 +9,8 @@ use banyan_core::security::ClusterRight;
 
 use super::access::{Needs, authorize};
 use super::{
-    Http, changes, children, cluster, conditions, delete_filter, drain, health, list, members, messages, metrics,
-    not_implemented, patch, publish, security, sessions, snapshot, topics, websocket,
+    Http, changes, children, cluster, conditions, delete_filter, drain, groups, health, list, members, messages,
+    metrics, not_implemented, patch, publish, security, sessions, snapshot, topics, websocket,
 };
 
 /// One method of one path.
@@ -129,6 +129,7 @@ fn table() -> Vec<Route> {
         route(GET, "/v1/sessions", OPERATE, sessions::list),
         route(GET, "/v1/sessions/{*client_id}", OPERATE, sessions::show),
         route(DELETE, "/v1/sessions/{*client_id}", OPERATE, sessions::kick),
+        route(GET, "/v1/groups", OPERATE, groups::list),
         route(GET, "/v1/cluster", MONITOR, cluster::get_status),
         route(GET, "/v1/cluster/snapshot", ADMIN, snapshot::get),
         route(GET, "/v1/cluster/members", MONITOR, cluster::get_members),

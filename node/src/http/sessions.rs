@@ -1,19 +1,22 @@
 //! `/v1/sessions`: MQTT sessions and their waiting messages.
 
+use std::cmp::Reverse;
+use std::sync::Arc;
+
 use axum::Json;
-use axum::http::Uri;
+use axum::http::{HeaderMap, Uri};
 use axum::response::IntoResponse;
 use banyan_api::problem::ProblemKind;
 use banyan_api::record::{decode_base64url, encode_base64url};
 use banyan_api::session::{Kicked, Session, Sessions, Subscription};
 use banyan_core::command::Kick;
-use banyan_core::state::{self, Outcome};
+use banyan_core::state::{self, Outcome, StateView};
 use bytes::Bytes;
 
 use super::access::Caller;
 use super::problem::{Answer, Failure};
 use super::query::{self, Query};
-use super::{consistency, problem};
+use super::{consistency, gzip, problem};
 use crate::service::sessions::{Lag, lags};
 
 /// Path before the client identifier.
@@ -21,40 +24,63 @@ const PATH_PREFIX: &str = "/v1/sessions/";
 /// Default and maximum number of sessions per page.
 const LIMIT: usize = 1_000;
 
-/// A page of sessions, by client identifier.
-pub(super) async fn list(http: Caller, uri: Uri) -> Answer {
-    let query = Query::parse(uri.query(), &["limit", "cursor", "consistency", "at_least"])?;
-    let limit = match query.number::<usize>("limit")? {
-        None => LIMIT,
-        Some(limit) if (1..=LIMIT).contains(&limit) => limit,
-        Some(_) => return Err(Failure::parameter("limit", format_args!("write 1 to {LIMIT}."))),
-    };
+/// A page of sessions: by client identifier, or those that are furthest behind.
+pub(super) async fn list(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
+    let query = Query::parse(
+        uri.query(),
+        &["contains", "order", "limit", "cursor", "consistency", "at_least"],
+    )?;
+    let limit = query.number_up_to("limit", LIMIT)?.unwrap_or(LIMIT);
+    let needle = query.needle("contains")?;
     let after = query.get("cursor").map(cursor).transpose()?;
-    let read = consistency::read(&http, &query).await?;
-    let mut sessions = read.view.sessions_after(after.as_deref(), limit + 1);
-    let more = sessions.len() > limit;
-    sessions.truncate(limit);
-    let next = sessions
-        .last()
-        .filter(|_| more)
-        .map(|last| encode_base64url(&last.client_id));
-    let lags = lags(&read.view, &sessions).await?;
-    let items = sessions
-        .iter()
-        .zip(lags)
-        .map(|(session, lag)| render(session, lag))
-        .collect();
-    let answer = Sessions {
-        revision: read.view.revision,
-        items,
-        next,
+    let is_by_lag = match query.get("order") {
+        None | Some("client_id") => false,
+        Some("lag") if after.is_none() => true,
+        Some("lag") => return Err(Failure::parameter("cursor", "cannot be combined with order=lag.")),
+        Some(_) => return Err(Failure::parameter("order", "write client_id or lag.")),
     };
-    let mut answer = Json(answer).into_response();
+    let read = consistency::read(&http, &query).await?;
+    let page = http.service.inspect(&read.view, move |view| {
+        let sessions = sessions_after(view, after.as_deref()).filter(|session| needle.is_in(&session.client_id));
+        page(view, sessions, limit, is_by_lag).map(|page| Json(page).into_response())
+    });
+    let mut answer = page.await?;
     read.annotate(answer.headers_mut());
-    Ok(answer)
+    Ok(gzip::if_accepted(&headers, answer))
 }
 
-fn cursor(text: &str) -> Result<Vec<u8>, Failure> {
+fn sessions_after(view: &StateView, after: Option<&[u8]>) -> impl Iterator<Item = Arc<state::Session>> {
+    let first = view.sessions_after(after, LIMIT);
+    std::iter::successors(Some(first), |chunk| {
+        Some(view.sessions_after(Some(&chunk.last()?.client_id), LIMIT))
+    })
+    .flatten()
+}
+
+/// The first `limit` of `sessions`. Lags change all the time, so their order has no further pages.
+fn page(
+    view: &StateView,
+    mut sessions: impl Iterator<Item = Arc<state::Session>>,
+    limit: usize,
+    is_by_lag: bool,
+) -> Result<Sessions, Failure> {
+    let count = if is_by_lag { usize::MAX } else { limit };
+    let examined: Vec<_> = sessions.by_ref().take(count).collect();
+    let last = examined.last().filter(|_| sessions.next().is_some());
+    let mut rows: Vec<_> = examined.iter().zip(lags(view, &examined)?).collect();
+    if is_by_lag {
+        rows.sort_by_key(|(_, lag)| Reverse((lag.messages, lag.oldest_us)));
+        rows.truncate(limit);
+    }
+    Ok(Sessions {
+        revision: view.revision,
+        items: rows.into_iter().map(|(session, lag)| render(session, lag)).collect(),
+        next: last.map(|last| encode_base64url(&last.client_id)),
+    })
+}
+
+/// The key after which a list of sessions or groups continues.
+pub(super) fn cursor(text: &str) -> Result<Vec<u8>, Failure> {
     decode_base64url(text).ok_or_else(|| Failure::new(ProblemKind::InvalidCursor, "Start again without a cursor."))
 }
 
@@ -64,7 +90,9 @@ pub(super) async fn show(http: Caller, uri: Uri) -> Answer {
     let client_id = client_id_of_path(&uri)?;
     let read = consistency::read(&http, &query).await?;
     let session = read.view.session(&client_id).ok_or_else(problem::session_not_found)?;
-    let lag = lags(&read.view, std::slice::from_ref(&session)).await?.pop();
+    let sessions = [Arc::clone(&session)];
+    let lags = http.service.inspect(&read.view, move |view| lags(view, &sessions));
+    let lag = lags.await?.pop();
     let mut rendered = render(&session, lag.unwrap_or_default());
     rendered.subscriptions = subscriptions(&session);
     let mut answer = Json(rendered).into_response();

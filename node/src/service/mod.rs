@@ -14,7 +14,7 @@
 //! | [`members`] | membership changes |
 //! | [`metrics`] | metrics |
 //! | [`needle`] | search for a text, ignoring case |
-//! | [`sessions`] | waiting messages of sessions |
+//! | [`sessions`] | waiting messages of sessions and groups |
 //! | `refusals`, `verdicts` | what the nodes tell each other about logins |
 //! | [`peer_requests`], [`events`] | requests and events from other nodes |
 //! | this one | the [`Service`] itself |
@@ -149,6 +149,7 @@ struct Inner {
     drain: Drain,
     list_views: ListViews,
     feed_turns: Semaphore,
+    inspections: Arc<Semaphore>,
     /// The last receiver of each shared subscription, for events of QoS 0.
     turns: Mutex<BTreeMap<Bytes, Bytes>>,
     revision: watch::Receiver<u64>,
@@ -204,6 +205,7 @@ impl Service {
             alarms,
             drain: Drain::default(),
             feed_turns: Semaphore::new(feeds::FEED_TURNS),
+            inspections: Arc::new(Semaphore::new(sessions::INSPECTIONS_MAX)),
             turns: Mutex::default(),
             revision,
             heard,

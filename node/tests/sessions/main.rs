@@ -3,6 +3,7 @@
 //! | module | about |
 //! |---|---|
 //! | [`lifecycle`] | takeover, clean start, expiry, disconnection by an operator |
+//! | [`lists`] | sessions and groups as an operator lists them |
 //! | [`offline`] | messages for offline clients: order, options, `deliver=latest`, expiry, gaps |
 //! | [`failover`] | nodes killed and restarted |
 //! | [`retained`] | retained messages of a session |
@@ -19,6 +20,7 @@ mod in_process;
 
 mod failover;
 mod lifecycle;
+mod lists;
 mod offline;
 mod retained;
 mod shared;
