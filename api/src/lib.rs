@@ -13,6 +13,7 @@
 //! | [`changes`] | the change feed |
 //! | [`messages`] | samples of messages |
 //! | [`cluster`] | members and their progress |
+//! | [`history`] | the recent load of the members |
 //! | [`drain`] | the drain of a node before it stops |
 //! | [`session`] | MQTT sessions |
 //! | [`group`] | groups of shared subscriptions |
@@ -25,6 +26,7 @@ pub mod children;
 pub mod cluster;
 pub mod drain;
 pub mod group;
+pub mod history;
 pub mod list;
 pub mod messages;
 pub mod problem;

@@ -1,10 +1,14 @@
-//! `GET /v1/cluster` and `/v1/cluster/members`: the members and their progress.
+//! `GET /v1/cluster`, `/v1/cluster/members` and `/v1/cluster/history`: the members and their progress.
 
 use axum::Json;
+use axum::http::{HeaderMap, Uri};
 use banyan_api::cluster::{Alarm, ClusterStatus, Member, Members, OpenToken};
 use banyan_core::keyspace::member::MemberGoal;
 
 use super::access::Caller;
+use super::problem::Answer;
+use super::query::Query;
+use super::{gzip, render};
 use crate::service::status::ClusterAlarm;
 use crate::service::{self, MemberRole, MemberStatus};
 
@@ -31,6 +35,15 @@ pub(super) async fn get_members(http: Caller) -> Json<Members> {
         quorum,
         items,
     })
+}
+
+/// The recent load of all members. Works without a quorum too.
+pub(super) async fn get_history(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
+    Query::parse(uri.query(), &[])?;
+    let history = http.service.history();
+    let count = history.members.iter().map(|member| member.samples.len()).sum();
+    let response = render::respond(count, move || history).await?;
+    Ok(gzip::if_accepted(&headers, response))
 }
 
 fn render(status: service::ClusterStatus) -> ClusterStatus {

@@ -49,7 +49,6 @@ const ADMIN: Needs = Needs::Cluster(ClusterRight::Admin);
 
 /// All routes. What is not implemented yet needs `admin`.
 fn table() -> Vec<Route> {
-    let every = GET.or(POST).or(PUT).or(PATCH).or(DELETE);
     vec![
         route(GET, "/v1/topics", Needs::ByHandler, list::get_root),
         route(PUT, "/v1/topics", Needs::ByHandler, topics::put_by_query),
@@ -140,7 +139,7 @@ fn table() -> Vec<Route> {
         route(DELETE, "/v1/cluster/members/{id}/drain", OPERATE, drain::undo),
         route(POST, "/v1/cluster/members/{id}/{action}", OPERATE, members::act),
         route(POST, "/v1/cluster/leader", OPERATE, members::lead),
-        route(every, "/v1/cluster/{*rest}", ADMIN, not_implemented::route),
+        route(GET, "/v1/cluster/history", MONITOR, cluster::get_history),
         route(GET, "/metrics", MONITOR, metrics::get),
         route(GET, "/health/live", Needs::Nothing, health::live),
         route(GET, "/health/ready", Needs::Nothing, health::ready),

@@ -30,6 +30,8 @@ pub(super) fn serve_clients(
     clients.spawn(async move { stop.run_until_cancelled(raising).await });
     let (following, stop) = (service.clone().follow_rules(), stop_clients.clone());
     clients.spawn(async move { stop.run_until_cancelled(following).await });
+    let (recording, stop) = (service.clone().record_history(), stop_clients.clone());
+    clients.spawn(async move { stop.run_until_cancelled(recording).await });
     let recovering = recovery::follow_requests(service.clone(), Arc::clone(disk), settings.data_dir.clone());
     let stop = stop_clients.clone();
     clients.spawn(async move { stop.run_until_cancelled(recovering).await });

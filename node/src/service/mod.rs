@@ -10,6 +10,7 @@
 //! | [`feature`] | the feature level of the cluster |
 //! | [`feeds`] | change feeds and message streams |
 //! | [`status`], `first_status` | status of the node and its cluster |
+//! | `history` | the recent load of all members |
 //! | [`lists`] | lists of topics and their cursors |
 //! | [`members`] | membership changes |
 //! | [`metrics`] | metrics |
@@ -25,6 +26,7 @@ pub mod events;
 pub mod feature;
 pub mod feeds;
 mod first_status;
+mod history;
 pub mod lists;
 pub mod members;
 pub mod metrics;
@@ -156,6 +158,7 @@ struct Inner {
     heard: watch::Receiver<Option<Instant>>,
     reads: ReadCounts,
     windows: Windows,
+    history: history::History,
     started: Instant,
 }
 
@@ -211,6 +214,7 @@ impl Service {
             heard,
             reads: ReadCounts::default(),
             windows: Windows::default(),
+            history: history::History::default(),
             started: Instant::now(),
         });
         tokio::spawn(remove_ended_groups(Arc::downgrade(&inner)));

@@ -10,6 +10,7 @@ mod early;
 mod event_source;
 mod feeds;
 mod gzip;
+mod history;
 mod http2;
 mod lists;
 mod messages;
