@@ -129,6 +129,8 @@ pub struct Member {
     pub mqtt_address: Option<String>,
     /// Its address for HTTP clients.
     pub http_address: Option<String>,
+    /// The origin at which browsers reach it, `SCHEME://HOST[:PORT]`.
+    pub http_origin: Option<String>,
     /// Version of its program.
     pub version: Option<String>,
     /// The feature level of the cluster, as far as this member has applied the log.

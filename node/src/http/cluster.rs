@@ -109,6 +109,7 @@ fn member(member: MemberStatus) -> Member {
             .into_iter()
             .find(|address| !address.is_empty()),
         http_address: Some(node.http_address),
+        http_origin: node.http_origin,
         term: Some(node.term),
         last_log_index: Some(node.last_log_index),
         committed_index: Some(node.committed_index),

@@ -2,8 +2,8 @@
 //!
 //! A browser lets a page read responses of another origin only if that origin permits it, but it sends a request with a
 //! text body without a preflight. So a request that changes something is refused if it comes from a page of another
-//! origin. Origins in `cors_origins` are exempt from both rules. Programs other than browsers send no `Origin` and are
-//! not affected.
+//! origin. Origins in `cors_origins` and those of the members are exempt from both rules. Programs other than browsers
+//! send no `Origin` and are not affected.
 //!
 //! MQTT over WebSocket begins with a GET and has a rule of its own, `websocket_origins`.
 
@@ -44,7 +44,9 @@ pub(super) async fn apply(State(http): State<Http>, request: Request, next: Next
     let is_secure = http.service.guard().rules().are_enforced();
     let listed = headers
         .get(ORIGIN)
-        .filter(|_| is_listed(headers, origins, is_secure))
+        .filter(|_| {
+            is_listed(headers, origins, is_secure) || is_listed(headers, &http.service.member_origins(), is_secure)
+        })
         .cloned();
     let is_preflight =
         request.method() == Method::OPTIONS && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD);
@@ -56,9 +58,7 @@ pub(super) async fn apply(State(http): State<Http>, request: Request, next: Next
         next.run(request).await
     };
     let headers = response.headers_mut();
-    if !origins.is_empty() {
-        headers.append(VARY, HeaderValue::from_static("Origin"));
-    }
+    headers.append(VARY, HeaderValue::from_static("Origin"));
     if let Some(origin) = listed {
         headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
         headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, RESPONSE_HEADERS);

@@ -59,7 +59,12 @@ pub(super) fn serve_clients(
         packet_bytes_max: settings.packet_bytes_max,
         mqtt: Some(serve_mqtt),
         websocket_origins: settings.websocket_origins.clone().into(),
-        cors_origins: settings.cors_origins.clone().into(),
+        cors_origins: settings
+            .cors_origins
+            .iter()
+            .chain(&settings.http_advertise)
+            .cloned()
+            .collect(),
         ..HttpSettings::default()
     };
     let routes = http::router(service.clone(), http_settings, stop_clients.clone());

@@ -57,6 +57,7 @@ fn identity(settings: &Settings, cluster_id: u64, addresses: &Addresses) -> Iden
         cluster_id,
         mqtt_address: advertised(settings.mqtt_advertise.as_ref(), &addresses.mqtt, settings),
         mqtts_address: advertised(settings.mqtts_advertise.as_ref(), &addresses.mqtts, settings),
+        http_origin: http_origin(settings, addresses),
         http_address: http_address.map(ToString::to_string).unwrap_or_default(),
     }
 }
@@ -70,6 +71,20 @@ fn advertised(given: Option<&Address>, listeners: &[SocketAddr], settings: &Sett
         (None, Some(listener)) if listener.ip().is_unspecified() => settings.peer_advertise.with_port(listener.port()),
         (None, Some(listener)) => listener.to_string(),
     }
+}
+
+/// The origin at which browsers reach this node: the one of the settings, or the first listener.
+fn http_origin(settings: &Settings, addresses: &Addresses) -> Option<String> {
+    if let Some(given) = &settings.http_advertise {
+        return Some(given.to_string());
+    }
+    let (scheme, listeners) = match addresses.https.is_empty() {
+        true => ("http", &addresses.http),
+        false => ("https", &addresses.https),
+    };
+    // Members on other machines must not trust a loopback origin: for their clients it is the browser's own machine.
+    let is_ambiguous = listeners.first()?.ip().is_loopback() && !settings.peer_advertise.is_loopback();
+    (!is_ambiguous).then(|| format!("{scheme}://{}", advertised(None, listeners, settings)))
 }
 
 pub(super) fn alarm_settings(settings: &Settings) -> AlarmSettings {

@@ -11,6 +11,7 @@ use parking_lot::RwLock;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::{MemberStatus, NodeStatus, Service};
+use crate::settings::PageOrigin;
 
 /// Interval between samples.
 const STEP: Duration = Duration::from_secs(5);
@@ -74,6 +75,16 @@ impl Service {
             let (now, now_us) = (Instant::now(), self.now_us());
             self.0.history.record(self.status().await.members, now, now_us);
         }
+    }
+
+    /// The origins that the other members have last advertised. That of an unreachable member remains, so that its open
+    /// pages can continue at this node.
+    #[must_use]
+    pub fn member_origins(&self) -> Vec<PageOrigin> {
+        let all = self.0.history.0.read();
+        let others = all.iter().filter(|(id, _)| **id != self.node_id());
+        let origins = others.filter_map(|(_, series)| series.latest.as_ref()?.1.http_origin.as_deref());
+        origins.filter_map(PageOrigin::parse).collect()
     }
 
     /// The recorded samples.

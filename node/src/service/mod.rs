@@ -131,6 +131,8 @@ pub struct Identity {
     pub mqtts_address: String,
     /// Address for HTTP clients; that of the first listener.
     pub http_address: String,
+    /// The origin at which browsers reach it, `SCHEME://HOST[:PORT]`.
+    pub http_origin: Option<String>,
 }
 
 /// The service of a node; cheap to clone.

@@ -42,6 +42,8 @@ pub struct NodeStatus {
     pub mqtts_address: String,
     /// Address of the first HTTP listener.
     pub http_address: String,
+    /// The origin at which browsers reach it, `SCHEME://HOST[:PORT]`.
+    pub http_origin: Option<String>,
     /// Current term.
     pub term: u64,
     /// Index of the last log entry.
@@ -205,6 +207,7 @@ impl Service {
             mqtt_address: self.0.settings.identity.mqtt_address.clone(),
             mqtts_address: self.0.settings.identity.mqtts_address.clone(),
             http_address: self.0.settings.identity.http_address.clone(),
+            http_origin: self.0.settings.identity.http_origin.clone(),
             term: self.0.replica.leadership().term,
             last_log_index: progress.last_log_index,
             committed_index: progress.committed_index,

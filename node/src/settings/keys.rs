@@ -115,6 +115,9 @@ settings! {
              first of `mqtt`";
         MQTTS_ADVERTISE = mqtts_advertise, text(None), example "node1.example.org:8883",
             "Same as `mqtt_advertise`, for MQTT over TLS; if not set, the first of `mqtts`";
+        HTTP_ADVERTISE = http_advertise, text(None), example "https://node1.example.org:8443",
+            "Origin at which browsers reach this node; all members treat it as one of `cors_origins`. If not set, the \
+             first of `https`, or of `http`";
         DRAIN_RATE = drain_rate: u32, number(500, 0..=1_000_000), example 500,
             "MQTT clients redirected to other nodes per second while this node drains, unless the drain command sets a \
              rate; 0: all at once";
@@ -302,6 +305,8 @@ settings! {
         mqtt_advertise: Option<Address>,
         /// The same, with TLS.
         mqtts_advertise: Option<Address>,
+        /// Origin at which browsers reach this node. Never with a wildcard.
+        http_advertise: Option<PageOrigin>,
         /// Certificates with which nodes authenticate each other: `peer_certificate`, `peer_key`, `peer_ca`.
         peer_tls: Option<TlsFiles>,
         /// How the node enters a cluster at its first start. Ignored on later starts, when the log contains the

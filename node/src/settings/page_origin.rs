@@ -51,6 +51,14 @@ impl PageOrigin {
         Some(Self { scheme, host, port })
     }
 
+    /// Whether it is the address of one HTTP server.
+    #[must_use]
+    pub fn is_http_server(&self) -> bool {
+        matches!(&*self.scheme, "http" | "https")
+            && matches!(self.port, Port::Number(1..))
+            && !matches!(&*self.host, "0.0.0.0" | "[::]")
+    }
+
     /// Whether `origin` matches this one; any port matches `*`.
     #[must_use]
     pub fn includes(&self, origin: &Self) -> bool {

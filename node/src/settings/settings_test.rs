@@ -348,6 +348,24 @@ fn pages_that_may_read_and_write_are_listed_by_origin() {
 }
 
 #[test]
+fn http_advertise_is_one_origin() {
+    let advertised = settings("http_advertise = \"https://db.example\"").http_advertise;
+    assert_eq!(advertised, PageOrigin::parse("https://db.example:443"));
+    for wrong in [
+        "db:8080",
+        "http://db:*",
+        "http://db/console",
+        "http://0.0.0.0:8080",
+        "ws://db",
+    ] {
+        assert_says(
+            &refused(&format!("http_advertise = \"{wrong}\"")),
+            &[wrong, "cannot open"],
+        );
+    }
+}
+
+#[test]
 fn a_collector_is_reached_without_tls() {
     let settings = settings("otlp_endpoint = \"http://collector:4318/\"\ntrace_one_in = 1");
     assert_eq!(settings.otlp_endpoint.as_deref(), Some("http://collector:4318/"));

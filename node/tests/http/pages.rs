@@ -1,6 +1,9 @@
 //! Requests from web pages, as browsers send them.
 
+use std::time::Duration;
+
 use banyan_node::settings::{PageOrigin, Settings};
+use banyan_testing::wait::until;
 
 use crate::support::{Answer, Node};
 
@@ -133,4 +136,23 @@ fn other_origins_cannot_write() {
         let answer = node.call("POST", "/v1/publish", &headers, publish.as_bytes());
         assert_eq!(answer.status, 200, "{headers:?} to {host}: {answer:?}");
     }
+}
+
+#[test]
+fn pages_of_members_may_write_at_every_member() {
+    let nodes = crate::in_process::Node::cluster_with(|settings| {
+        settings.http_advertise = PageOrigin::parse(APP).filter(|_| settings.node_id == 3);
+    });
+    let [first, second, _third] = nodes.map(Node::of);
+    let write = |origin| first.call("PUT", "/v1/topics/t", &[("Origin", origin)], b"x");
+    for origin in [APP, &second.url] {
+        let answer = until("the origin of a member", Duration::from_secs(60), || {
+            Some(write(origin)).filter(|answer| answer.status < 300)
+        });
+        assert_eq!(answer.header("access-control-allow-origin"), Some(origin));
+    }
+    write(FOREIGN).is_problem(403, "origin-not-allowed");
+    until("the origin in the status", Duration::from_secs(60), || {
+        (first.get("/v1/cluster").json()["members"][2]["http_origin"] == APP).then_some(())
+    });
 }

@@ -66,7 +66,7 @@ impl Node {
         Self::of(node)
     }
 
-    fn of(node: in_process::Node) -> Self {
+    pub(crate) fn of(node: in_process::Node) -> Self {
         Self {
             url: format!("http://{}", node.server().http_addresses()[0]),
             agent: Agent::config_builder().http_status_as_error(false).build().into(),

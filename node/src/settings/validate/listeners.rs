@@ -36,6 +36,21 @@ impl Validation<'_> {
         Some(advertised)
     }
 
+    /// The origin at which browsers reach this node, if it is set.
+    pub(super) fn http_advertise(&mut self) -> Option<PageOrigin> {
+        let key = &keys::HTTP_ADVERTISE;
+        let text = self.values.text(key)?;
+        let origin = PageOrigin::parse(text).filter(PageOrigin::is_http_server);
+        if origin.is_none() {
+            let message = format!(
+                "`http_advertise` is `{text}`, which browsers cannot open; write scheme, host and port, without a path: {}",
+                key.example
+            );
+            self.problem(key, message);
+        }
+        origin
+    }
+
     pub(super) fn distinct_listeners<'a>(&mut self, addresses: impl Iterator<Item = &'a Address>) {
         let mut seen = std::collections::BTreeSet::new();
         for address in addresses {

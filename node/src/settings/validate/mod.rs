@@ -44,6 +44,7 @@ impl Validation<'_> {
         let peer_advertise = peer.as_ref().and_then(|peer| self.peer_advertise(peer));
         let mqtt_advertise = self.client_advertise(&keys::MQTT_ADVERTISE);
         let mqtts_advertise = self.client_advertise(&keys::MQTTS_ADVERTISE);
+        let http_advertise = self.http_advertise();
         let [mqtt, mqtts, http, https] = listeners.map(|(_, addresses)| addresses);
         let (entry, node_id) = self.entry(peer_advertise.as_ref());
         let timings_are_fixed = self.election();
@@ -70,6 +71,7 @@ impl Validation<'_> {
                     peer_advertise,
                     mqtt_advertise,
                     mqtts_advertise,
+                    http_advertise,
                     peer_tls,
                     entry,
                     timings_are_fixed,
