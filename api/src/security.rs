@@ -139,6 +139,18 @@ pub struct NewToken {
     pub revision: u64,
 }
 
+/// Default and longest lifetime of a sign-in token, seconds.
+pub const SIGN_IN_S_MAX: u64 = 12 * 3_600;
+
+/// Body of `POST /v1/security/me/token`; it may be left out.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SignIn {
+    /// Seconds after which the token expires: 1 to 43,200, which is the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_s: Option<u64>,
+}
+
 /// A token, without its secret.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Token {

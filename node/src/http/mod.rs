@@ -145,6 +145,8 @@ struct Http {
     snapshots: Arc<Semaphore>,
     feeds: Arc<Semaphore>,
     message_streams: Arc<Semaphore>,
+    /// Held while a sign-in counts and adds tokens.
+    sign_in: Arc<tokio::sync::Mutex<()>>,
     counts: Arc<metrics::HttpCounts>,
     shutdown: CancellationToken,
 }
@@ -160,6 +162,7 @@ pub fn router(service: Service, settings: HttpSettings, shutdown: CancellationTo
         feeds: Arc::new(Semaphore::new(settings.feeds_max)),
         message_streams: Arc::new(Semaphore::new(settings.message_streams_max)),
         settings: Arc::new(settings),
+        sign_in: Arc::default(),
         counts: Arc::default(),
         shutdown,
     };

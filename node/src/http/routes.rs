@@ -77,6 +77,13 @@ fn table() -> Vec<Route> {
             Needs::ByHandler,
             security::me::set_password,
         ),
+        route(POST, "/v1/security/me/token", Needs::ByHandler, security::sign_in::post),
+        route(
+            DELETE,
+            "/v1/security/me/token",
+            Needs::ByHandler,
+            security::sign_in::delete,
+        ),
         route(POST, "/v1/security/check", Needs::ByHandler, security::check::post),
         route(GET, "/v1/security/refusals", Needs::Security, security::refusals),
         route(GET, "/v1/security/users", Needs::Security, security::users::list),

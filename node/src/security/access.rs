@@ -13,7 +13,7 @@ use banyan_core::security::{
 use banyan_core::topic::{SubscriptionFilter, TopicFilter, TopicName};
 use parking_lot::{Mutex, RwLock};
 
-use super::{Login, LoginError, Refusal, Rules};
+use super::{Login, LoginError, Refusal, Rules, sign_in};
 
 /// Shortest interval at which the end of a feed's credentials is looked for.
 const EXPIRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -453,7 +453,7 @@ impl Access {
             return Ok(());
         };
         if let Operation::Security(change) = operation
-            && self.may_mint(&rights, &change.change)
+            && (self.may_mint(&rights, &change.change) || self.signs_in_or_out(&change.change))
         {
             return Ok(());
         }
@@ -493,6 +493,11 @@ impl Access {
             && is_limited
             && rights.include(ClusterRight::Mint)
             && own.is_none_or(|token| !token.is_minted)
+    }
+
+    fn signs_in_or_out(&self, change: &SecurityChange) -> bool {
+        let known = self.rules.as_ref().zip(self.credential());
+        known.is_some_and(|(rules, credential)| sign_in::permits(&rules.directory(), &credential, change))
     }
 
     fn is_about_own_tokens(&self, change: &SecurityChange) -> bool {

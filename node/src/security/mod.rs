@@ -12,6 +12,7 @@
 //! | `password` | hashes of passwords, a few at a time |
 //! | [`recovery`] | a way in through the data directory |
 //! | `refusals` | what was refused in the last hour |
+//! | [`sign_in`] | tokens that a client gets in exchange for its credentials |
 //! | `token` | tokens as text |
 //! | `jwt` | JSON Web Tokens of other systems |
 //! | `uses` | which tokens are in use |
@@ -32,6 +33,7 @@ mod password;
 pub mod recovery;
 mod refusals;
 mod rules;
+pub mod sign_in;
 mod token;
 mod turns;
 mod uses;

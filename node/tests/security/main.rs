@@ -13,6 +13,7 @@
 //! | [`requests`] | HTTP requests within their rules |
 //! | [`revocation`] | rights that end while they are used |
 //! | [`sessions`] | sessions belong to their users |
+//! | [`sign_in`] | tokens in exchange for credentials |
 //! | [`streams`] | searches, feeds with several filters, and message streams |
 //! | [`switch`] | the rules are switched on under load |
 //! | [`vouched`] | JSON Web Tokens of other systems, and newer tokens for open connections |
@@ -37,6 +38,7 @@ mod requests;
 mod revocation;
 mod sessions;
 mod shadow;
+mod sign_in;
 mod streams;
 mod switch;
 mod tap;

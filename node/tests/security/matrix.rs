@@ -102,6 +102,8 @@ const REQUESTS: &[Request] = &[
     to("PUT", "/v1/security").with(r#"{"mode":"enforce"}"#),
     to("GET", "/v1/security/me"),
     to("PUT", "/v1/security/me/password").with(r#"{"old":"correct horse","new":"correct horse"}"#),
+    to("POST", "/v1/security/me/token"),
+    to("DELETE", "/v1/security/me/token"),
     to("POST", "/v1/security/check")
         .with(r#"{"user":"app","action":"read","topic":"plant/1"}"#)
         .note("about this user"),

@@ -4,6 +4,7 @@ pub(super) mod check;
 pub(super) mod issuers;
 pub(super) mod me;
 pub(super) mod roles;
+pub(super) mod sign_in;
 pub(super) mod tokens;
 pub(super) mod users;
 

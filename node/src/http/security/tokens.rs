@@ -79,8 +79,14 @@ pub(in crate::http) async fn post(caller: Caller, uri: Uri, headers: HeaderMap, 
         created_at_us: 0,
         revision: 0,
     };
+    create(&caller, &headers, text, token).await
+}
+
+/// Stores `token`, and answers with its `text`.
+pub(super) async fn create(caller: &Caller, headers: &HeaderMap, text: TokenText, token: Token) -> Answer {
+    let expires_at_us = token.expires_at_us;
     let id = Arc::from(text.id.as_str());
-    let changed = apply(&caller, &headers, SecurityChange::AddToken { id, token }).await?;
+    let changed = apply(caller, headers, SecurityChange::AddToken { id, token }).await?;
     // Its parent may expire earlier.
     let directory = caller.service.guard().rules().directory();
     let expires_at_us = directory

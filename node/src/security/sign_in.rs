@@ -1,0 +1,82 @@
+//! Sign-in tokens: short-lived tokens with the rights of the credential that requests them. They need no right, because
+//! they permit nothing new; a page keeps one instead of a password.
+
+use std::sync::Arc;
+
+use banyan_core::command::SecurityChange;
+use banyan_core::security::{Bounds, ClusterRight, Credential, Directory, Rule, Token};
+
+/// The note that distinguishes them from other minted tokens.
+const NOTE: &str = "sign-in";
+
+/// Largest number of them per credential, expired ones included, so that no user can fill the cluster's table of tokens.
+const TOKENS_MAX: usize = 32;
+
+/// Whether `credential` may request one. A token has at most one ancestor, and the users of an issuer have no account.
+#[must_use]
+pub fn is_open_to(directory: &Directory, credential: &Credential) -> bool {
+    let is_original = |id: &str| directory.token(id).is_some_and(|token| !token.is_minted);
+    credential.claims.is_none() && credential.token.as_deref().is_none_or(is_original)
+}
+
+/// A sign-in token of `credential` for the secret with `hash`.
+#[must_use]
+pub fn token(credential: &Credential, hash: [u8; 32], expires_at_us: u64) -> Token {
+    Token {
+        hash,
+        user: Arc::clone(&credential.user),
+        is_minted: true,
+        parent: credential.token.clone(),
+        // All rights of the user and the parent, whose bounds apply too.
+        rules: vec![Rule::Cluster(ClusterRight::Admin.into())],
+        bounds: Bounds::default(),
+        expires_at_us: Some(expires_at_us),
+        idle_us: None,
+        last_used_us: None,
+        note: NOTE.to_owned(),
+        created_at_us: 0,
+        revision: 0,
+    }
+}
+
+/// The identifier of the sign-in token with which `credential` was proved, if any.
+#[must_use]
+pub fn token_in_use<'a>(directory: &Directory, credential: &'a Credential) -> Option<&'a Arc<str>> {
+    let id = credential.token.as_ref()?;
+    is_sign_in(directory.token(id)?).then_some(id)
+}
+
+/// The sign-in tokens of `credential` that must be deleted to make room for another: the first to expire.
+#[must_use]
+pub fn surplus(directory: &Directory, credential: &Credential) -> Vec<Arc<str>> {
+    let tokens = directory.tokens().iter();
+    let mut own: Vec<_> = tokens.filter(|(_, token)| is_requested_by(token, credential)).collect();
+    own.sort_by_key(|(_, token)| (token.expires_at_us, token.revision));
+    own.truncate((own.len() + 1).saturating_sub(TOKENS_MAX));
+    own.into_iter().map(|(id, _)| Arc::clone(id)).collect()
+}
+
+/// Whether `change` creates or deletes a sign-in token of `credential`.
+pub(super) fn permits(directory: &Directory, credential: &Credential, change: &SecurityChange) -> bool {
+    match change {
+        SecurityChange::AddToken { token: added, .. } => {
+            let is_regular = |expires_at_us| *added == token(credential, added.hash, expires_at_us);
+            is_open_to(directory, credential) && added.expires_at_us.is_some_and(is_regular)
+        }
+        SecurityChange::DeleteToken(id) => {
+            token_in_use(directory, credential) == Some(id)
+                || directory
+                    .token(id)
+                    .is_some_and(|token| is_requested_by(token, credential))
+        }
+        _ => false,
+    }
+}
+
+fn is_sign_in(token: &Token) -> bool {
+    token.is_minted && token.note == NOTE
+}
+
+fn is_requested_by(token: &Token, credential: &Credential) -> bool {
+    is_sign_in(token) && token.user == credential.user && token.parent == credential.token
+}
