@@ -34,7 +34,7 @@ pub struct Lag {
 pub(super) const INSPECTIONS_MAX: usize = 4;
 
 impl Service {
-    /// Runs `work`, which may examine all sessions or groups of `view`, on a background thread.
+    /// Runs `work`, which may examine all sessions or groups of `view`, on a thread that may block.
     pub async fn inspect<T: Send + 'static>(
         &self,
         view: &StateView,
@@ -42,7 +42,7 @@ impl Service {
     ) -> T {
         let slot = Arc::clone(&self.0.inspections).acquire_owned().await;
         let view = view.clone();
-        blocking::run_in_background(move || {
+        blocking::run(move || {
             // The work continues if its request is cancelled.
             let _slot = slot;
             work(&view)
