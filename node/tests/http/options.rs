@@ -36,7 +36,6 @@ fn options_on_root_reports_readiness() {
 #[test]
 fn options_returns_allowed_methods() {
     let node = Node::start();
-    let some = "GET,HEAD,POST,PUT,PATCH,DELETE,OPTIONS";
     for (path, allowed) in [
         ("/v1/topics", "GET,HEAD,PUT,PATCH,DELETE,OPTIONS"),
         ("/v1/topics/a/b", "GET,HEAD,PUT,DELETE,PATCH,OPTIONS"),
@@ -49,7 +48,7 @@ fn options_returns_allowed_methods() {
         ("/v1/cluster/members/1/promote", "POST,OPTIONS"),
         ("/v1/cluster/members/1/drain", "GET,HEAD,POST,DELETE,OPTIONS"),
         ("/v1/cluster/leader", "POST,OPTIONS"),
-        ("/v1/cluster/history", some),
+        ("/v1/cluster/history", "GET,HEAD,OPTIONS"),
         ("/v1/children/a", "GET,HEAD,OPTIONS"),
         ("/v1/transactions", "POST,OPTIONS"),
         ("/v1/sessions", "GET,HEAD,OPTIONS"),

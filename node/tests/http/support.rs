@@ -164,11 +164,14 @@ impl Node {
         lines.map(|line| line.unwrap().parse().unwrap())
     }
 
-    /// Writes `payload` to all `topics` with one request.
+    /// Writes `payload` to all `topics`, many per request.
     pub(crate) fn put_all(&self, topics: impl Iterator<Item = String>, payload: &str) {
         let entry = |topic| serde_json::json!({ "topic": topic, "payload": payload, "retain": true });
-        let body = Value::from_iter(topics.map(entry)).to_string();
-        assert_eq!(self.call("POST", "/v1/publish", &[], body.as_bytes()).status, 200);
+        let entries: Vec<_> = topics.map(entry).collect();
+        for chunk in entries.chunks(banyan_api::publish::EVENTS_MAX) {
+            let body = serde_json::to_string(chunk).unwrap();
+            assert_eq!(self.call("POST", "/v1/publish", &[], body.as_bytes()).status, 200);
+        }
     }
 
     /// Writes a topic and returns its revision.

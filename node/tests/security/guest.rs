@@ -222,7 +222,6 @@ impl Guest {
         let mut path = route.replace("{*topic}", topic);
         for (name, values) in [
             ("{*client_id}", ["kept-u0", "kept-u1"]),
-            ("{*rest}", ["none", "members/1"]),
             ("{action}", ["promote", "none"]),
             ("{name}", ["u0", "everyone"]),
             ("{id}", ["1", "self"]),
@@ -246,6 +245,13 @@ impl Guest {
         };
         let headers = [("accept", "application/vnd.banyan.record+json"), ("if-match", "\"1\"")];
         let headers = &headers[..random.random_range(0..=headers.len())];
+        if route == "/v1/messages" {
+            // The stream has no end: read its first second.
+            let answer = self.send(random.random_range(0..3), method, &path, headers, &[]);
+            let mut lines = BufReader::new(answer.into_body().into_reader()).lines();
+            lines.find(|line| line.as_ref().expect("a line").starts_with(r#"{"seen""#));
+            return;
+        }
         self.ask(random.random_range(0..3), method, &path, headers, body.as_bytes());
     }
 
