@@ -13,9 +13,12 @@
 //! | [`publish`] | events and their answers |
 //! | [`transaction`] | conditions, operations and results of transactions |
 //! | [`changes`] | the change feed |
+//! | [`messages`] | samples of messages |
 //! | [`cluster`] | members and their progress |
+//! | [`history`] | the recent load of the members |
 //! | [`drain`] | the drain of a node before it stops |
 //! | [`session`] | MQTT sessions |
+//! | [`group`] | groups of shared subscriptions |
 //! | [`security`] | users, roles and tokens |
 //! | [`problem`] | errors, RFC 9457 |
 //! | [`timestamp`] | times as text |
@@ -25,7 +28,10 @@ pub mod children;
 pub mod cluster;
 pub mod defaults;
 pub mod drain;
+pub mod group;
+pub mod history;
 pub mod list;
+pub mod messages;
 pub mod problem;
 pub mod publish;
 pub mod record;

@@ -17,6 +17,8 @@
 //! | `index` | subscriptions by topic filter |
 //! | `shares` | deliveries on their way to the outboxes |
 //! | `lagging` | filling the outboxes of lagging connections |
+//! | `watches` | positions of recent changes by filter, for change feeds |
+//! | `taps` | samples of messages, for observers without a session |
 //! | `status`, `traffic` | the node's `$SYS` topics, and the counters behind them |
 //! | this one | connections, subscriptions, dispatch |
 
@@ -28,7 +30,9 @@ mod message;
 mod outbox;
 mod shares;
 mod status;
+mod taps;
 mod traffic;
+mod watches;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -50,7 +54,9 @@ use index::Index;
 pub use lagging::Turns;
 pub use message::{Marker, Message, qos_of, send_retained};
 pub use outbox::{Delivery, Item, Outbox};
+pub use taps::{Tap, TapCounts, Taps};
 pub use traffic::{Traffic, TrafficCounts};
+pub use watches::{ChangeWatch, Upcoming, Watches};
 
 use crate::changes::{ChangeBatch, ChangeRing, Read};
 
@@ -71,6 +77,8 @@ pub struct Broker {
     fallen_behind: AtomicU64,
     gaps: AtomicU64,
     traffic: Traffic,
+    taps: Taps,
+    watches: Watches,
     /// The last published status of this node, by topic.
     status: Mutex<BTreeMap<TopicName, Bytes>>,
 }
@@ -94,6 +102,8 @@ impl Broker {
             fallen_behind: AtomicU64::new(0),
             gaps: AtomicU64::new(0),
             traffic: Traffic::default(),
+            taps: Taps::default(),
+            watches: Watches::default(),
             status: Mutex::default(),
         }
     }
@@ -101,6 +111,7 @@ impl Broker {
     /// Makes the dispatcher start with the changes after `revision`.
     pub fn start_after(&self, revision: u64) {
         self.index.lock().dispatched(revision);
+        self.watches.skip_through(revision);
     }
 
     /// Registers a connection, so that it can be found and closed.
@@ -150,6 +161,18 @@ impl Broker {
     #[must_use]
     pub fn traffic(&self) -> &Traffic {
         &self.traffic
+    }
+
+    /// The watches of change feeds.
+    #[must_use]
+    pub fn watches(&self) -> &Watches {
+        &self.watches
+    }
+
+    /// The taps of message streams.
+    #[must_use]
+    pub fn taps(&self) -> &Taps {
+        &self.taps
     }
 
     /// Messages passed to connections so far.
@@ -283,6 +306,7 @@ impl Broker {
 
     /// Delivers an event of QoS 0, which is not in the log, received at log time `received_at_us`.
     pub fn dispatch_event(&self, event: Event, received_at_us: u64) {
+        self.taps.dispatch_event(&event, received_at_us);
         let message = Message::of_event(event, received_at_us);
         let mut index = self.index.lock();
         self.dropped.fetch_add(index.miss(&message), Ordering::Relaxed);
@@ -322,6 +346,8 @@ impl Broker {
                     has_events,
                 } => {
                     self.skip_through(revision, has_events);
+                    self.taps.skip();
+                    self.watches.skip_through(revision);
                     position = next;
                 }
                 Read::Batches(batches, _) if batches.is_empty() => {
@@ -332,6 +358,10 @@ impl Broker {
                 Read::Batches(batches, next) => {
                     position = next;
                     self.dispatch_batches(&batches);
+                    for batch in &batches {
+                        self.watches.dispatch(batch);
+                        self.taps.dispatch(batch);
+                    }
                     // Let the tasks that were just woken run on this thread.
                     tokio::task::yield_now().await;
                 }

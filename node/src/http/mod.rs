@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `routes` | the table of all routes, with the right that each needs |
 //! | `access` | who sends a request, and what it may do |
-//! | `serve`, `linger` | connections: limits, timeouts, graceful close |
+//! | `serve`, `activity`, `linger` | connections: limits, timeouts, graceful close |
 //! | `topics` | one topic: GET, HEAD, PUT, DELETE |
 //! | `list` | lists by filter, prefix and range; counting; delete by filter in `delete_filter` |
 //! | `children` | the next level below a topic |
@@ -13,9 +13,11 @@
 //! | `idempotency` | writes that are safe to repeat |
 //! | `node_topics` | topics beneath `$SYS` |
 //! | `ndjson` | lists as a stream in constant memory |
-//! | `changes`, `feed` | the change feed, by page and as a stream |
+//! | `changes`, `change_reader`, `feed` | the change feed, by page and as a stream |
+//! | `messages` | samples of messages as a stream |
 //! | `publish` | events and retained messages |
 //! | `sessions` | MQTT sessions: list, show and end |
+//! | `groups` | groups of shared subscriptions |
 //! | `security` | users, roles and tokens |
 //! | `snapshot` | a backup as a stream |
 //! | `drain` | draining a member before it stops |
@@ -25,6 +27,7 @@
 //! | `cors` | requests from web pages |
 //! | `websocket`, `byte_stream` | MQTT over WebSocket: the upgrade, and the resulting byte stream |
 //! | `render`, `problem` | responses and errors |
+//! | `gzip` | compression of lists and feeds |
 //! | `fallback` | unknown paths and methods, and `OPTIONS` |
 //! | `not_implemented` | documented routes that are not implemented yet |
 //!
@@ -35,8 +38,10 @@
 )]
 
 mod access;
+mod activity;
 mod body;
 mod byte_stream;
+mod change_reader;
 mod changes;
 mod children;
 mod cluster;
@@ -48,12 +53,15 @@ mod delete_filter;
 mod drain;
 mod fallback;
 mod feed;
+mod groups;
+mod gzip;
 mod headers;
 mod health;
 mod idempotency;
 mod linger;
 mod list;
 mod members;
+mod messages;
 mod metrics;
 mod ndjson;
 mod node_topics;
@@ -104,6 +112,8 @@ pub struct HttpSettings {
     pub snapshots_max: usize,
     /// Largest number of open change feeds.
     pub feeds_max: usize,
+    /// Largest number of open message streams. The dispatcher counts every matching message for each.
+    pub message_streams_max: usize,
     /// Handles connections that begin as a WebSocket at `/mqtt`; `None` disables them.
     pub mqtt: Option<ServeMqtt>,
     /// Origins of the pages that may open such a connection; empty: all origins.
@@ -122,6 +132,7 @@ impl Default for HttpSettings {
             list_streams_max: 256,
             snapshots_max: 2,
             feeds_max: 10_000,
+            message_streams_max: 128,
             mqtt: None,
             websocket_origins: Arc::default(),
             cors_origins: Arc::default(),
@@ -137,6 +148,9 @@ struct Http {
     list_streams: Arc<Semaphore>,
     snapshots: Arc<Semaphore>,
     feeds: Arc<Semaphore>,
+    message_streams: Arc<Semaphore>,
+    /// Held while a sign-in counts and adds tokens.
+    sign_in: Arc<tokio::sync::Mutex<()>>,
     counts: Arc<metrics::HttpCounts>,
     shutdown: CancellationToken,
 }
@@ -150,7 +164,9 @@ pub fn router(service: Service, settings: HttpSettings, shutdown: CancellationTo
         list_streams: Arc::new(Semaphore::new(settings.list_streams_max)),
         snapshots: Arc::new(Semaphore::new(settings.snapshots_max)),
         feeds: Arc::new(Semaphore::new(settings.feeds_max)),
+        message_streams: Arc::new(Semaphore::new(settings.message_streams_max)),
         settings: Arc::new(settings),
+        sign_in: Arc::default(),
         counts: Arc::default(),
         shutdown,
     };

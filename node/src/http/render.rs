@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::problem::{Answer, Failure};
 use super::query::Query;
 use crate::blocking;
-pub(super) use crate::request::record::{Shown, item};
+pub(super) use crate::request::record::{Shown, item, payload};
 
 impl Shown {
     /// What `query` requests by `preview`, `details` and `json`.

@@ -9,8 +9,8 @@ use banyan_core::security::ClusterRight;
 
 use super::access::{Needs, authorize};
 use super::{
-    Http, changes, children, cluster, conditions, delete_filter, drain, health, list, members, metrics,
-    not_implemented, patch, publish, security, sessions, snapshot, topics, websocket,
+    Http, changes, children, cluster, conditions, delete_filter, drain, groups, health, list, members, messages,
+    metrics, not_implemented, patch, publish, security, sessions, snapshot, topics, websocket,
 };
 
 /// One method of one path.
@@ -49,7 +49,6 @@ const ADMIN: Needs = Needs::Cluster(ClusterRight::Admin);
 
 /// All routes. What is not implemented yet needs `admin`.
 fn table() -> Vec<Route> {
-    let every = GET.or(POST).or(PUT).or(PATCH).or(DELETE);
     vec![
         route(GET, "/v1/topics", Needs::ByHandler, list::get_root),
         route(PUT, "/v1/topics", Needs::ByHandler, topics::put_by_query),
@@ -63,6 +62,7 @@ fn table() -> Vec<Route> {
         route(PUT, "/v1/topics/{*topic}", Needs::ByHandler, topics::put_by_path),
         route(DELETE, "/v1/topics/{*topic}", Needs::ByHandler, topics::delete_by_path),
         route(PATCH, "/v1/topics/{*topic}", Needs::ByHandler, patch::by_path),
+        route(GET, "/v1/messages", Needs::ByHandler, messages::get),
         route(GET, changes::PATH, Needs::ByHandler, changes::get),
         route(POST, "/v1/publish", Needs::ByHandler, publish::post),
         route(POST, "/v1/transactions", Needs::ByHandler, super::transactions::post),
@@ -80,6 +80,13 @@ fn table() -> Vec<Route> {
             "/v1/security/me/password",
             Needs::ByHandler,
             security::me::set_password,
+        ),
+        route(POST, "/v1/security/me/token", Needs::ByHandler, security::sign_in::post),
+        route(
+            DELETE,
+            "/v1/security/me/token",
+            Needs::ByHandler,
+            security::sign_in::delete,
         ),
         route(POST, "/v1/security/check", Needs::ByHandler, security::check::post),
         route(GET, "/v1/security/refusals", Needs::Security, security::refusals),
@@ -132,6 +139,7 @@ fn table() -> Vec<Route> {
         route(GET, "/v1/sessions", OPERATE, sessions::list),
         route(GET, "/v1/sessions/{*client_id}", OPERATE, sessions::show),
         route(DELETE, "/v1/sessions/{*client_id}", OPERATE, sessions::kick),
+        route(GET, "/v1/groups", OPERATE, groups::list),
         route(GET, "/v1/cluster", MONITOR, cluster::get_status),
         route(GET, "/v1/cluster/snapshot", ADMIN, snapshot::get),
         route(GET, "/v1/cluster/members", MONITOR, cluster::get_members),
@@ -142,7 +150,7 @@ fn table() -> Vec<Route> {
         route(DELETE, "/v1/cluster/members/{id}/drain", OPERATE, drain::undo),
         route(POST, "/v1/cluster/members/{id}/{action}", OPERATE, members::act),
         route(POST, "/v1/cluster/leader", OPERATE, members::lead),
-        route(every, "/v1/cluster/{*rest}", ADMIN, not_implemented::route),
+        route(GET, "/v1/cluster/history", MONITOR, cluster::get_history),
         route(GET, "/metrics", MONITOR, metrics::get),
         route(GET, "/health/live", Needs::Nothing, health::live),
         route(GET, "/health/ready", Needs::Nothing, health::ready),

@@ -13,7 +13,7 @@ use banyan_core::security::{
 use banyan_core::topic::{SubscriptionFilter, TopicFilter, TopicName};
 use parking_lot::{Mutex, RwLock};
 
-use super::{Login, LoginError, Refusal, Rules};
+use super::{Login, LoginError, Refusal, Rules, sign_in};
 
 /// Shortest interval at which the end of a feed's credentials is looked for.
 const EXPIRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -89,10 +89,11 @@ pub enum Refused {
     Ended(#[from] Ended),
 }
 
-/// The topics that a client reads: those of a filter that it may read.
+/// The topics that a client reads: those of its filters that it may read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Readable {
-    filter: Option<TopicFilter>,
+    /// Empty: all topics.
+    requested: Vec<TopicFilter>,
     /// `None`: all of them.
     among: Option<Vec<TopicFilter>>,
 }
@@ -136,10 +137,15 @@ impl Readable {
     /// Whether `topic` is one of them.
     #[must_use]
     pub fn contains(&self, topic: &TopicName) -> bool {
-        match &self.among {
-            Some(filters) => filters.iter().any(|filter| filter.matches(topic)),
-            None => self.filter.as_ref().is_none_or(|filter| filter.matches(topic)),
-        }
+        self.filters()
+            .is_none_or(|filters| filters.iter().any(|filter| filter.matches(topic)))
+    }
+
+    /// Filters that together match exactly these topics; `None`: all topics.
+    #[must_use]
+    pub fn filters(&self) -> Option<&[TopicFilter]> {
+        let requested = Some(self.requested.as_slice()).filter(|requested| !requested.is_empty());
+        self.among().or(requested)
     }
 }
 
@@ -447,7 +453,7 @@ impl Access {
             return Ok(());
         };
         if let Operation::Security(change) = operation
-            && self.may_mint(&rights, &change.change)
+            && (self.may_mint(&rights, &change.change) || self.signs_in_or_out(&change.change))
         {
             return Ok(());
         }
@@ -487,6 +493,11 @@ impl Access {
             && is_limited
             && rights.include(ClusterRight::Mint)
             && own.is_none_or(|token| !token.is_minted)
+    }
+
+    fn signs_in_or_out(&self, change: &SecurityChange) -> bool {
+        let known = self.rules.as_ref().zip(self.credential());
+        known.is_some_and(|(rules, credential)| sign_in::permits(&rules.directory(), &credential, change))
     }
 
     fn is_about_own_tokens(&self, change: &SecurityChange) -> bool {
@@ -601,7 +612,21 @@ impl Access {
         let all = TopicFilter::parse("#").ok();
         Readable {
             among: filter.or(all.as_ref()).and_then(|filter| self.among(filter)),
-            filter: filter.cloned(),
+            requested: filter.into_iter().cloned().collect(),
+        }
+    }
+
+    /// The topics that match one of `filters` and that the client may read; without filters, all that it may read.
+    #[must_use]
+    pub fn readable_of_any(&self, filters: &[TopicFilter]) -> Readable {
+        if filters.len() <= 1 {
+            return self.readable(filters.first());
+        }
+        let parts = |filter: &TopicFilter| self.among(filter).unwrap_or_else(|| vec![filter.clone()]);
+        let among: Vec<_> = filters.iter().flat_map(parts).collect();
+        Readable {
+            among: (among != filters).then_some(among),
+            requested: filters.to_vec(),
         }
     }
 }

@@ -30,6 +30,8 @@ pub(super) fn serve_clients(
     clients.spawn(async move { stop.run_until_cancelled(raising).await });
     let (following, stop) = (service.clone().follow_rules(), stop_clients.clone());
     clients.spawn(async move { stop.run_until_cancelled(following).await });
+    let (recording, stop) = (service.clone().record_history(), stop_clients.clone());
+    clients.spawn(async move { stop.run_until_cancelled(recording).await });
     let recovering = recovery::follow_requests(service.clone(), Arc::clone(disk), settings.data_dir.clone());
     let stop = stop_clients.clone();
     clients.spawn(async move { stop.run_until_cancelled(recovering).await });
@@ -57,7 +59,12 @@ pub(super) fn serve_clients(
         packet_bytes_max: settings.packet_bytes_max,
         mqtt: Some(serve_mqtt),
         websocket_origins: settings.websocket_origins.clone().into(),
-        cors_origins: settings.cors_origins.clone().into(),
+        cors_origins: settings
+            .cors_origins
+            .iter()
+            .chain(&settings.http_advertise)
+            .cloned()
+            .collect(),
         ..HttpSettings::default()
     };
     let routes = http::router(service.clone(), http_settings, stop_clients.clone());

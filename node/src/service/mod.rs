@@ -8,11 +8,14 @@
 //! | [`clients`] | MQTT clients: their connections, messages and counters |
 //! | [`drain`] | moving clients away before the node stops |
 //! | [`feature`] | the feature level of the cluster |
+//! | [`feeds`] | change feeds and message streams |
 //! | [`status`], `first_status` | status of the node and its cluster |
+//! | `history` | the recent load of all members |
 //! | [`lists`] | lists of topics and their cursors |
 //! | [`members`] | membership changes |
 //! | [`metrics`] | metrics |
-//! | [`sessions`] | waiting messages of sessions |
+//! | [`needle`] | search for a text, ignoring case |
+//! | [`sessions`] | waiting messages of sessions and groups |
 //! | `refusals`, `verdicts` | what the nodes tell each other about logins |
 //! | [`peer_requests`], [`events`] | requests and events from other nodes |
 //! | this one | the [`Service`] itself |
@@ -21,10 +24,13 @@ pub mod clients;
 pub mod drain;
 pub mod events;
 pub mod feature;
+pub mod feeds;
 mod first_status;
+mod history;
 pub mod lists;
 pub mod members;
 pub mod metrics;
+pub mod needle;
 pub mod peer_requests;
 mod refusals;
 pub mod sessions;
@@ -41,7 +47,7 @@ use banyan_core::state::{Receiver, StateView};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 
 pub use crate::consensus::members::plan::MemberPlan;
@@ -125,6 +131,8 @@ pub struct Identity {
     pub mqtts_address: String,
     /// Address for HTTP clients; that of the first listener.
     pub http_address: String,
+    /// The origin at which browsers reach it, `SCHEME://HOST[:PORT]`.
+    pub http_origin: Option<String>,
 }
 
 /// The service of a node; cheap to clone.
@@ -144,12 +152,15 @@ struct Inner {
     guard: Guard,
     drain: Drain,
     list_views: ListViews,
+    feed_turns: Semaphore,
+    inspections: Arc<Semaphore>,
     /// The last receiver of each shared subscription, for events of QoS 0.
     turns: Mutex<BTreeMap<Bytes, Bytes>>,
     revision: watch::Receiver<u64>,
     heard: watch::Receiver<Option<Instant>>,
     reads: ReadCounts,
     windows: Windows,
+    history: history::History,
     started: Instant,
 }
 
@@ -198,11 +209,14 @@ impl Service {
             peers,
             alarms,
             drain: Drain::default(),
+            feed_turns: Semaphore::new(feeds::FEED_TURNS),
+            inspections: Arc::new(Semaphore::new(sessions::INSPECTIONS_MAX)),
             turns: Mutex::default(),
             revision,
             heard,
             reads: ReadCounts::default(),
             windows: Windows::default(),
+            history: history::History::default(),
             started: Instant::now(),
         });
         tokio::spawn(remove_ended_groups(Arc::downgrade(&inner)));

@@ -1,6 +1,6 @@
 //! Test nodes, and one-line requests to them.
 
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
@@ -66,7 +66,7 @@ impl Node {
         Self::of(node)
     }
 
-    fn of(node: in_process::Node) -> Self {
+    pub(crate) fn of(node: in_process::Node) -> Self {
         Self {
             url: format!("http://{}", node.server().http_addresses()[0]),
             agent: Agent::config_builder().http_status_as_error(false).build().into(),
@@ -137,6 +137,11 @@ impl Node {
         response
     }
 
+    /// Its service.
+    pub(crate) fn service(&self) -> &banyan_node::service::Service {
+        self.node.service()
+    }
+
     /// Its MQTT address.
     pub(crate) fn mqtt(&self) -> std::net::SocketAddr {
         self.node.mqtt()
@@ -144,6 +149,29 @@ impl Node {
 
     pub(crate) fn get(&self, path: &str) -> Answer {
         self.call("GET", path, &[], b"")
+    }
+
+    /// The lines of a stream of NDJSON, which fails after a minute.
+    pub(crate) fn json_lines(&self, path: &str) -> impl Iterator<Item = Value> + use<> {
+        let request = self.agent.get(format!("{}{path}", self.url)).config();
+        let response = request
+            .timeout_global(Some(Duration::from_secs(60)))
+            .build()
+            .call()
+            .unwrap();
+        assert_eq!(response.status(), 200);
+        let lines = BufReader::new(response.into_body().into_reader()).lines();
+        lines.map(|line| line.unwrap().parse().unwrap())
+    }
+
+    /// Writes `payload` to all `topics`, many per request.
+    pub(crate) fn put_all(&self, topics: impl Iterator<Item = String>, payload: &str) {
+        let entry = |topic| serde_json::json!({ "topic": topic, "payload": payload, "retain": true });
+        let entries: Vec<_> = topics.map(entry).collect();
+        for chunk in entries.chunks(banyan_api::publish::EVENTS_MAX) {
+            let body = serde_json::to_string(chunk).unwrap();
+            assert_eq!(self.call("POST", "/v1/publish", &[], body.as_bytes()).status, 200);
+        }
     }
 
     /// Writes a topic and returns its revision.

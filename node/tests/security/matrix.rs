@@ -90,6 +90,10 @@ const REQUESTS: &[Request] = &[
     to("DELETE", "/v1/topics/{*topic}").at("/v1/topics/{topic}"),
     to("PATCH", "/v1/topics/{*topic}").at("/v1/topics/{topic}").with("1"),
     to("GET", "/v1/changes"),
+    // A valid request would never end; `streams` tests its contents.
+    to("GET", "/v1/messages")
+        .at("/v1/messages?rate=0")
+        .note("of readable topics"),
     to("POST", "/v1/publish").with(r#"{"topic":"{topic}","payload":"x"}"#),
     to("POST", "/v1/transactions")
         .with(r#"{"then":[{"get":{"topic":"{topic}"}}]}"#)
@@ -109,6 +113,8 @@ const REQUESTS: &[Request] = &[
     to("PUT", "/v1/security").with(r#"{"mode":"enforce"}"#),
     to("GET", "/v1/security/me"),
     to("PUT", "/v1/security/me/password").with(r#"{"old":"correct horse","new":"correct horse"}"#),
+    to("POST", "/v1/security/me/token"),
+    to("DELETE", "/v1/security/me/token"),
     to("POST", "/v1/security/check")
         .with(r#"{"user":"app","action":"read","topic":"plant/1"}"#)
         .note("about this user"),
@@ -141,6 +147,7 @@ const REQUESTS: &[Request] = &[
     to("GET", "/v1/sessions"),
     to("GET", "/v1/sessions/{*client_id}").at("/v1/sessions/none"),
     to("DELETE", "/v1/sessions/{*client_id}").at("/v1/sessions/none"),
+    to("GET", "/v1/groups"),
     to("GET", "/v1/cluster"),
     to("GET", "/v1/cluster/snapshot"),
     to("GET", "/v1/cluster/members"),
@@ -151,11 +158,7 @@ const REQUESTS: &[Request] = &[
     to("DELETE", "/v1/cluster/members/{id}/drain").at("/v1/cluster/members/self/drain"),
     to("POST", "/v1/cluster/members/{id}/{action}").at("/v1/cluster/members/1/promote?dry_run=true"),
     to("POST", "/v1/cluster/leader").at("/v1/cluster/leader?dry_run=true"),
-    to("GET", "/v1/cluster/{*rest}"),
-    to("POST", "/v1/cluster/{*rest}"),
-    to("PUT", "/v1/cluster/{*rest}"),
-    to("PATCH", "/v1/cluster/{*rest}"),
-    to("DELETE", "/v1/cluster/{*rest}"),
+    to("GET", "/v1/cluster/history"),
     to("GET", "/metrics"),
     to("GET", "/health/live"),
     to("GET", "/health/ready"),
