@@ -54,6 +54,7 @@ impl From<Problem> for CliError {
             }
             Some(
                 ProblemKind::TopicNotFound
+                | ProblemKind::DefaultsNotFound
                 | ProblemKind::SessionNotFound
                 | ProblemKind::MemberNotFound
                 | ProblemKind::AccountNotFound,

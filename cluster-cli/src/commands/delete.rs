@@ -82,15 +82,17 @@ fn print_many(answer: &DeleteFilterAnswer, dry_run: bool, output: &mut Output<'_
     let DeleteFilterAnswer {
         revision,
         deleted,
+        kept,
         more,
     } = answer;
+    let kept = kept.map_or_else(String::new, |kept| format!("; {kept} changed topics kept"));
     let what = if dry_run {
         "would be deleted, as of"
     } else {
         "deleted at"
     };
     let more = if *more { "; more topics match, run it again" } else { "" };
-    output.line(&format!("{deleted} topics {what} revision {revision}{more}"))
+    output.line(&format!("{deleted} topics {what} revision {revision}{kept}{more}"))
 }
 
 #[cfg(test)]
@@ -103,6 +105,7 @@ mod tests {
         let many = DeleteFilterAnswer {
             revision: 7,
             deleted: 3,
+            kept: None,
             more: true,
         };
         let text = printed(Format::Table, |output| print_many(&many, false, output));
@@ -110,6 +113,13 @@ mod tests {
             text,
             "3 topics deleted at revision 7; more topics match, run it again\n"
         );
+        let some = DeleteFilterAnswer {
+            kept: Some(2),
+            more: false,
+            ..many
+        };
+        let text = printed(Format::Table, |output| print_many(&some, false, output));
+        assert_eq!(text, "3 topics deleted at revision 7; 2 changed topics kept\n");
         let one = DeleteAnswer {
             revision: Some(8),
             deleted: true,

@@ -439,7 +439,7 @@ pub const BUGS: &[PlantedBug] = &[
         needs: &[Class::Churn],
     },
     PlantedBug {
-        id: "receipt",
+        id: "P-receipt",
         planted_in: &[PlantedIn::Entries(entries::keys_dropped)],
         what: "a repeated request with an idempotency key is decided again",
         invariants: &["bank"],
@@ -447,7 +447,7 @@ pub const BUGS: &[PlantedBug] = &[
         needs: &[],
     },
     PlantedBug {
-        id: "isolation",
+        id: "P-isolation",
         planted_in: &[PlantedIn::Entries(entries::later_conditions_dropped)],
         what: "a transaction decides only its first condition",
         invariants: &["bank"],

@@ -53,7 +53,11 @@ pub struct Operations {
 
 impl Operations {
     fn count(history: &History) -> Self {
-        let mut counts = Self::default();
+        let mut counts = Self {
+            writes: history.transfers.len(),
+            reads: history.audits.len(),
+            ..Self::default()
+        };
         for operation in &history.operations {
             match &operation.answer {
                 None | Some(Answer::Unknown(_)) => counts.unknown += 1,
