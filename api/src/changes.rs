@@ -1,11 +1,12 @@
 //! The change feed: each topic's latest change after a cursor, oldest first.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::record::Record;
 
 /// One change. A deletion has `deleted: true` and neither payload nor content type; its `timestamp` is the deletion's.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct ChangeItem {
     /// The position after this change, for `since`.
     pub cursor: String,
@@ -18,7 +19,7 @@ pub struct ChangeItem {
 }
 
 /// A page of changes (`feed=normal`, `feed=longpoll`).
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct ChangesPage {
     /// The revision of the state that was read.
     pub revision: u64,
@@ -32,7 +33,7 @@ pub struct ChangesPage {
 
 /// A line of a continuous feed without a change: the reader has received everything up to `revision`. Sent when the
 /// reader has caught up, after each batch of a feed with `interval_ms`, and periodically while no change matches.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Progress {
     /// Everything up to this revision was delivered.
     pub revision: u64,
@@ -43,7 +44,7 @@ pub struct Progress {
 }
 
 /// A line of a continuous feed.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(untagged)]
 pub enum FeedLine {
     /// A change.

@@ -1,11 +1,12 @@
 //! The next level below a topic.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::record::Record;
 
 /// One page of children. All pages of one list are of one revision.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct ChildrenPage {
     /// The revision of the state that is listed.
     pub revision: u64,
@@ -16,7 +17,7 @@ pub struct ChildrenPage {
 }
 
 /// A topic one level below another: it holds a value, or others lie beneath it, or both.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Child {
     /// The last level of the topic.
     pub name: String,

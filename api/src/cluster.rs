@@ -1,9 +1,10 @@
 //! Members of the cluster and their progress.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Answer to `GET /v1/cluster`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ClusterStatus {
     /// The identity of the cluster, given at bootstrap, hexadecimal.
     pub cluster_id: String,
@@ -23,7 +24,7 @@ pub struct ClusterStatus {
 }
 
 /// An active alarm.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Alarm {
     /// `no-quorum`, `writes-refused`, `divergence`, `disk-space`, `disk-slow`, `network-slow`, `clock-skew`, `lagging`,
     /// `unreachable` or `insecure-peers`; later versions may have more.
@@ -43,7 +44,7 @@ pub struct Alarm {
 }
 
 /// Answer to `GET /v1/cluster/members`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Members {
     /// Every member.
     pub items: Vec<Member>,
@@ -59,7 +60,7 @@ pub struct Members {
 }
 
 /// A join token that can still be used. The token itself is shown only once, when it is created.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct OpenToken {
     /// When it expires, microseconds since the epoch.
     pub expires_at: u64,
@@ -69,7 +70,7 @@ pub struct OpenToken {
 
 /// Answer to a request that changes the members or the leader. Longer steps continue after the answer; `GET
 /// /v1/cluster/members` shows their progress.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MembershipChange {
     /// Whether this was a dry run, which changes nothing.
     pub dry_run: bool,
@@ -87,7 +88,7 @@ pub struct MembershipChange {
 }
 
 /// The voters and their quorum.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Quorum {
     /// Their ids.
     pub voters: Vec<u64>,
@@ -98,7 +99,7 @@ pub struct Quorum {
 }
 
 /// The settings with which a new node joins.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct JoinToken {
     /// The setting `join_token` of the new node.
     pub token: String,
@@ -109,7 +110,7 @@ pub struct JoinToken {
 }
 
 /// One member. Values that only the member itself can report are absent while it is unreachable.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Member {
     /// The node's id.
     pub id: u64,
@@ -207,7 +208,7 @@ pub struct Member {
 }
 
 /// Answer to `/health/live` and `/health/ready`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Health {
     /// `ok`.
     pub status: String,

@@ -1,19 +1,22 @@
 //! `/v1/defaults`: the expiry of values that are written to a subtree without one. The deepest subtree wins.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Body of `PUT /v1/defaults/{topic}`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(extend("required" = ["expiry_s"]))]
 pub struct Defaults {
     /// Seconds until a value expires; `null`: values of this subtree do not expire, despite a default above it.
     // Required: an empty body must not switch the expiry off.
     #[serde(deserialize_with = "Option::deserialize")]
+    #[schemars(range(min = 1))]
     pub expiry_s: Option<u32>,
 }
 
 /// The defaults of one subtree; answer to `GET /v1/defaults/{topic}`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SubtreeDefaults {
     /// The root of the subtree.
     pub topic: String,
@@ -22,7 +25,7 @@ pub struct SubtreeDefaults {
 }
 
 /// Answer to `GET /v1/defaults`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DefaultsList {
     /// The revision of the state that is listed.
     pub revision: u64,
@@ -31,7 +34,7 @@ pub struct DefaultsList {
 }
 
 /// Answer to `PUT` and `DELETE /v1/defaults/{topic}`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DefaultsChanged {
     /// The change applies to writes after this revision.
     pub revision: u64,

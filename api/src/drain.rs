@@ -1,9 +1,10 @@
 //! The drain of a node before it stops.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Answer to `GET`, `POST` and `DELETE /v1/cluster/members/{id}/drain`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Drain {
     /// The node.

@@ -1,12 +1,13 @@
 //! Groups of shared subscriptions.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Largest number of members that are listed for one group.
 pub const MEMBERS_LISTED_MAX: usize = 100;
 
 /// Answer to `GET /v1/groups`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Groups {
     /// The revision of the state that was read.
     pub revision: u64,
@@ -17,7 +18,7 @@ pub struct Groups {
 }
 
 /// The subscribers of `$share/GROUP/FILTER`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Group {
     /// The name of the group.
     pub group: String,
@@ -34,7 +35,7 @@ pub struct Group {
 }
 
 /// A session as a member of a group.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct GroupMember {
     /// The client identifier.
     pub client_id: String,

@@ -1,9 +1,10 @@
 //! The recent load of the members.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Answer to `GET /v1/cluster/history`: the last 15 minutes, or the time since the answering node has started.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ClusterHistory {
     /// The node that has recorded the samples and answers.
     pub node_id: u64,
@@ -14,7 +15,7 @@ pub struct ClusterHistory {
 }
 
 /// The samples of one member.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct MemberHistory {
     /// Its node id.
     pub id: u64,
@@ -23,7 +24,7 @@ pub struct MemberHistory {
 }
 
 /// The load of one member at one time.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct HistorySample {
     /// The time on the answering node, microseconds since the Unix epoch; the same for all members.
     pub at: u64,

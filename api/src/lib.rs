@@ -1,7 +1,8 @@
 //! The bodies of Banyan's HTTP API, and its error types.
 //!
 //! Only data and its serialisation: no client, no server, no code of the node. Times are microseconds since the Unix
-//! epoch in bodies, and Unix seconds with a fraction ([`timestamp`]) in headers and parameters.
+//! epoch in bodies, and Unix seconds with a fraction ([`timestamp`]) in headers and parameters. The documentation of the bodies and their
+//! fields is also that of `/openapi.json`.
 //!
 //! | module | responsibility |
 //! |---|---|
@@ -21,6 +22,7 @@
 //! | [`group`] | groups of shared subscriptions |
 //! | [`security`] | users, roles and tokens |
 //! | [`problem`] | errors, RFC 9457 |
+//! | [`schema`] | JSON schemas of texts with a syntax |
 //! | [`timestamp`] | times as text |
 
 pub mod changes;
@@ -35,6 +37,7 @@ pub mod messages;
 pub mod problem;
 pub mod publish;
 pub mod record;
+pub mod schema;
 pub mod security;
 pub mod session;
 pub mod timestamp;

@@ -1,5 +1,6 @@
 //! Lists of records: pages, and the lines of a streamed list.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::record::Record;
@@ -11,7 +12,7 @@ pub const LIMIT_DEFAULT: usize = 1_000;
 pub const LIMIT_MAX: usize = 10_000;
 
 /// One page. All pages of one list are of one revision.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct ListPage {
     /// The revision of the state that is listed.
     pub revision: u64,
@@ -30,7 +31,7 @@ pub struct ListPage {
 }
 
 /// The last line of a streamed list. A stream without it is incomplete.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ListEnd {
     /// The revision of the state that was listed.
     pub revision: u64,

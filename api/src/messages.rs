@@ -1,5 +1,6 @@
 //! `GET /v1/messages`: a sample of the messages that a subscriber receives, events included.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::record::Payload;
@@ -11,7 +12,7 @@ pub const RATE_DEFAULT: usize = 100;
 pub const RATE_MAX: usize = 10_000;
 
 /// One message.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct MessageItem {
     /// The topic name.
     pub topic: String,
@@ -56,7 +57,7 @@ pub struct MessageItem {
 }
 
 /// The counts since the previous such line. Sent every second.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MessageCounts {
     /// Number of matching messages.
     pub seen: u64,
@@ -68,7 +69,7 @@ pub struct MessageCounts {
 }
 
 /// A line of the stream.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(untagged)]
 pub enum MessageLine {
     /// A message.

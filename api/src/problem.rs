@@ -3,6 +3,7 @@
 //! `type` is stable: programs decide by it. `title` belongs to the type. `detail` is for people and contains what to
 //! do.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Generates the enum with each kind's `type`, status and title side by side, so that none can be omitted.
@@ -128,9 +129,9 @@ impl ProblemKind {
 }
 
 /// A problem, as sent in a response.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Problem {
-    /// The stable name, see [`ProblemKind::uri`].
+    /// The stable name of its kind, such as `/problems/topic-not-found`.
     #[serde(rename = "type")]
     pub kind: String,
     /// The title of the kind.

@@ -1,16 +1,18 @@
 //! `POST /v1/publish`: publishes events and retained messages with the semantics of MQTT.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 
 use crate::problem::Problem;
 use crate::record::{Json, Payload};
+use crate::schema::TopicName;
 
 /// Maximum number of events in one request.
 pub const EVENTS_MAX: usize = 256;
 
 /// One message to publish.
-#[derive(Debug, Clone, Deserialize, Serialize)]
+#[derive(Debug, Clone, Deserialize, Serialize, JsonSchema)]
 #[serde(try_from = "Members")]
 pub struct Publish {
     /// The topic name.
@@ -34,23 +36,34 @@ pub struct Publish {
 
 /// The members of a [`Publish`] as a request contains them. Serde buffers flattened members, which loses the original
 /// text of a JSON value: digits beyond 64 bits and the order of members.
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
+#[schemars(inline, description = "")]
 struct Members {
+    /// The topic name.
+    #[schemars(with = "TopicName")]
     topic: String,
+    /// 0: best effort, without a revision; 1: through the replicated log.
     #[serde(default = "qos_default")]
+    #[schemars(range(max = 1))]
     qos: u8,
+    /// Whether the message becomes the value of the topic. If so, an empty payload deletes the value.
     #[serde(default)]
     retain: bool,
-    #[serde(default)]
+    /// With `retain`: the time at which the value was true. Version 0.1 ignores it.
     timestamp_us: Option<u64>,
+    /// With `retain`: write only if the topic holds no value. Version 0.1 ignores it.
     #[serde(default)]
     if_absent: bool,
+    /// The fields that MQTT carries as properties.
     #[serde(default)]
     properties: Properties,
+    /// The payload as text. Give exactly one of `payload`, `payload_base64` and `json`.
     #[serde(default, deserialize_with = "present")]
+    #[schemars(with = "Option<String>")]
     payload: Option<Box<RawValue>>,
-    #[serde(default)]
+    /// The payload in base64.
     payload_base64: Option<String>,
+    /// The payload as JSON.
     #[serde(default, deserialize_with = "present")]
     json: Option<Box<RawValue>>,
 }
@@ -116,7 +129,7 @@ fn text(value: &RawValue) -> Result<Option<String>, String> {
 }
 
 /// The properties of a message.
-#[derive(Debug, Clone, Default, Deserialize, Serialize)]
+#[derive(Debug, Clone, Default, Deserialize, Serialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Properties {
     /// The media type of the payload.
@@ -124,6 +137,7 @@ pub struct Properties {
     pub content_type: Option<String>,
     /// 1 if the payload is UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(max = 1))]
     pub payload_format: Option<u8>,
     /// The topic for responses.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -140,7 +154,7 @@ pub struct Properties {
 }
 
 /// The result of one message in an array: the same as the response to that message alone.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(untagged)]
 pub enum PublishResult {
     /// It was refused.
@@ -150,7 +164,7 @@ pub enum PublishResult {
 }
 
 /// The result for one message.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PublishAnswer {
     /// The revision of the event or write; `null` for QoS 0 and for the deletion of a topic without a value.
     pub revision: Option<u64>,

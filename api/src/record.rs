@@ -2,6 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
@@ -11,8 +12,8 @@ pub const JSON_DEPTH_MAX: usize = 32;
 /// Longest number in a payload that is returned as `json`, characters.
 pub const JSON_NUMBER_CHARACTERS_MAX: usize = 64;
 
-/// One record. Lists omit fields that are `None` or empty.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+/// One record. Its payload is in one of `payload`, `payload_base64` and `json`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Record {
     /// The topic name.
     pub topic: String,
@@ -60,7 +61,8 @@ pub struct Record {
 ///   most [`JSON_DEPTH_MAX`] deep. Returned as it was written, with line ends replaced by blanks.
 /// - `payload`: otherwise, if it is UTF-8.
 /// - `payload_base64`: otherwise. Standard alphabet, padded.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(description = "")]
 pub struct Payload {
     /// The payload as text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -68,7 +70,7 @@ pub struct Payload {
     /// The payload in base64.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payload_base64: Option<String>,
-    /// The payload as JSON. `null` is a valid payload: only a missing member is `None`.
+    /// The payload as JSON, if its content type is JSON. `null` is a valid payload.
     #[serde(default, deserialize_with = "present", skip_serializing_if = "Option::is_none")]
     pub json: Option<Json>,
 }
@@ -80,7 +82,8 @@ fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<J
 
 /// A JSON value that keeps its original text. It is deserialized through [`serde_json::Value`] because serde cannot
 /// read a flattened member as raw text.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, JsonSchema)]
+#[schemars(inline, description = "")]
 pub struct Json(Box<RawValue>);
 
 impl Json {

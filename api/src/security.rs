@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 
 /// Maximum number of users, roles or tokens per page, and the default.
 pub const LIMIT_MAX: usize = 1_000;
 
 /// Body of `PUT /v1/security`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SetMode {
     /// `open`, `observe` or `enforce`.
@@ -16,7 +17,7 @@ pub struct SetMode {
 }
 
 /// Answer to `GET /v1/security`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SecurityStatus {
     /// `open`, `observe` or `enforce`.
     pub mode: String,
@@ -33,7 +34,7 @@ pub struct SecurityStatus {
 }
 
 /// Answer to a change.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SecurityChanged {
     /// The revision from which it applies.
     pub revision: u64,
@@ -42,7 +43,7 @@ pub struct SecurityChanged {
 }
 
 /// A user, as set with `PUT /v1/security/users/{name}`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct UserSettings {
     /// Its roles.
@@ -68,7 +69,7 @@ fn present<'de, T: Deserialize<'de>, D: Deserializer<'de>>(deserializer: D) -> R
 }
 
 /// A user.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct User {
     /// Its name.
     pub name: String,
@@ -82,7 +83,7 @@ pub struct User {
 }
 
 /// Body of `PUT /v1/security/roles/{name}`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RoleSettings {
     /// Rules such as `allow read plant/#`.
@@ -90,7 +91,7 @@ pub struct RoleSettings {
 }
 
 /// A role.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Role {
     /// Its name.
     pub name: String,
@@ -101,7 +102,7 @@ pub struct Role {
 }
 
 /// Body of `POST /v1/security/tokens`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TokenSettings {
     /// The user for whom it acts; by default the sender of the request.
@@ -127,7 +128,7 @@ pub struct TokenSettings {
 }
 
 /// Answer to `POST /v1/security/tokens`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NewToken {
     /// Its identifier.
     pub id: String,
@@ -143,7 +144,7 @@ pub struct NewToken {
 pub const SIGN_IN_S_MAX: u64 = 12 * 3_600;
 
 /// Body of `POST /v1/security/me/token`; it may be left out.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SignIn {
     /// Seconds after which the token expires: 1 to 43,200, which is the default.
@@ -152,7 +153,7 @@ pub struct SignIn {
 }
 
 /// A token, without its secret.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Token {
     /// Its identifier.
     pub id: String,
@@ -183,7 +184,7 @@ pub struct Token {
 }
 
 /// An authority whose JSON Web Tokens are accepted, as set with `PUT /v1/security/issuers/{name}`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct IssuerSettings {
     /// The claim `iss` of its tokens.
@@ -204,7 +205,7 @@ pub struct IssuerSettings {
 }
 
 /// An issuer.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Issuer {
     /// Its name.
     pub name: String,
@@ -216,14 +217,14 @@ pub struct Issuer {
 }
 
 /// A JSON Web Key Set (RFC 7517 §5).
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Jwks {
     /// The keys.
     pub keys: Vec<Jwk>,
 }
 
 /// A public key for signatures. Other members are ignored.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Jwk {
     /// `RSA`, `EC` or `OKP`.
     pub kty: String,
@@ -266,7 +267,8 @@ impl std::fmt::Debug for Jwk {
 }
 
 /// A page of users, roles, tokens or issuers, in the order of their names.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "{T}Page")]
 pub struct SecurityPage<T> {
     /// Revision of the last change of any of them.
     pub revision: u64,
@@ -278,7 +280,7 @@ pub struct SecurityPage<T> {
 }
 
 /// Answer to `GET /v1/security/me`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Me {
     /// The user; `null` without valid credentials.
     pub user: Option<String>,
@@ -293,7 +295,7 @@ pub struct Me {
 }
 
 /// Body of `PUT /v1/security/me/password`.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ChangePassword {
     /// The present password.
@@ -303,7 +305,7 @@ pub struct ChangePassword {
 }
 
 /// Body of `POST /v1/security/check`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Check {
     /// The user.
@@ -322,7 +324,7 @@ pub struct Check {
 }
 
 /// Answer to `POST /v1/security/check`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Checked {
     /// Whether the rules permit it.
     pub allowed: bool,
@@ -337,7 +339,7 @@ pub struct Checked {
 }
 
 /// Answer to `GET /v1/security/refusals`: those of the last hour, the latest first.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Refusals {
     /// What was refused, or would be refused.
     pub items: Vec<Refusal>,
@@ -346,7 +348,7 @@ pub struct Refusals {
 }
 
 /// What a client was refused, and how often.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Refusal {
     /// The address of the client.
     pub address: String,

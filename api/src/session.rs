@@ -1,9 +1,10 @@
 //! MQTT sessions.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Answer to `GET /v1/sessions`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Sessions {
     /// The revision of the state that was read.
     pub revision: u64,
@@ -14,7 +15,7 @@ pub struct Sessions {
 }
 
 /// A session. `GET /v1/sessions/{client_id}` returns one with its subscriptions.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Session {
     /// The client identifier.
     pub client_id: String,
@@ -47,7 +48,7 @@ pub struct Session {
 }
 
 /// A subscription.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Subscription {
     /// The topic filter, for a shared subscription with its group.
     pub filter: String,
@@ -66,7 +67,7 @@ pub struct Subscription {
 }
 
 /// Answer to `DELETE /v1/sessions/{client_id}`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Kicked {
     /// The session has ended, and its connection is being closed.
     pub kicked: bool,

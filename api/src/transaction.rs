@@ -2,37 +2,43 @@
 //!
 //! Unknown members are refused: a misspelt condition must not turn into an unconditional write.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::problem::Problem;
 use crate::publish::{Properties, Publish, PublishAnswer, payload_of, present, qos_default};
 use crate::record::{Payload, Record};
+use crate::schema::{TopicFilter, TopicName};
 use crate::write::{DeleteAnswer, DeleteFilterAnswer, PutAnswer};
 
 /// Maximum number of operations in both branches together, and of conditions.
 pub const OPERATIONS_MAX: usize = 256;
 
 /// Runs `then` if all conditions hold, otherwise `else`: all of the branch or nothing.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Transaction {
     /// The conditions, decided at commit.
     #[serde(default, rename = "if")]
+    #[schemars(length(max = OPERATIONS_MAX))]
     pub conditions: Vec<Condition>,
     /// Operations, run in order.
     #[serde(default)]
+    #[schemars(length(max = OPERATIONS_MAX))]
     pub then: Vec<Operation>,
     /// Operations, run in order.
     #[serde(default, rename = "else")]
+    #[schemars(length(max = OPERATIONS_MAX))]
     pub otherwise: Vec<Operation>,
 }
 
 /// One or more tests of a topic. A topic without a value passes only `absent` and revision 0.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Condition {
     /// The topic name.
+    #[schemars(with = "TopicName")]
     pub topic: String,
     /// The value has this revision; 0: there is none.
     pub revision: Option<u64>,
@@ -43,17 +49,20 @@ pub struct Condition {
     /// The value is this.
     pub equals: Option<Expected>,
     /// The timestamp of the value is lower: Unix time in seconds, milliseconds, microseconds or nanoseconds.
+    #[schemars(with = "Option<f64>", range(min = 0))]
     pub timestamp_before: Option<Box<RawValue>>,
     /// The timestamp of the value is greater.
+    #[schemars(with = "Option<f64>", range(min = 0))]
     pub timestamp_after: Option<Box<RawValue>>,
 }
 
 /// The value that a condition expects.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Expected {
     /// The payload as text. Give exactly one of `payload`, `payload_base64` and `json`.
     #[serde(default, deserialize_with = "present")]
+    #[schemars(with = "Option<String>")]
     payload: Option<Box<RawValue>>,
     /// The payload in base64.
     payload_base64: Option<String>,
@@ -71,31 +80,39 @@ impl TryFrom<Expected> for Payload {
 }
 
 /// One operation of a branch. Reads see the effects of the operations before them.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Operation {
     /// Writes a topic.
+    #[schemars(title = "Put")]
     Put(MessageOperation),
     /// Changes members of a JSON value. If that is impossible, the transaction fails and changes nothing.
+    #[schemars(title = "Patch")]
     Patch(PatchOperation),
     /// Deletes a topic, or all that match a filter.
+    #[schemars(title = "Delete")]
     Delete(DeleteOperation),
     /// Reads a topic.
+    #[schemars(title = "Get")]
     Get(GetOperation),
     /// Reads the topics that match a filter.
+    #[schemars(title = "List")]
     List(ListOperation),
     /// Publishes an event.
+    #[schemars(title = "Publish")]
     Publish(MessageOperation),
 }
 
 /// A value or an event.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MessageOperation {
     /// The topic name.
+    #[schemars(with = "TopicName")]
     topic: String,
     /// The maximum QoS of deliveries.
     #[serde(default = "qos_default")]
+    #[schemars(range(max = 1))]
     qos: u8,
     /// For `publish`: whether the message becomes the value of the topic, as that of a `put` always does.
     #[serde(default)]
@@ -105,6 +122,7 @@ pub struct MessageOperation {
     properties: Properties,
     /// The payload as text. Give exactly one of `payload`, `payload_base64` and `json`.
     #[serde(default, deserialize_with = "present")]
+    #[schemars(with = "Option<String>")]
     payload: Option<Box<RawValue>>,
     /// The payload in base64.
     payload_base64: Option<String>,
@@ -141,44 +159,52 @@ impl TryFrom<MessageOperation> for Publish {
 }
 
 /// A merge patch (RFC 7396). The value keeps its properties and its expiry.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PatchOperation {
     /// The topic name. No earlier operation of the branch may change it.
+    #[schemars(with = "TopicName")]
     pub topic: String,
     /// The patch.
     pub json: Box<RawValue>,
 }
 
 /// A deletion. Give either `topic` or `filter`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DeleteOperation {
     /// The topic name.
+    #[schemars(with = "Option<TopicName>")]
     pub topic: Option<String>,
     /// A topic filter.
+    #[schemars(with = "Option<TopicFilter>")]
     pub filter: Option<String>,
     /// With `filter`: the maximum number of topics, 10,000 by default.
+    #[schemars(range(min = 1))]
     pub limit: Option<u32>,
 }
 
 /// A read of one topic.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct GetOperation {
     /// The topic name.
+    #[schemars(with = "TopicName")]
     pub topic: String,
 }
 
 /// A read of several topics.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ListOperation {
     /// A topic filter.
+    #[schemars(with = "TopicFilter")]
     pub filter: String,
     /// The list begins after this topic.
+    #[schemars(with = "Option<TopicName>")]
     pub after: Option<String>,
     /// The maximum number of topics, 1,000 by default.
+    #[schemars(range(min = 1))]
     pub limit: Option<u32>,
     /// Ascending by default.
     pub order: Option<Order>,
@@ -187,7 +213,7 @@ pub struct ListOperation {
 }
 
 /// The order of a list, by topic.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Order {
     /// Ascending.
@@ -197,7 +223,7 @@ pub enum Order {
 }
 
 /// The answer to a transaction.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub struct TransactionAnswer {
     /// Whether all conditions held, so that `then` has run.
     pub succeeded: bool,
@@ -208,7 +234,7 @@ pub struct TransactionAnswer {
 }
 
 /// The answer that an operation has as a request of its own.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(untagged)]
 pub enum OperationResult {
     /// `get` or `delete` found no value, or the result of a read is too large.
@@ -228,7 +254,7 @@ pub enum OperationResult {
 }
 
 /// The records that `list` has found.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub struct ListResult {
     /// The revision of the transaction.
     pub revision: u64,

@@ -1,12 +1,13 @@
 //! Answers to writes and deletes.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of topics in one delete by filter without `limit`.
 pub const DELETE_FILTER_LIMIT_DEFAULT: u32 = 10_000;
 
 /// Answer to `PUT /v1/topics/{topic}`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PutAnswer {
     /// The topic's revision after this write. A repeated identical write returns the revision of the first. Absent if
     /// the write was superseded.
@@ -20,7 +21,7 @@ pub struct PutAnswer {
 }
 
 /// Answer to `DELETE /v1/topics/{topic}`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DeleteAnswer {
     /// The revision of the deletion. Absent if it was superseded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -33,7 +34,7 @@ pub struct DeleteAnswer {
 }
 
 /// Answer to `DELETE /v1/topics?filter=F`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DeleteFilterAnswer {
     /// The common revision of these deletions; with `dry_run=true` the revision that was read.
     pub revision: u64,
@@ -47,7 +48,7 @@ pub struct DeleteFilterAnswer {
 }
 
 /// Answer to a writer that may not read the topic: the same whatever the topic held.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BlindAnswer {
     /// A revision that includes the write.
     pub revision: u64,

@@ -3,6 +3,7 @@
 //! | module | responsibility |
 //! |---|---|
 //! | [`cluster`] | nodes that tests can start, stop, kill and query |
+//! | [`page`] | generated pages of the documentation |
 //! | [`ports`] | ports that stay free while their node is down |
 //! | [`programs`] | the programs built with the test |
 //! | [`banyanctl`] | the program, run as a user does |
@@ -33,6 +34,7 @@ pub mod evidence;
 pub mod load;
 pub mod observer;
 pub mod packets;
+pub mod page;
 pub mod ports;
 pub mod programs;
 pub mod publisher;

@@ -71,7 +71,7 @@ impl Activity {
             }
             tokio::time::sleep_until(deadline.min(now + idle_timeout)).await;
         }
-        std::future::pending().await
+        std::future::pending::<()>().await;
     }
 }
 

@@ -29,7 +29,7 @@
 //! | `render`, `problem` | responses and errors |
 //! | `gzip` | compression of lists and feeds |
 //! | `fallback` | unknown paths and methods, and `OPTIONS` |
-//! | `not_implemented` | documented routes that are not implemented yet |
+//! | `openapi` | the description of the routes, as JSON and as a page |
 //!
 //! No client input may cause a panic: the lints deny unwrapping and indexing here.
 #![cfg_attr(
@@ -65,7 +65,7 @@ mod messages;
 mod metrics;
 mod ndjson;
 mod node_topics;
-mod not_implemented;
+mod openapi;
 mod patch;
 mod problem;
 mod publish;

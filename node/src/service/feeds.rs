@@ -54,6 +54,6 @@ impl Service {
         {
             return;
         }
-        std::future::pending().await
+        std::future::pending::<()>().await;
     }
 }

@@ -5,6 +5,7 @@ mod in_process;
 
 mod changes;
 mod children;
+mod curl;
 mod cursors;
 mod defaults;
 mod early;
@@ -19,6 +20,7 @@ mod messages;
 mod metrics;
 mod names;
 mod node_topics;
+mod openapi;
 mod options;
 mod pages;
 mod patches;

@@ -169,11 +169,6 @@ fn missing_topic_and_unknown_path_return_different_errors() {
     node.get("/").is_problem(404, "route-not-found");
     node.call("POST", "/v1/topics/a", &[], b"x")
         .is_problem(405, "method-not-allowed");
-    node.call("POST", "/v1/transactions", &[], b"{}")
-        .is_problem(501, "not-implemented");
-    for path in ["/openapi.json", "/docs"] {
-        node.get(path).is_problem(501, "not-implemented");
-    }
 }
 
 #[test]

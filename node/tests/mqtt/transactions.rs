@@ -60,12 +60,12 @@ fn later_packets_do_not_overtake_a_transaction() {
     let node = Node::start();
     let (mut reader, mut client) = (node.client("reader"), node.client("writer"));
     reader.follow("t/a");
-    client.queue(&Packet::Publish(Publish {
+    client.queue(&Packet::Publish(Box::new(Publish {
         qos: QoS::AtMostOnce,
         packet_id: None,
         ..transaction(CREATE, "reply", &[])
-    }));
-    client.queue(&Packet::Publish(message("t/a", "later", QoS::AtMostOnce, true)));
+    })));
+    client.queue(&Packet::Publish(message("t/a", "later", QoS::AtMostOnce, true).into()));
     client.disconnect();
     reader.expect("t/a", "1");
     reader.expect("t/a", "later");

@@ -20,13 +20,11 @@ use crate::clients::with_will;
 use crate::in_process::Node;
 use crate::{ADMIN, By, add_token, add_user, ask, delete, get, login, put, secured};
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/rights.md");
-
 const INTRODUCTION: &str = "\
 # Rights of each request
 
 The user has the rules `allow read,write plant/#`, its token `allow read #`, and the role `everyone` has none. `plant/#`: permitted for these topics
-only. Requests about other topics get the same answer whether the topic exists or not. 501: not available yet.
+only. Requests about other topics get the same answer whether the topic exists or not.
 ";
 
 /// A topic within the rules of the user, and one that is not.
@@ -251,7 +249,7 @@ fn request(node: &Node, by: By<'_>, request: &Request, topic: &str) -> Response 
     };
     let mut answer = ask(node, by, request.method, &fill(request.path), &[], &body);
     answer.headers.remove("date");
-    let refusal = matches!(answer.status, 401 | 403 | 501).then(|| answer.status.to_string());
+    let refusal = matches!(answer.status, 401 | 403).then(|| answer.status.to_string());
     Response {
         refusal,
         bytes: format!("{} {:?} {}", answer.status, answer.headers, answer.text).into_bytes(),
@@ -383,17 +381,7 @@ fn each_request_needs_the_documented_right() {
     });
     page += &line("CONNECT with a will", &cells);
 
-    if std::env::var_os("BANYAN_WRITE").is_some() {
-        std::fs::write(PAGE, &page).expect("a page");
-    }
-    let committed = std::fs::read_to_string(PAGE).unwrap_or_default();
-    let is_new = |line: &&str| !committed.lines().any(|committed| committed == *line);
-    let new: Vec<_> = page.lines().filter(is_new).collect();
-    assert!(
-        committed == page,
-        "docs/rights.md differs, BANYAN_WRITE=1 writes it. New lines:\n{}",
-        new.join("\n")
-    );
+    banyan_testing::page::assert_current("rights.md", &page);
 }
 
 #[test]

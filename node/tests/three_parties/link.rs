@@ -153,7 +153,8 @@ impl Link {
                 let question = self.question(Token::Outcome(token));
                 cluster.nodes[self.node].propose(Some(question), command);
             }
-            Effect::Transact { .. } | Effect::PublishEvent(event) => cluster.publish_event(&event),
+            Effect::Transact { .. } => panic!("no client sends transactions"),
+            Effect::PublishEvent(event) => cluster.publish_event(&event),
             Effect::Subscribe(request) => {
                 let subscriptions = request.subscriptions.iter().map(stored).collect();
                 let operation = Operation::Subscribe(Subscribe { subscriptions });

@@ -123,6 +123,7 @@ impl Export {
                         end: true,
                         count: Some(progress.count),
                         next: None,
+                        scanned: None,
                     },
                     &mut lines,
                 )?;

@@ -239,7 +239,7 @@ impl Run {
                 panic!("{batch:?}")
             };
             for (command, outcome) in commands.iter().zip(outcomes) {
-                self.model.heard(command, batch.id.node_id, outcome.clone());
+                self.model.heard(command, batch.id.node_id, outcome);
             }
             let nothing = |outcome: &Outcome| matches!(outcome, Outcome::Fenced | Outcome::TooLate);
             if outcomes.iter().all(nothing) {

@@ -61,8 +61,8 @@ impl Model {
         }
     }
 
-    fn connected(&mut self, client: usize, connect: &Connect, node_id: u64, outcome: Outcome) {
-        let Outcome::Connected { fence, session_present } = outcome else {
+    fn connected(&mut self, client: usize, connect: &Connect, node_id: u64, outcome: &Outcome) {
+        let Outcome::Connected { fence, session_present } = *outcome else {
             panic!("{outcome:?}")
         };
         let newest = self.fences.iter().flatten().max().copied().unwrap_or(0);
@@ -97,10 +97,10 @@ impl Model {
     }
 
     /// Records a command and its outcome.
-    pub(super) fn heard(&mut self, command: &Command, node_id: u64, outcome: Outcome) {
+    pub(super) fn heard(&mut self, command: &Command, node_id: u64, outcome: &Outcome) {
         let client_at = |client_id: &[u8]| CLIENTS.iter().position(|id| id.as_bytes() == client_id).unwrap();
         let is_late = command.sender.is_some_and(|sender| self.late.contains(&sender.fence));
-        if outcome == Outcome::TooLate {
+        if *outcome == Outcome::TooLate {
             let is_in_force = command
                 .sender
                 .is_some_and(|sender| self.is_in_force(sender.fence).is_some());
@@ -108,7 +108,7 @@ impl Model {
             return;
         }
         assert!(
-            !is_late || outcome == Outcome::Fenced || matches!(command.operation, Operation::Disconnect(_)),
+            !is_late || *outcome == Outcome::Fenced || matches!(command.operation, Operation::Disconnect(_)),
             "accepted from a connection with an earlier command that was too late: {command:?}"
         );
         let Some(Sender { fence, packet_id }) = command.sender else {
@@ -116,7 +116,7 @@ impl Model {
                 Operation::Connect(connect) => {
                     self.connected(client_at(&connect.client_id), connect, node_id, outcome);
                 }
-                Operation::Kick(kick) if outcome == Outcome::SessionChanged => {
+                Operation::Kick(kick) if *outcome == Outcome::SessionChanged => {
                     self.sessions.remove(&client_at(&kick.client_id));
                 }
                 _ => {}
@@ -124,7 +124,7 @@ impl Model {
             return;
         };
         let client = self.is_in_force(fence);
-        assert_eq!(client.is_none(), outcome == Outcome::Fenced, "{command:?}");
+        assert_eq!(client.is_none(), *outcome == Outcome::Fenced, "{command:?}");
         let Some(client) = client else { return };
         let inbound = &mut self.sessions.get_mut(&client).unwrap().inbound;
         match (&command.operation, packet_id) {
@@ -135,10 +135,10 @@ impl Model {
             }
             (Operation::Release(release), _) => {
                 let known = inbound.remove(&release.packet_id);
-                assert_eq!(outcome, Outcome::Released { known });
+                assert_eq!(*outcome, Outcome::Released { known });
             }
             (_, Some(packet_id)) => {
-                assert_eq!(outcome == Outcome::Duplicate, inbound.contains(&packet_id));
+                assert_eq!(*outcome == Outcome::Duplicate, inbound.contains(&packet_id));
                 if !matches!(outcome, Outcome::TimestampAhead { .. }) {
                     inbound.insert(packet_id);
                 }

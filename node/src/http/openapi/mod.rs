@@ -1,0 +1,33 @@
+//! `/openapi.json` and `/docs`: the table of routes, for programs and for people.
+//!
+//! | file | responsibility |
+//! |---|---|
+//! | `description` | the description of one route |
+//! | `document` | all of them as OpenAPI 3.1 |
+//! | `page` | that document as HTML, without scripts or external files |
+
+mod description;
+mod document;
+mod page;
+
+use std::sync::LazyLock;
+
+use axum::http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE};
+use axum::response::{Html, IntoResponse};
+
+pub(super) use self::description::{
+    Description, Parameter, Values, anything, bytes, call, either, header, path, query, schema,
+};
+
+pub(super) async fn json() -> impl IntoResponse {
+    static JSON: LazyLock<String> = LazyLock::new(|| document::make().to_string());
+    ([(CONTENT_TYPE, "application/json")], JSON.as_str())
+}
+
+pub(super) async fn html() -> impl IntoResponse {
+    static HTML: LazyLock<String> = LazyLock::new(|| page::render(&document::make()));
+    (
+        [(CONTENT_SECURITY_POLICY, "default-src 'none'; style-src 'unsafe-inline'")],
+        Html(HTML.as_str()),
+    )
+}

@@ -1,0 +1,135 @@
+//! The routes below `/v1/security`.
+
+use banyan_api::problem::ProblemKind::*;
+use banyan_api::security::*;
+use schemars::JsonSchema;
+
+use super::parameters::{CONDITIONS, CURSOR, ETAG, limit};
+use super::{DELETE, GET, POST, PUT, Route, route};
+use crate::http::access::Needs::{ByHandler, Security};
+use crate::http::openapi::Values::Text;
+use crate::http::openapi::{Description, Parameter, call, path, query, schema};
+use crate::http::security::{self, check, issuers, me, roles, sign_in, tokens, users};
+
+const NAME: Parameter = path(
+    "name",
+    Text,
+    "1 to 128 bytes, without `/`, `+`, `#`, `:` and a leading `$`.",
+);
+const ID: Parameter = path("id", Text, "The identifier of the token.");
+
+pub(super) fn routes() -> Vec<Route> {
+    [general(), of_caller(), accounts(), of_tokens()]
+        .into_iter()
+        .flatten()
+        .collect()
+}
+
+fn general() -> Vec<Route> {
+    let status = call("get_security", "Read the mode of security").returns::<SecurityStatus>();
+    let set_mode = change("set_security", "Set the mode of security").body::<SetMode>(r#"{"mode":"enforce"}"#);
+    let check = call("check_right", "Check a right")
+        .explained("Needs the right `admin` unless it is about the caller.")
+        .body::<Check>(r#"{"user":"ana","action":"read","topic":"plants/fern"}"#)
+        .returns::<Checked>()
+        .fails(&[InvalidTopic, AccountNotFound]);
+    let refusals = call("list_refusals", "List recent refusals").returns::<Refusals>();
+    vec![
+        route(GET, "/v1/security", Security, security::status).is(status),
+        route(PUT, "/v1/security", Security, security::set_mode).is(set_mode),
+        route(POST, "/v1/security/check", ByHandler, check::post).is(check),
+        route(GET, "/v1/security/refusals", Security, security::refusals).is(refusals),
+    ]
+}
+
+fn of_caller() -> Vec<Route> {
+    let get = call("get_me", "Read your own rights").returns::<Me>();
+    let set_password = change("set_password", "Change your password")
+        .body::<ChangePassword>(r#"{"old":"OLD PASSWORD","new":"NEW PASSWORD"}"#);
+    let sign_in = new_token("sign_in", "Sign in")
+        .explained("Returns a token with the caller's rights for at most 12 hours.")
+        .body::<SignIn>(r#"{"expires_s":3600}"#);
+    let sign_out = change("sign_out", "Sign out").explained("Deletes the sign-in token that the request has.");
+    vec![
+        route(GET, "/v1/security/me", ByHandler, me::get).is(get),
+        route(PUT, "/v1/security/me/password", ByHandler, me::set_password).is(set_password),
+        route(POST, "/v1/security/me/token", ByHandler, sign_in::post).is(sign_in),
+        route(DELETE, "/v1/security/me/token", ByHandler, sign_in::delete).is(sign_out),
+    ]
+}
+
+fn accounts() -> Vec<Route> {
+    const USER: &str = "/v1/security/users/{name}";
+    const ROLE: &str = "/v1/security/roles/{name}";
+    const ISSUER: &str = "/v1/security/issuers/{name}";
+    let named = |id, summary| change(id, summary).with(&[NAME]).with(CONDITIONS);
+    let put_user =
+        named("put_user", "Set a user").body::<UserSettings>(r#"{"roles":["gardener"],"password":"PASSWORD"}"#);
+    let put_role = named("put_role", "Set a role").body::<RoleSettings>(r#"{"rules":["allow read plants/#"]}"#);
+    let put_issuer = named("put_issuer", "Set an issuer of JWTs").body::<IssuerSettings>(
+        r#"{"issuer":"https://id.example.org","audience":"banyan",
+            "keys":{"keys":[{"kty":"OKP","crv":"Ed25519","x":"PUBLIC KEY"}]}}"#,
+    );
+    vec![
+        route(GET, "/v1/security/users", Security, users::list).is(list::<User>("list_users", "List users")),
+        route(GET, USER, Security, users::get).is(get::<User>("get_user", "Read a user", NAME)),
+        route(PUT, USER, Security, users::put).is(put_user),
+        route(DELETE, USER, Security, users::delete).is(named("delete_user", "Delete a user")),
+        route(GET, "/v1/security/roles", Security, roles::list).is(list::<Role>("list_roles", "List roles")),
+        route(GET, ROLE, Security, roles::get).is(get::<Role>("get_role", "Read a role", NAME)),
+        route(PUT, ROLE, Security, roles::put).is(put_role),
+        route(DELETE, ROLE, Security, roles::delete).is(named("delete_role", "Delete a role").fails(&[RoleInUse])),
+        route(GET, "/v1/security/issuers", Security, issuers::list).is(list::<Issuer>("list_issuers", "List issuers")),
+        route(GET, ISSUER, Security, issuers::get).is(get::<Issuer>("get_issuer", "Read an issuer", NAME)),
+        route(PUT, ISSUER, Security, issuers::put).is(put_issuer),
+        route(DELETE, ISSUER, Security, issuers::delete).is(named("delete_issuer", "Delete an issuer")),
+    ]
+}
+
+fn of_tokens() -> Vec<Route> {
+    const RIGHT: &str = "Needs the right `admin`, or `mint` for tokens of the caller's user.";
+    let list = list::<Token>("list_tokens", "List tokens").with(&[query("user", Text, "Only those of this user.")]);
+    let create = new_token("create_token", "Create a token")
+        .body::<TokenSettings>(r#"{"rules":["allow read plants/#"],"expires_s":86400}"#);
+    let get = get::<Token>("get_token", "Read a token", ID);
+    let delete = change("delete_token", "Delete a token").with(&[ID]);
+    vec![
+        route(GET, "/v1/security/tokens", ByHandler, tokens::list).is(list.explained(RIGHT)),
+        route(POST, "/v1/security/tokens", ByHandler, tokens::post).is(create.explained(RIGHT)),
+        route(GET, "/v1/security/tokens/{id}", ByHandler, tokens::get).is(get.explained(RIGHT)),
+        route(DELETE, "/v1/security/tokens/{id}", ByHandler, tokens::delete).is(delete.explained(RIGHT)),
+    ]
+}
+
+fn list<T: JsonSchema>(id: &'static str, summary: &'static str) -> Description {
+    call(id, summary)
+        .with(&[limit(LIMIT_MAX), CURSOR])
+        .returns::<SecurityPage<T>>()
+}
+
+fn get<T: JsonSchema>(id: &'static str, summary: &'static str, name: Parameter) -> Description {
+    call(id, summary)
+        .with(&[name])
+        .returns::<T>()
+        .sets(&[ETAG])
+        .fails(&[AccountNotFound])
+}
+
+fn change(id: &'static str, summary: &'static str) -> Description {
+    call(id, summary).returns::<SecurityChanged>().fails(&[
+        AccountNotFound,
+        LastAdministrator,
+        UnsafeChange,
+        ConditionFailed,
+    ])
+}
+
+fn new_token(id: &'static str, summary: &'static str) -> Description {
+    call(id, summary)
+        .responds(
+            201,
+            "The secret is shown only here.",
+            &[("application/json", schema::<NewToken>)],
+        )
+        .fails(&[UnsafeChange])
+}

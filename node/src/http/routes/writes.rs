@@ -1,0 +1,162 @@
+//! The routes that change topics.
+
+use banyan_api::defaults::{Defaults, DefaultsChanged, DefaultsList, SubtreeDefaults};
+use banyan_api::problem::ProblemKind::*;
+use banyan_api::publish::{Publish, PublishAnswer, PublishResult};
+use banyan_api::transaction::{Transaction, TransactionAnswer};
+use banyan_api::write::{BlindAnswer, DeleteAnswer, DeleteFilterAnswer, PutAnswer};
+use banyan_core::limits::DELETE_FILTER_TOPICS_MAX;
+
+use super::parameters::*;
+use super::{ADMIN, DELETE, GET, PATCH, POST, PUT, Route, route};
+use crate::http::access::Needs::ByHandler;
+use crate::http::openapi::Values::{Between, Number, Text};
+use crate::http::openapi::{Description, Parameter, anything, bytes, call, either, header, query, schema};
+use crate::http::{defaults, delete_filter, patch, publish, topics, transactions};
+
+const JSON: &str = "application/json";
+
+const IN_QUERY: Parameter = query("topic", TOPIC_NAME, "The topic name.").required();
+const EXPIRY: Parameter = header(
+    "Banyan-Expiry",
+    Between(0, u32::MAX as u64),
+    "Seconds until the value is deleted.",
+);
+const TIMESTAMP: Parameter = header(
+    "Banyan-Timestamp",
+    Text,
+    "When it was true, in Unix seconds such as `1490347944.893743`. The newest timestamp wins.",
+);
+
+pub(super) fn topics() -> Vec<Route> {
+    let put = put_topic(call("put_topic", "Write a topic").with(&[TOPIC]));
+    let put_by_query = put_topic(call("put_topic_by_query", "Write a topic, by query").with(&[IN_QUERY]));
+    let patch = patch_topic(call("patch_topic", "Patch a topic").with(&[TOPIC]));
+    let patch_by_query = patch_topic(call("patch_topic_by_query", "Patch a topic, by query").with(&[IN_QUERY]));
+    vec![
+        route(PUT, "/v1/topics", ByHandler, topics::put_by_query).is(put_by_query),
+        route(PATCH, "/v1/topics", ByHandler, patch::by_query).is(patch_by_query),
+        route(DELETE, "/v1/topics", ByHandler, delete_filter::delete_root).is(delete_topics()),
+        route(PUT, "/v1/topics/", ByHandler, topics::put_by_path),
+        route(DELETE, "/v1/topics/", ByHandler, topics::delete_by_path),
+        route(PATCH, "/v1/topics/", ByHandler, patch::by_path),
+        route(PUT, "/v1/topics/{*topic}", ByHandler, topics::put_by_path).is(put),
+        route(DELETE, "/v1/topics/{*topic}", ByHandler, topics::delete_by_path).is(delete_topic()),
+        route(PATCH, "/v1/topics/{*topic}", ByHandler, patch::by_path).is(patch),
+        route(POST, "/v1/publish", ByHandler, publish::post).is(publish_messages()),
+        route(POST, "/v1/transactions", ByHandler, transactions::post).is(transact()),
+    ]
+}
+
+pub(super) fn defaults() -> Vec<Route> {
+    let list = call("list_defaults", "List defaults")
+        .with(CONSISTENCY)
+        .returns::<DefaultsList>();
+    let get = call("get_defaults", "Read the defaults of a subtree")
+        .with(&[TOPIC])
+        .with(CONSISTENCY)
+        .returns::<SubtreeDefaults>()
+        .fails(&[InvalidTopic, DefaultsNotFound]);
+    let change = |id, summary| write(call(id, summary).with(&[TOPIC])).returns::<DefaultsChanged>();
+    let put = change("put_defaults", "Set the expiry of a subtree")
+        .explained("Applies to later writes without an expiry. The deepest subtree wins.")
+        .body::<Defaults>(r#"{"expiry_s":3600}"#)
+        .fails(&[UnsafeChange]);
+    let delete = change("delete_defaults", "Delete defaults").fails(&[DefaultsNotFound]);
+    vec![
+        route(GET, "/v1/defaults", ADMIN, defaults::list).is(list),
+        route(GET, "/v1/defaults/{*topic}", ADMIN, defaults::get).is(get),
+        route(PUT, "/v1/defaults/{*topic}", ADMIN, defaults::put).is(put),
+        route(DELETE, "/v1/defaults/{*topic}", ADMIN, defaults::delete).is(delete),
+    ]
+}
+
+/// Adds the parameters and problems of all writes.
+fn write(description: Description) -> Description {
+    description
+        .with(&[IDEMPOTENCY_KEY])
+        .fails(&[InvalidTopic, ReservedTopic, KeyReused, UpgradeIncomplete])
+}
+
+fn put_topic(description: Description) -> Description {
+    write(description)
+        .explained("The body is the value: at least one byte. It may have any `Content-Type`, which is stored.")
+        .with(CONDITIONS)
+        .with(&[TIMESTAMP, EXPIRY, USER_PROPERTY])
+        .body_as("application/octet-stream", bytes, "21.5 C")
+        .responds(
+            200,
+            "The value was replaced, or a newer one stays.",
+            &[(JSON, either::<PutAnswer, BlindAnswer>)],
+        )
+        .responds(201, "The topic was created.", &[(JSON, schema::<PutAnswer>)])
+        .sets(&[ETAG, REVISION])
+        .fails(&[EmptyPayload, ConditionFailed, TimestampAhead, InsufficientStorage])
+}
+
+fn patch_topic(description: Description) -> Description {
+    write(description)
+        .explained("Applies a merge patch (RFC 7396) to the JSON value at commit. Other members keep every digit.")
+        .with(&[IF_MATCH, EXPIRY])
+        .body_as("application/merge-patch+json", anything, r#"{"water":3,"note":null}"#)
+        .returns::<PutAnswer>()
+        .sets(&[ETAG, REVISION])
+        .fails(&[TopicNotFound, NotJson, ConditionFailed, InsufficientStorage])
+}
+
+fn delete_topic() -> Description {
+    write(call("delete_topic", "Delete a topic").with(&[TOPIC, IF_MATCH, TIMESTAMP]))
+        .explained("Topics beneath it stay. `/v1/topics?topic=TOPIC` does the same.")
+        .responds(
+            200,
+            "The value was deleted, or a newer one stays.",
+            &[(JSON, either::<DeleteAnswer, BlindAnswer>)],
+        )
+        .fails(&[TopicNotFound, ConditionFailed, TimestampAhead])
+}
+
+fn delete_topics() -> Description {
+    let description = call("delete_topics", "Delete topics by filter").with(&[
+        FILTER.required(),
+        query(
+            "limit",
+            Between(1, DELETE_FILTER_TOPICS_MAX.into()),
+            "At most this many; 10,000 by default.",
+        ),
+        query("unchanged_since", Number, "Keeps topics written after this revision."),
+        DRY_RUN,
+    ]);
+    write(description)
+        .explained("All at one revision. Needs the rights `read` and `delete` for the whole filter.")
+        .returns::<DeleteFilterAnswer>()
+        .fails(&[InvalidFilter])
+}
+
+fn publish_messages() -> Description {
+    write(call("publish", "Publish messages"))
+        .explained("One message as in MQTT, or an array of up to 256, of which each succeeds or fails by itself.")
+        .body_as(
+            JSON,
+            either::<Publish, Vec<Publish>>,
+            r#"{"topic":"plants/bell","payload":"ring"}"#,
+        )
+        .responds(
+            200,
+            "For an array, the results in order.",
+            &[(JSON, either::<PublishAnswer, Vec<PublishResult>>)],
+        )
+        .fails(&[ConditionFailed, TimestampAhead, InsufficientStorage])
+}
+
+fn transact() -> Description {
+    const EXAMPLE: &str = r#"{
+        "if": [{"topic":"locks/pump","absent":true}],
+        "then": [{"put":{"topic":"locks/pump","payload":"ana"}}],
+        "else": [{"get":{"topic":"locks/pump"}}]
+    }"#;
+    write(call("transact", "Run a transaction"))
+        .explained("Up to 256 operations, all or nothing at one revision. Needs the rights for both branches.")
+        .body::<Transaction>(EXAMPLE)
+        .returns::<TransactionAnswer>()
+        .fails(&[InvalidFilter, EmptyPayload, TopicNotFound, NotJson, InsufficientStorage])
+}
