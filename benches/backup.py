@@ -13,13 +13,11 @@ import os
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 import time
-import urllib.request
 from pathlib import Path
 
-MQTT, HTTP, PEER = 21883, 28080, 27400
+from cluster import HTTP, MQTT, PEER, nodes, playground
 
 
 def main():
@@ -115,42 +113,6 @@ def run(options, directory):
             print(f"{name:<12} {verified[name]}  restored cluster: {again[name]}")
             assert verified[name] == again[name], name
     print("equal")
-
-
-def playground(programs, directory):
-    return [
-        programs / "banyan", "playground", "--data-dir", directory,
-        "--mqtt", MQTT, "--http", HTTP, "--peer", PEER,
-    ]
-
-
-class nodes:
-    """Runs commands until the block ends; enters it when three nodes from `port` on are ready."""
-
-    def __init__(self, commands, port, directory):
-        self.commands, self.port, self.directory = commands, port, directory
-
-    def __enter__(self):
-        log = open(self.directory / "nodes.log", "ab")
-        self.running = [subprocess.Popen(list(map(str, command)), stdout=log, stderr=log) for command in self.commands]
-        deadline = time.monotonic() + 60
-        ready = set()
-        while len(ready) < 3:
-            if time.monotonic() > deadline:
-                self.__exit__()
-                sys.exit((self.directory / "nodes.log").read_text()[-3000:])
-            for index in range(3):
-                try:
-                    urllib.request.urlopen(f"http://127.0.0.1:{self.port + index}/health/ready", timeout=2)
-                    ready.add(index)
-                except OSError:
-                    time.sleep(0.1)
-
-    def __exit__(self, *_):
-        for process in self.running:
-            process.send_signal(signal.SIGTERM)
-        for process in self.running:
-            process.wait(30)
 
 
 def p99(report):

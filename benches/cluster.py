@@ -1,0 +1,43 @@
+"""Three nodes on loopback, for the scripts in this folder."""
+
+import subprocess
+import sys
+import time
+import urllib.request
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+
+MQTT, HTTP, PEER = 21883, 28080, 27400
+
+
+def playground(programs: Path, directory: Path) -> list[object]:
+    """The command that runs them."""
+    return [programs / "banyan", "playground", "--data-dir", directory, "--mqtt", MQTT, "--http", HTTP, "--peer", PEER]
+
+
+@contextmanager
+def nodes(commands: Sequence[Sequence[object]], port: int, directory: Path) -> Iterator[None]:
+    """Runs commands until the block ends; enters it when three nodes from `port` on are ready."""
+    with open(directory / "nodes.log", "ab") as log:
+        running = [subprocess.Popen(list(map(str, command)), stdout=log, stderr=log) for command in commands]
+    try:
+        deadline = time.monotonic() + 120
+        while not all(is_ready(port + index) for index in range(3)):
+            if time.monotonic() > deadline:
+                sys.exit((directory / "nodes.log").read_text()[-3000:])
+            time.sleep(0.1)
+        yield
+    finally:
+        for process in running:
+            process.terminate()
+        for process in running:
+            process.wait(30)
+
+
+def is_ready(port: int) -> bool:
+    try:
+        urllib.request.urlopen(f"http://127.0.0.1:{port}/health/ready", timeout=2).close()
+    except OSError:
+        return False
+    return True
