@@ -26,6 +26,11 @@ const DISCARD_BYTES_MAX: u64 = 256 * 1024;
 /// Longest time that the response waits for that.
 const DISCARD_TIMEOUT: Duration = Duration::from_millis(100);
 
+/// The same limits with HTTP/2. An earlier response resets the stream (RFC 9113 §8.1), and clients such as curl 7.88 then
+/// report the reset instead of the response.
+const HTTP2_DISCARD_BYTES_MAX: u64 = 64 * 1024 * 1024;
+const HTTP2_DISCARD_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// Reads the whole body, which is at most as large as one packet.
 pub(super) async fn read(http: &Http, headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
     if headers
@@ -75,7 +80,7 @@ async fn collect(body: Body, bytes_max: usize) -> Result<Option<Bytes>, axum::Er
 
 /// Calls the route, then handles the unread part of the body. A short remainder is read. With a longer one the response
 /// announces that it is the last on this connection, and is sent while the client is still sending: [`super::linger`]
-/// makes sure that it arrives. HTTP/2 resets only the stream of the request.
+/// makes sure that it arrives. With HTTP/2 more is read, and beyond that only the stream of the request is reset.
 pub(super) async fn finish(request: Request, next: Next) -> Response {
     if request.body().is_end_stream() {
         return next.run(request).await;
@@ -88,8 +93,12 @@ pub(super) async fn finish(request: Request, next: Next) -> Response {
     let mut response = next.run(Request::from_parts(parts, body)).await;
     // Reading a body whose client waits for `100 Continue` would make the client send it.
     let is_held_back = expects_continue && rest.0.lock().read == Read::Nothing;
+    let (bytes_max, timeout) = match is_http1 {
+        true => (DISCARD_BYTES_MAX, DISCARD_TIMEOUT),
+        false => (HTTP2_DISCARD_BYTES_MAX, HTTP2_DISCARD_TIMEOUT),
+    };
     let is_finished = !is_held_back
-        && tokio::time::timeout(DISCARD_TIMEOUT, discard(rest))
+        && tokio::time::timeout(timeout, discard(rest, bytes_max))
             .await
             .unwrap_or(false);
     if is_http1 && !is_finished {
@@ -100,15 +109,15 @@ pub(super) async fn finish(request: Request, next: Next) -> Response {
     response
 }
 
-/// Reads a short body to its end. Returns whether the end was reached.
-async fn discard(body: SharedBody) -> bool {
-    if body.size_hint().lower() > DISCARD_BYTES_MAX {
+/// Reads a body of up to `bytes_max` to its end. Returns whether the end was reached.
+async fn discard(body: SharedBody, bytes_max: u64) -> bool {
+    if body.size_hint().lower() > bytes_max {
         return false;
     }
     let progress = Arc::clone(&body.0);
     let mut chunks = Body::new(body).into_data_stream();
     let mut bytes = 0;
-    while bytes <= DISCARD_BYTES_MAX {
+    while bytes <= bytes_max {
         match progress.lock().read {
             Read::Nothing | Read::Some => {}
             Read::All => return true,

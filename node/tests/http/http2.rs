@@ -121,6 +121,25 @@ fn refused_requests_leave_the_connection_open() {
 }
 
 #[test]
+fn refused_upload_is_read_instead_of_reset() {
+    let node = Node::start();
+    run(async {
+        let mut client = Client::connect(&node.url).await;
+        let request = Request::put("http://db.example/nowhere").body(()).unwrap();
+        let (response, mut upload) = client.sender.send_request(request, false).unwrap();
+        let mut left = 2 << 20;
+        upload.reserve_capacity(left);
+        while left > 0 {
+            let capacity = std::future::poll_fn(|context| upload.poll_capacity(context)).await;
+            let count = capacity.expect("the stream is open").unwrap();
+            left -= count;
+            upload.send_data(vec![0; count].into(), left == 0).unwrap();
+        }
+        assert_eq!(response.await.unwrap().status(), 404);
+    });
+}
+
+#[test]
 fn idle_and_stalled_connections_are_closed_but_feeds_are_not() {
     let node = Node::start();
     node.put("large", &"x".repeat(1 << 20));
