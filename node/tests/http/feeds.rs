@@ -103,12 +103,18 @@ fn interval_gives_batches_with_each_topic_once() {
     let node = Node::start();
     let mut feed = feed(&node, "interval_ms=300");
     let begun = Instant::now();
+    // Read meanwhile: a batch that waits for its client continues from a fresh view.
+    let reading = std::thread::spawn(move || {
+        let lines: Vec<_> = feed.by_ref().take_while(|line| line["payload"] != "last").collect();
+        assert_eq!(feed.next().unwrap()["progress"], true);
+        lines
+    });
     for _ in 0..40 {
         node.put_all((0..400).map(|number| format!("t/{number}")), "x");
     }
-    let last = node.put("t/0", "last");
+    node.put("t/0", "last");
     let (mut batches, mut topics) = (0, BTreeSet::new());
-    while let Some(line) = feed.next().filter(|line| line["revision"] != last) {
+    for line in reading.join().unwrap() {
         match line["topic"].as_str() {
             Some(topic) => assert!(topics.insert(topic.to_owned()), "{topic} twice in a batch"),
             None => {
@@ -118,7 +124,6 @@ fn interval_gives_batches_with_each_topic_once() {
         }
     }
     assert!(batches <= 1 + begun.elapsed().as_millis() / 300, "{batches}");
-    assert_eq!(feed.next().unwrap()["progress"], true);
 }
 
 #[test]
