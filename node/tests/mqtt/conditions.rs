@@ -240,7 +240,8 @@ fn annotations() {
     assert_eq!(number(&live, "revision"), revision(&ack));
     assert_eq!(live.metadata.user_property("timestamp"), Some("1490347944.500000"));
     assert_eq!(live.metadata.user_property("unit"), Some("K"));
-    assert_eq!(live.metadata.user_properties().count(), 3);
+    assert!(live.metadata.user_property("publisher").is_some());
+    assert_eq!(live.metadata.user_properties().count(), 4);
     let happened = client.expect("a/1", "event");
     assert_eq!(happened.metadata.user_property("revision"), Some("mine"));
     assert_eq!(number(&client.expect("a/1", ""), "revision"), revision(&deleted));
