@@ -16,7 +16,7 @@ use futures_util::future::BoxFuture;
 use super::task::Task;
 use super::write_id;
 use crate::request::failure::Failure;
-use crate::request::{Requester, transaction};
+use crate::request::{Requester, record_bytes_max, transaction};
 use crate::security::Refused;
 use crate::service::ProposeError;
 
@@ -31,9 +31,14 @@ impl Task {
             publisher: request.publisher.clone(),
             packet_bytes_max: self.settings.connection.packet_bytes_max,
         };
-        self.transaction = Some(Box::pin(
-            async move { (token, serve(&requester, sender, &request).await) },
-        ));
+        let response_bytes_max = record_bytes_max(
+            requester
+                .packet_bytes_max
+                .min(self.connection.client_packet_bytes_max()),
+        );
+        self.transaction = Some(Box::pin(async move {
+            (token, serve(&requester, sender, &request, response_bytes_max).await)
+        }));
     }
 
     pub(super) fn end_transaction(&mut self, token: Token, ended: Result<ProposeResult, ProposeError>) {
@@ -75,7 +80,12 @@ impl ResponseFields {
     }
 }
 
-async fn serve(requester: &Requester, sender: Sender, request: &Event) -> Result<ProposeResult, ProposeError> {
+async fn serve(
+    requester: &Requester,
+    sender: Sender,
+    request: &Event,
+    response_bytes_max: u32,
+) -> Result<ProposeResult, ProposeError> {
     let Requester { service, access, .. } = requester;
     let fields = match ResponseFields::of(&request.metadata) {
         Ok(fields) => fields,
@@ -84,8 +94,7 @@ async fn serve(requester: &Requester, sender: Sender, request: &Event) -> Result
     access
         .require_topic(Action::Event, &fields.topic)
         .map_err(ProposeError::Refused)?;
-    let room =
-        (requester.record_bytes_max() as usize).saturating_sub(fields.topic.len() + fields.of_answer.as_bytes().len());
+    let room = (response_bytes_max as usize).saturating_sub(fields.topic.len() + fields.of_answer.as_bytes().len());
     let answered = match transaction::prepare(requester, &request.payload).await {
         Err(failure) => Err(failure),
         Ok((transaction, layout)) => {

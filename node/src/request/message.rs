@@ -8,8 +8,8 @@ use banyan_core::metadata::{Metadata, MetadataBuilder};
 use banyan_core::topic::TopicName;
 use bytes::Bytes;
 
-use super::Requester;
 use super::failure::{Failure, too_large};
+use super::{Requester, record_bytes_max};
 
 /// The put, delete or event that `message` requests.
 pub(crate) fn operation(requester: &Requester, message: &Publish) -> Result<Operation, Failure> {
@@ -90,7 +90,7 @@ pub(crate) fn refuse_too_large(
     metadata: &Metadata,
     payload: &Bytes,
 ) -> Result<(), Failure> {
-    let bytes_max = requester.record_bytes_max() as usize;
+    let bytes_max = record_bytes_max(requester.packet_bytes_max) as usize;
     if topic.len() + metadata.as_bytes().len() + payload.len() > bytes_max {
         return Err(too_large(bytes_max));
     }

@@ -46,11 +46,9 @@ pub(crate) struct Requester {
     pub(crate) packet_bytes_max: u32,
 }
 
-impl Requester {
-    /// Largest size of topic, metadata and payload that can be delivered as one packet, bytes.
-    pub(crate) const fn record_bytes_max(&self) -> u32 {
-        self.packet_bytes_max.saturating_sub(PUBLISH_OVERHEAD_BYTES_MAX)
-    }
+/// Largest size of topic, metadata and payload that can be delivered as one packet, bytes.
+pub(crate) const fn record_bytes_max(packet_bytes_max: u32) -> u32 {
+    packet_bytes_max.saturating_sub(PUBLISH_OVERHEAD_BYTES_MAX)
 }
 
 /// Refuses `what`, which came with transactions, until all members support it.

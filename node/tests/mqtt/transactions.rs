@@ -105,6 +105,18 @@ fn errors_are_answered_and_answers_fit_into_a_packet() {
 }
 
 #[test]
+fn the_answer_fits_the_packet_size_of_its_client() {
+    let node = Node::start();
+    let mut options = ConnectOptions::v5("small");
+    options.connect.maximum_packet_size = Some(1_024);
+    let mut client = Client::connect_soon(node.mqtt(), &options);
+    client.follow("reply");
+    client.write("large", &"x".repeat(2_000));
+    client.put(transaction(r#"{"then":[{"get":{"topic":"large"}}]}"#, "reply", &[]));
+    assert_eq!(response(&mut client, "application/json")["results"][0]["status"], 413);
+}
+
+#[test]
 fn a_message_with_a_write_id_counts_once() {
     let nodes = Node::three();
     let mut reader = nodes[2].client("reader");

@@ -127,8 +127,9 @@ pub struct Connection {
     subscriptions: Subscriptions,
     /// A SUBSCRIBE or UNSUBSCRIBE that waits for a pending one.
     held: Option<Packet>,
-    /// The transaction in progress. It may be proposed several times, and later packets must not overtake it.
-    transaction: Option<Token>,
+    /// The last packet was a transaction, and outcomes are pending. It may be proposed several times, and later packets must
+    /// not overtake it.
+    is_transacting: bool,
     inflight: Inflight,
     outbound_aliases: OutboundAliases,
     unknown_acks: u64,
@@ -158,7 +159,7 @@ impl Connection {
             inbound_aliases: InboundAliases::default(),
             subscriptions: Subscriptions::default(),
             held: None,
-            transaction: None,
+            is_transacting: false,
             inflight: Inflight::new(1),
             outbound_aliases: OutboundAliases::new(0),
             unknown_acks: 0,
@@ -180,6 +181,12 @@ impl Connection {
     #[must_use]
     pub fn client_id(&self) -> &bytes::Bytes {
         &self.client.client_id
+    }
+
+    /// The largest packet that the client accepts, bytes.
+    #[must_use]
+    pub fn client_packet_bytes_max(&self) -> u32 {
+        self.client.packet_bytes_max
     }
 
     /// Whether the client requested annotations and its protocol version supports them.
@@ -248,7 +255,7 @@ impl Connection {
                 let awaits_quota = self.client.version == ProtocolVersion::V3 && self.acks.answers() >= receive_maximum;
                 let busy = self.acks.len() >= 2 * receive_maximum
                     || self.acks.waiting_bytes() >= self.settings.pending_bytes_max.max(1);
-                self.held.is_none() && self.transaction.is_none() && !awaits_quota && !busy && !self.pace.is_paused()
+                self.held.is_none() && !self.is_transacting && !awaits_quota && !busy && !self.pace.is_paused()
             }
         }
     }

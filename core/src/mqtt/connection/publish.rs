@@ -99,7 +99,7 @@ impl Connection {
         let sender = Sender { fence, packet_id };
         out.push(match operation {
             Operation::Event(request) if is_transaction(&request.topic) => {
-                self.transaction = Some(token);
+                self.is_transacting = true;
                 let request = Box::new(request);
                 Effect::Transact { token, sender, request }
             }
@@ -123,7 +123,6 @@ impl Connection {
         let Some(answer) = self.acks.waiting(token) else {
             return;
         };
-        self.transaction.take_if(|pending| *pending == token);
         let ack = match (Verdict::from(result), answer) {
             (Verdict::Fenced, _) => {
                 // Another connection has taken over the session [MQTT-3.1.4-3].
@@ -163,6 +162,7 @@ impl Connection {
         };
         self.acks.decide(token, ack);
         self.send_acks(out);
+        self.is_transacting = self.is_transacting && self.has_pending_writes();
     }
 
     /// The stage of a refused QoS 2 message. For 5.0 the PUBREC with a failure code ends the exchange. 3.1.1 has no

@@ -20,7 +20,7 @@ use serde_json::value::RawValue;
 use super::answer::Layout;
 use crate::request::failure::{Failure, too_large};
 use crate::request::message::{self, payload_bytes, refuse_reserved};
-use crate::request::{Requester, json_text};
+use crate::request::{Requester, json_text, record_bytes_max};
 
 pub(super) fn transaction(requester: &Requester, body: &[u8]) -> Result<(Transaction, Layout), Failure> {
     let request: api::Transaction = serde_json::from_str(json_text(body)?)
@@ -171,7 +171,7 @@ pub(crate) fn patch(requester: &Requester, topic: TopicName, changes: Bytes) -> 
         publisher: requester.publisher.clone(),
         expiry_s: None,
         qos: 1,
-        bytes_max: requester.record_bytes_max(),
+        bytes_max: record_bytes_max(requester.packet_bytes_max),
     }
 }
 
