@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use super::write::MissingExpiry;
 use super::{AppliedId, Assigned, BatchOutcome, Change, Closed, Disposition, OriginOpened, Outcome, Retention, State};
 use crate::command::{Batch, BatchId, Command, DecodeError, Entry, Item, Operation, Sender};
 use crate::feature::{FeatureLevel, UnknownLevel};
@@ -251,7 +252,7 @@ impl State {
         let from = applied.changes.len();
         let changes = &mut applied.changes;
         let outcome = match operation {
-            Operation::Put(put) => self.put(put, None, revision, changes)?,
+            Operation::Put(put) => self.put(put, MissingExpiry::Default, revision, changes)?,
             Operation::Delete(delete) => self.delete(delete, revision, changes)?,
             Operation::DeleteFilter(delete_filter) => self.delete_filter(delete_filter, revision, changes)?,
             Operation::Event(event) => self.event(event, false, revision, changes),

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::rows::{Current, TopicKey};
+use super::write::MissingExpiry;
 use super::{Applied, ApplyError, Outcome, State};
 use crate::command::{Condition, Expectation, ListStep, Operation, Patch, Put, Step, Test, Transaction};
 use crate::json::Json;
@@ -53,8 +54,7 @@ pub enum PatchError {
 /// A step that cannot fail any more.
 enum ReadyStep {
     Write(Operation),
-    /// The patched value, and the time at which the former one expires.
-    Patched(Put, Option<u64>),
+    Patched(Put),
     Get(TopicName),
     List(ListStep),
 }
@@ -79,7 +79,7 @@ impl Patch {
             condition: Condition::None,
             qos: self.qos,
         };
-        Ok(ReadyStep::Patched(put, record.expires_at_us()))
+        Ok(ReadyStep::Patched(put))
     }
 }
 
@@ -198,9 +198,9 @@ impl State {
                     }
                     StepResult::Written(self.write_at(revision, write, sight, applied)?)
                 }
-                ReadyStep::Patched(put, expires_at_us) => {
+                ReadyStep::Patched(put) => {
                     let from = applied.changes.len();
-                    let outcome = self.put(put, expires_at_us, revision, &mut applied.changes)?;
+                    let outcome = self.put(put, MissingExpiry::Stays, revision, &mut applied.changes)?;
                     self.published(&applied.changes[from..], &mut applied.assigned)?;
                     StepResult::Written(outcome)
                 }

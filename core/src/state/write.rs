@@ -18,12 +18,20 @@ use crate::topic::TopicName;
 
 const MICROSECONDS_PER_SECOND: u64 = 1_000_000;
 
+/// The expiry of a value whose put has none.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum MissingExpiry {
+    /// The default of its subtree, if there is one.
+    Default,
+    /// That of the value that it replaces.
+    Stays,
+}
+
 impl State {
-    /// `inherited_expiry_us` is the time at which the value expires if the put has no expiry of its own.
     pub(super) fn put(
         &mut self,
         put: Put,
-        inherited_expiry_us: Option<u64>,
+        expiry: MissingExpiry,
         revision: u64,
         changes: &mut Vec<Change>,
     ) -> Result<Outcome, ApplyError> {
@@ -50,13 +58,17 @@ impl State {
             Current::Missing | Current::Tombstone(_) => revision,
         };
         let after = |expiry_s| self.expires_at_us(expiry_s);
-        let expires_at_us = put.expiry_s.map(after).or(inherited_expiry_us);
+        let expires_at_us = match (put.expiry_s, expiry, &current) {
+            (Some(expiry_s), ..) => Some(after(expiry_s)),
+            (None, MissingExpiry::Stays, Current::Record(record)) => record.head.expires_at_us,
+            (None, ..) => self.default_expiry_s(&put.topic).map(after),
+        };
         let fields = RecordFields {
             revision,
             ordinal,
             created_revision,
             timestamp_us,
-            expires_at_us: expires_at_us.or_else(|| self.default_expiry_s(&put.topic).map(after)),
+            expires_at_us,
             qos: put.qos,
             publisher: &put.publisher,
             metadata: &put.metadata,
