@@ -75,6 +75,9 @@ pub const TRANSACTION_EXAMINED_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// short command can read a large value, so the size of the entry does not limit the time and memory that it takes.
 pub const ENTRY_READ_BYTES_MAX: usize = 8 * 1024 * 1024;
 
+/// A transaction that lists or deletes by filter counts as reading at least this many bytes, even if it finds nothing.
+pub const TRANSACTION_SCAN_BYTES: usize = ENTRY_READ_BYTES_MAX / 16;
+
 /// Deepest nesting of a JSON value that can be compared or patched.
 pub const JSON_DEPTH_MAX: usize = 128;
 

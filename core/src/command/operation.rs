@@ -3,7 +3,7 @@
 use super::wire::FieldReader;
 use super::{
     CaughtUp, ChangeSecurity, Connect, DecodeError, Delete, DeleteFilter, Disconnect, Event, Kick, Progress, Put,
-    Release, SetDefaults, Step, Subscribe, Transaction, Unsubscribe,
+    Release, SetDefaults, Subscribe, Transaction, Unsubscribe,
 };
 use crate::feature::{DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_SECURITY, HAS_TRANSACTIONS};
 
@@ -135,20 +135,6 @@ impl Operation {
             Self::Blind(operation) => operation.written_bytes(),
             Self::Transaction(transaction) => transaction.content_bytes(),
             _ => 0,
-        }
-    }
-
-    /// Whether it may store a value or a message.
-    #[must_use]
-    pub fn adds_data(&self) -> bool {
-        match self {
-            Self::Put(_) | Self::Event(_) => true,
-            Self::Transaction(transaction) => transaction.steps().any(|step| match step {
-                Step::Write(write) => write.adds_data(),
-                Step::Patch(_) => true,
-                Step::Get(_) | Step::List(_) => false,
-            }),
-            _ => false,
         }
     }
 

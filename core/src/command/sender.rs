@@ -1,7 +1,7 @@
 //! Commands: operations with the connection that sent them.
 
 use super::wire::FieldReader;
-use super::{DecodeError, Operation};
+use super::{DecodeError, Operation, Step};
 use crate::feature::{FeatureLevel, HAS_TRANSACTIONS};
 
 /// Kind byte of the prefix that contains the sender. No operation uses it.
@@ -52,6 +52,20 @@ impl Command {
             operation: operation.into(),
             key: None,
         }
+    }
+
+    /// Whether it may store a value, a message, or a receipt with records.
+    #[must_use]
+    pub fn adds_data(&self) -> bool {
+        let is_message = |operation: &Operation| matches!(operation, Operation::Put(_) | Operation::Event(_));
+        let Operation::Transaction(transaction) = &self.operation else {
+            return is_message(&self.operation);
+        };
+        transaction.steps().any(|step| match step {
+            Step::Write(write) => is_message(write),
+            Step::Patch(_) => true,
+            Step::Get(_) | Step::List(_) => self.key.is_some(),
+        })
     }
 
     /// The same command with the idempotency key `key`.

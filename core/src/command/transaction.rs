@@ -94,6 +94,13 @@ impl Transaction {
         self.then.iter().chain(&self.otherwise)
     }
 
+    /// Whether a branch lists or deletes by filter.
+    #[must_use]
+    pub fn scans(&self) -> bool {
+        self.steps()
+            .any(|step| matches!(step, Step::List(_) | Step::Write(Operation::DeleteFilter(_))))
+    }
+
     /// Size of its topics, filters, metadata and payloads, bytes.
     #[must_use]
     pub fn content_bytes(&self) -> usize {
@@ -175,6 +182,12 @@ const DESCENDING: u8 = 0b01;
 const AFTER: u8 = 0b10;
 
 impl Step {
+    /// Whether it returns records and changes nothing.
+    #[must_use]
+    pub const fn is_read(&self) -> bool {
+        matches!(self, Self::Get(_) | Self::List(_))
+    }
+
     fn encode(&self, out: &mut Vec<u8>) {
         match self {
             Self::Write(write) => {

@@ -10,6 +10,7 @@ use crate::json::Json;
 use crate::keyspace::{Scan, Selection, TopicRecord, topic_key};
 use crate::limits::{
     DELETE_FILTER_TOPICS_MAX, ENTRY_READ_BYTES_MAX, TRANSACTION_EXAMINED_BYTES_MAX, TRANSACTION_READ_BYTES_MAX,
+    TRANSACTION_SCAN_BYTES,
 };
 use crate::security::Sight;
 use crate::store::LayeredView;
@@ -133,6 +134,9 @@ impl State {
     ) -> Result<Outcome, ApplyError> {
         if self.entry_read_bytes >= ENTRY_READ_BYTES_MAX {
             return Ok(Outcome::Deferred);
+        }
+        if transaction.scans() {
+            self.entry_read_bytes += TRANSACTION_SCAN_BYTES;
         }
         let read_bytes_max = self.entry_read_bytes + TRANSACTION_EXAMINED_BYTES_MAX;
         let mut succeeded = true;

@@ -207,7 +207,11 @@ impl State {
         let mut chunk = Vec::new();
         loop {
             // One row beyond the limit shows whether there are more.
-            let wanted = (limit - count) as usize + 1;
+            let wanted = if kept == 0 {
+                (limit - count) as usize + 1
+            } else {
+                CHUNK_TOPICS
+            };
             let rows_left = scan.next_chunk(wanted.min(CHUNK_TOPICS), CHUNK_BYTES, &mut chunk)?;
             for (topic, record) in chunk.drain(..) {
                 if delete.unchanged_since.is_some_and(|since| record.revision() > since) {

@@ -125,8 +125,7 @@ impl Caller {
 
     /// Carries out `transaction` and waits for its outcome.
     pub(super) async fn transact(&self, transaction: Transaction) -> Result<Outcome, Failure> {
-        let command = Command::from(Operation::from(transaction)).with_key(self.key);
-        let committed = transaction::commit(&self.requester(), command).await;
+        let committed = transaction::commit(&self.requester(), transaction, None, self.key).await;
         committed.map_err(|error| Failure::not_written(&self.access, error))
     }
 

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use banyan_api::PROBLEM_JSON;
-use banyan_core::command::{Command, Event, Operation, Sender};
+use banyan_core::command::{Event, Operation, Sender};
 use banyan_core::metadata::{Metadata, MetadataBuilder};
 use banyan_core::mqtt::connection::{ProposeResult, Token};
 use banyan_core::security::Action;
@@ -98,12 +98,14 @@ async fn serve(
     let answered = match transaction::prepare(requester, &request.payload).await {
         Err(failure) => Err(failure),
         Ok((transaction, layout)) => {
-            let command = Command {
-                sender: Some(sender),
-                operation: transaction.into(),
-                key: write_id::of_event(access, request).map(Box::new),
-            };
-            match transaction::commit(requester, command).await {
+            match transaction::commit(
+                requester,
+                transaction,
+                Some(sender),
+                write_id::of_event(access, request),
+            )
+            .await
+            {
                 Ok(outcome @ (Outcome::Fenced | Outcome::Duplicate)) => return Ok(ProposeResult::Outcome(outcome)),
                 Ok(outcome) => layout.answer(access, &outcome, room).map(|answer| (answer, outcome)),
                 Err(error @ (ProposeError::Full(_) | ProposeError::Refused(Refused::Denied(_)))) => {

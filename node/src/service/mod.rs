@@ -278,7 +278,7 @@ impl Service {
     /// While disk space is low, commands that add to the state are refused; those that delete or end something are not.
     pub fn propose(&self, access: &Arc<Access>, command: impl Into<Command>, completion: Completion) {
         let command = command.into();
-        let adds = command.operation.adds_data();
+        let adds = command.adds_data();
         match self.0.alarms.refusal().filter(|_| adds) {
             Some(reason) => self
                 .0

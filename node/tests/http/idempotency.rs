@@ -43,6 +43,12 @@ fn another_node_repeats_the_first_answer_of_every_write() {
 fn a_key_belongs_to_one_request() {
     let node = Node::start();
     let key = ("Idempotency-Key", "k");
+    let read = br#"{"then":[{"get":{"topic":"t"}}]}"#;
+    assert_eq!(
+        node.call("POST", "/v1/transactions", &[key], read).status,
+        200,
+        "uses up no key"
+    );
     assert_eq!(node.call("PUT", "/v1/topics/t", &[key], b"1").status, 201);
     for (method, path, headers, body) in [
         ("PUT", "/v1/topics/t", &[key][..], "2"),

@@ -67,15 +67,14 @@ fn every_part_is_judged_even_in_the_branch_that_does_not_run() {
 #[test]
 fn lists_and_their_receipts_show_only_readable_topics() {
     let node = node();
-    let (_, token) = add_token(&node, "app", json!({ "rules": ["allow read seen/#"] }));
+    let (_, token) = add_token(
+        &node,
+        "app",
+        json!({ "rules": ["allow read seen/#", "allow write inbox/#"] }),
+    );
+    let request = json!({ "then": [{ "list": { "filter": "#", "limit": 2 } }, { "delete": { "topic": "inbox/2" } }] });
     let listed = |by| {
-        let answer = transact(
-            &node,
-            by,
-            &json!({ "then": [{ "list": { "filter": "#", "limit": 2 } }] }),
-        )
-        .ok()
-        .json();
+        let answer = transact(&node, by, &request).ok().json();
         let items = answer["results"][0]["items"].as_array().expect("items");
         Vec::from_iter(items.iter().map(|item| item["topic"].clone()))
     };

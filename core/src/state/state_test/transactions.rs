@@ -81,4 +81,10 @@ fn short_commands_cannot_read_unlimited_bytes() {
         }
     );
     assert_eq!(harness.run(gets), outcomes[0], "the next entry has room");
+
+    let (outcomes, _) = harness.batch(&vec![transaction([Step::Write(delete_filter("+/none", 1))]); 17]);
+    assert_eq!(
+        outcomes.iter().position(|outcome| *outcome == Outcome::Deferred),
+        Some(16)
+    );
 }
