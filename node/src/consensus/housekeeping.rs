@@ -19,12 +19,16 @@ use tokio::time::Instant;
 use super::state_machine::{SharedState, StateMachine};
 use super::types::{NodeId, TypeConfig};
 
+/// Ticks in a row at which housekeeping yields to long entries.
+const SKIPPED_TICKS_MAX: u32 = 4;
+
 /// The leader's housekeeping.
 pub struct Housekeeper {
     shared: Arc<SharedState>,
     raft: Raft<TypeConfig, StateMachine>,
     retention: Retention,
     node_lost: Duration,
+    skipped_ticks: u32,
 }
 
 impl Housekeeper {
@@ -40,6 +44,7 @@ impl Housekeeper {
             raft,
             retention,
             node_lost,
+            skipped_ticks: 0,
         }
     }
 
@@ -47,12 +52,16 @@ impl Housekeeper {
     ///
     /// # Errors
     /// The state could not be read.
-    pub fn due(&self, now_us: u64, led_since: Instant) -> Result<EntryBuilder, StoreError> {
+    pub async fn due(&mut self, now_us: u64, led_since: Instant) -> Result<EntryBuilder, StoreError> {
         let mut entry = EntryBuilder::new();
-        let Some(state) = self.shared.state.try_lock() else {
-            // A long entry is being applied. Retry at the next tick.
+        // While a long entry is applied, retry at the next tick. Transactions can keep the state lent all the time: then wait for it,
+        // which ends because the leader proposes nothing meanwhile.
+        if self.shared.state.try_lock().is_none() && self.skipped_ticks < SKIPPED_TICKS_MAX {
+            self.skipped_ticks += 1;
             return Ok(entry);
-        };
+        }
+        self.skipped_ticks = 0;
+        let state = self.shared.state.lock().await;
         if state.next_expiry_us()?.is_some_and(|at| at <= now_us) {
             entry.push_item(&Item::Expire {
                 limit: EXPIRY_CHUNK_TOPICS_MAX,

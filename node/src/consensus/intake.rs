@@ -394,7 +394,7 @@ impl Intake {
             return;
         };
         let (now_us, led_since) = (term.time.stamp(wall_us), term.time.start);
-        match self.housekeeper.due(now_us, led_since) {
+        match self.housekeeper.due(now_us, led_since).await {
             Ok(entry) if entry.is_empty() => {}
             Ok(entry) => {
                 self.is_housekeeping = true;
