@@ -92,6 +92,7 @@ use tokio_util::sync::CancellationToken;
 pub use self::routes::routes;
 pub use self::serve::serve;
 pub use self::websocket::ServeMqtt;
+use crate::security::sign_in::RecentSignIns;
 use crate::service::Service;
 use crate::settings::PageOrigin;
 
@@ -150,7 +151,7 @@ struct Http {
     feeds: Arc<Semaphore>,
     message_streams: Arc<Semaphore>,
     /// Held while a sign-in counts and adds tokens.
-    sign_in: Arc<tokio::sync::Mutex<()>>,
+    sign_in: Arc<tokio::sync::Mutex<RecentSignIns>>,
     counts: Arc<metrics::HttpCounts>,
     shutdown: CancellationToken,
 }

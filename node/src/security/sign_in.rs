@@ -1,16 +1,40 @@
 //! Sign-in tokens: short-lived tokens with the rights of the credential that requests them. They need no right, because
 //! they permit nothing new; a page keeps one instead of a password.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use banyan_core::command::SecurityChange;
 use banyan_core::security::{Bounds, ClusterRight, Credential, Directory, Rule, Token};
+use tokio::time::Instant;
 
 /// The note that distinguishes them from other minted tokens.
 const NOTE: &str = "sign-in";
 
 /// Largest number of them per credential, expired ones included, so that no user can fill the cluster's table of tokens.
 const TOKENS_MAX: usize = 32;
+
+/// Most sign-ins of a user at one node in a minute. The end of each token makes all nodes judge their pending writes again.
+const PER_MINUTE_MAX: usize = 60;
+
+/// The sign-ins of the last minute at this node, oldest first.
+#[derive(Debug, Default)]
+pub struct RecentSignIns(VecDeque<(Instant, Arc<str>)>);
+
+impl RecentSignIns {
+    /// Counts a sign-in of `user`; false if it exceeds the limit.
+    pub fn admit(&mut self, user: &Arc<str>, now: Instant) -> bool {
+        while self
+            .0
+            .pop_front_if(|(at, _)| now >= *at + Duration::from_secs(60))
+            .is_some()
+        {}
+        let is_admitted = self.0.iter().filter(|(_, other)| other == user).count() < PER_MINUTE_MAX;
+        self.0.extend(is_admitted.then(|| (now, Arc::clone(user))));
+        is_admitted
+    }
+}
 
 /// Whether `credential` may request one. A token has at most one ancestor, and the users of an issuer have no account.
 #[must_use]
@@ -79,4 +103,18 @@ fn is_sign_in(token: &Token) -> bool {
 
 fn is_requested_by(token: &Token, credential: &Credential) -> bool {
     is_sign_in(token) && token.user == credential.user && token.parent == credential.token
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sign_ins_are_limited_per_user_and_minute() {
+        let (mut recent, now) = (RecentSignIns::default(), Instant::now());
+        let (ana, ben) = ("ana".into(), "ben".into());
+        assert_eq!((0..100).filter(|_| recent.admit(&ana, now)).count(), PER_MINUTE_MAX);
+        assert!(recent.admit(&ben, now));
+        assert!(recent.admit(&ana, now + Duration::from_secs(60)));
+    }
 }

@@ -31,10 +31,14 @@ pub(in crate::http) async fn post(caller: Caller, uri: Uri, headers: HeaderMap, 
             "Sign-in tokens, minted tokens and JWTs cannot be exchanged. Keep using this one, or send a password.";
         return Err(Failure::new(ProblemKind::Forbidden, detail));
     }
-    let Ok(_turn) = tokio::time::timeout(QUEUE_TIMEOUT, caller.sign_in.lock()).await else {
+    let Ok(mut recent) = tokio::time::timeout(QUEUE_TIMEOUT, caller.sign_in.lock()).await else {
         let detail = "Too many sign-ins are waiting on this node. Try again soon, or use another node.";
         return Err(Failure::new(ProblemKind::TooManyRequests, detail));
     };
+    if !recent.admit(&credential.user, tokio::time::Instant::now()) {
+        let detail = "This user signs in too often. Keep a token until it expires.";
+        return Err(Failure::new(ProblemKind::TooManyRequests, detail));
+    }
     make_room(&caller, credential.clone()).await?;
     let text = TokenText::generate(caller.service.randomness());
     let expires_at_us = caller.service.log_time_us().saturating_add(expires_s * 1_000_000);
