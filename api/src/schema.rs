@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 /// Up to 32 levels, separated by `/`, in up to 1,024 bytes; without `+`, `#` and control characters.
 #[derive(Debug, JsonSchema)]
 #[schemars(inline, extend("examples" = ["plants/fern"]))]
-pub struct TopicName(#[schemars(length(min = 1, max = 1024), pattern(r"^[^+#\x00-\x1f]+$"))] pub String);
+pub struct TopicName(#[schemars(length(min = 1, max = 1024), pattern(r"^[^+#\x00-\x1f\x7f-\x9f]+$"))] pub String);
 
 /// A topic in which `+` stands for one level, and a last `#` for any number of levels.
 #[derive(Debug, JsonSchema)]

@@ -99,7 +99,7 @@ pub enum Operation {
     #[schemars(title = "List")]
     List(ListOperation),
     /// Publishes an event.
-    #[schemars(title = "Publish")]
+    #[schemars(title = "PublishEvent")]
     Publish(MessageOperation),
 }
 

@@ -1,12 +1,43 @@
-"""Keeps Schemathesis from waiting for the end of endless responses."""
+"""Steers Schemathesis past endless responses, and towards requests that reach stored values."""
+
+import random
+from typing import Any
 
 import schemathesis
 
-
-@schemathesis.hook
-def before_call(context: schemathesis.HookContext, case: "schemathesis.Case", **kwargs: object) -> None:
-    if isinstance(case.query, dict) and any(feed in str(case.query.get("feed")) for feed in ENDLESS):
-        case.query["feed"] = "normal"
-
-
 ENDLESS = ("longpoll", "continuous", "eventsource")
+TOPICS = ("plants", "plants/fern", "plants/fern/leaf", "locks/pump")
+# Random values of these are almost always refused, or exclude another member.
+DROPPED = {"cursor", "since", "at_least", "If-Match", "If-None-Match", "Banyan-Timestamp", "correlation_data_base64"}
+DROPPED |= {"payload", "payload_base64", "response_topic", "timestamp_before", "timestamp_after"}
+
+
+def steer(part: Any, is_message: bool = False) -> None:
+    if isinstance(part, list):
+        for element in part:
+            steer(element, is_message)
+    elif isinstance(part, dict):
+        for name, value in list(part.items()):
+            if name in DROPPED:
+                del part[name]
+            elif name == "topic":
+                part[name] = random.choice(TOPICS)
+            elif name != "json":
+                steer(value, name in ("put", "publish", "equals"))
+        if is_message:
+            part.setdefault("json", {"water": 1})
+
+
+def before_call(context: schemathesis.HookContext, case: Any, kwargs: dict[str, Any]) -> None:
+    if isinstance(case.query, dict) and case.query.get("feed") in ENDLESS:
+        case.query["feed"] = "normal"
+    if case.path == "/v1/cluster/snapshot" and str(case.query.get("rate")).isdecimal():
+        case.query["rate"] = 0
+    if case.meta and case.meta.generation.mode.is_positive and random.random() < 0.5:
+        steer([case.query, case.path_parameters])
+        steer(case.body, case.path == "/v1/publish")
+        for name in DROPPED:
+            case.headers.pop(name, None)
+
+
+schemathesis.hook(before_call)

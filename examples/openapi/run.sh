@@ -22,9 +22,9 @@ curl --silent --fail --output openapi.json "$url/openapi.json"
 
 case ${1:-clients} in
 clients)
-    openapi-python-client generate --path openapi.json --meta none --output-path banyan_client --fail-on-warning
-    ruff check --line-length 120 calls.py
-    mypy --strict --follow-imports silent calls.py
+    openapi-python-client generate --path openapi.json --config python-client.yaml --meta none --output-path banyan_client --fail-on-warning
+    ruff check --line-length 120 ./*.py
+    mypy --strict --follow-imports silent ./*.py
     python calls.py "$url"
 
     npm install --no-audit --no-fund --no-package-lock --silent

@@ -47,6 +47,8 @@ pub enum Values {
     /// A whole number from the first to the second.
     Between(u64, u64),
     OneOf(&'static [&'static str]),
+    /// Text that matches a regular expression.
+    Matching(&'static str),
     Like(MakeSchema),
 }
 
@@ -86,9 +88,10 @@ impl Values {
         match self {
             Self::Text => json!({ "type": "string" }),
             Self::Flag => json!({ "type": "boolean" }),
-            Self::Number => json!({ "type": "integer", "format": "int64", "minimum": 0 }),
+            Self::Number => json!({ "type": "integer", "format": "uint64", "minimum": 0 }),
             Self::Between(min, max) => json!({ "type": "integer", "format": "int64", "minimum": min, "maximum": max }),
             Self::OneOf(words) => json!({ "type": "string", "enum": words }),
+            Self::Matching(pattern) => json!({ "type": "string", "pattern": pattern }),
             Self::Like(make) => make(generator).into(),
         }
     }

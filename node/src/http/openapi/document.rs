@@ -58,15 +58,8 @@ pub(super) fn make() -> Value {
     })
 }
 
-/// Generators take unknown formats of integers for 32 bits, and members with a default for required ones.
+/// Some generators take members with a default for required ones.
 fn for_generators(schema: &mut Schema) {
-    if schema
-        .get("format")
-        .and_then(Value::as_str)
-        .is_some_and(|format| format.starts_with("uint"))
-    {
-        schema.insert("format".to_owned(), "int64".into());
-    }
     schema.remove("default");
 }
 

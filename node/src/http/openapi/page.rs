@@ -3,23 +3,26 @@
 
 use serde_json::Value;
 
-/// The whole page.
+use super::Description;
+use crate::http::routes;
+
+/// The whole page. Its order and examples come from the table of routes, because the document sorts the members of objects.
 pub(super) fn render(document: &Value) -> String {
     let (mut index, mut sections) = (String::new(), String::new());
-    for tag in elements(&document["tags"]) {
-        let name = text(&tag["name"]);
+    for (name, routes) in routes::table() {
         index += &format!("<h2>{name}</h2>");
         sections += &format!("<h2>{name}</h2>");
-        for (path, methods) in members(&document["paths"]) {
-            for method in ["get", "put", "post", "patch", "delete"] {
-                let operation = &methods[method];
-                if operation["tags"][0] == tag["name"] {
-                    let (id, summary) = (text(&operation["operationId"]), text(&operation["summary"]));
-                    let call = call(&method.to_uppercase(), path, operation);
-                    index += &format!("<a href='#{id}'>{summary}</a>");
-                    sections += &format!("<section id='{id}'><h3>{summary}</h3>{call}</section>");
-                }
-            }
+        for route in routes {
+            let Some(Description {
+                id, summary, example, ..
+            }) = route.description
+            else {
+                continue;
+            };
+            let (method, path) = (route.method.as_str(), route.path.replace("{*", "{"));
+            let call = call(method, &path, example, &document["paths"][&path][method.to_lowercase()]);
+            index += &format!("<a href='#{id}'>{summary}</a>");
+            sections += &format!("<section id='{id}'><h3>{summary}</h3>{call}</section>");
         }
     }
     format!(
@@ -35,7 +38,7 @@ pub(super) fn render(document: &Value) -> String {
     )
 }
 
-fn call(method: &str, path: &str, operation: &Value) -> String {
+fn call(method: &str, path: &str, example: Option<&str>, operation: &Value) -> String {
     let mut html = format!(
         "<pre><b>{method}</b> {path}</pre>{}",
         paragraphs(&operation["description"])
@@ -51,9 +54,8 @@ fn call(method: &str, path: &str, operation: &Value) -> String {
     });
     html += &table("Parameters", parameters);
     let body = &operation["requestBody"];
-    if let Some((_, form)) = members(&body["content"]).next() {
-        let example = &form["example"];
-        let example = example.as_str().map_or_else(|| format!("{example:#}"), str::to_owned);
+    if let Some(example) = example {
+        let example = Vec::from_iter(example.lines().map(str::trim)).join("\n ");
         html += &format!("<h4>Body</h4><p>{}</p><pre>{}</pre>", forms(body), escaped(&example));
     }
     let (successes, problems): (Vec<_>, Vec<_>) =

@@ -49,7 +49,11 @@ pub(super) const IDEMPOTENCY_KEY: Parameter = header(
 
 pub(super) const ETAG: Parameter = header("ETag", Text, "For `If-Match` and `If-None-Match`.");
 pub(super) const REVISION: Parameter = header("Banyan-Revision", Number, "The revision.");
-pub(super) const USER_PROPERTY: Parameter = header("Banyan-User-Property", Text, "`NAME=VALUE`; may be repeated.");
+pub(super) const USER_PROPERTY: Parameter = header(
+    "Banyan-User-Property",
+    Values::Matching("="),
+    "`NAME=VALUE`; may be repeated.",
+);
 pub(super) const STALENESS: Parameter = header(
     "Banyan-Staleness",
     Text,

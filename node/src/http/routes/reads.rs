@@ -41,9 +41,9 @@ pub(super) fn topics() -> Vec<Route> {
     )]);
     let of_topic = call("list_children", "List the children of a topic").with(&[TOPIC]);
     vec![
-        route(GET, "/v1/topics", ByHandler, list::get_root).is(list_topics()),
         route(GET, "/v1/topics/", ByHandler, topics::get_by_path),
         route(GET, "/v1/topics/{*topic}", ByHandler, topics::get_by_path).is(get_topic()),
+        route(GET, "/v1/topics", ByHandler, list::get_root).is(list_topics()),
         route(GET, "/v1/children", ByHandler, children::get_root).is(list_children(of_root)),
         route(GET, "/v1/children/{*topic}", ByHandler, children::get_by_path).is(list_children(of_topic)),
     ]

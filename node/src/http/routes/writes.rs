@@ -34,17 +34,17 @@ pub(super) fn topics() -> Vec<Route> {
     let patch = patch_topic(call("patch_topic", "Patch a topic").with(&[TOPIC]));
     let patch_by_query = patch_topic(call("patch_topic_by_query", "Patch a topic, by query").with(&[IN_QUERY]));
     vec![
+        route(PUT, "/v1/topics/{*topic}", ByHandler, topics::put_by_path).is(put),
+        route(DELETE, "/v1/topics/{*topic}", ByHandler, topics::delete_by_path).is(delete_topic()),
+        route(PATCH, "/v1/topics/{*topic}", ByHandler, patch::by_path).is(patch),
+        route(POST, "/v1/publish", ByHandler, publish::post).is(publish_messages()),
+        route(POST, "/v1/transactions", ByHandler, transactions::post).is(transact()),
         route(PUT, "/v1/topics", ByHandler, topics::put_by_query).is(put_by_query),
         route(PATCH, "/v1/topics", ByHandler, patch::by_query).is(patch_by_query),
         route(DELETE, "/v1/topics", ByHandler, delete_filter::delete_root).is(delete_topics()),
         route(PUT, "/v1/topics/", ByHandler, topics::put_by_path),
         route(DELETE, "/v1/topics/", ByHandler, topics::delete_by_path),
         route(PATCH, "/v1/topics/", ByHandler, patch::by_path),
-        route(PUT, "/v1/topics/{*topic}", ByHandler, topics::put_by_path).is(put),
-        route(DELETE, "/v1/topics/{*topic}", ByHandler, topics::delete_by_path).is(delete_topic()),
-        route(PATCH, "/v1/topics/{*topic}", ByHandler, patch::by_path).is(patch),
-        route(POST, "/v1/publish", ByHandler, publish::post).is(publish_messages()),
-        route(POST, "/v1/transactions", ByHandler, transactions::post).is(transact()),
     ]
 }
 
@@ -149,11 +149,9 @@ fn publish_messages() -> Description {
 }
 
 fn transact() -> Description {
-    const EXAMPLE: &str = r#"{
-        "if": [{"topic":"locks/pump","absent":true}],
+    const EXAMPLE: &str = r#"{"if": [{"topic":"locks/pump","absent":true}],
         "then": [{"put":{"topic":"locks/pump","payload":"ana"}}],
-        "else": [{"get":{"topic":"locks/pump"}}]
-    }"#;
+        "else": [{"get":{"topic":"locks/pump"}}]}"#;
     write(call("transact", "Run a transaction"))
         .explained("Up to 256 operations, all or nothing at one revision. Needs the rights for both branches.")
         .body::<Transaction>(EXAMPLE)
