@@ -55,7 +55,7 @@ pub(super) async fn get(http: Caller, RawQuery(query): RawQuery) -> Answer {
         tokio::select! {
             biased;
             () = shutdown.cancelled() => writer.abort("the node is stopping").await,
-            // A client that disconnects during a slow piece is noticed with the next one.
+            () = writer.closed() => tracing::info!("backup aborted by its reader"),
             reason = write(backup, rate, &writer, &access) => if let Some(reason) = reason {
                 writer.abort(reason).await;
             },

@@ -1,5 +1,6 @@
 //! Transactions: conditions, results, refusals.
 
+use banyan_core::feature::FeatureLevel;
 use banyan_testing::client::{Client, ConnectOptions};
 use banyan_testing::packets::{state, with_properties};
 use serde_json::{Value, json};
@@ -190,7 +191,7 @@ fn a_bulk_delete_keeps_changed_topics_and_can_be_undone() {
 
 #[test]
 fn new_commands_wait_for_the_upgrade_of_all_members() {
-    let node = Node::start_with(|settings| settings.feature_level_max = 2);
+    let node = Node::start_with(|settings| settings.feature_level_max = FeatureLevel::FIRST.next());
     node.put("t", "{}");
     for (method, path, headers, body) in [
         (

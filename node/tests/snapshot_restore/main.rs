@@ -251,7 +251,7 @@ fn interrupted_backup_is_invalid() {
     }
     // Running backups count towards the limit, cancelled ones do not.
     let slow = || {
-        ureq::get(cluster.url(0, "/v1/cluster/snapshot?rate=1000"))
+        ureq::get(cluster.url(0, "/v1/cluster/snapshot?rate=1"))
             .call()
             .expect("an answer")
     };
@@ -259,6 +259,9 @@ fn interrupted_backup_is_invalid() {
     let (status, body) = cluster.get(0, "/v1/cluster/snapshot").expect("an answer");
     assert!(status == 429 && body.contains("too-many-requests"), "{status} {body}");
     drop((one, two));
+    wait::until("room for a backup", Duration::from_secs(20), || {
+        ureq::get(cluster.url(0, "/v1/cluster/snapshot")).call().ok()
+    });
 }
 
 #[test]
