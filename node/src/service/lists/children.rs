@@ -12,7 +12,7 @@ const BENEATH_MAX: usize = 1_000;
 /// Rows read at a time: a child that has more beneath it is skipped after them.
 const CHUNK_ROWS: usize = BENEATH_MAX + 2;
 /// Rows after which a page ends with the child that is being counted. Reading them takes some tenths of a second.
-const PAGE_ROWS: usize = 100_000;
+const PAGE_ROWS: usize = 100 * CHUNK_ROWS;
 
 /// A topic one level below another: it holds a value, or others lie beneath it, or both.
 #[derive(Debug, PartialEq, Eq)]
