@@ -89,7 +89,7 @@ impl Housekeeper {
                 limit: ASSIGN_CHUNK_MESSAGES_MAX,
             });
         }
-        if state.next_receipt_due_us().is_some_and(|at| at <= now_us) {
+        if state.receipts_due(now_us, led_since.elapsed()) {
             entry.push_item(&Item::DropReceipts {
                 limit: RECEIPT_CHUNK_MAX,
             });

@@ -4,6 +4,8 @@
 
 mod outcome;
 
+use std::time::Duration;
+
 use bytes::Bytes;
 
 use super::{ApplyError, OpenError, Outcome, State};
@@ -64,10 +66,20 @@ impl State {
         self.replace_row(receipt_age_key(now_us, key.id), None, Some(Bytes::new()));
     }
 
-    /// Log time from which the oldest receipt may be dropped.
+    /// Whether a leader that was elected `led_for` ago should drop receipts at log time `now_us`.
+    ///
+    /// Log time jumps at an election if the new leader's clock is ahead, which is just when clients repeat requests. So it
+    /// proves the age of a receipt only within a term. If room is short, it is trusted anyway.
     #[must_use]
-    pub fn next_receipt_due_us(&self) -> Option<u64> {
-        (self.receipts.count > 0).then(|| self.receipts.oldest_us.saturating_add(RECEIPT_AGE_US))
+    pub fn receipts_due(&self, now_us: u64, led_for: Duration) -> bool {
+        let ReceiptTotals {
+            count,
+            bytes,
+            oldest_us,
+        } = self.receipts;
+        let is_room_short = count > RECEIPTS_MAX / 10 * 9 || bytes > RECEIPT_BYTES_MAX / 10 * 9;
+        let is_trusted = is_room_short || led_for >= Duration::from_micros(RECEIPT_AGE_US);
+        count > 0 && is_trusted && now_us.saturating_sub(oldest_us) >= RECEIPT_AGE_US
     }
 
     /// Drops up to `limit` receipts that are old enough, oldest first.

@@ -1,5 +1,7 @@
 //! Idempotency keys.
 
+use std::time::Duration;
+
 use super::*;
 use crate::command::RequestKey;
 use crate::limits::{RECEIPT_AGE_US, RECEIPT_BYTES_MAX, RECEIPTS_MAX};
@@ -59,7 +61,9 @@ fn receipts_last_ten_minutes_and_leave_no_rows() {
     harness.commands(&second);
     harness.checkpoint();
     harness.now_us += RECEIPT_AGE_US - 1;
-    assert_eq!(harness.state.next_receipt_due_us(), Some(harness.now_us));
+    let is_due = |now_us, led_for_s| harness.state.receipts_due(now_us, Duration::from_secs(led_for_s));
+    assert!(is_due(harness.now_us, 600) && !is_due(harness.now_us - 1, 600));
+    assert!(!is_due(u64::MAX, 599), "the clock of a new leader may be ahead");
     harness.items(&[Item::DropReceipts { limit: 10 }]);
     assert_eq!(harness.commands(&second).0, [Outcome::Published { revision: 2 }]);
     assert_eq!(harness.commands(&first).0, [Outcome::Published { revision: 3 }]);
@@ -68,10 +72,8 @@ fn receipts_last_ten_minutes_and_leave_no_rows() {
         harness.items(&[Item::DropReceipts { limit: 1 }]);
         assert_eq!(harness.state.receipts.count, left);
     }
-    assert_eq!(
-        (harness.state.next_receipt_due_us(), rows(&mut harness.state)),
-        (None, before)
-    );
+    assert!(!harness.state.receipts_due(u64::MAX, Duration::MAX));
+    assert_eq!(rows(&mut harness.state), before);
 }
 
 #[test]
@@ -81,6 +83,7 @@ fn at_a_limit_new_keys_are_refused_and_known_ones_answered() {
         let commands = [keyed(1, 0, event("e")), keyed(2, 0, event("e"))];
         harness.commands(&commands[..1]);
         (harness.state.receipts.count, harness.state.receipts.bytes) = (count, bytes);
+        assert!(harness.state.receipts_due(u64::MAX, Duration::ZERO));
         assert_eq!(
             harness.commands(&commands).0,
             [Outcome::Published { revision: 1 }, Outcome::TooManyKeys]
