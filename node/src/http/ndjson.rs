@@ -80,13 +80,17 @@ async fn write_lines(
     loop {
         let page = list.find_chunk(remaining).await;
         // A failure logs an error of the storage.
-        let page = page.map_err(Failure::from)?;
+        let mut page = page.map_err(Failure::from)?;
         remaining -= page.rows.len();
         end.scanned = end.scanned.map(|scanned| scanned + page.scanned as u64);
-        let mut chunk = Vec::new();
-        for (topic, record) in &page.rows {
-            line(&render::item(topic, record, shown), &mut chunk)?;
-        }
+        let rows = std::mem::take(&mut page.rows);
+        let mut chunk = render::run(rows.len(), move || {
+            let mut chunk = Vec::new();
+            rows.iter()
+                .try_for_each(|(topic, record)| line(&render::item(topic, record, shown), &mut chunk))
+                .map(|()| chunk)
+        })
+        .await?;
         // A draining node ends a long list, which the client continues with the cursor.
         let last = page.continues_after.is_none() || remaining == 0 || http.service.drain().ends_lists();
         if last {

@@ -22,16 +22,20 @@ impl Shown {
     }
 }
 
-/// Number of items from which a response is made on a thread that may block, as this takes milliseconds.
+/// Number of items from which a response is made in the background, as this takes milliseconds.
 const MANY_ITEMS: usize = 200;
+
+/// Runs `render`, which renders `count` items.
+pub(super) async fn run<T: Send + 'static>(count: usize, render: impl FnOnce() -> T + Send + 'static) -> T {
+    match count < MANY_ITEMS {
+        true => render(),
+        false => blocking::run_in_background(render).await,
+    }
+}
 
 /// The response with what `make` returns, which contains `count` items.
 pub(super) async fn respond<T: Serialize>(count: usize, make: impl FnOnce() -> T + Send + 'static) -> Answer {
-    let encode = move || serde_json::to_vec(&make());
-    let encoded = match count < MANY_ITEMS {
-        true => encode(),
-        false => blocking::run(encode).await,
-    };
+    let encoded = run(count, move || serde_json::to_vec(&make())).await;
     let body = encoded.map_err(|error| Failure::new(ProblemKind::Internal, error.to_string()))?;
     Ok(([(CONTENT_TYPE, "application/json")], body).into_response())
 }

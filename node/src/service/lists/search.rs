@@ -12,7 +12,7 @@ const SCANNED_ROWS_MAX: usize = 100_000;
 /// Size of examined topics at which a page ends, bytes.
 const SCANNED_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Topics examined at a time.
-const CHUNK_ROWS: usize = 256;
+const CHUNK_ROWS: usize = 2_048;
 /// Approximate size of those, bytes.
 const CHUNK_BYTES: usize = 256 * 1024;
 /// Other tasks continue on another thread while more than this is searched, bytes.
