@@ -4,7 +4,7 @@
     cargo build --profile dist -p banyan-node -p banyan-cli -p banyan-bench && benches/reads.py
 
 Fills three nodes with 1,000,000 topics in 100 branches, and measures reads, a restart, and writes beside readers. Then
-grows the keyspace to --millions and measures reads and restart again. Ten million topics need 15 GB in TMPDIR.
+grows the keyspace to --millions and measures reads and restart again. Ten million topics need 10 GB in TMPDIR.
 """
 
 import argparse
