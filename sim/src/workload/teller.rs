@@ -33,10 +33,13 @@ pub(super) async fn run(client: u32, pause: Duration, context: Context, rng: Std
     let opening: Vec<_> = (0..ACCOUNTS)
         .map(|account| set("put", account, OPENING_BALANCE))
         .collect();
-    teller
-        .transact(json!({ "if": [{ "topic": topic(0), "absent": true }], "then": opening }))
-        .await;
-    while !teller.context.stop.requests.is_cancelled() {
+    let opening = json!({ "if": [{ "topic": topic(0), "absent": true }], "then": opening });
+    let stop = teller.context.stop.requests.clone();
+    // A member that is down from the start holds back the feature level of transactions, and may never return.
+    if stop.run_until_cancelled(teller.transact(opening)).await.is_none() {
+        return;
+    }
+    while !stop.is_cancelled() {
         match percent(&mut teller.rng, AUDIT_PERCENT) {
             true => teller.audit().await,
             false => teller.transfer().await,
