@@ -314,6 +314,7 @@ impl Run {
                 filter: TopicFilter::parse(choices.one_of(&FILTERS)).expect("a filter"),
                 limit: u32::from(choices.u8() & 7),
                 publisher,
+                unchanged_since: None,
             }),
             _ => Operation::Event(Event {
                 topic,

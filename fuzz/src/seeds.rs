@@ -459,6 +459,7 @@ pub(crate) fn operations() -> Vec<Operation> {
             filter: TopicFilter::parse("a/#").expect("legal"),
             limit: 3,
             publisher: publisher.clone(),
+            unchanged_since: None,
         }),
         Operation::Event(Event {
             topic,

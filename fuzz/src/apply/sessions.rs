@@ -121,6 +121,7 @@ impl Run {
                 return Command {
                     sender: Some(Sender { fence, packet_id }),
                     operation,
+                    key: None,
                 };
             }
         };

@@ -327,7 +327,8 @@ impl Driver {
             retain: flag(0),
             subscription_ids: if flag(1) { &[5, 268_435_455] } else { &[] },
             message_expiry_s: flag(2).then_some(9),
-            annotations: flag(3).then_some(Annotations {publisher: b"writer",
+            annotations: flag(3).then_some(Annotations {
+                publisher: b"writer",
                 revision: 1,
                 timestamp_us: u64::MAX,
             }),
@@ -431,7 +432,7 @@ impl Driver {
                     assert!(self.proposals.insert(token, proposal).is_none());
                 }
                 Effect::Transact { request, .. } => assert_eq!(request.topic.as_str(), "$db/txn"),
-Effect::PublishEvent(event) => assert_eq!(event.qos, 0),
+                Effect::PublishEvent(event) => assert_eq!(event.qos, 0),
                 Effect::Subscribe(request) => {
                     assert!(!request.subscriptions.is_empty());
                     assert!(self.requests.insert(request.token, request).is_none());
