@@ -516,9 +516,9 @@ fn fields_of_later_versions_are_refused() {
         assert_eq!(decoded(&raw_batch(&body)), Err(DecodeError::Flags(body[1])));
     }
     let mut entry = EntryBuilder::new().finish(0).to_vec();
-    entry.extend_from_slice(&[9, 0, 0, 0, 0]);
+    entry.extend_from_slice(&[255, 0, 0, 0, 0]);
     let items: Vec<_> = Entry::parse(Bytes::from(entry)).unwrap().items().collect();
-    assert_eq!(items, [Err(DecodeError::Kind(9))]);
+    assert_eq!(items, [Err(DecodeError::Kind(255))]);
 }
 
 #[test]
