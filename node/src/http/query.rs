@@ -87,7 +87,7 @@ impl Query {
         }
     }
 
-    /// A parameter with the value `true` or `false`; defaults to `absent`, and is true without a value.
+    /// A parameter that is a number.
     pub(super) fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, Failure> {
         let Some(text) = self.get(name) else { return Ok(None) };
         let plain = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());

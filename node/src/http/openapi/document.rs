@@ -9,7 +9,7 @@ use schemars::transform::RecursiveTransform;
 use schemars::{Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
-use super::description::{Description, MakeSchema, Parameter, schema};
+use super::description::{Description, MakeSchema, Parameter, Values, schema};
 use crate::http::access::Needs;
 use crate::http::routes::{self, Route};
 
@@ -95,13 +95,15 @@ impl Schemas {
     }
 
     fn parameter(&mut self, parameter: &Parameter) -> Value {
-        json!({
+        without_nulls(json!({
             "name": parameter.name,
             "in": parameter.place,
             "required": parameter.is_required,
             "description": parameter.text,
             "schema": parameter.values.schema(&mut self.requests),
-        })
+            // `?values` means `?values=true`.
+            "allowEmptyValue": matches!(parameter.values, Values::Flag).then_some(true),
+        }))
     }
 
     fn responses(&mut self, route: &Route, description: &Description) -> BTreeMap<u16, Value> {
