@@ -172,9 +172,9 @@ fn page_size_is_limited_in_bytes() {
         node.put(&format!("big/{number}"), &payload);
     }
     let first = node.get("/v1/topics").json();
-    assert_eq!(first["items"].as_array().unwrap().len(), 5);
+    assert_eq!(first["items"].as_array().unwrap().len(), 4);
     let rest = node.get(&format!("/v1/topics?cursor={}", first["next"].as_str().unwrap()));
-    assert_eq!(rest.topics(), ["big/5"]);
+    assert_eq!(rest.topics(), ["big/4", "big/5"]);
     let stream = node.call("GET", "/v1/topics", &[("Accept", "application/x-ndjson")], b"");
     assert_eq!(stream.text().lines().count(), 7);
 }
