@@ -1,0 +1,109 @@
+//! A parsed condition and its evaluation (RFC 9535 §2.3.5.2). `None` stands for an absent value.
+
+use std::borrow::Cow;
+use std::collections::HashMap;
+
+use super::regexp::Regexp;
+use crate::path::SingularPath;
+use crate::{Document, Value};
+
+pub(super) enum Expression {
+    Any(Vec<Expression>),
+    All(Vec<Expression>),
+    Not(Box<Expression>),
+    Exists(SingularPath),
+    Compare(Operand, Operator, Operand),
+    Matches(Operand, Regexp),
+}
+
+pub(super) enum Operand {
+    Literal(Value),
+    Path(SingularPath),
+    Length(Box<Operand>),
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Operator {
+    Equal,
+    NotEqual,
+    Less,
+    LessOrEqual,
+    Greater,
+    GreaterOrEqual,
+}
+
+impl Expression {
+    pub fn is_met(&self, document: &Document<'_>) -> bool {
+        match self {
+            Self::Any(parts) => parts.iter().any(|part| part.is_met(document)),
+            Self::All(parts) => parts.iter().all(|part| part.is_met(document)),
+            Self::Not(part) => !part.is_met(document),
+            Self::Exists(path) => path.select(document).is_some(),
+            Self::Compare(left, operator, right) => {
+                operator.holds(left.value(document).as_deref(), right.value(document).as_deref())
+            }
+            Self::Matches(subject, regexp) => {
+                matches!(subject.value(document).as_deref(), Some(Value::String(text)) if regexp.is_match(text))
+            }
+        }
+    }
+}
+
+impl Operand {
+    fn value<'a>(&'a self, document: &'a Document<'_>) -> Option<Cow<'a, Value>> {
+        match self {
+            Self::Literal(value) => Some(Cow::Borrowed(value)),
+            Self::Path(path) => path.select(document),
+            Self::Length(argument) => {
+                let length = match argument.value(document)?.as_ref() {
+                    Value::String(text) => text.chars().count(),
+                    Value::Array(elements) => elements.len(),
+                    Value::Object(members) => members.len(),
+                    _ => return None,
+                };
+                Some(Cow::Owned(Value::Number(length as f64)))
+            }
+        }
+    }
+}
+
+impl Operator {
+    fn holds(self, left: Option<&Value>, right: Option<&Value>) -> bool {
+        match self {
+            Self::Equal => equal(left, right),
+            Self::NotEqual => !equal(left, right),
+            Self::Less => less(left, right),
+            Self::LessOrEqual => less(left, right) || equal(left, right),
+            Self::Greater => less(right, left),
+            Self::GreaterOrEqual => less(right, left) || equal(left, right),
+        }
+    }
+}
+
+fn less(left: Option<&Value>, right: Option<&Value>) -> bool {
+    match (left, right) {
+        (Some(Value::Number(left)), Some(Value::Number(right))) => left < right,
+        (Some(Value::String(left)), Some(Value::String(right))) => left < right,
+        _ => false,
+    }
+}
+
+/// Unlike the equality of keys, this ignores the order of members.
+fn equal(left: Option<&Value>, right: Option<&Value>) -> bool {
+    match (left, right) {
+        (Some(left), Some(right)) if std::ptr::eq(left, right) => true,
+        (Some(Value::Array(left)), Some(Value::Array(right))) => {
+            left.len() == right.len()
+                && left
+                    .iter()
+                    .zip(right)
+                    .all(|(left, right)| equal(Some(left), Some(right)))
+        }
+        (Some(Value::Object(left)), Some(Value::Object(right))) if left.len() == right.len() => {
+            let right: HashMap<_, _> = right.iter().map(|(name, value)| (name, value)).collect();
+            left.iter()
+                .all(|(name, value)| equal(Some(value), right.get(name).copied()))
+        }
+        _ => left == right,
+    }
+}

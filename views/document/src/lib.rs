@@ -1,0 +1,29 @@
+//! Records as JSON documents: their values, paths into them, conditions on them, and the order of index keys.
+//!
+//! Everything here is a pure function of its arguments, so all nodes compute the same rows.
+//!
+//! | file | concept |
+//! |---|---|
+//! | `value` | JSON values as JavaScript sees them |
+//! | [`key`] | an encoding of values whose byte order is the order of keys |
+//! | `document` | the payload and the fields of a record |
+//! | `scanner` | the tokens of RFC 9535, and syntax errors |
+//! | `path` | selects values from a document |
+//! | `condition` | logical expressions over paths |
+#![cfg_attr(
+    not(test),
+    deny(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)
+)]
+
+mod condition;
+mod document;
+pub mod key;
+mod path;
+mod scanner;
+mod value;
+
+pub use condition::Condition;
+pub use document::{Document, Fields, InvalidJson};
+pub use path::Path;
+pub use scanner::SyntaxError;
+pub use value::{Value, number};
