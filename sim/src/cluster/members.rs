@@ -21,6 +21,10 @@ type Membership = openraft::Membership<u64, openraft::BasicNode>;
 pub struct Memberships {
     /// In the order of the log.
     all: Vec<MembershipSeen>,
+    /// Those of `all` whose entry has not been replaced by a committed one.
+    unreplaced: Vec<MembershipSeen>,
+    /// Up to this index `unreplaced` was compared with a committed log.
+    compared_to: u64,
     /// For each node, the last observed entry and the number of the node's start.
     looked: BTreeMap<u64, (u32, Option<LogId>)>,
     /// Index of the last membership that is certainly committed.
@@ -33,8 +37,11 @@ impl Memberships {
     /// The membership of a new cluster with the nodes `ids`.
     #[must_use]
     pub fn new(ids: &[u64]) -> Self {
+        let all = vec![MembershipSeen::initial(ids.iter().copied())];
         Self {
-            all: vec![MembershipSeen::initial(ids.iter().copied())],
+            unreplaced: all.clone(),
+            all,
+            compared_to: 0,
             looked: BTreeMap::new(),
             committed: 0,
             known_to: 0,
@@ -45,6 +52,12 @@ impl Memberships {
     #[must_use]
     pub fn all(&self) -> &[MembershipSeen] {
         &self.all
+    }
+
+    /// The memberships that may have committed an entry, in log order.
+    #[must_use]
+    pub fn unreplaced(&self) -> &[MembershipSeen] {
+        &self.unreplaced
     }
 
     /// The memberships that are, or may become, effective: the last committed one, and those after it in any log.
@@ -72,13 +85,39 @@ impl Memberships {
             && let Some(seen) = seen(&stored)
             && !self.all.contains(&seen)
         {
-            let place = self.all.partition_point(|one| one.index <= seen.index);
-            self.all.insert(place, seen);
+            self.compared_to = self.compared_to.min(seen.index.saturating_sub(1));
+            for list in [&mut self.all, &mut self.unreplaced] {
+                list.insert(list.partition_point(|one| one.index <= seen.index), seen.clone());
+            }
         }
+        self.drop_replaced(&server);
         if log_id.index <= applied {
             self.committed = self.committed.max(log_id.index);
             self.known_to = self.known_to.max(applied);
         }
+    }
+
+    /// A leader may append a membership and crash before it is replicated. Its successor commits another entry at that index,
+    /// by the previous membership.
+    fn drop_replaced(&mut self, server: &Server) {
+        if self.unreplaced.last().is_none_or(|last| last.index <= self.compared_to) {
+            return;
+        }
+        let committed = server.replica().log_ids().committed.map_or(0, |id| id.index);
+        let decided = self.compared_to + 1..=committed;
+        let is_replaced = |one: &MembershipSeen| {
+            let entries = server
+                .replica()
+                .log()
+                .read(one.index..one.index + 1)
+                .unwrap_or_default();
+            entries
+                .first()
+                .is_some_and(|entry| of_entry(entry).as_ref() != Some(one))
+        };
+        self.unreplaced
+            .retain(|one| !(decided.contains(&one.index) && is_replaced(one)));
+        self.compared_to = self.compared_to.max(committed);
     }
 }
 

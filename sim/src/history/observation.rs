@@ -128,8 +128,8 @@ pub struct Observation<'a> {
     pub disks: &'a [DurableLog],
     /// Snapshots created since the last observation, if they were read.
     pub snapshots: &'a [SnapshotSeen],
-    /// All memberships that any node has had in effect, in the order of the log. An index may have several, if a leader
-    /// appended one that was replaced later.
+    /// All memberships that any node has had in effect, in the order of the log. An index may have several until it
+    /// is committed.
     pub memberships: &'a [MembershipSeen],
 }
 

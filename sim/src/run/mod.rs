@@ -391,7 +391,7 @@ impl<'a> Run<'a> {
             nodes: &nodes,
             disks: &disks,
             snapshots: &snapshots,
-            memberships: self.cluster.memberships().all(),
+            memberships: self.cluster.memberships().unreplaced(),
         };
         self.checker.observe(&observation)
     }
