@@ -94,7 +94,7 @@ async fn serve(
     access
         .require_topic(Action::Event, &fields.topic)
         .map_err(ProposeError::Refused)?;
-    let room = (response_bytes_max as usize).saturating_sub(fields.topic.len() + fields.of_answer.as_bytes().len());
+    let room = (response_bytes_max as usize).saturating_sub(fields.topic.len() + fields.of_problem.as_bytes().len());
     let answered = match transaction::prepare(requester, &request.payload).await {
         Err(failure) => Err(failure),
         Ok((transaction, layout)) => {
@@ -117,7 +117,11 @@ async fn serve(
     };
     let (payload, metadata, result) = match answered {
         Ok((answer, outcome)) => (answer, fields.of_answer, ProposeResult::Outcome(outcome)),
-        Err(failure) => (failure.to_json(), fields.of_problem, ProposeResult::Answered),
+        Err(failure) => (
+            failure.into_json_within(room),
+            fields.of_problem,
+            ProposeResult::Answered,
+        ),
     };
     let response = Event {
         topic: fields.topic,

@@ -42,6 +42,14 @@ impl Failure {
         serde_json::to_vec(&self.0).unwrap_or_default()
     }
 
+    /// As [`to_json`](Self::to_json), with the detail cut as far as `bytes_max` requires.
+    pub(crate) fn into_json_within(mut self, bytes_max: usize) -> Vec<u8> {
+        let excess = self.to_json().len().saturating_sub(bytes_max);
+        let detail = &mut self.0.detail;
+        detail.truncate(detail.floor_char_boundary(detail.len().saturating_sub(excess)));
+        self.to_json()
+    }
+
     /// The problem itself, for a response that contains several.
     pub(crate) fn into_problem(self) -> Problem {
         *self.0
@@ -52,24 +60,27 @@ impl Failure {
         Self::new(ProblemKind::Unavailable, reason)
     }
 
+    /// A condition on a topic or view is not met; `current` is its revision, or 0.
+    pub(crate) fn condition_failed(noun: &str, current: u64) -> Self {
+        let detail = if current == 0 {
+            format!("The {noun} does not exist. To create it, send no condition, or the one that it is absent.")
+        } else {
+            format!("The {noun} is at revision {current}. Read it again, then retry with that revision.")
+        };
+        let mut failure = Self::new(ProblemKind::ConditionFailed, detail);
+        failure.0.current_revision = Some(current);
+        failure
+    }
+
     /// The error for an outcome other than success.
     pub(crate) fn of_outcome(outcome: &Outcome) -> Self {
         match *outcome {
-            Outcome::ConditionFailed { current } => {
-                let detail = if current == 0 {
-                    "The topic does not exist. To create it, send If-None-Match: * or no condition.".to_owned()
-                } else {
-                    format!("The topic is at revision {current}. Read it again, then retry with that revision.")
-                };
-                let mut failure = Self::new(ProblemKind::ConditionFailed, detail);
-                failure.0.current_revision = Some(current);
-                failure
-            }
+            Outcome::ConditionFailed { current } => Self::condition_failed("topic", current),
             Outcome::TimestampAhead { ahead_us } => Self::new(
                 ProblemKind::TimestampAhead,
                 format!(
                     "The timestamp is {} s ahead of the cluster's clock; at most {} s are allowed. Correct the \
-                     sender's clock, or omit Banyan-Timestamp.",
+                     sender's clock, or omit the timestamp.",
                     banyan_api::timestamp::format_us(ahead_us),
                     banyan_api::timestamp::format_us(banyan_core::limits::TIMESTAMP_AHEAD_MAX_US),
                 ),

@@ -114,6 +114,8 @@ fn the_answer_fits_the_packet_size_of_its_client() {
     client.write("large", &"x".repeat(2_000));
     client.put(transaction(r#"{"then":[{"get":{"topic":"large"}}]}"#, "reply", &[]));
     assert_eq!(response(&mut client, "application/json")["results"][0]["status"], 413);
+    client.put(transaction(format!(r#"{{"{}":1}}"#, "x".repeat(2_000)), "reply", &[]));
+    assert_eq!(response(&mut client, "application/problem+json")["status"], 400);
 }
 
 #[test]
