@@ -14,6 +14,7 @@
 //! | [`publish`] | events and their answers |
 //! | [`transaction`] | conditions, operations and results of transactions |
 //! | [`changes`] | the change feed |
+//! | [`view`], [`rows`] | definitions of views; their rows and groups |
 //! | [`messages`] | samples of messages |
 //! | [`cluster`] | members and their progress |
 //! | [`history`] | the recent load of the members |
@@ -37,11 +38,13 @@ pub mod messages;
 pub mod problem;
 pub mod publish;
 pub mod record;
+pub mod rows;
 pub mod schema;
 pub mod security;
 pub mod session;
 pub mod timestamp;
 pub mod transaction;
+pub mod view;
 pub mod write;
 
 /// The media type of one JSON value per line.

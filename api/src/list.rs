@@ -19,7 +19,7 @@ pub struct ListPage {
     /// With `count=true`: the number of matching records. `items` is empty then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count: Option<u64>,
-    /// With `contains` or `value_contains`: the number of topics examined for this page, at most 100,000. Such a page
+    /// With `contains`, `value_contains` or `where`: the number of topics examined for this page, at most 100,000. Such a page
     /// may have no items and still have a `next`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scanned: Option<u64>,
@@ -35,12 +35,15 @@ pub struct ListPage {
 pub struct ListEnd {
     /// The revision of the state that was listed.
     pub revision: u64,
+    /// Of a view: the revision of the definition that has answered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub definition: Option<u64>,
     /// Always true.
     pub end: bool,
     /// With `count=true`: the number of matching records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count: Option<u64>,
-    /// With `contains` or `value_contains`: the number of topics examined.
+    /// With `contains`, `value_contains` or `where`: the number of topics examined.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scanned: Option<u64>,
     /// If `limit` ended the stream: the cursor of the remaining records.

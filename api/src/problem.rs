@@ -52,6 +52,8 @@ problem_kinds! {
     InvalidHeader = "invalid-header", 400, "A request header is not valid";
     /// The route does not accept this body.
     InvalidBody = "invalid-body", 400, "The request body is not valid";
+    /// The name or definition of a view cannot work.
+    InvalidView = "invalid-view", 400, "The view is not valid";
     /// A record cannot hold zero bytes.
     EmptyPayload = "empty-payload", 400, "A record cannot be empty";
     /// The cursor was not made by a Banyan node, or was changed.
@@ -72,6 +74,8 @@ problem_kinds! {
     TopicNotFound = "topic-not-found", 404, "The topic holds no value";
     /// The subtree has no defaults of its own.
     DefaultsNotFound = "defaults-not-found", 404, "The subtree has no defaults";
+    /// No view has this name.
+    ViewNotFound = "view-not-found", 404, "There is no such view";
     /// The client has no session.
     SessionNotFound = "session-not-found", 404, "The client has no session";
     /// There is no such user, role or token.
@@ -88,6 +92,10 @@ problem_kinds! {
     NotJson = "not-json", 409, "The stored value is not JSON";
     /// A member runs an older version, or does not answer.
     UpgradeIncomplete = "upgrade-incomplete", 409, "Not all members support this";
+    /// The cluster has as many views as it can have.
+    TooManyViews = "too-many-views", 409, "No further view can be defined";
+    /// The function of the view did not return. Define the view again.
+    ViewFailed = "view-failed", 409, "The view was stopped";
     /// Users have the role.
     RoleInUse = "role-in-use", 409, "The role is in use";
     /// A membership change would lose the quorum, or contradicts one in progress.
@@ -114,6 +122,10 @@ problem_kinds! {
     NotImplemented = "not-implemented", 501, "Not implemented yet";
     /// The request had no effect; it is safe to retry.
     Unavailable = "unavailable", 503, "The cluster cannot serve this at present";
+    /// No member has built the index yet.
+    ViewBuilding = "view-building", 503, "The view is being built";
+    /// The index did not catch up with the writes in time.
+    ViewBehind = "view-behind", 503, "The view is behind";
     /// It is unknown whether the write took effect.
     OutcomeUnknown = "outcome-unknown", 504, "The outcome is not known";
     /// Too few nodes have enough free disk space. The request had no effect.
@@ -146,6 +158,24 @@ pub struct Problem {
     /// With `since-too-old`: the oldest cursor that is still served.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oldest: Option<String>,
+    /// With `invalid-view`: the member of the definition.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub field: Option<String>,
+    /// With `invalid-view`: the line in that member, from 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub line: Option<u32>,
+    /// With `invalid-view`: the column in that line, from 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub column: Option<u32>,
+    /// With `view-building`: records that are indexed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub done: Option<u64>,
+    /// With `view-building`: records to index.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub total: Option<u64>,
+    /// With `view-building`: an estimate from the rate so far.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seconds_left: Option<u64>,
 }
 
 impl Problem {
@@ -159,6 +189,12 @@ impl Problem {
             detail: detail.into(),
             current_revision: None,
             oldest: None,
+            field: None,
+            line: None,
+            column: None,
+            done: None,
+            total: None,
+            seconds_left: None,
         }
     }
 

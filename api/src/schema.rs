@@ -13,3 +13,8 @@ pub struct TopicName(#[schemars(length(min = 1, max = 1024), pattern(r"^[^+#\x00
 pub struct TopicFilter(
     #[schemars(length(min = 1, max = 1024), pattern(r"^(([^+#/]*|\+)/)*([^+#/]*|\+|#)$"))] pub String,
 );
+
+/// Up to 64 lowercase letters, digits, `_` and `-`.
+#[derive(Debug, JsonSchema)]
+#[schemars(inline, extend("examples" = ["by-room"]))]
+pub struct ViewName(#[schemars(pattern(r"^[a-z0-9][a-z0-9_-]{0,63}$"))] pub String);

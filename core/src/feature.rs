@@ -31,7 +31,7 @@ pub const LEVELS: [Brings; 3] = [
     Brings {
         level: FeatureLevel(3),
         version: "0.2",
-        what: "empty retained messages are delivered even if the topic holds no value; payload format indicator 0 is stored; a restored or recovered cluster continues with revisions that the former one never reached; users, roles and tokens; transactions, idempotency keys and defaults of subtrees",
+        what: "empty retained messages are delivered even if the topic holds no value; payload format indicator 0 is stored; a restored or recovered cluster continues with revisions that the former one never reached; users, roles and tokens; transactions, idempotency keys and defaults of subtrees; views",
     },
 ];
 
@@ -56,6 +56,9 @@ pub const HAS_SECURITY: FeatureLevel = FeatureLevel(3);
 
 /// Transactions, idempotency keys with their receipts, defaults of subtrees, and deletes by filter that keep changed topics.
 pub const HAS_TRANSACTIONS: FeatureLevel = FeatureLevel(3);
+
+/// The state contains the definitions of views.
+pub const HAS_VIEWS: FeatureLevel = FeatureLevel(3);
 
 /// The changes of a level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

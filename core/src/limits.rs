@@ -96,6 +96,12 @@ pub const RECEIPT_CHUNK_MAX: u32 = 1_000;
 /// Maximum number of subtrees with defaults.
 pub const DEFAULTS_MAX: usize = 10_000;
 
+/// Maximum number of views.
+pub const VIEWS_MAX: usize = 64;
+
+/// Maximum number of views with a function. Each has a process on every node.
+pub const FUNCTION_VIEWS_MAX: usize = 16;
+
 /// Maximum number of records that one expiry entry deletes; the leader proposes another entry while more are due.
 pub const EXPIRY_CHUNK_TOPICS_MAX: u32 = 1_000;
 

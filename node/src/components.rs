@@ -3,11 +3,12 @@
 //! Settings are plain values; components are running parts. The simulator replaces every component, so it runs the
 //! shipped code. Monotonic time is tokio's clock, which the simulator controls itself.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use banyan_core::state::TombstoneBounds;
 use banyan_core::store::Store;
+use banyan_function::Engine;
 
 use crate::net::Net;
 use crate::storage::StoreOpenError;
@@ -58,6 +59,27 @@ pub trait Stores: Send + Sync {
     fn open(&self, directory: &Path, cache_bytes: u64) -> Result<Arc<dyn Store>, StoreOpenError>;
 }
 
+/// The stores of the indexes of views, one in each directory. Calls may block.
+pub trait IndexStores: Send + Sync {
+    /// Opens a store, and creates it if it does not exist.
+    ///
+    /// # Errors
+    /// It is in use by another process, or damaged.
+    fn open(&self, directory: &Path) -> Result<Arc<dyn Store>, StoreOpenError>;
+
+    /// The directories of the stores in `parent`.
+    fn list(&self, parent: &Path) -> Vec<PathBuf>;
+
+    /// The size of an open store, bytes.
+    fn bytes(&self, directory: &Path) -> u64;
+
+    /// Removes a store, if it exists.
+    ///
+    /// # Errors
+    /// The store or a view of it is still in use, or its files cannot be removed.
+    fn remove(&self, directory: &Path) -> std::io::Result<()>;
+}
+
 /// The environment of a node, in addition to its settings.
 #[derive(Clone)]
 pub struct Components {
@@ -71,6 +93,10 @@ pub struct Components {
     pub disk: Arc<dyn Disk>,
     /// The checkpointed state.
     pub stores: Arc<dyn Stores>,
+    /// The indexes of views.
+    pub indexes: Arc<dyn IndexStores>,
+    /// Runs the functions of views.
+    pub functions: Arc<dyn Engine>,
     /// Retention of tombstones. Must be equal on all nodes; only a simulation changes the default, so that tombstones
     /// are dropped within its duration.
     pub tombstone_bounds: TombstoneBounds,

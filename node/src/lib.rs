@@ -24,6 +24,7 @@
 //! | [`broker`] | connected clients, subscription index, fan-out |
 //! | [`session`] | connections, kept consistent with the replicated sessions |
 //! | [`delivery`] | what each client receives next |
+//! | [`views`] | the indexes of views, their queries and feeds |
 //! | [`service`] | the API that MQTT and HTTP use |
 //! | `request` | JSON requests and answers that both transports use |
 //! | [`backup`] | the state at one revision as a file |
@@ -45,6 +46,7 @@ pub mod delivery;
 pub mod fatal;
 pub mod gather;
 pub mod http;
+mod leases;
 mod log_limit;
 pub mod logging;
 pub mod metrics;
@@ -64,3 +66,4 @@ pub mod simulation;
 pub mod status;
 pub mod storage;
 pub mod trace;
+pub mod views;

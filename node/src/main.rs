@@ -17,13 +17,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_core::state::TombstoneBounds;
+use banyan_function::ChildProcesses;
 use banyan_node::components::{Components, SystemClock, SystemRandom};
 use banyan_node::net::Tcp;
 use banyan_node::playground::{self, STOP_WHEN_STDIN_CLOSES};
 use banyan_node::settings::data_dir::DataDir;
 use banyan_node::settings::{self, flags};
 use banyan_node::storage::disk::SystemDisk;
-use banyan_node::storage::lsm::LsmStores;
+use banyan_node::storage::lsm::{LsmIndexStores, LsmStores};
 use banyan_node::{logging, server};
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, value_parser};
 use tokio::signal::unix::{SignalKind, signal};
@@ -41,6 +42,12 @@ const LAST_TASKS_TIMEOUT: Duration = Duration::from_secs(1);
 const USAGE: u8 = 2;
 
 fn main() -> ExitCode {
+    if std::env::args_os()
+        .nth(1)
+        .is_some_and(|word| word == banyan_function::SUBCOMMAND)
+    {
+        return banyan_function::serve();
+    }
     let matches = command().get_matches(); // ends with 2 on wrong usage, with 0 after --help and --version
     let result = match matches.subcommand() {
         Some(("playground", arguments)) => run_playground(arguments),
@@ -152,6 +159,8 @@ fn run_node(matches: &ArgMatches) -> Result<(), Failure> {
         net: Arc::new(Tcp),
         disk: Arc::new(SystemDisk),
         stores: Arc::new(LsmStores),
+        indexes: Arc::new(LsmIndexStores::default()),
+        functions: Arc::new(ChildProcesses::of_this_program()),
         tombstone_bounds: TombstoneBounds::default(),
     };
 

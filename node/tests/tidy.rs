@@ -113,6 +113,16 @@ const RULES: &[Rule] = &[
         why: "the origin uses only consensus",
     },
     Rule {
+        folder: "views/index/src",
+        forbidden: &["Instant", "SystemTime", "HashMap", "HashSet", "std::fs"],
+        why: "indexes are deterministic and do no I/O of their own",
+    },
+    Rule {
+        folder: "node/src/views",
+        forbidden: &["crate::http", "crate::mqtt", "crate::server", "crate::service"],
+        why: "the service calls views, never the reverse",
+    },
+    Rule {
         folder: "node/src/service",
         forbidden: &["crate::http", "crate::mqtt", "crate::server", "crate::storage"],
         why: "transports call the service, never the reverse",

@@ -190,6 +190,19 @@ fn operations() -> Vec<Operation> {
             defaults,
         }));
     }
+    let define = ViewChange::Put {
+        text: "{}".into(),
+        has_function: true,
+    };
+    operations.extend(
+        [define, ViewChange::Delete, ViewChange::Activate(1), ViewChange::Fail(2)].map(|change| {
+            Operation::ChangeView(ChangeView {
+                name: "hot".into(),
+                condition: Condition::Revision(7),
+                change,
+            })
+        }),
+    );
     operations.extend(security_changes().map(|change| {
         let condition = Condition::Revision(7);
         Operation::Security(Box::new(ChangeSecurity { condition, change }))
@@ -580,7 +593,8 @@ fn an_operation_requires_its_kind_of_sender() {
             | Operation::CaughtUp(_)
             | Operation::Kick(_)
             | Operation::Security(_)
-            | Operation::SetDefaults(_) => (false, false),
+            | Operation::SetDefaults(_)
+            | Operation::ChangeView(_) => (false, false),
             Operation::DeleteFilter(_) => (true, false),
             _ => (true, true),
         };

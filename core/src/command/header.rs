@@ -42,6 +42,37 @@ impl Condition {
             (Self::Revision(_) | Self::Present, None) | (Self::Absent, Some(_)) => false,
         }
     }
+
+    /// Appends the form for commands without a header: a code, and the revision if there is one.
+    pub(super) fn encode(self, out: &mut Vec<u8>) {
+        out.push(self.code());
+        if let Self::Revision(revision) = self {
+            out.extend(revision.to_be_bytes());
+        }
+    }
+
+    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        Self::of_code(reader.u8()?, reader)
+    }
+
+    const fn code(self) -> u8 {
+        match self {
+            Self::None => 0,
+            Self::Revision(_) => 1,
+            Self::Absent => 2,
+            Self::Present => 3,
+        }
+    }
+
+    fn of_code(code: u8, reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        match code {
+            0 => Ok(Self::None),
+            1 => reader.u64().map(Self::Revision),
+            2 => Ok(Self::Absent),
+            3 => Ok(Self::Present),
+            other => Err(DecodeError::Flags(other)),
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -58,13 +89,7 @@ impl Header {
     /// If the QoS is above 2.
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         assert!(self.qos <= 2, "QoS {} is not 0, 1 or 2", self.qos);
-        let condition = match self.condition {
-            Condition::None => 0,
-            Condition::Revision(_) => 1,
-            Condition::Absent => 2,
-            Condition::Present => 3,
-        };
-        let mut flags = condition << CONDITION_SHIFT | self.qos << QOS_SHIFT;
+        let mut flags = self.condition.code() << CONDITION_SHIFT | self.qos << QOS_SHIFT;
         if self.timestamp_us.is_some() {
             flags |= TIMESTAMP;
         }
@@ -99,12 +124,7 @@ impl Header {
             None
         };
         let expiry_s = if flags & EXPIRY != 0 { Some(reader.u32()?) } else { None };
-        let condition = match flags >> CONDITION_SHIFT & TWO_BITS {
-            0 => Condition::None,
-            1 => Condition::Revision(reader.u64()?),
-            2 => Condition::Absent,
-            _ => Condition::Present,
-        };
+        let condition = Condition::of_code(flags >> CONDITION_SHIFT & TWO_BITS, reader)?;
         Ok(Self {
             timestamp_us,
             expiry_s,

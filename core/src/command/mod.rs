@@ -18,7 +18,7 @@
 //!                                                        1 Put, 2 Delete, 3 DeleteFilter, 4 Event, 5 Connect, 6 Disconnect,
 //!                                                        7 Subscribe, 8 Unsubscribe, 9 Release, 10 Progress, 11 CaughtUp,
 //!                                                        12 Kick, 13 Security, 14 Blind, 15 DeleteUnchanged,
-//!                                                        16 Transaction, 17 SetDefaults
+//!                                                        16 Transaction, 17 SetDefaults, 18 ChangeView
 //! key        0x21 u8 | id u128 | request u128
 //! sender     0x20 u8 | fence u64 | packet_id u16         packet_id 0: none
 //!
@@ -60,6 +60,8 @@
 //!            3 List: flags u8: bit 0 descending, bit 1 after | limit u32 | topic if bit 1 | count u16 | filter*
 //!            4 Patch: header as of an Event | topic | publisher | bytes_max u32 | length u32 | JSON
 //! SetDefaults  topic | flags u8: bit 0 sets | expiry_s u32 if bit 0, 0: none
+//! ChangeView name | condition as of Security | kind u8 | body
+//!            1 Put: has a function u8 | length u32 | text     2 Delete     3 Activate, 4 Fail: revision of the definition u64
 //! Security   condition u8: 0 none, 1 revision, 2 absent, 3 present | revision u64 if 1 | kind u8 | body
 //!            1 SetMode: mode u8          2 PutUser: name | keeps password u8 | user     3 SetPassword: name | password
 //!            4 DeleteUser: name          5 PutRole: name | rule*                        6 DeleteRole: name
@@ -77,6 +79,7 @@
 //! ```
 
 mod batch;
+mod catalog;
 mod connection;
 mod defaults;
 mod entry;
@@ -94,6 +97,7 @@ pub(crate) mod wire;
 mod write;
 
 pub use batch::{Batch, BatchBuilder, BatchId, Commands};
+pub use catalog::{ChangeView, ViewChange};
 pub use connection::{Connect, Disconnect, Kick};
 pub use defaults::{Defaults, SetDefaults};
 pub use entry::{Entry, EntryBuilder, Item, Items};

@@ -2,10 +2,10 @@
 
 use super::wire::FieldReader;
 use super::{
-    CaughtUp, ChangeSecurity, Connect, DecodeError, Delete, DeleteFilter, Disconnect, Event, Kick, Progress, Put,
-    Release, SetDefaults, Subscribe, Transaction, Unsubscribe,
+    CaughtUp, ChangeSecurity, ChangeView, Connect, DecodeError, Delete, DeleteFilter, Disconnect, Event, Kick,
+    Progress, Put, Release, SetDefaults, Subscribe, Transaction, Unsubscribe,
 };
-use crate::feature::{DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_SECURITY, HAS_TRANSACTIONS};
+use crate::feature::{DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_SECURITY, HAS_TRANSACTIONS, HAS_VIEWS};
 
 const PUT: u8 = 1;
 const DELETE: u8 = 2;
@@ -24,6 +24,7 @@ const BLIND: u8 = 14;
 const DELETE_UNCHANGED: u8 = 15;
 const TRANSACTION: u8 = 16;
 const SET_DEFAULTS: u8 = 17;
+const CHANGE_VIEW: u8 = 18;
 
 /// One request of a client, or of a node on behalf of its clients. Each operation has its own outcome: a batch is not
 /// atomic.
@@ -63,6 +64,8 @@ pub enum Operation {
     Transaction(Box<Transaction>),
     /// Set the defaults of a subtree.
     SetDefaults(SetDefaults),
+    /// Define, replace or remove a view.
+    ChangeView(ChangeView),
 }
 
 impl Operation {
@@ -82,6 +85,7 @@ impl Operation {
             Self::Security(_) => HAS_SECURITY,
             Self::Blind(operation) => HAS_SECURITY.max(operation.feature_level()),
             Self::Transaction(_) | Self::SetDefaults(_) => HAS_TRANSACTIONS,
+            Self::ChangeView(_) => HAS_VIEWS,
             Self::DeleteFilter(delete) if delete.unchanged_since.is_some() => HAS_TRANSACTIONS,
             Self::DeleteFilter(_)
             | Self::Disconnect(_)
@@ -120,7 +124,8 @@ impl Operation {
             | Self::Security(_)
             | Self::Blind(_)
             | Self::Transaction(_)
-            | Self::SetDefaults(_) => {}
+            | Self::SetDefaults(_)
+            | Self::ChangeView(_) => {}
         }
     }
 
@@ -168,6 +173,7 @@ impl Operation {
             Self::Blind(operation) => operation.encode(out),
             Self::Transaction(transaction) => transaction.encode(out),
             Self::SetDefaults(set) => set.encode(out),
+            Self::ChangeView(change) => change.encode(out),
         }
     }
 
@@ -190,6 +196,7 @@ impl Operation {
             Self::Blind(_) => BLIND,
             Self::Transaction(_) => TRANSACTION,
             Self::SetDefaults(_) => SET_DEFAULTS,
+            Self::ChangeView(_) => CHANGE_VIEW,
         }
     }
 
@@ -210,6 +217,7 @@ impl Operation {
             DELETE_UNCHANGED => DeleteFilter::decode(Some(reader.u64()?), &mut reader).map(Self::DeleteFilter),
             TRANSACTION => Transaction::decode(&mut reader).map(Self::from),
             SET_DEFAULTS => SetDefaults::decode(&mut reader).map(Self::SetDefaults),
+            CHANGE_VIEW => ChangeView::decode(&mut reader).map(Self::ChangeView),
             EVENT => Event::decode(&mut reader).map(Self::Event),
             CONNECT => Connect::decode(&mut reader).map(Self::Connect),
             DISCONNECT => Disconnect::decode(&mut reader).map(Self::Disconnect),
@@ -242,7 +250,7 @@ macro_rules! from_operations {
     };
 }
 
-from_operations!(Put Delete DeleteFilter Event Connect Disconnect Subscribe Unsubscribe Release Progress CaughtUp Kick SetDefaults);
+from_operations!(Put Delete DeleteFilter Event Connect Disconnect Subscribe Unsubscribe Release Progress CaughtUp Kick SetDefaults ChangeView);
 
 impl From<Transaction> for Operation {
     fn from(transaction: Transaction) -> Self {

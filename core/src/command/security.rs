@@ -131,14 +131,7 @@ impl ChangeSecurity {
     }
 
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
-        let (condition, revision) = match self.condition {
-            Condition::None => (0, None),
-            Condition::Revision(revision) => (1, Some(revision)),
-            Condition::Absent => (2, None),
-            Condition::Present => (3, None),
-        };
-        out.push(condition);
-        out.extend(revision.into_iter().flat_map(u64::to_be_bytes));
+        self.condition.encode(out);
         match &self.change {
             SecurityChange::SetMode(mode) => out.extend_from_slice(&[SET_MODE, *mode as u8]),
             SecurityChange::PutUser {
@@ -184,13 +177,7 @@ impl ChangeSecurity {
     }
 
     pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        let condition = match reader.u8()? {
-            0 => Condition::None,
-            1 => Condition::Revision(reader.u64()?),
-            2 => Condition::Absent,
-            3 => Condition::Present,
-            other => return Err(DecodeError::Flags(other)),
-        };
+        let condition = Condition::decode(reader)?;
         let change = match reader.u8()? {
             SET_MODE => SecurityChange::SetMode(reader.mode()?),
             PUT_USER => SecurityChange::PutUser {

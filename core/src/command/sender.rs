@@ -167,7 +167,8 @@ const fn is_allowed(sender: Option<Sender>, operation: &Operation) -> bool {
         | Operation::CaughtUp(_)
         | Operation::Kick(_)
         | Operation::Security(_)
-        | Operation::SetDefaults(_) => fence.is_none(),
+        | Operation::SetDefaults(_)
+        | Operation::ChangeView(_) => fence.is_none(),
         Operation::Disconnect(_)
         | Operation::Subscribe(_)
         | Operation::Unsubscribe(_)

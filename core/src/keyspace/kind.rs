@@ -14,6 +14,8 @@ pub enum KeyKind {
     Security = 0x09,
     /// The defaults of a subtree.
     Defaults = 0x0A,
+    /// The definitions of a view.
+    Catalog = 0x0B,
     /// A topic's record.
     Topic = 0x10,
     /// The remains of a deleted topic.
@@ -40,12 +42,13 @@ pub enum KeyKind {
 
 impl KeyKind {
     /// Every kind, in key order.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 17] = [
         Self::Meta,
         Self::Origin,
         Self::Member,
         Self::Security,
         Self::Defaults,
+        Self::Catalog,
         Self::Topic,
         Self::Tombstone,
         Self::Change,

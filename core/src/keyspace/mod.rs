@@ -9,6 +9,7 @@
 //! | 0x08 Member | 0x01, node id (u64); 0x02, hash of a token | [`MemberRow`](member::MemberRow); [`TokenRow`](member::TokenRow) | forever, once the node has a goal; until the token has expired and another one is created | [`member`] |
 //! | 0x09 Security | 0x01; 0x02, user; 0x03, role; 0x04, token | [`SecurityRow`](security::SecurityRow) | once something was changed; the user, role or token exists | [`security`] |
 //! | 0x0A Defaults | stored topic | [`crate::command::Defaults`] | they are set | [`defaults`] |
+//! | 0x0B Catalog | name of a view | [`DefinedView`](catalog::DefinedView) | the view is defined | [`catalog`] |
 //! | 0x10 Topic | stored topic | [`TopicRecord`] | the topic holds a value | [`topic`], [`record`] |
 //! | 0x11 Tombstone | stored topic | [`Tombstone`] | the topic was deleted recently | [`tombstone`] |
 //! | 0x12 Change | revision (u64), ordinal (u32) | stored topic | the topic has a record or a tombstone | [`change`] |
@@ -25,6 +26,7 @@
 //! prefix and range; [`plan`] determines the rows that a filter must visit.
 
 mod buffer;
+pub mod catalog;
 pub mod change;
 pub mod defaults;
 pub mod expiry;

@@ -75,7 +75,7 @@ impl Rights {
                 Ok(Sight::Full)
             }
             Operation::Transaction(transaction) => self.judge_transaction(transaction),
-            Operation::SetDefaults(_) => self.require(ClusterRight::Admin),
+            Operation::SetDefaults(_) | Operation::ChangeView(_) => self.require(ClusterRight::Admin),
             Operation::Kick(_) => self.require(ClusterRight::Operate),
             Operation::Security(change) => match change.is_about(user) {
                 true => Ok(Sight::Full),

@@ -212,6 +212,7 @@ impl State {
                 Operation::Kick(kick) => self.kick(&kick, applied),
                 Operation::Security(change) => Ok(self.change_security(&change)),
                 Operation::SetDefaults(set) => Ok(self.set_defaults(set)),
+                Operation::ChangeView(change) => Ok(self.change_view(change)),
                 write => self.write(write, applied),
             };
         };

@@ -108,6 +108,7 @@ impl State {
             members: Arc::default(),
             directory: Arc::default(),
             defaults: super::defaults::read(&*view)?,
+            catalog: super::catalog::read(&*view)?,
             receipts: super::receipt::read_totals(&*view)?,
             membership,
             changed: Changed::default(),

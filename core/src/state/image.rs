@@ -3,7 +3,7 @@
 //!
 //! | kinds | in the image | why |
 //! |---|---|---|
-//! | Origin, Security, Defaults, Topic, Tombstone, Session, Subscription, Will, Group, Message, Receipt | yes | the digest includes them |
+//! | Origin, Security, Defaults, Catalog, Topic, Tombstone, Session, Subscription, Will, Group, Message, Receipt | yes | the digest includes them |
 //! | Change, Expiry, TombstoneAge | no | [`push_indexed`] creates them from topics and tombstones |
 //! | Member | yes, but not in a new data directory | the digest includes it; the desired membership belongs to one cluster |
 //! | Meta | no | the position is stored separately; the membership belongs to one cluster |
@@ -15,6 +15,7 @@ use bytes::Bytes;
 
 use super::digest::RowSum;
 use super::{Digest, StateView};
+use crate::keyspace::catalog::DefinedView;
 use crate::keyspace::change::change_key;
 use crate::keyspace::defaults::parse_defaults;
 use crate::keyspace::expiry::expiry_key;
@@ -34,7 +35,7 @@ enum Part {
     /// The incarnation and sequence of each node's batches.
     Origins,
     /// Sessions with their subscriptions and wills, groups and stored messages; users, roles and tokens; defaults;
-    /// receipts.
+    /// views; receipts.
     Sessions,
     /// The desired membership of the cluster.
     Members,
@@ -55,6 +56,7 @@ const fn part_of(kind: KeyKind) -> Part {
         | KeyKind::Group
         | KeyKind::Message
         | KeyKind::Defaults
+        | KeyKind::Catalog
         | KeyKind::Receipt => Part::Sessions,
         KeyKind::Meta | KeyKind::Change | KeyKind::Expiry | KeyKind::TombstoneAge => Part::Left,
     }
@@ -200,6 +202,7 @@ impl ImageSum {
             },
             KeyKind::Security => drop(SecurityRow::parse(key, value)?),
             KeyKind::Defaults => drop(parse_defaults(key, value)?),
+            KeyKind::Catalog => drop(DefinedView::parse(key, value)?),
             KeyKind::Session => self.session_count += 1,
             KeyKind::Message => self.message_count += 1,
             _ => {}

@@ -19,6 +19,7 @@
 //! | `transaction` | tests, and several reads and writes at one revision |
 //! | `receipt` | the stored outcomes of commands with an idempotency key |
 //! | `defaults` | expiry for a subtree |
+//! | `catalog` | the definitions of views |
 //! | `winner` | the newest timestamp wins: the exact rule |
 //! | `expire` | the leader's housekeeping: expired values and old tombstones |
 //! | `rows` | a topic's row with its indexes, counts and digest |
@@ -76,6 +77,7 @@
 //! 17. A command whose key has a receipt changes nothing, and gets the stored outcome.
 
 mod apply;
+mod catalog;
 mod checkpoint;
 mod defaults;
 mod digest;
@@ -125,6 +127,7 @@ use bytes::Bytes;
 
 use crate::feature::FeatureLevel;
 use crate::keyspace::OriginRow;
+use crate::keyspace::catalog::Catalog;
 use crate::keyspace::meta::Position;
 use crate::keyspace::receipt::ReceiptTotals;
 use crate::security::Directory;
@@ -149,7 +152,7 @@ pub use security::SecurityRefusal;
 pub use transaction::{PatchError, StepResult, Transacted};
 pub use trim::Retention;
 pub use view::{ChangeRow, StateView};
-pub use waiting::{Waiting, WaitingRow};
+pub use waiting::{MatchingChanges, Waiting, WaitingRow};
 
 /// The replicated state of one node: a store, the changes since its last checkpoint, and the positions of both.
 ///
@@ -167,6 +170,8 @@ pub struct State {
     directory: Arc<Directory>,
     /// Written like `members`.
     defaults: defaults::DefaultsByTopic,
+    /// Written like `members`.
+    catalog: Arc<Catalog>,
     /// Written like `members`.
     receipts: ReceiptTotals,
     /// Bytes of stored values that transactions of the current entry have read.

@@ -12,7 +12,8 @@ use crate::topic::TopicName;
 /// The outcome of an operation. It is the same on every node.
 ///
 /// Only `Applied`, `Deleted`, `DeletedMany` of at least one topic and `Published`, alone or within `Transacted`, are visible
-/// to subscribers; all others change no topic. The end of a session may also publish its will.
+/// to subscribers; all others change no topic. The end of a session may also publish its will. Changes of views have the
+/// outcomes of writes and deletes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
     /// The write was applied: the topic holds the value.
@@ -94,6 +95,8 @@ pub enum Outcome {
     },
     /// No further subtree can have defaults.
     TooManyDefaults,
+    /// No further view, or none with a function, can be defined.
+    TooManyViews,
     /// The client is connected.
     Connected {
         /// The fence that all commands of the connection must contain.

@@ -172,14 +172,11 @@ pub(super) struct RecentRows {
 impl RecentRows {
     /// The rows from `position` (revision, ordinal) on.
     pub(super) fn starting_at(&self, position: (u64, u32)) -> impl Iterator<Item = &PositionRow> {
-        let behind = |rows: &Rows| match rows.binary_search_by_key(&position, PositionRow::position) {
-            Ok(at) | Err(at) => at,
-        };
-        let (frozen_at, active_at) = (behind(&self.frozen), behind(&self.active));
-        self.frozen
-            .iter()
-            .skip(frozen_at)
-            .chain(self.active.iter().skip(active_at))
+        [&self.frozen, &self.active].into_iter().flat_map(move |rows| {
+            let (Ok(first) | Err(first)) = rows.binary_search_by_key(&position, PositionRow::position);
+            // By index: skipping in an iterator visits every earlier row.
+            (first..rows.len()).map(move |at| &rows[at])
+        })
     }
 
     /// The stored topic of the row at `position`.

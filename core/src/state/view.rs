@@ -12,6 +12,7 @@ use super::group::Groups;
 use super::recent::RecentRows;
 use super::waiting::damaged;
 use super::{AppliedId, Digest, Members, Session, State};
+use crate::keyspace::catalog::Catalog;
 use crate::keyspace::meta::Position;
 use crate::keyspace::origin::origin_key;
 use crate::keyspace::scan::{Scan, Selection};
@@ -58,6 +59,7 @@ pub struct StateView {
     pub(super) members: Arc<Members>,
     pub(super) directory: Arc<Directory>,
     pub(super) defaults: super::defaults::DefaultsByTopic,
+    pub(super) catalog: Arc<Catalog>,
     pub(super) membership: Option<Bytes>,
     pub(super) sessions: OrdMap<Bytes, Arc<Session>>,
     pub(super) groups: Groups,
@@ -78,6 +80,17 @@ pub struct ChangeRow {
     pub record: Option<TopicRecord>,
     /// The tombstone, if the latest change was a deletion.
     pub tombstone: Option<Tombstone>,
+}
+
+impl ChangeRow {
+    /// Revision and ordinal.
+    #[must_use]
+    pub const fn position(&self) -> MessagePosition {
+        MessagePosition {
+            revision: self.revision,
+            ordinal: self.ordinal,
+        }
+    }
 }
 
 impl State {
@@ -120,6 +133,7 @@ impl State {
             members: Arc::clone(self.members()),
             directory: Arc::clone(self.directory()),
             defaults: self.defaults.clone(),
+            catalog: Arc::clone(&self.catalog),
             membership: self.membership.clone(),
             sessions: self.sessions.by_client(),
             connection_count: self.sessions.connection_count(),
@@ -133,11 +147,12 @@ impl State {
 /// Kinds of rows in the digest of topics, in addition to origins.
 const OF_TOPICS: [KeyKind; 2] = [KeyKind::Topic, KeyKind::Tombstone];
 
-/// Kinds of rows in the digest of sessions, which also covers the desired members, accounts, defaults and receipts.
-const OF_SESSIONS: [KeyKind; 9] = [
+/// Kinds of rows in the digest of sessions, which also covers the desired members, accounts, defaults, views and receipts.
+const OF_SESSIONS: [KeyKind; 10] = [
     KeyKind::Member,
     KeyKind::Security,
     KeyKind::Defaults,
+    KeyKind::Catalog,
     KeyKind::Session,
     KeyKind::Subscription,
     KeyKind::Will,

@@ -23,7 +23,7 @@ use crate::keyspace::topic::{stored_topic, topic_of_stored};
 use crate::keyspace::{KeyKind, Message, MessageContent, MessagePosition, Tombstone, TopicRecord, topic_key};
 use crate::metadata::Metadata;
 use crate::store::{Direction, LayeredView, ReadView, StoreError};
-use crate::topic::TopicName;
+use crate::topic::{TopicFilter, TopicName};
 
 /// A chunk of waiting messages.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -45,6 +45,18 @@ pub struct WaitingRow {
     /// tombstones were compacted.
     pub is_latest: bool,
 }
+
+/// A chunk of the latest changes of the topics that match a filter.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct MatchingChanges {
+    /// Oldest first; may be empty although more follow.
+    pub rows: Vec<ChangeRow>,
+    /// Position to continue after; `None` at the end of the state.
+    pub next: Option<MessagePosition>,
+}
+
+/// Most positions that one chunk of [`MatchingChanges`] examines.
+const EXAMINED_POSITIONS_MAX: usize = 8_192;
 
 /// Returns the current value of a key.
 type Get<'a> = &'a dyn Fn(&[u8]) -> Result<Option<Bytes>, StoreError>;
@@ -353,6 +365,44 @@ impl From<ChangeRow> for WaitingRow {
 }
 
 impl StateView {
+    /// As [`changes_after`](Self::changes_after), for the topics of `filter`, with bounded effort. The records of other topics are not
+    /// read.
+    ///
+    /// # Errors
+    /// The store could not be read, or is damaged.
+    pub fn changes_of(
+        &self,
+        filter: &TopicFilter,
+        after: MessagePosition,
+        rows_max: usize,
+        bytes_max: usize,
+    ) -> Result<MatchingChanges, StoreError> {
+        self.positions(|reader| {
+            let (mut rows, mut bytes) = (Vec::new(), 0);
+            for (examined, row) in after
+                .next()
+                .into_iter()
+                .flat_map(|first| reader.index_from(first))
+                .enumerate()
+            {
+                let (position, stored) = row?;
+                if topic_of_stored(&stored).is_none_or(|topic| filter.matches(&topic))
+                    && let Some(row) = reader.change_row(position, &stored)?
+                {
+                    bytes += row.record.as_ref().map_or(0, |record| record.as_bytes().len());
+                    rows.push(row);
+                }
+                if rows.len() >= rows_max || bytes >= bytes_max || examined >= EXAMINED_POSITIONS_MAX {
+                    return Ok(MatchingChanges {
+                        rows,
+                        next: Some(position),
+                    });
+                }
+            }
+            Ok(MatchingChanges { rows, next: None })
+        })
+    }
+
     /// All messages after `position`, of all topics, oldest first, for sessions that were disconnected. The caller
     /// matches them with each session's subscriptions. Reads up to `rows_max` rows and about `bytes_max` bytes, but at
     /// least one row; `rows` may be empty although more messages follow.

@@ -1,7 +1,7 @@
 //! The kinds of alarms, with their meaning and remedy.
 
 use super::kind::AlarmKind::{
-    ClockSkew, DiskSlow, DiskSpace, Divergence, InsecurePeers, Lagging, NetworkSlow, NoQuorum, Unreachable,
+    ClockSkew, DiskSlow, DiskSpace, Divergence, InsecurePeers, Lagging, NetworkSlow, NoQuorum, Unreachable, ViewBehind,
     WritesRefused,
 };
 
@@ -28,11 +28,13 @@ pub enum AlarmKind {
     Unreachable,
     /// The cluster has rules for clients, and a node accepts any other node.
     InsecurePeers,
+    /// The index of a view does not follow the writes.
+    ViewBehind,
 }
 
 impl AlarmKind {
     /// Every kind.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         NoQuorum,
         WritesRefused,
         Divergence,
@@ -43,6 +45,7 @@ impl AlarmKind {
         Lagging,
         Unreachable,
         InsecurePeers,
+        ViewBehind,
     ];
 
     /// Its stable name.
@@ -59,6 +62,7 @@ impl AlarmKind {
             Lagging => "lagging",
             Unreachable => "unreachable",
             InsecurePeers => "insecure-peers",
+            ViewBehind => "view-behind",
         }
     }
 
@@ -109,6 +113,10 @@ impl AlarmKind {
                 "The cluster has users and rules, but the node accepts other nodes without certificates: any program \
                  that reaches its peer port can read and write everything."
             }
+            ViewBehind => {
+                "The node's index of a view is more than 10 s behind the writes, is paused, or was stopped: queries \
+                 wait, go to other members, or fail. Writes are not affected."
+            }
         }
     }
 
@@ -155,6 +163,10 @@ impl AlarmKind {
             InsecurePeers => {
                 "Set peer_certificate, peer_key and peer_ca on all nodes instead of insecure_peers (docs/listeners.md, \
                  Between nodes). Until then only the nodes should reach this port."
+            }
+            ViewBehind => {
+                "See banyanctl view show NAME. Narrow the filter, simplify the function, or give the node more CPU \
+                 or disk space; the alarm then clears by itself."
             }
         }
     }

@@ -222,7 +222,7 @@ impl Alarms {
     }
 
     /// Raises, updates or clears an alarm.
-    fn set(&self, kind: AlarmKind, node_id: u64, detail: Option<String>) {
+    pub(crate) fn set(&self, kind: AlarmKind, node_id: u64, detail: Option<String>) {
         let now_us = self.0.clock.now_us();
         if self.0.board.lock().set(kind, node_id, detail, now_us) {
             self.0.changes.send_modify(|count| *count += 1);

@@ -11,9 +11,12 @@ use bytes::Bytes;
 use super::{Broker, Delivery, DeliveryOptions, Message, Outbox};
 
 impl Broker {
-    /// Sets the value of the status topic `topic`, and notifies subscribers if it has changed.
+    /// Sets the value of the status topic `topic`, and notifies subscribers if it has changed. An empty value removes it.
     pub fn publish_status(&self, topic: &TopicName, payload: Bytes) {
-        let former = self.status.lock().insert(topic.clone(), payload.clone());
+        let former = match payload.is_empty() {
+            true => self.status.lock().remove(topic),
+            false => self.status.lock().insert(topic.clone(), payload.clone()),
+        };
         if former.as_ref() != Some(&payload) {
             self.dispatch_event(event(topic, payload), 0);
         }

@@ -45,6 +45,8 @@ impl DataDir {
             net: Arc::new(Tcp),
             disk: Arc::new(disk),
             stores: Arc::new(LsmStores),
+            indexes: Arc::new(crate::storage::lsm::LsmIndexStores::default()),
+            functions: Arc::new(banyan_function::InPlace),
             tombstone_bounds: TombstoneBounds::default(),
         };
         let settings = LogSettings {

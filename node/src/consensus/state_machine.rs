@@ -10,6 +10,7 @@ use std::sync::{Arc, OnceLock};
 
 use banyan_core::command::Entry;
 use banyan_core::feature::{FeatureLevel, UnknownLevel};
+use banyan_core::keyspace::catalog::Catalog;
 use banyan_core::planted;
 use banyan_core::security::Directory;
 use banyan_core::state::{
@@ -95,6 +96,8 @@ pub struct SharedState {
     pub(super) directory: watch::Sender<Arc<Directory>>,
     /// Its [`Directory::enforced_revision`], readable without a lock by every delivery.
     pub(super) enforced_revision: Arc<AtomicU64>,
+    /// The definitions of views in the state.
+    pub(super) catalog: watch::Sender<Arc<Catalog>>,
     /// The highest feature level that this node supports.
     pub(super) feature_level_max: FeatureLevel,
     /// Wakes the checkpoint task: the active layer has reached its target size.
@@ -114,6 +117,12 @@ pub(super) struct CurrentSnapshot {
     pub(super) view: Arc<dyn banyan_core::store::ReadView>,
 }
 
+fn publish_if_replaced<T>(published: &watch::Sender<Arc<T>>, latest: &Arc<T>) {
+    if !Arc::ptr_eq(&published.borrow(), latest) {
+        published.send_replace(Arc::clone(latest));
+    }
+}
+
 impl SharedState {
     /// Wraps an opened state.
     #[must_use]
@@ -128,6 +137,7 @@ impl SharedState {
         let shared = Self {
             feature_level: watch::Sender::new(state.feature_level()),
             directory: watch::Sender::new(Arc::clone(state.directory())),
+            catalog: watch::Sender::new(Arc::clone(state.catalog())),
             enforced_revision: Arc::new(AtomicU64::new(state.directory().enforced_revision())),
             feature_level_max,
             applied: watch::Sender::new(applied_of(&state)),
@@ -182,15 +192,10 @@ impl SharedState {
         io::Error::other(unknown.to_string())
     }
 
-    /// Publishes users, roles and tokens, before anything that follows them in the log.
-    fn follow_directory(&self, state: &State) {
-        self.directory.send_if_modified(|former| {
-            let is_changed = !Arc::ptr_eq(former, state.directory());
-            if is_changed {
-                *former = Arc::clone(state.directory());
-            }
-            is_changed
-        });
+    /// Publishes users, roles, tokens and views, before anything that follows them in the log.
+    fn publish_definitions(&self, state: &State) {
+        publish_if_replaced(&self.catalog, state.catalog());
+        publish_if_replaced(&self.directory, state.directory());
         // Afterwards: a reader of the new revision finds the new rules.
         let revision = state.directory().enforced_revision();
         self.enforced_revision.store(revision, Ordering::Release);
@@ -272,7 +277,7 @@ impl SharedState {
         let begun = Instant::now();
         let entry = &planted::altered(state, entry);
         let result = state.apply(id, entry);
-        self.follow_directory(state);
+        self.publish_definitions(state);
         self.record_digest(state, id);
         self.counts.apply.record(begun.elapsed());
         self.has_groups.store(state.has_groups(), Ordering::Relaxed);
@@ -464,7 +469,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         });
         let mut state = installed.await?;
         self.shared.follow_level(state.feature_level())?;
-        self.shared.follow_directory(&state);
+        self.shared.publish_definitions(&state);
         if state.applied().map(log_id_of) != meta.last_log_id {
             return Err(self
                 .shared

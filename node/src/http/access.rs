@@ -17,7 +17,7 @@ use banyan_core::topic::{TopicFilter, TopicName};
 
 use super::problem::{Answer, Failure};
 use super::query::Query;
-use super::{Http, changes, cors};
+use super::{Http, changes, cors, views};
 use crate::net::Peer;
 pub(super) use crate::request::failure::sentence;
 use crate::request::{Requester, transaction};
@@ -197,13 +197,15 @@ pub(super) async fn authorize(State((http, needs)): State<(Http, Needs)>, mut re
 fn token_in_url(request: &Request) -> Result<Option<String>, Failure> {
     let has_token = |query: &str| query.split('&').any(|pair| pair.starts_with("access_token="));
     let uri = request.uri();
-    if uri.path() != changes::PATH
-        || request.headers().contains_key(AUTHORIZATION)
-        || !uri.query().is_some_and(has_token)
-    {
+    let parameters = match uri.path() {
+        changes::PATH => changes::PARAMETERS,
+        path if views::is_feed(path) => views::FEED_PARAMETERS,
+        _ => return Ok(None),
+    };
+    if request.headers().contains_key(AUTHORIZATION) || !uri.query().is_some_and(has_token) {
         return Ok(None);
     }
-    let query = Query::parse_with_filters(uri.query(), changes::PARAMETERS)?;
+    let query = Query::parse_with_filters(uri.query(), parameters)?;
     match query.get("feed") {
         Some("eventsource") => Ok(query.get("access_token").map(str::to_owned)),
         _ => Err(Failure::parameter(

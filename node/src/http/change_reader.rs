@@ -8,6 +8,8 @@ use banyan_core::keyspace::MessagePosition;
 use banyan_core::state::{ChangeRow, StateView};
 use banyan_core::store::StoreError;
 use banyan_core::topic::TopicFilter;
+use banyan_document::Condition;
+use banyan_index::meets;
 
 use super::changes::Position;
 use super::render::{self, Shown};
@@ -26,6 +28,8 @@ pub(super) struct ChangeReader {
     /// What it could read when it began.
     readable: Readable,
     shown: Shown,
+    /// Values must meet it; deletions need not.
+    pub(super) condition: Option<Condition>,
     /// Set when it first waits. It remains sufficient, because `readable` only shrinks.
     watch: Option<ChangeWatch>,
     /// Everything up to this position was read.
@@ -46,6 +50,7 @@ impl ChangeReader {
             access,
             readable,
             shown,
+            condition: None,
             watch: None,
             position,
         }
@@ -119,7 +124,7 @@ impl ChangeReader {
         }
         if readable != self.readable {
             self.position.rules = readable.mark();
-            self.readable = readable.clone();
+            self.readable = readable;
         }
         let mut unyielded_rows = 0;
         loop {
@@ -127,17 +132,18 @@ impl ChangeReader {
             if self.message_position() >= MessagePosition::end_of(view.revision) {
                 break;
             }
-            let rows = blocking::read(view.may_block(), || {
-                view.changes_after(self.position.revision, self.position.ordinal, chunk_rows)
+            let rows = blocking::read(view.may_block() || self.condition.is_some(), || {
+                let rows = view.changes_after(self.position.revision, self.position.ordinal, chunk_rows);
+                rows.map(|rows| Vec::from_iter(rows.into_iter().map(|row| (self.selects(&row), row))))
             })?;
             let last = rows.len() < chunk_rows;
-            for row in rows {
+            for (is_selected, row) in rows {
                 if out.len() >= rows_max || bytes >= bytes_max {
                     return Ok(true);
                 }
                 self.position.revision = row.revision;
                 self.position.ordinal = row.ordinal;
-                if readable.contains(&row.topic) {
+                if is_selected {
                     bytes += row.topic.len() + row.record.as_ref().map_or(0, |record| record.as_bytes().len());
                     out.push(self.item(&row));
                 }
@@ -158,6 +164,12 @@ impl ChangeReader {
             };
         }
         Ok(false)
+    }
+
+    fn selects(&self, row: &ChangeRow) -> bool {
+        let tested = self.condition.as_ref().zip(row.record.as_ref());
+        self.readable.contains(&row.topic)
+            && tested.is_none_or(|(condition, record)| meets(condition, &row.topic, record))
     }
 
     fn item(&self, row: &ChangeRow) -> ChangeItem {

@@ -45,6 +45,7 @@ pub(super) const PATH: &str = "/v1/changes";
 pub(super) const PARAMETERS: &[&str] = &[
     "access_token",
     "filter",
+    "where",
     "since",
     "feed",
     "limit",
@@ -95,17 +96,11 @@ impl Position {
 
     /// Parses `since`: a cursor, a plain revision, `0` for everything, or `now`.
     pub(super) fn parse(text: &str, view: &StateView) -> Result<Self, Failure> {
-        let wrong = || {
-            Failure::parameter(
-                "since",
-                "write an unchanged cursor, a revision, 0 for everything, or now.",
-            )
-        };
         if text == "now" {
             return Ok(Self::behind(view.revision));
         }
         let (text, rules) = match text.split_once('~') {
-            Some((text, rules)) => (text, u32::from_str_radix(rules, 16).map_err(|_| wrong())?),
+            Some((text, rules)) => (text, u32::from_str_radix(rules, 16).map_err(|_| invalid_since())?),
             None => (text, 0),
         };
         let mut numbers = text.split('.').map(|part| {
@@ -115,18 +110,18 @@ impl Position {
         let mut fields = [None; 4];
         for field in &mut fields {
             match numbers.next() {
-                Some(number) => *field = Some(number.ok_or_else(wrong)?),
+                Some(number) => *field = Some(number.ok_or_else(invalid_since)?),
                 None => break,
             }
         }
         if numbers.next().is_some() {
-            return Err(wrong());
+            return Err(invalid_since());
         }
         match fields {
             [Some(0), None, ..] => Ok(Self::start(view)),
             [Some(revision), None, ..] => Ok(Self::behind(revision)),
             [Some(0), Some(revision), ordinal, base] => {
-                let ordinal = u32::try_from(ordinal.unwrap_or(u64::from(u32::MAX))).map_err(|_| wrong())?;
+                let ordinal = u32::try_from(ordinal.unwrap_or(u64::from(u32::MAX))).map_err(|_| invalid_since())?;
                 Ok(Self {
                     revision,
                     ordinal,
@@ -134,7 +129,7 @@ impl Position {
                     rules,
                 })
             }
-            _ => Err(wrong()),
+            _ => Err(invalid_since()),
         }
     }
 
@@ -174,8 +169,15 @@ impl std::fmt::Display for Position {
     }
 }
 
+pub(super) fn invalid_since() -> Failure {
+    Failure::parameter(
+        "since",
+        "write an unchanged cursor, a revision, 0 for everything, or now.",
+    )
+}
+
 /// The requested kind of feed.
-enum Kind {
+pub(super) enum Kind {
     Normal,
     LongPoll(Duration),
     Stream(Format),
@@ -184,13 +186,21 @@ enum Kind {
 /// Returns changes as a page or as a stream.
 pub(super) async fn get(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
     let query = Query::parse_with_filters(uri.query(), PARAMETERS)?;
-    let kind = kind(&query)?;
+    serve(&query, |kind, limit| respond(&http, &query, &headers, kind, limit)).await
+}
+
+/// Calls `respond` with the requested kind of feed and its limit.
+pub(super) async fn serve<F: Future<Output = Answer>>(
+    query: &Query,
+    respond: impl FnOnce(Kind, Option<usize>) -> F,
+) -> Answer {
+    let kind = kind(query)?;
     let limit = query.number::<usize>("limit")?;
     if limit == Some(0) || limit.is_some_and(|limit| limit > LIMIT_MAX && !matches!(kind, Kind::Stream(_))) {
         return Err(Failure::parameter("limit", format_args!("write 1 to {LIMIT_MAX}.")));
     }
     let is_event_stream = matches!(kind, Kind::Stream(Format::EventStream));
-    match respond(&http, &query, &headers, kind, limit).await {
+    match respond(kind, limit).await {
         Err(failure) if is_event_stream && failure.is_caused_by_node() => {
             tracing::debug!(?failure, "temporary error, EventSource client will reconnect");
             Ok(feed::connect_again())
@@ -231,7 +241,8 @@ async fn respond(http: &Caller, query: &Query, headers: &HeaderMap, kind: Kind, 
     };
     position.rules = rules;
     let shown = Shown::of(query, query.flag("values", true)?)?;
-    let reader = ChangeReader::new(Arc::clone(&http.access), filters, readable, shown, position);
+    let mut reader = ChangeReader::new(Arc::clone(&http.access), filters, readable, shown, position);
+    reader.condition = query.condition()?;
     let mut response = match kind {
         Kind::Normal => normal(&read, reader, limit).await?,
         Kind::LongPoll(timeout) => {
@@ -296,7 +307,7 @@ fn resume(id: &HeaderValue, query: &Query, read: &Read, rules: u32) -> (Position
 }
 
 /// Reserves one of the feeds that this node may serve at a time.
-fn slot(http: &Http) -> Result<OwnedSemaphorePermit, Failure> {
+pub(super) fn slot(http: &Http) -> Result<OwnedSemaphorePermit, Failure> {
     if http.service.drain().is_draining() {
         let reason = "This node is shutting down and accepts no new feeds. Use another node.";
         return Err(Failure::unavailable(reason));

@@ -21,6 +21,8 @@ pub(super) struct Read {
     pub(super) staleness: Option<Duration>,
     /// The view includes every write acknowledged before the request, so a greater revision belongs to another cluster.
     pub(super) is_linearizable: bool,
+    /// The oldest revision that has the requested consistency, for indexes, which follow the state with a delay.
+    pub(super) revision_min: u64,
 }
 
 impl Read {
@@ -62,6 +64,11 @@ pub(super) async fn read(http: &Http, query: &Query) -> Result<Read, Failure> {
         .flatten();
     let view = http.service.read(consistency).await?;
     Ok(Read {
+        revision_min: match consistency {
+            Consistency::Linearizable => view.revision,
+            Consistency::AtLeast(revision) => revision,
+            Consistency::Local => 0,
+        },
         view,
         staleness,
         is_linearizable: consistency == Consistency::Linearizable,

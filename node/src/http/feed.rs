@@ -20,6 +20,7 @@ use banyan_core::state::StateView;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
+use super::access::Caller;
 use super::change_reader::ChangeReader;
 use super::stream::{self, CHUNK_BYTES, CHUNK_ROWS, Closed, Writer};
 use super::{Http, render};
@@ -53,8 +54,15 @@ pub(super) struct Reset {
     pub(super) id: String,
 }
 
+impl Reset {
+    pub(super) fn event(&self) -> Vec<u8> {
+        // An event without data is not dispatched (HTML standard, §9.2.6).
+        format!("id:{}\nevent: reset\ndata: {{\"reset\":true}}\n\n", self.id).into()
+    }
+}
+
 /// Why a feed ended.
-enum Ended {
+pub(super) enum Ended {
     /// The limit was reached, or the client disconnected.
     Done,
     /// An error; a new request with the last cursor returns the reason.
@@ -68,7 +76,7 @@ impl From<Closed> for Ended {
 }
 
 /// Delay before a browser reconnects. Ends with an empty line, since the next bytes are a separate event.
-const RETRY: &[u8] = b"retry: 1000\n\n";
+pub(super) const RETRY: &[u8] = b"retry: 1000\n\n";
 
 /// An event stream that ends at once: the browser reconnects, possibly to another node.
 pub(super) fn connect_again() -> Response {
@@ -85,13 +93,27 @@ pub(super) fn stream_of(body: Body, format: Format) -> Response {
     response
 }
 
-/// Streams changes until the limit is reached, the client disconnects, or the node drains or stops. Holds `slot` until
-/// then.
-pub(super) fn respond(http: &Http, feed: Feed, reset: Option<Reset>, slot: OwnedSemaphorePermit) -> Response {
-    let format = feed.format;
+/// Streams changes until the limit is reached.
+pub(super) fn respond(http: &Caller, feed: Feed, reset: Option<Reset>, slot: OwnedSemaphorePermit) -> Response {
+    spawn(http, feed.format, slot, |http, writer| async move {
+        feed.run(&http, reset, &writer).await
+    })
+}
+
+/// Streams the output of `run` until it ends, the client disconnects, or the node drains or stops. Holds `slot` until then.
+pub(super) fn spawn<F>(
+    http: &Caller,
+    format: Format,
+    slot: OwnedSemaphorePermit,
+    run: impl FnOnce(Http, Writer) -> F,
+) -> Response
+where
+    F: Future<Output = Result<Infallible, Ended>> + Send + 'static,
+{
     let (writer, body) = stream::body(http.settings.stall_timeout);
-    let http = http.clone();
-    let expired = feed.reader.expired();
+    let expired = http.access.clone().expired();
+    let http = Http::clone(http);
+    let running = run(http.clone(), writer.clone());
     let streaming = http.service.drain().streaming();
     tokio::spawn(async move {
         let ended = tokio::select! {
@@ -100,7 +122,7 @@ pub(super) fn respond(http: &Http, feed: Feed, reset: Option<Reset>, slot: Owned
             () = http.service.drain().begins() => Ended::Done,
             () = writer.closed() => Ended::Done,
             () = expired => Ended::Done,
-            Err(ended) = feed.run(&http, reset, &writer) => ended,
+            Err(ended) = running => ended,
         };
         if let Ended::Broken(reason) = ended {
             writer.abort(reason).await;
@@ -115,10 +137,7 @@ impl Feed {
     async fn run(mut self, http: &Http, reset: Option<Reset>, writer: &Writer) -> Result<Infallible, Ended> {
         if self.format == Format::EventStream {
             let mut head = RETRY.to_vec();
-            if let Some(Reset { id }) = reset {
-                // An event without data is not dispatched (HTML standard, §9.2.6).
-                head.extend_from_slice(format!("id:{id}\nevent: reset\ndata: {{\"reset\":true}}\n\n").as_bytes());
-            }
+            head.extend(reset.iter().flat_map(Reset::event));
             writer.write(head).await?;
         }
         let mut heartbeat_at = Instant::now();
@@ -127,7 +146,13 @@ impl Feed {
             let has_written = self.catch_up(http, writer).await?;
             let is_progress_due = begun >= heartbeat_at || has_written && self.interval.is_some();
             if is_progress_due {
-                write_progress(&self.reader, self.format, writer).await?;
+                write_progress(
+                    self.reader.position.revision,
+                    self.reader.position.to_string(),
+                    self.format,
+                    writer,
+                )
+                .await?;
             }
             if is_progress_due || has_written {
                 heartbeat_at = Instant::now() + http.settings.heartbeat;
@@ -194,10 +219,14 @@ impl Feed {
 }
 
 /// Writes the current cursor of the reader.
-async fn write_progress(reader: &ChangeReader, format: Format, writer: &Writer) -> Result<(), Ended> {
-    let cursor = reader.position.to_string();
+pub(super) async fn write_progress(
+    revision: u64,
+    cursor: String,
+    format: Format,
+    writer: &Writer,
+) -> Result<(), Ended> {
     let progress = Progress {
-        revision: reader.position.revision,
+        revision,
         cursor: cursor.clone(),
         progress: true,
     };
@@ -210,7 +239,7 @@ async fn write_progress(reader: &ChangeReader, format: Format, writer: &Writer) 
 
 impl Format {
     /// Appends one line or event. Changes have no event name, so that `onmessage` sees them.
-    fn write<T: serde::Serialize>(
+    pub(super) fn write<T: serde::Serialize>(
         self,
         cursor: &str,
         event: Option<&str>,

@@ -1,14 +1,5 @@
 //! `GET /v1/topics`: lists topics by filter, by prefix, or from a start to an end; also searches and counts them.
 
-use axum::Json;
-use axum::http::header::{ACCEPT, VARY};
-use axum::http::{HeaderMap, HeaderValue, Uri};
-use axum::response::{IntoResponse, Response};
-use banyan_api::NDJSON;
-use banyan_api::list::{LIMIT_DEFAULT, LIMIT_MAX, ListPage};
-use banyan_core::keyspace::Selection;
-use banyan_core::store::Direction;
-
 use super::access::Caller;
 use super::consistency::{self, Read};
 use super::problem::{Answer, Failure};
@@ -16,6 +7,13 @@ use super::query::Query;
 use super::render::Shown;
 use super::{conditions, gzip, ndjson, render, topics};
 use crate::service::lists::{Cursor, List, Listing, Search};
+use axum::Json;
+use axum::http::header::{ACCEPT, VARY};
+use axum::http::{HeaderMap, HeaderValue, Uri};
+use axum::response::{IntoResponse, Response};
+use banyan_api::NDJSON;
+use banyan_api::list::{LIMIT_DEFAULT, LIMIT_MAX, ListPage};
+use banyan_core::keyspace::Selection;
 
 /// All parameters of this route.
 const PARAMETERS: &[&str] = &[
@@ -27,6 +25,7 @@ const PARAMETERS: &[&str] = &[
     "end",
     "contains",
     "value_contains",
+    "where",
     "limit",
     "cursor",
     "order",
@@ -49,6 +48,7 @@ const LISTING_PARAMETERS: &[&str] = &[
     "values",
     "contains",
     "value_contains",
+    "where",
 ];
 
 /// Returns one topic if `topic` is given, otherwise a list.
@@ -70,7 +70,7 @@ pub(super) async fn get_root(http: Caller, uri: Uri, headers: HeaderMap) -> Answ
     if query.flag("count", false)? {
         refuse(
             &query,
-            &["cursor", "limit", "contains", "value_contains"],
+            &["cursor", "limit", "contains", "value_contains", "where"],
             &[],
             "cannot be combined with count=true.",
         )?;
@@ -78,7 +78,7 @@ pub(super) async fn get_root(http: Caller, uri: Uri, headers: HeaderMap) -> Answ
         let revision = list.revision();
         let (count, _) = list.count(u64::MAX).await?;
         let response = if stream {
-            ndjson::end_only(revision, count)
+            ndjson::end_only(revision, None, count)
         } else {
             Json(ListPage {
                 revision,
@@ -92,6 +92,7 @@ pub(super) async fn get_root(http: Caller, uri: Uri, headers: HeaderMap) -> Answ
     let search = Search {
         name: query.needle("contains")?,
         value: query.needle("value_contains")?,
+        condition: query.condition()?,
     };
     let (list, read) = match query.get("cursor") {
         Some(cursor) => (resume(&http, cursor, &search, &query)?, None),
@@ -133,6 +134,7 @@ fn resume(http: &Caller, cursor: &str, search: &Search, query: &Query) -> Result
             || !agrees("order", repeated.direction == continued.direction)
             || !agrees("contains", search.name == cursor.search.name)
             || !agrees("value_contains", search.value == cursor.search.value)
+            || !agrees("where", search.condition == cursor.search.condition)
             || !agrees("values", repeated.values == continued.values)
         {
             return Err(Failure::parameter(
@@ -177,14 +179,9 @@ fn listing(query: &Query) -> Result<Listing, Failure> {
         Some(filter) => Selection::Filter(filter),
         None => Selection::Range { prefix, start, end },
     };
-    let direction = match query.get("order") {
-        None | Some("asc") => Direction::Ascending,
-        Some("desc") => Direction::Descending,
-        Some(_) => return Err(Failure::parameter("order", "write asc or desc.")),
-    };
     Ok(Listing {
         selection,
-        direction,
+        direction: query.direction()?,
         values: query.flag("values", true)?,
     })
 }
@@ -208,7 +205,7 @@ pub(super) fn limit(query: &Query, stream: bool) -> Result<Option<usize>, Failur
 }
 
 /// Returns an error if the query contains a parameter of `names` that is not in `except`.
-fn refuse(query: &Query, names: &[&str], except: &[&str], why: &str) -> Result<(), Failure> {
+pub(super) fn refuse(query: &Query, names: &[&str], except: &[&str], why: &str) -> Result<(), Failure> {
     match names
         .iter()
         .find(|name| !except.contains(name) && query.get(name).is_some())
@@ -219,7 +216,7 @@ fn refuse(query: &Query, names: &[&str], except: &[&str], why: &str) -> Result<(
 }
 
 /// Whether the client requests one item per line.
-fn accepts_ndjson(headers: &HeaderMap) -> bool {
+pub(super) fn accepts_ndjson(headers: &HeaderMap) -> bool {
     let mut types = headers
         .get_all(ACCEPT)
         .iter()
@@ -236,7 +233,7 @@ fn accepts_ndjson(headers: &HeaderMap) -> bool {
 }
 
 /// Adds the headers that describe the read, and `Vary`, because the response depends on `Accept`.
-fn finish(mut response: Response, read: Option<Read>) -> Response {
+pub(super) fn finish(mut response: Response, read: Option<Read>) -> Response {
     let headers = response.headers_mut();
     if let Some(read) = read {
         read.annotate(headers);

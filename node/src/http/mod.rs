@@ -10,6 +10,7 @@
 //! | `children` | the next level below a topic |
 //! | `patch`, `transactions` | changes of members of a JSON value; several reads and writes at one revision |
 //! | `defaults` | expiry for a subtree |
+//! | `views` | definitions of views, their rows and feeds |
 //! | `idempotency` | writes that are safe to repeat |
 //! | `node_topics` | topics beneath `$SYS` |
 //! | `ndjson` | lists as a stream in constant memory |
@@ -79,6 +80,7 @@ mod snapshot;
 mod stream;
 mod topics;
 mod transactions;
+mod views;
 mod websocket;
 
 use std::sync::Arc;

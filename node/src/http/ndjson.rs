@@ -16,7 +16,7 @@ use super::{Http, render};
 use crate::service::lists::List;
 
 /// The reason why a stream ended before its last line.
-enum Broken {
+pub(super) enum Broken {
     /// The client has disconnected.
     Closed,
     /// The rows cannot be read any more.
@@ -37,6 +37,16 @@ impl From<Failure> for Broken {
 
 /// Streams `list`, at most `limit` items of it, with what is `shown` of each.
 pub(super) fn respond(http: &Http, list: List, limit: Option<usize>, shown: Shown) -> Result<Response, Failure> {
+    spawn(http, |http, writer| async move {
+        write_lines(&http, list, limit, shown, &writer).await
+    })
+}
+
+/// Streams the lines of `write` until it ends, the client disconnects, or the node stops.
+pub(super) fn spawn<F>(http: &Http, write: impl FnOnce(Http, Writer) -> F) -> Result<Response, Failure>
+where
+    F: Future<Output = Result<(), Broken>> + Send + 'static,
+{
     let Ok(slot) = http.list_streams.clone().try_acquire_owned() else {
         return Err(Failure::new(
             ProblemKind::TooManyRequests,
@@ -45,6 +55,7 @@ pub(super) fn respond(http: &Http, list: List, limit: Option<usize>, shown: Show
     };
     let (writer, body) = stream::body(http.settings.stall_timeout);
     let http = http.clone();
+    let writing = write(http.clone(), writer.clone());
     let streaming = http.service.drain().streaming();
     tokio::spawn(async move {
         let written = tokio::select! {
@@ -52,7 +63,7 @@ pub(super) fn respond(http: &Http, list: List, limit: Option<usize>, shown: Show
             () = http.shutdown.cancelled() => Err(Broken::Source),
             // A search may write nothing for a long time.
             () = writer.closed() => Err(Broken::Closed),
-            written = write_lines(&http, list, limit, shown, &writer) => written,
+            written = writing => written,
         };
         if let Err(Broken::Source) = written {
             writer.abort("the node cannot continue this list").await;
@@ -106,15 +117,16 @@ async fn write_lines(
     }
 }
 
-fn line<T: serde::Serialize>(value: &T, out: &mut Vec<u8>) -> Result<(), Broken> {
+pub(super) fn line<T: serde::Serialize>(value: &T, out: &mut Vec<u8>) -> Result<(), Broken> {
     render::json_line(value, out).map_err(|_| Broken::Source)
 }
 
 /// A stream with only the last line, which contains a count.
-pub(super) fn end_only(revision: u64, count: u64) -> Response {
+pub(super) fn end_only(revision: u64, definition: Option<u64>, count: u64) -> Response {
     let mut bytes = Vec::new();
     let end = ListEnd {
         revision,
+        definition,
         end: true,
         count: Some(count),
         ..ListEnd::default()

@@ -7,10 +7,13 @@
 use std::collections::BTreeSet;
 use std::str::FromStr;
 
+use banyan_core::store::Direction;
 use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_document::Condition;
 use percent_encoding::percent_decode_str;
 
 use super::problem::Failure;
+use crate::blocking;
 use crate::service::needle::Needle;
 
 /// Largest number of filters of a feed.
@@ -116,6 +119,24 @@ impl Query {
                 name,
                 format_args!("write at most {NEEDLE_BYTES_MAX} bytes."),
             )),
+        }
+    }
+
+    /// The parameter `where`.
+    pub(super) fn condition(&self) -> Result<Option<Condition>, Failure> {
+        let parsed = self
+            .get("where")
+            .map(|text| blocking::read(true, || Condition::parse(text)))
+            .transpose();
+        parsed.map_err(|error| Failure::parameter("where", format_args!("column {}: {}.", error.column, error.message)))
+    }
+
+    /// The parameter `order`.
+    pub(super) fn direction(&self) -> Result<Direction, Failure> {
+        match self.get("order") {
+            None | Some("asc") => Ok(Direction::Ascending),
+            Some("desc") => Ok(Direction::Descending),
+            Some(_) => Err(Failure::parameter("order", "write asc or desc.")),
         }
     }
 

@@ -17,6 +17,7 @@ pub(super) const CHUNK_BYTES: usize = 256 * 1024;
 pub(super) const CHUNK_ROWS: usize = 256;
 
 /// The writing end of a stream.
+#[derive(Clone)]
 pub(super) struct Writer {
     sender: mpsc::Sender<io::Result<Bytes>>,
     stall_timeout: Duration,

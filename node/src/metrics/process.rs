@@ -93,7 +93,7 @@ pub fn gather(families: &mut Families, data_dir: &Path) {
     if let Some(most) = open_files_max() {
         families.gauge("process_max_fds", "Files and sockets that may be open.", most);
     }
-    for part in ["log", "state"] {
+    for part in ["log", "state", "views"] {
         families.gauge_of(
             "banyan_disk_used",
             Unit::Bytes,

@@ -47,6 +47,7 @@ impl CommandSource {
             | Operation::Blind(_)
             | Operation::Transaction(_)
             | Operation::SetDefaults(_)
+            | Operation::ChangeView(_)
             | Operation::Security(_) => match completion.is_for_connection() {
                 true => Self::Mqtt,
                 false => Self::Http,
@@ -112,6 +113,7 @@ impl CommandResult {
                 | Outcome::KeyReused
                 | Outcome::TooManyKeys
                 | Outcome::TooManyDefaults
+                | Outcome::TooManyViews
                 | Outcome::Fenced
                 | Outcome::TooLate,
             )
@@ -320,6 +322,7 @@ pub(super) fn describe(operation: &Operation) -> (&'static str, String) {
         Operation::Security(_) => ("security", String::new()),
         Operation::Transaction(transaction) => ("transaction", format!("{} operations", transaction.steps().count())),
         Operation::SetDefaults(set) => ("set defaults", set.topic.to_string()),
+        Operation::ChangeView(view) => ("change view", view.name.clone()),
         Operation::Blind(operation) => describe(operation),
     }
 }

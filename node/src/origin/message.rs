@@ -1,6 +1,6 @@
 //! Events between nodes: one-way messages that bypass the log, on the lane of the origins.
 
-use banyan_core::command::{Batch, BatchBuilder, BatchId, Command, DecodeError, Event, Operation, Will};
+use banyan_core::command::{Batch, BatchBuilder, BatchId, Command, DecodeError, Event, Operation, ViewChange, Will};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 /// An event of QoS 0 for the receiver's own subscribers: a batch with a single command and no origin.
@@ -74,6 +74,10 @@ pub fn command_bytes(command: &Command) -> usize {
             transaction.content_bytes() + (transaction.tests.len() + transaction.steps().count()) * PART_BYTES
         }
         Operation::SetDefaults(set) => set.topic.len(),
+        Operation::ChangeView(view) => match &view.change {
+            ViewChange::Put { text, .. } => text.len(),
+            _ => 0,
+        },
         Operation::Connect(connect) => connect.client_id.len() + connect.will.as_ref().map_or(0, Will::content_bytes),
         Operation::Subscribe(subscribe) => {
             let filters = subscribe.subscriptions.iter().map(|subscription| &subscription.filter);

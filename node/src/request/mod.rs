@@ -24,7 +24,7 @@ use std::sync::Arc;
 
 use banyan_api::problem::ProblemKind;
 use banyan_api::record::within_bounds;
-use banyan_core::feature::HAS_TRANSACTIONS;
+use banyan_core::feature::{HAS_TRANSACTIONS, HAS_VIEWS};
 use bytes::Bytes;
 
 use self::failure::{Failure, sentence};
@@ -51,9 +51,9 @@ pub(crate) const fn record_bytes_max(packet_bytes_max: u32) -> u32 {
     packet_bytes_max.saturating_sub(PUBLISH_OVERHEAD_BYTES_MAX)
 }
 
-/// Refuses `what`, which came with transactions, until all members support it.
+/// Refuses `what`, which came with transactions and views, until all members support it.
 pub(crate) async fn require_upgrade(service: &Service, what: &'static str) -> Result<(), Failure> {
-    let level = service.require_level(HAS_TRANSACTIONS, what).await;
+    let level = service.require_level(HAS_TRANSACTIONS.max(HAS_VIEWS), what).await;
     level.map_err(|error| {
         // Without a quorum, this node may not have applied the level yet.
         let is_temporary = error.by.is_empty() || service.is_ready().is_err();

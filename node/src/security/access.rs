@@ -577,6 +577,20 @@ impl Access {
         })
     }
 
+    /// Checks that the client may read all topics of a view of `filter`. The refusal does not show the filter.
+    ///
+    /// # Errors
+    /// It may not.
+    pub fn require_whole_view(&self, filter: &TopicFilter) -> Result<(), Refused> {
+        self.decide((), |rights| match rights.permit_all(Action::Read, filter) {
+            true => Ok(()),
+            false => Err(Denied::Topic {
+                action: Action::Read,
+                topic: "all topics of the view".to_owned(),
+            }),
+        })
+    }
+
     /// Checks that a client without credentials may read something of `filter`, or of everything: an empty list would not show that
     /// they are missing. All others get what they may read.
     ///

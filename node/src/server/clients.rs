@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -26,15 +27,16 @@ pub(super) fn serve_clients(
     stop_clients: &CancellationToken,
 ) -> TaskTracker {
     let clients = TaskTracker::new();
-    let (raising, stop) = (service.clone().raise_level(), stop_clients.clone());
-    clients.spawn(async move { stop.run_until_cancelled(raising).await });
-    let (following, stop) = (service.clone().follow_rules(), stop_clients.clone());
-    clients.spawn(async move { stop.run_until_cancelled(following).await });
-    let (recording, stop) = (service.clone().record_history(), stop_clients.clone());
-    clients.spawn(async move { stop.run_until_cancelled(recording).await });
-    let recovering = recovery::follow_requests(service.clone(), Arc::clone(disk), settings.data_dir.clone());
-    let stop = stop_clients.clone();
-    clients.spawn(async move { stop.run_until_cancelled(recovering).await });
+    let chores = [
+        service.clone().raise_level().boxed(),
+        service.clone().follow_rules().boxed(),
+        service.clone().record_history().boxed(),
+        recovery::follow_requests(service.clone(), Arc::clone(disk), settings.data_dir.clone()).boxed(),
+        Arc::clone(service.views()).run().boxed(),
+    ];
+    for chore in chores {
+        clients.spawn(stop_clients.clone().run_until_cancelled_owned(chore));
+    }
     if settings.sys_interval_s > 0 {
         let interval = Duration::from_secs(settings.sys_interval_s);
         clients.spawn(status::run(service.clone(), interval, stop_clients.clone()));

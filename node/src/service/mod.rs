@@ -53,6 +53,8 @@ use tokio::time::{Instant, MissedTickBehavior};
 pub use crate::consensus::members::plan::MemberPlan;
 pub use crate::origin::{Answers, Completion, ProposeError, Reply, RequestId};
 pub use crate::session::Connecting;
+pub use crate::views;
+use crate::views::{ViewParts, Views};
 use metrics::{ConnectionGauges, ReadCounts};
 use status::Windows;
 pub use status::{ClusterStatus, MemberRole, MemberStatus, NodeStatus};
@@ -152,6 +154,7 @@ struct Inner {
     guard: Guard,
     drain: Drain,
     list_views: ListViews,
+    views: Arc<Views>,
     feed_turns: Semaphore,
     inspections: Arc<Semaphore>,
     /// The last receiver of each shared subscription, for events of QoS 0.
@@ -196,9 +199,20 @@ impl Service {
                 Box::pin(async move { drop(replica.catch_up(Instant::now() + timeout).await) })
             })
         };
+        let views = Views::new(ViewParts {
+            directory: settings.data_dir.join("views"),
+            cluster_id: settings.identity.cluster_id,
+            lease: settings.view_lease,
+            components: components.clone(),
+            replica: Arc::clone(&replica),
+            origin: origin.clone(),
+            peers: peers.clone(),
+            alarms: alarms.clone(),
+        });
         let inner = Arc::new(Inner {
             guard: Guard::new(rules, settings.guard, &*components.random, catch_up),
             list_views: ListViews::new(settings.view_lease, LIST_VIEWS_MAX),
+            views,
             settings,
             components,
             delivery: delivery::Context::new(&broker, &replica),
@@ -449,6 +463,12 @@ impl Service {
     #[must_use]
     pub fn alarms(&self) -> &Alarms {
         &self.0.alarms
+    }
+
+    /// The indexes of views.
+    #[must_use]
+    pub fn views(&self) -> &Arc<Views> {
+        &self.0.views
     }
 
     /// Clients and subscriptions of this node.

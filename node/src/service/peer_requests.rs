@@ -1,4 +1,4 @@
-//! Requests of other nodes to the service: status, alarms, lists, drains and membership.
+//! Requests of other nodes to the service: status, alarms, lists, views, drains and membership.
 
 use std::sync::OnceLock;
 
@@ -16,6 +16,7 @@ use super::verdicts::VERDICTS_REQUEST;
 use crate::alarms::Alarms;
 use crate::alarms::vitals::{DIVERGED_REQUEST, VITALS_REQUEST};
 use crate::consensus::wire;
+use crate::views::{CHUNK_REQUEST, INDEXES_REQUEST};
 
 type Answer = BoxFuture<'static, Result<Bytes, String>>;
 
@@ -65,6 +66,8 @@ impl ServiceRequests {
             REFUSALS_REQUEST => self.ask(|service| async move { service.answer_refusals() }),
             VERDICTS_REQUEST => self.ask(|service| async move { service.answer_verdicts(body) }),
             PAGE_REQUEST => self.ask(|service| async move { Ok(service.answer_page(body).await) }),
+            INDEXES_REQUEST => self.ask(|service| async move { Ok(service.views().answer_indexes()) }),
+            CHUNK_REQUEST => self.ask(|service| async move { service.views().answer_chunk(&body).await }),
             MEMBERS_REQUEST => self.ask_to_complete(|service| async move { service.answer_members(body).await }),
             ADDRESS_REQUEST => {
                 self.ask_to_complete(move |service| async move { service.answer_address(from, body).await })

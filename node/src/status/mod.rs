@@ -5,12 +5,14 @@
 //! | `broker` | clients, messages and bytes, with the names that Mosquitto gives them |
 //! | `cluster` | `cluster/#`: quorum, leader, position of this node |
 //! | `alarms` | `alarms/#`: the alarms of all nodes |
+//! | `views` | `views/#`: this node's indexes |
 //!
 //! A value is published when it has changed. New subscribers receive the last values at once, as retained messages.
 
 mod alarms;
 mod broker;
 mod cluster;
+mod views;
 
 use std::time::Duration;
 
@@ -27,7 +29,8 @@ pub async fn run(service: Service, interval: Duration, stop: CancellationToken) 
         tokio::join!(
             alarms::run(&service),
             broker::run(&service, interval),
-            cluster::run(&service)
+            cluster::run(&service),
+            views::run(&service)
         )
     };
     stop.run_until_cancelled(topics).await;

@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use banyan_core::mqtt::packet::ProtocolVersion;
 use banyan_core::state::TombstoneBounds;
+use banyan_function::ChildProcesses;
 use banyan_node::components::{Components, SystemClock, SystemRandom};
 use banyan_node::net::Tcp;
 use banyan_node::server::Server;
 use banyan_node::service::Service;
 use banyan_node::settings::{Address, Entry, InitialMember, Settings};
 use banyan_node::storage::disk::SystemDisk;
-use banyan_node::storage::lsm::LsmStores;
+use banyan_node::storage::lsm::{LsmIndexStores, LsmStores};
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, ConnectOptions};
 use banyan_testing::ports::{ReservedPort, reserve};
 use banyan_testing::wait;
@@ -218,6 +219,8 @@ pub fn components() -> Components {
         net: Arc::new(Tcp),
         disk: Arc::new(SystemDisk),
         stores: Arc::new(LsmStores),
+        indexes: Arc::new(LsmIndexStores::default()),
+        functions: Arc::new(ChildProcesses::new(env!("CARGO_BIN_EXE_banyan").into())),
         tombstone_bounds: TombstoneBounds::default(),
     }
 }

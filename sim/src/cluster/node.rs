@@ -283,6 +283,8 @@ impl SimNode {
             net: Arc::new(self.net.clone()),
             disk: Arc::new(self.disk.clone()),
             stores: Arc::clone(&self.stores) as _,
+            indexes: Arc::clone(&self.stores) as _,
+            functions: Arc::new(banyan_function::InPlace),
             tombstone_bounds: self.tombstone_bounds,
         };
         let settings = Settings {

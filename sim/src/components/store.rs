@@ -3,16 +3,18 @@
 //! It has the crash semantics of the production store: a checkpoint survives completely if its write has returned, and
 //! not at all otherwise. A snapshot replaces the contents atomically.
 
+use std::collections::BTreeMap;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use banyan_core::keyspace::meta::{POSITION_KEY, Position};
 use banyan_core::state::{founding_id, founding_position};
 use banyan_core::store::{MemoryStore, ReadView, Replacement, Store, StoreError, WriteBatch};
-use banyan_node::components::Stores;
+use banyan_node::components::{IndexStores, Stores};
 use banyan_node::storage::StoreOpenError;
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use super::disk::SimDisk;
 use super::failpoint::Point;
@@ -38,12 +40,13 @@ fn first_rows(begins_restored: bool) -> WriteBatch {
     begins_restored.then_some(row).into_iter().collect()
 }
 
-/// The stores of one node. A simulated node has one, on its disk.
+/// The stores of one node. One holds its state, the others its indexes; all are on its disk.
 pub struct SimStores {
     disk: SimDisk,
     store: MemoryStore,
     begins_restored: bool,
     bug: Option<StoreBug>,
+    indexes: Mutex<BTreeMap<PathBuf, MemoryStore>>,
 }
 
 impl SimStores {
@@ -55,11 +58,13 @@ impl SimStores {
             store: first_store(begins_restored),
             begins_restored,
             bug,
+            indexes: Mutex::default(),
         }
     }
 
     /// Resets the store to its contents before the node's first start.
     pub fn wipe(&self) {
+        self.indexes.lock().clear();
         let emptied = self.store.begin_replacement().and_then(Replacement::install);
         let wiped = emptied.and_then(|()| self.store.write(first_rows(self.begins_restored)));
         wiped.expect("writes to memory do not fail");
@@ -83,6 +88,31 @@ impl Stores for SimStores {
             disk: self.disk.clone(),
             store: self.store.clone(),
         }))
+    }
+}
+
+impl IndexStores for SimStores {
+    fn open(&self, directory: &Path) -> Result<Arc<dyn Store>, StoreOpenError> {
+        let store = self.indexes.lock().entry(directory.to_owned()).or_default().clone();
+        Ok(Arc::new(SimStore {
+            bug: None,
+            life: self.disk.life(),
+            disk: self.disk.clone(),
+            store,
+        }))
+    }
+
+    fn list(&self, _parent: &Path) -> Vec<PathBuf> {
+        self.indexes.lock().keys().cloned().collect()
+    }
+
+    fn bytes(&self, _directory: &Path) -> u64 {
+        0
+    }
+
+    fn remove(&self, directory: &Path) -> io::Result<()> {
+        self.indexes.lock().remove(directory);
+        Ok(())
     }
 }
 

@@ -119,6 +119,7 @@ impl Export {
                 let (revision, _) = progress.position.revisions.unwrap_or_default();
                 push_line(
                     &ListEnd {
+                        definition: None,
                         revision,
                         end: true,
                         count: Some(progress.count),

@@ -105,6 +105,7 @@ impl From<ProposeResult> for Verdict {
             | Outcome::Deferred
             | Outcome::DefaultsChanged { .. }
             | Outcome::TooManyDefaults
+            | Outcome::TooManyViews
             | Outcome::Rejudge => Self::Unavailable(Cow::Borrowed("the outcome belongs to another request")),
         }
     }

@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use banyan_core::feature::FeatureLevel;
+use banyan_core::keyspace::catalog::Catalog;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::security::Directory;
 use banyan_core::state::StateView;
@@ -122,6 +123,18 @@ impl Replica {
     #[must_use]
     pub fn enforced_revision(&self) -> Arc<AtomicU64> {
         Arc::clone(&self.shared.enforced_revision)
+    }
+
+    /// The definitions of views, as far as this node has applied.
+    #[must_use]
+    pub fn catalog(&self) -> Arc<Catalog> {
+        Arc::clone(&self.shared.catalog.borrow())
+    }
+
+    /// Follows the definitions of views.
+    #[must_use]
+    pub fn follow_catalog(&self) -> watch::Receiver<Arc<Catalog>> {
+        self.shared.catalog.subscribe()
     }
 
     /// The feature level that all members support, as far as this node has applied.

@@ -27,6 +27,11 @@ pub fn either<A: JsonSchema, B: JsonSchema>(generator: &mut SchemaGenerator) -> 
     schemars::json_schema!({ "anyOf": [schema::<A>(generator), schema::<B>(generator)] })
 }
 
+/// The schema that any of three types satisfies.
+pub fn any_of<A: JsonSchema, B: JsonSchema, C: JsonSchema>(generator: &mut SchemaGenerator) -> Schema {
+    schemars::json_schema!({ "anyOf": [schema::<A>(generator), schema::<B>(generator), schema::<C>(generator)] })
+}
+
 /// A parameter in the path or query, or a header.
 #[derive(Clone, Copy)]
 pub struct Parameter {

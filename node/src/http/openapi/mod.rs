@@ -16,7 +16,7 @@ use axum::http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE};
 use axum::response::{Html, IntoResponse};
 
 pub(super) use self::description::{
-    Description, Parameter, Values, anything, bytes, call, either, header, path, query, schema,
+    Description, Parameter, Values, any_of, anything, bytes, call, either, header, path, query, schema,
 };
 
 pub(super) async fn json() -> impl IntoResponse {

@@ -2,13 +2,14 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `reads`, `writes`, `security`, `cluster` | the parts of the table |
+//! | `reads`, `writes`, `views`, `security`, `cluster` | the parts of the table |
 //! | `parameters` | parameters and headers that several routes have |
 
 mod cluster;
 mod parameters;
 mod reads;
 mod security;
+mod views;
 mod writes;
 
 use std::collections::BTreeMap;
@@ -78,7 +79,8 @@ impl Route {
         {
             handler = handler.route_layer(from_fn_with_state(http.clone(), idempotency::attach_key));
         }
-        let has_entity_tags = self.path.starts_with("/v1/topics") || self.path.starts_with("/v1/security/");
+        let has_entity_tags =
+            self.path.starts_with("/v1/topics") || self.path.starts_with("/v1/security/") || self.path == views::VIEW;
         if !has_entity_tags {
             handler = handler.route_layer(from_fn(conditions::without_tags));
         }
@@ -87,12 +89,13 @@ impl Route {
 }
 
 /// All routes, by section.
-pub(super) fn table() -> [(&'static str, Vec<Route>); 8] {
+pub(super) fn table() -> [(&'static str, Vec<Route>); 9] {
     [
         ("reads", reads::topics()),
         ("feeds", reads::feeds()),
         ("writes", writes::topics()),
         ("defaults", writes::defaults()),
+        ("views", views::routes()),
         ("security", security::routes()),
         ("sessions", cluster::sessions()),
         ("cluster", cluster::members()),

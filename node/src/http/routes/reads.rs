@@ -16,10 +16,15 @@ use crate::http::openapi::Values::{Between, Flag, Like, Number, OneOf, Text};
 use crate::http::openapi::{Description, Parameter, anything, bytes, call, either, header, query, schema};
 use crate::http::{changes, children, list, messages, topics};
 
-const LIMIT: Parameter = query(
+pub(super) const LIMIT: Parameter = query(
     "limit",
     Number,
     "Items per page: 1 to 10,000, by default 1,000. A stream has no default and no maximum.",
+);
+const WHERE: Parameter = query(
+    "where",
+    Text,
+    "Only values that meet this condition, such as `$.temp > 30 && $.unit == 'C'`.",
 );
 const DETAILS: Parameter = query("details", Flag, "Adds the publisher and all properties.");
 const FILTERS: Parameter = query(
@@ -31,6 +36,26 @@ const PAYLOADS: &[Parameter] = &[
     query("values", Flag, "`false` omits the payloads."),
     query("preview", Number, "Cuts payloads after this many bytes."),
     query("json", Flag, "`false` returns JSON payloads as text, byte for byte."),
+];
+
+pub(super) const FEED: &[Parameter] = &[
+    query(
+        "since",
+        Text,
+        "A `cursor` or `next`, a revision, or `now`; by default everything.",
+    ),
+    query(
+        "feed",
+        OneOf(&["normal", "longpoll", "continuous", "eventsource"]),
+        "A page (default), a page after waiting for a change, NDJSON, or server-sent events.",
+    ),
+    query(
+        "timeout",
+        Between(0, 300),
+        "Seconds that `longpoll` waits; 30 by default.",
+    ),
+    query("access_token", Text, "For `eventsource`: a token that may only read."),
+    header("Last-Event-ID", Text, "For `eventsource`: replaces `since`."),
 ];
 
 pub(super) fn topics() -> Vec<Route> {
@@ -113,6 +138,7 @@ fn list_topics() -> Description {
             query("end", TOPIC_NAME, "Instead of `filter`: before this topic."),
             query("contains", Text, "Only names with this text, ignoring case."),
             query("value_contains", Text, "Only payloads with this text, ignoring case."),
+            WHERE,
             query("order", OneOf(&["asc", "desc"]), "By topic; ascending by default."),
             query("count", Flag, "Only counts. Not with `limit`, `cursor` or a search."),
             CURSOR,
@@ -141,29 +167,14 @@ fn get_changes() -> Description {
         .explained("Each topic's latest change, oldest first. A slow reader skips values but ends with the last.")
         .with(&[
             FILTERS,
-            query(
-                "since",
-                Text,
-                "A `cursor` or `next`, a revision, or `now`; by default everything.",
-            ),
-            query(
-                "feed",
-                OneOf(&["normal", "longpoll", "continuous", "eventsource"]),
-                "A page (default), a page after waiting for a change, NDJSON, or server-sent events.",
-            ),
-            query(
-                "timeout",
-                Between(0, 300),
-                "Seconds that `longpoll` waits; 30 by default.",
-            ),
+            WHERE,
             query(
                 "interval_ms",
                 Between(1, 10_000),
                 "For streams: at most one batch per interval.",
             ),
-            query("access_token", Text, "For `eventsource`: a token that may only read."),
-            header("Last-Event-ID", Text, "For `eventsource`: replaces `since`."),
-        ]);
+        ])
+        .with(FEED);
     of_records(description)
         .responds(
             200,

@@ -5,19 +5,21 @@
 //!
 //! ```text
 //! cursor   base64url( version=1 u8 | shard=0 u32 | node_id u64 | position | search | crc32c u32 of all before it )
-//! search   name | value; only for a search, so that versions without searches refuse just these cursors
+//! search   name | value | condition; only for a search, so that versions without searches refuse just these cursors
 //! position revision u64 | flags u8 | levels u16 with bit 2 | selection | after topic
 //! flags    bit 0: descending, bit 1: without values, bit 2: after a whole branch
 //! selection  1 u8 | filter        2 u8 | prefix | start | end
-//! topic, filter, prefix, start, end, name, value   length u16 | bytes; length 0: none
+//! topic, filter, prefix, start, end, name, value, condition   length u16 | bytes; length 0: none
 //! ```
 
 use banyan_core::keyspace::{Scan, Selection};
 use banyan_core::state::StateView;
 use banyan_core::store::Direction;
 use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_document::Condition;
 
 use super::{ListError, Search};
+use crate::blocking;
 use crate::security::{Access, Readable};
 use crate::service::needle::Needle;
 
@@ -96,6 +98,7 @@ impl Cursor {
         if !self.search.is_empty() {
             put_text(&mut bytes, self.search.name.as_str());
             put_text(&mut bytes, self.search.value.as_str());
+            put_text(&mut bytes, self.search.condition.as_ref().map_or("", Condition::as_str));
         }
         let checksum = crc32c::crc32c(&bytes);
         bytes.extend_from_slice(&checksum.to_be_bytes());
@@ -133,6 +136,10 @@ impl Cursor {
             false => Search {
                 name: Needle::new(reader.text()?),
                 value: Needle::new(reader.text()?),
+                condition: match reader.text()? {
+                    "" => None,
+                    text => Some(blocking::read(true, || Condition::parse(text)).ok()?),
+                },
             },
         };
         reader.0.is_empty().then_some(Self {

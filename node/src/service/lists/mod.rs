@@ -7,10 +7,9 @@
 //! | module | responsibility |
 //! |---|---|
 //! | `cursor` | cursors as text, and the parameters of a list |
-//! | `views` | the views that cursors read |
 //! | `page` | pages of a scan on this node |
 //! | `remote` | pages requested by and from other nodes |
-//! | `search` | topics whose name or value contains a text |
+//! | `search` | topics whose name or value contains a text, or that meet a condition |
 //! | `children` | the next level below a topic |
 //! | `node_topics` | topics beneath `$SYS`, which are not part of the state |
 //! | this one | [`List`] |
@@ -27,7 +26,6 @@ mod node_topics;
 mod page;
 mod remote;
 mod search;
-mod views;
 
 use std::sync::Arc;
 
@@ -40,13 +38,16 @@ pub use self::cursor::{Cursor, Listing};
 pub use self::page::{PAGE_BYTES_MAX, Page, Row};
 pub use self::remote::PAGE_REQUEST;
 pub use self::search::{Found, Search};
-pub(super) use self::views::ListViews;
+use crate::leases::Leases;
 
 use self::cursor::ListPosition;
 use self::page::LocalPages;
 use self::remote::RemotePages;
 use super::Service;
 use crate::security::{Access, Readable};
+
+/// The views that cursors read, by revision.
+pub(super) type ListViews = Leases<u64, StateView>;
 
 /// Largest number of views that cursors hold at a time.
 pub(super) const LIST_VIEWS_MAX: usize = 64;
@@ -274,7 +275,7 @@ impl List {
 
     fn cursor(&self, after: &TopicName, branch_levels: u16) -> String {
         if let Some(view) = &self.view {
-            self.service.0.list_views.keep(view.clone());
+            self.service.0.list_views.keep(view.revision, view.clone());
         }
         let position = ListPosition {
             revision: self.revision,

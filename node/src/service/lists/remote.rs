@@ -12,9 +12,9 @@ use banyan_core::topic::{TopicFilter, TopicName};
 use bytes::Bytes;
 
 use super::ListError;
+use super::ListViews;
 use super::cursor::{CursorReader, ListPosition, put_text};
 use super::page::{LocalPages, PAGE_BYTES_MAX, Page};
-use super::views::ListViews;
 use crate::peer::{Lane, PeerError};
 use crate::security::Readable;
 use crate::service::Service;
@@ -239,7 +239,7 @@ mod tests {
         let view = State::open(std::sync::Arc::new(MemoryStore::new())).unwrap().view();
         let mut kept = position();
         kept.revision = view.revision;
-        views.keep(view);
+        views.keep(view.revision, view);
         for (request, is_expired) in [
             (encode_request(1, 1, None, &kept), false),
             (encode_request(1, 1, None, &position()), true),

@@ -1,6 +1,9 @@
-//! Lists of the topics whose name or value contains a text.
+//! Lists of the topics whose name or value contains a text, or that meet a condition.
 //!
 //! There is no index: the node that answers examines each topic of the list. So a node of any version can hold the view.
+
+use banyan_document::Condition;
+use banyan_index::meets;
 
 use super::page::row_bytes;
 use super::{List, ListError, PAGE_BYTES_MAX, Row};
@@ -18,24 +21,32 @@ const CHUNK_BYTES: usize = 256 * 1024;
 /// Other tasks continue on another thread while more than this is searched, bytes.
 const INLINE_BYTES_MAX: usize = 64 * 1024;
 
-/// The texts that a listed topic must contain. The default matches every topic.
+/// The texts that a listed topic must contain, and its condition. The default matches every topic.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Search {
     /// In its name.
     pub name: Needle,
     /// In its payload.
     pub value: Needle,
+    /// On its record.
+    pub condition: Option<Condition>,
 }
 
 impl Search {
-    /// Whether there is no text to search for.
+    /// Whether every topic matches.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 
     fn matches(&self, (topic, record): &Row) -> bool {
-        self.is_empty() || self.name.is_in(topic.as_bytes()) && self.value.is_in(&record.payload())
+        self.is_empty()
+            || self.name.is_in(topic.as_bytes())
+                && self.value.is_in(&record.payload())
+                && self
+                    .condition
+                    .as_ref()
+                    .is_none_or(|condition| meets(condition, topic, record))
     }
 }
 
@@ -108,21 +119,24 @@ impl List {
             scanned_bytes,
             ..Found::default()
         };
-        blocking::read(self.is_search() && scanned_bytes > INLINE_BYTES_MAX, || {
-            let count = page.rows.len();
-            for row in page.rows {
-                found.scanned += 1;
-                let matches = self.search.matches(&row);
-                let is_last = found.scanned == count || matches && found.rows.len() + 1 >= matches_max;
-                if is_last && (page.more || found.scanned < count) {
-                    found.continues_after = Some(row.clone());
+        blocking::read(
+            self.search.condition.is_some() || self.is_search() && scanned_bytes > INLINE_BYTES_MAX,
+            || {
+                let count = page.rows.len();
+                for row in page.rows {
+                    found.scanned += 1;
+                    let matches = self.search.matches(&row);
+                    let is_last = found.scanned == count || matches && found.rows.len() + 1 >= matches_max;
+                    if is_last && (page.more || found.scanned < count) {
+                        found.continues_after = Some(row.clone());
+                    }
+                    found.rows.extend(matches.then_some(row));
+                    if is_last {
+                        break;
+                    }
                 }
-                found.rows.extend(matches.then_some(row));
-                if is_last {
-                    break;
-                }
-            }
-        });
+            },
+        );
         Ok(found)
     }
 }

@@ -11,6 +11,7 @@
 
 mod creation;
 mod error;
+mod indexes;
 mod journals;
 mod torn;
 mod workers;
@@ -23,6 +24,7 @@ use bytes::Bytes;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode, Readable, Snapshot};
 use parking_lot::{Mutex, RwLock};
 
+pub use self::indexes::LsmIndexStores;
 pub use self::journals::rewrite_journals;
 
 use self::error::{opening_error, store_error};
@@ -66,16 +68,7 @@ impl LsmStore {
         workers::listen();
         creation::remove_unfinished(directory)?;
         let open_error = |error| opening_error(directory, error);
-        let open = || {
-            let open = || {
-                Database::builder(directory)
-                    .cache_size(cache_bytes)
-                    .worker_threads(1)
-                    .manual_journal_persist(true)
-                    .open()
-            };
-            blocking::run_where_workers_yield(open)?
-        };
+        let open = || open_database(directory, cache_bytes);
         let mut opened = open();
         if matches!(opened, Err(fjall::Error::JournalRecovery(_)))
             && torn::cut_torn_batch(directory).map_err(|error| StoreOpenError::of_io(directory, error))?
@@ -136,6 +129,16 @@ impl Stores for LsmStores {
     fn open(&self, directory: &Path, cache_bytes: u64) -> Result<Arc<dyn Store>, StoreOpenError> {
         Ok(Arc::new(LsmStore::open(directory, cache_bytes)?))
     }
+}
+
+fn open_database(directory: &Path, cache_bytes: u64) -> fjall::Result<Database> {
+    blocking::run_where_workers_yield(|| {
+        Database::builder(directory)
+            .cache_size(cache_bytes)
+            .worker_threads(1)
+            .manual_journal_persist(true)
+            .open()
+    })?
 }
 
 fn state_name(generation: u64) -> String {

@@ -1,0 +1,214 @@
+//! Follows a view for one client, with its rights. Only this node's index is read.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use banyan_core::topic::TopicFilter;
+use banyan_index::{FeedCursor, FeedItem, FollowError, Followed, Follower, Snapshot};
+use tokio::sync::{OwnedSemaphorePermit, watch};
+
+use super::{ViewError, Views, opaque};
+use crate::blocking;
+use crate::security::{Access, Readable, Standing};
+
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+/// The copy with which a client begins.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Since {
+    /// None: it receives all rows first.
+    Beginning,
+    /// It wants only later changes.
+    Now,
+    /// It has this copy, made with the rights of this [`Readable::mark`] if that is known.
+    Cursor(FeedCursor, Option<u32>),
+    /// It must discard its copy: the feed fails with [`ViewError::TooOld`].
+    Unknown,
+}
+
+impl Since {
+    /// Parses `0`, `now`, a revision, or a cursor of the view `name`.
+    #[must_use]
+    pub fn parse(name: &str, text: &str) -> Option<Self> {
+        match text.parse() {
+            Ok(revision) => Some(Self::of_revision(revision)),
+            Err(_) if text == "now" => Some(Self::Now),
+            Err(_) => opaque::decode(name, text).map(|(cursor, rights)| Self::Cursor(cursor, Some(rights))),
+        }
+    }
+
+    /// The client has every change up to `revision`.
+    #[must_use]
+    pub const fn of_revision(revision: u64) -> Self {
+        match revision {
+            0 => Self::Beginning,
+            _ => Self::Cursor(FeedCursor::after(revision), None),
+        }
+    }
+
+    /// The newest revision in the copy.
+    #[must_use]
+    pub const fn revision(&self) -> u64 {
+        match self {
+            Self::Cursor(cursor, _) => cursor.revision,
+            Self::Beginning | Self::Now | Self::Unknown => 0,
+        }
+    }
+}
+
+/// Consecutive changes of a client's copy.
+#[derive(Debug)]
+pub struct FeedBatch {
+    /// Not empty if there are `more`.
+    pub items: Vec<FeedItem>,
+    /// The copy after them.
+    pub cursor: FeedCursor,
+    /// Whether more may follow at once; otherwise the copy is exact at the revision of the cursor.
+    pub more: bool,
+    name: String,
+    rights: u32,
+}
+
+impl FeedBatch {
+    /// One of its cursors as text, for [`Since::parse`].
+    #[must_use]
+    pub fn text_of(&self, cursor: &FeedCursor) -> String {
+        opaque::encode(&self.name, &(cursor, self.rights))
+    }
+}
+
+/// A follower of a view.
+pub struct ViewFeed {
+    views: Arc<Views>,
+    access: Arc<Access>,
+    name: String,
+    followed: Followed,
+    /// Only the rows of these topics.
+    pub topics: Option<TopicFilter>,
+    revision_min: u64,
+    /// The copy after the last batch.
+    since: Since,
+    /// Continues at `since`. It is made again after a call that has failed or was cancelled.
+    follower: Option<Follower>,
+    /// Also shows the worker that its index is followed.
+    snapshots: Option<watch::Receiver<Option<Arc<Snapshot>>>>,
+    _slot: OwnedSemaphorePermit,
+}
+
+impl Views {
+    /// Follows the view `name`, which need not exist yet. The first batch is of `revision_min` or later.
+    ///
+    /// # Errors
+    /// [`ViewError::TooManyFollowers`].
+    pub fn follow(
+        self: &Arc<Self>,
+        access: &Arc<Access>,
+        name: String,
+        revision_min: u64,
+        followed: Followed,
+        since: Since,
+    ) -> Result<ViewFeed, ViewError> {
+        Ok(ViewFeed {
+            _slot: Arc::clone(&self.followers)
+                .try_acquire_owned()
+                .map_err(|_| ViewError::TooManyFollowers)?,
+            views: Arc::clone(self),
+            access: Arc::clone(access),
+            name,
+            followed,
+            topics: None,
+            revision_min,
+            since,
+            follower: None,
+            snapshots: None,
+        })
+    }
+}
+
+impl ViewFeed {
+    /// Begins again with all rows, for a client that has discarded its copy.
+    pub fn restart(&mut self) {
+        (self.since, self.follower) = (Since::Beginning, None);
+    }
+
+    /// Waits until [`next`](Self::next) may have another result than last time. Cancel safe.
+    pub async fn changed(&mut self) {
+        let Some(snapshots) = &mut self.snapshots else {
+            // After an error, whose causes end in many ways.
+            return tokio::time::sleep(RETRY_PAUSE).await;
+        };
+        let revision = self.since.revision();
+        let _ = snapshots
+            .wait_for(|latest| latest.as_ref().is_none_or(|latest| latest.revision() > revision))
+            .await;
+    }
+
+    /// Returns the changes that the index has now: of at most `topics_max` topics, or of all groups. No change is lost if it fails or is
+    /// cancelled.
+    ///
+    /// # Errors
+    /// See [`ViewError`].
+    pub async fn next(&mut self, topics_max: usize) -> Result<FeedBatch, ViewError> {
+        let _still_following = self.snapshots.take();
+        let (active, snapshot) = self
+            .views
+            .snapshot(&self.access, &self.name, self.revision_min.max(self.since.revision()))
+            .await?;
+        let rights = self.readable(&snapshot)?.mark();
+        let cursor = match &self.since {
+            Since::Beginning => FeedCursor::default(),
+            Since::Now => FeedCursor::at(&snapshot),
+            Since::Cursor(cursor, former)
+                if cursor.revision >= active.since && former.is_none_or(|former| former == rights) =>
+            {
+                cursor.clone()
+            }
+            Since::Cursor(..) | Since::Unknown => return Err(ViewError::TooOld),
+        };
+        let mut follower = self
+            .follower
+            .take()
+            .unwrap_or_else(|| Follower::new(self.followed.clone(), cursor));
+        let (mut items, mut more) = (Vec::new(), !follower.skip_to(&snapshot));
+        while more && items.is_empty() {
+            let _turn = self.views.feed_turns.acquire().await;
+            let (readable, topics, read) = (self.readable(&snapshot)?, self.topics.clone(), Arc::clone(&snapshot));
+            let reading = blocking::run_in_background(move || {
+                let visible =
+                    |topic: &_| readable.contains(topic) && topics.as_ref().is_none_or(|topics| topics.matches(topic));
+                follower
+                    .read(&read, &visible, topics_max, &mut items)
+                    .map(|more| (follower, items, more))
+            });
+            (follower, items, more) = reading.await.map_err(|error| match error {
+                FollowError::TooOld => ViewError::TooOld,
+                FollowError::TooManyGroups => ViewError::TooManyGroups,
+                FollowError::Store(error) => self.views.on_damage(active.handle.id, error),
+            })?;
+            if self.readable(&snapshot)?.mark() != rights {
+                return Err(ViewError::TooOld);
+            }
+        }
+        let cursor = follower.cursor().clone();
+        (self.since, self.follower) = (Since::Cursor(cursor.clone(), Some(rights)), Some(follower));
+        self.snapshots = Some(active.handle.snapshot.subscribe());
+        Ok(FeedBatch {
+            items,
+            cursor,
+            more,
+            name: self.name.clone(),
+            rights,
+        })
+    }
+
+    /// The topics of the view that the client may read at present.
+    fn readable(&self, snapshot: &Snapshot) -> Result<Readable, ViewError> {
+        if let Standing::Ended(ended) = self.access.standing() {
+            return Err(ViewError::Refused(ended.into()));
+        }
+        if self.followed.group_level.is_some() {
+            self.access.require_whole_view(&snapshot.filter)?;
+        }
+        Ok(self.access.readable(Some(&snapshot.filter)))
+    }
+}

@@ -1,0 +1,155 @@
+//! From a record to its rows. The result depends on the definition and the record alone.
+
+use banyan_core::keyspace::TopicRecord;
+use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_document::{Condition, Document, Fields, InvalidJson, Value, key};
+use banyan_function::limits::{KEY_BYTES_MAX, ROWS_BYTES_MAX, ROWS_MAX, VALUE_BYTES_MAX};
+use banyan_function::{Engine, EngineError, Fault, Function, Input, Purpose};
+
+use crate::definition::{Definition, Mapping, fault};
+use crate::format::Emitted;
+
+/// One call of [`Mapper::map`] takes no further record once its rows have this many bytes.
+const MAPPED_BYTES_MAX: usize = 1024 * 1024;
+
+/// The rows of a record, or why it has none.
+pub(crate) type Mapped = Result<Vec<Emitted>, Fault>;
+
+/// A definition, with its running function if it has one.
+pub struct Mapper {
+    definition: Definition,
+    function: Option<Box<dyn Function>>,
+    /// The lines that the function has logged in a trial.
+    pub(crate) log: Vec<String>,
+}
+
+/// Whether the record is a document that meets `condition`.
+#[must_use]
+pub fn meets(condition: &Condition, topic: &TopicName, record: &TopicRecord) -> bool {
+    matches!(
+        with_document(topic, record, |document| condition.is_met(document)),
+        Ok(Some(true))
+    )
+}
+
+/// Calls `read` with a record as a document. `None` if its payload is not text.
+fn with_document<T>(
+    topic: &TopicName,
+    record: &TopicRecord,
+    read: impl FnOnce(&Document<'_>) -> T,
+) -> Result<Option<T>, InvalidJson> {
+    let metadata = record.metadata();
+    let fields = Fields {
+        topic: topic.as_str(),
+        timestamp_us: record.timestamp_us(),
+        publisher: record.publisher(),
+        content_type: metadata.content_type(),
+    };
+    Ok(Document::parse(fields, record.payload_bytes())?.as_ref().map(read))
+}
+
+impl Mapper {
+    /// Starts the function of `definition`, if it has one.
+    ///
+    /// # Errors
+    /// The function is invalid, or cannot be run.
+    pub fn start(definition: Definition, engine: &dyn Engine, purpose: Purpose) -> Result<Self, EngineError> {
+        let function = match &definition.mapping {
+            Mapping::Function(source) => Some(engine.start(source, purpose)?),
+            Mapping::Declared { .. } => None,
+        };
+        Ok(Self {
+            definition,
+            function,
+            log: Vec::new(),
+        })
+    }
+
+    pub(crate) const fn filter(&self) -> &TopicFilter {
+        &self.definition.filter
+    }
+
+    /// Maps the first of `records`: at least one, and all unless they are slow or have many rows.
+    pub(crate) fn map<'a>(
+        &mut self,
+        records: impl Iterator<Item = (&'a TopicName, &'a TopicRecord)>,
+    ) -> Result<Vec<Mapped>, EngineError> {
+        // `None` stands for the next output of the function.
+        let mut results: Vec<Option<Mapped>> = Vec::new();
+        let (mut inputs, mut bytes) = (Vec::new(), 0);
+        for (topic, record) in records {
+            let result = match with_document(topic, record, |document| self.map_or_defer(document, &mut inputs)) {
+                Ok(result) => result.unwrap_or(Some(Ok(Vec::new()))),
+                Err(error) => Some(Err(fault(error))),
+            };
+            bytes += result.iter().flatten().flatten().map(Emitted::bytes).sum::<usize>();
+            results.push(result);
+            if bytes >= MAPPED_BYTES_MAX {
+                break;
+            }
+        }
+        let function = self.function.as_mut().filter(|_| !inputs.is_empty());
+        let outputs = function.map(|function| function.map(&inputs)).transpose()?;
+        let mut outputs = outputs.into_iter().flatten().map(|output| {
+            self.log.extend(output.log);
+            let parse = |json| {
+                Value::parse(json).map_err(|error| fault(format_args!("an emitted value cannot be stored: {error}")))
+            };
+            let rows = output.rows?;
+            encode(rows.iter().map(|(key, value)| Ok((parse(key)?, parse(value)?))))
+        });
+        Ok(results
+            .into_iter()
+            .map_while(|result| result.or_else(|| outputs.next()))
+            .collect())
+    }
+
+    /// The rows of `document`; `None` if it was added to the `inputs` of the function.
+    fn map_or_defer(&self, document: &Document<'_>, inputs: &mut Vec<Input>) -> Option<Mapped> {
+        if self
+            .definition
+            .condition
+            .as_ref()
+            .is_some_and(|condition| !condition.is_met(document))
+        {
+            return Some(Ok(Vec::new()));
+        }
+        if let Mapping::Declared { key, value } = &self.definition.mapping {
+            let value = || value.as_ref().map_or(Value::Null, |value| value.value(document));
+            return Some(encode(key.keys(document).map(|key| Ok((key, value())))));
+        }
+        let fields = &document.fields;
+        inputs.push(Input {
+            topic: fields.topic.to_owned(),
+            json: document.payload.to_string(),
+            timestamp_us: fields.timestamp_us,
+            publisher: fields.publisher.to_owned(),
+            content_type: fields.content_type.map(str::to_owned),
+        });
+        None
+    }
+}
+
+/// Encodes the keys and values of one record, within the limits.
+fn encode(pairs: impl Iterator<Item = Result<(Value, Value), Fault>>) -> Mapped {
+    let (mut rows, mut bytes) = (Vec::new(), 0);
+    for pair in pairs {
+        let (key, value) = pair?;
+        let (key_bytes, value) = (key.to_string().len(), value.to_string());
+        bytes += key_bytes + value.len();
+        let limits = [
+            (key_bytes, KEY_BYTES_MAX, "bytes in a key"),
+            (value.len(), VALUE_BYTES_MAX, "bytes in a value"),
+            (rows.len() + 1, ROWS_MAX, "rows"),
+            (bytes, ROWS_BYTES_MAX, "bytes in its rows"),
+        ];
+        if let Some((_, max, unit)) = limits.iter().find(|(count, max, _)| count > max) {
+            return Err(fault(format_args!("the record has more than {max} {unit}")));
+        }
+        rows.push(Emitted {
+            key: key::encode(&key).into(),
+            value: value.into(),
+        });
+    }
+    Ok(rows)
+}
