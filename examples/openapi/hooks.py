@@ -10,6 +10,8 @@ TOPICS = ("plants", "plants/fern", "plants/fern/leaf", "locks/pump")
 # Random values of these are almost always refused, or exclude another member.
 DROPPED = {"cursor", "since", "at_least", "If-Match", "If-None-Match", "Banyan-Timestamp", "correlation_data_base64"}
 DROPPED |= {"payload", "payload_base64", "response_topic", "timestamp_before", "timestamp_after"}
+DROPPED |= {"where", "key", "keys", "startkey", "endkey"}
+VIEW = {"filter": "#", "key": ["topic[0]", "$"], "value": "timestamp"}
 
 
 def steer(part: Any, is_message: bool = False) -> None:
@@ -38,6 +40,17 @@ def before_call(context: schemathesis.HookContext, case: Any, kwargs: dict[str, 
         steer(case.body, case.path == "/v1/publish")
         for name in DROPPED:
             case.headers.pop(name, None)
+        if case.path.startswith("/v1/views/"):
+            case.path_parameters["name"] = random.choice(("by-room", "other"))
+            if case.method.upper() == "PUT":
+                case.body = VIEW
+
+
+def filter_failure(context: schemathesis.HookContext, failure: Any, case: Any, response: Any) -> bool:
+    """Messages in an array are refused one by one, within an answer of status 200."""
+    is_accepted = case.path == "/v1/publish" and type(failure).__name__ == "AcceptedNegativeData"
+    return not (is_accepted and isinstance(case.body, list) and any("status" in result for result in response.json()))
 
 
 schemathesis.hook(before_call)
+schemathesis.hook(filter_failure)

@@ -67,6 +67,7 @@ pub(super) async fn get_root(http: Caller, uri: Uri, headers: HeaderMap) -> Answ
     conditions::refuse_tags(&headers)?;
     let stream = accepts_ndjson(&headers);
     let limit = limit(&query, stream)?;
+    let shown = Shown::of(&query, true)?;
     if query.flag("count", false)? {
         refuse(
             &query,
@@ -101,7 +102,10 @@ pub(super) async fn get_root(http: Caller, uri: Uri, headers: HeaderMap) -> Answ
             (list.with_search(search), read)
         }
     };
-    let shown = Shown::of(&query, list.listing().values)?;
+    let shown = Shown {
+        values: list.listing().values,
+        ..shown
+    };
     let response = match stream {
         true => ndjson::respond(&http, list, limit, shown)?,
         false => page(list, limit.unwrap_or(LIMIT_DEFAULT), shown).await?,

@@ -120,6 +120,10 @@ impl Schemas {
                 without_nulls(json!({ "description": success.text, "headers": headers, "content": content })),
             );
         }
+        // The HTTP library answers these before any route.
+        for (status, text) in [(414, "The URL is too long."), (431, "The headers are too large.")] {
+            responses.insert(status, json!({ "description": text }));
+        }
         let mut by_status: BTreeMap<u16, Vec<String>> = BTreeMap::new();
         for kind in problems(route, description) {
             by_status

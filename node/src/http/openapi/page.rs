@@ -75,7 +75,7 @@ fn call(method: &str, path: &str, example: Option<&str>, operation: &Value) -> S
         let statuses = Vec::from_iter(problems.iter().map(|(status, _)| status.as_str())).join(", ");
         let rows: String = problems
             .iter()
-            .map(|(status, response)| row(status, false, &link("Problem"), response))
+            .map(|(status, response)| row(status, false, &forms(response), response))
             .collect();
         html += &format!("<details><summary>Errors: {statuses}</summary><table>{rows}</table></details>");
     }
