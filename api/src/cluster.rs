@@ -27,7 +27,7 @@ pub struct ClusterStatus {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Alarm {
     /// `no-quorum`, `writes-refused`, `divergence`, `disk-space`, `disk-slow`, `network-slow`, `clock-skew`, `lagging`,
-    /// `unreachable` or `insecure-peers`; later versions may have more.
+    /// `unreachable`, `insecure-peers` or `view-behind`; later versions may have more.
     pub kind: String,
     /// The node that the alarm concerns.
     pub node_id: u64,

@@ -252,3 +252,30 @@ fn leader_with_slow_disk_transfers_leadership() {
         status(&nodes[at]).alarms.is_empty().then_some(())
     });
 }
+
+#[test]
+fn indexes_give_way_before_writes_are_refused() {
+    let ([low, _other], told) = cluster(|_| {});
+    assert_eq!(low.put("/v1/views/v", r#"{"filter":"t","key":"$"}"#).0, 201);
+    let wait_for_indexes = || {
+        // The view, and each of its two indexes.
+        wait::until("both indexes", ALARM_TIMEOUT, || {
+            (low.get("/v1/views/v").1.matches(r#""state":"active""#).count() == 3).then_some(())
+        });
+    };
+    wait_for_indexes();
+    told[0].set_free(2 * GIB + GIB / 10);
+    assert!(
+        wait_for_alarm(&low, "view-behind", 1)
+            .detail
+            .contains("view v is paused")
+    );
+    assert_eq!(low.put("/v1/topics/t", "7").0, 201);
+    assert!(
+        low.get("/v1/views/v/rows").1.contains(r#""key":7"#),
+        "the other member answers"
+    );
+    told[0].set_free(TOTAL);
+    wait_for_indexes();
+    assert!(low.get("/v1/views/v/changes").1.contains(r#""key":7"#));
+}

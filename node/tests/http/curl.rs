@@ -39,6 +39,11 @@ read changes: "$B/v1/changes?filter=plants/%23&since=0"
 wait for changes: "$B/v1/changes?feed=longpoll"
 follow changes: -N "$B/v1/changes?feed=continuous&limit=2"
 follow them as events: -N "$B/v1/changes?feed=eventsource&limit=2"
+list by condition: -G $B/v1/topics --data-urlencode 'where=$.water > 2'
+define a view: -X PUT $B/v1/views/wet -d '{"filter":"plants/+","key":"$.water"}'
+follow it: -N "$B/v1/views/wet/changes?feed=continuous&limit=1"
+query it: "$B/v1/views/wet/rows?startkey=2"
+delete it: -X DELETE $B/v1/views/wet
 delete: -X DELETE $B/v1/topics/plants/fern
 delete by filter: -X DELETE "$B/v1/topics?filter=plants/%23"
 set an expiry: -X PUT $B/v1/defaults/cache -d '{"expiry_s":60}'

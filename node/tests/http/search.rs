@@ -1,4 +1,4 @@
-//! `contains` and `value_contains`.
+//! `contains`, `value_contains` and `where`.
 
 use serde_json::{Value, json};
 
@@ -22,6 +22,7 @@ fn names_and_values_are_searched_ignoring_case() {
         assert_eq!(node.get(&format!("/v1/topics?{query}")).topics(), topics, "{query}");
     }
     assert_eq!(node.get("/v1/topics").json().get("scanned"), None);
+    node.get("/v1/topics?count&json=x").is_problem(400, "invalid-parameter");
     for query in ["a&count=true", "a&topic=c", &"a".repeat(257)] {
         node.get(&format!("/v1/topics?contains={query}"))
             .is_problem(400, "invalid-parameter");
@@ -68,5 +69,36 @@ fn page_ends_after_100_000_topics_and_a_stream_does_not() {
     assert_eq!(
         (&lines[0]["topic"], &lines[1]["scanned"]),
         (&json!("z/last"), &json!(100_001))
+    );
+}
+
+#[test]
+fn conditions_select_records_and_changes() {
+    let node = Node::start();
+    for (topic, value) in [
+        ("a", r#"{"t":31}"#),
+        ("b", r#"{"t":2}"#),
+        ("c", "{"),
+        ("d", r#"{"t":40}"#),
+        ("e", "ON"),
+    ] {
+        node.put(topic, value);
+    }
+    let first = node.get("/v1/topics?where=$.t%3E30&limit=1");
+    assert_eq!(first.topics(), ["a"]);
+    let next = format!("/v1/topics?cursor={}", first.json()["next"].as_str().unwrap());
+    assert_eq!(
+        (node.get(&next).topics(), &node.get(&next).json()["scanned"]),
+        (vec!["d".to_owned()], &json!(4))
+    );
+    node.get(&format!("{next}&where=$.t"))
+        .is_problem(400, "invalid-parameter");
+    assert_eq!(node.get("/v1/topics?where=$==%27ON%27").topics(), ["e"]);
+    node.call("DELETE", "/v1/topics/b", &[], b"");
+    assert_eq!(node.get("/v1/changes?where=$.t%3E30").topics(), ["a", "d", "b"]);
+    assert!(
+        node.get("/v1/changes?where=$.t%3E")
+            .is_problem(400, "invalid-parameter")
+            .contains("column 5")
     );
 }

@@ -1,6 +1,6 @@
-//! Test nodes, and one-line requests to them.
+//! Test nodes.
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
@@ -10,26 +10,15 @@ use banyan_node::http::{self, HttpSettings};
 use banyan_node::net::{Net, Tcp};
 use banyan_node::settings::Settings;
 use banyan_testing::ports::reserve;
-use serde_json::Value;
 use tokio_util::sync::CancellationToken;
-use ureq::http::{HeaderMap, Method, Request, Response};
-use ureq::{Agent, Body};
 
+pub(crate) use crate::endpoint::{Answer, Endpoint};
 use crate::in_process::{self, components};
 
 /// A node that serves HTTP until dropped.
 pub(crate) struct Node {
-    pub(crate) url: String,
-    agent: Agent,
+    endpoint: Endpoint,
     node: in_process::Node,
-}
-
-/// A response with its complete body.
-#[derive(Debug)]
-pub(crate) struct Answer {
-    pub(crate) status: u16,
-    pub(crate) headers: HeaderMap,
-    pub(crate) body: Vec<u8>,
 }
 
 impl Node {
@@ -68,41 +57,8 @@ impl Node {
 
     pub(crate) fn of(node: in_process::Node) -> Self {
         Self {
-            url: format!("http://{}", node.server().http_addresses()[0]),
-            agent: Agent::config_builder().http_status_as_error(false).build().into(),
+            endpoint: Endpoint::at(node.server().http_addresses()[0]),
             node,
-        }
-    }
-
-    /// Sends a request.
-    pub(crate) fn send(&self, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> Response<Body> {
-        let mut request = Request::builder()
-            .method(Method::from_bytes(method.as_bytes()).unwrap())
-            .uri(format!("{}{path}", self.url));
-        for (name, value) in headers {
-            request = request.header(*name, value.as_bytes());
-        }
-        if body.is_empty() && matches!(method, "GET" | "HEAD" | "DELETE") {
-            self.agent.run(request.body(()).unwrap()).unwrap()
-        } else {
-            self.agent.run(request.body(body).unwrap()).unwrap()
-        }
-    }
-
-    /// Sends a request and reads the response.
-    pub(crate) fn call(&self, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> Answer {
-        let response = self.send(method, path, headers, body);
-        let (parts, body) = response.into_parts();
-        let mut bytes = Vec::new();
-        body.into_with_config()
-            .limit(u64::MAX)
-            .reader()
-            .read_to_end(&mut bytes)
-            .unwrap();
-        Answer {
-            status: parts.status.as_u16(),
-            headers: parts.headers,
-            body: bytes,
         }
     }
 
@@ -112,7 +68,7 @@ impl Node {
         let stop = CancellationToken::new();
         let routes = http::router(service, settings, stop.clone());
         let listener = self.node.runtime().block_on(Tcp.bind("127.0.0.1:0")).unwrap();
-        self.url = format!("http://{}", listener.local_addr().unwrap());
+        self.endpoint = Endpoint::at(listener.local_addr().unwrap());
         self.node.runtime().spawn(http::serve(listener, routes, stop));
     }
 
@@ -146,76 +102,12 @@ impl Node {
     pub(crate) fn mqtt(&self) -> std::net::SocketAddr {
         self.node.mqtt()
     }
-
-    pub(crate) fn get(&self, path: &str) -> Answer {
-        self.call("GET", path, &[], b"")
-    }
-
-    /// The lines of a stream of NDJSON, which fails after a minute.
-    pub(crate) fn json_lines(&self, path: &str) -> impl Iterator<Item = Value> + use<> {
-        let request = self.agent.get(format!("{}{path}", self.url)).config();
-        let response = request
-            .timeout_global(Some(Duration::from_secs(60)))
-            .build()
-            .call()
-            .unwrap();
-        assert_eq!(response.status(), 200);
-        let lines = BufReader::new(response.into_body().into_reader()).lines();
-        lines.map(|line| line.unwrap().parse().unwrap())
-    }
-
-    /// Writes `payload` to all `topics`, many per request.
-    pub(crate) fn put_all(&self, topics: impl Iterator<Item = String>, payload: &str) {
-        let entry = |topic| serde_json::json!({ "topic": topic, "payload": payload, "retain": true });
-        let entries: Vec<_> = topics.map(entry).collect();
-        for chunk in entries.chunks(banyan_api::publish::EVENTS_MAX) {
-            let body = serde_json::to_string(chunk).unwrap();
-            assert_eq!(self.call("POST", "/v1/publish", &[], body.as_bytes()).status, 200);
-        }
-    }
-
-    /// Writes a topic and returns its revision.
-    pub(crate) fn put(&self, topic: &str, payload: &str) -> u64 {
-        let answer = self.call("PUT", &format!("/v1/topics/{topic}"), &[], payload.as_bytes());
-        assert!(answer.status < 300, "{answer:?}");
-        answer.json()["revision"].as_u64().unwrap()
-    }
 }
 
-impl Answer {
-    pub(crate) fn text(&self) -> &str {
-        std::str::from_utf8(&self.body).unwrap()
-    }
+impl std::ops::Deref for Node {
+    type Target = Endpoint;
 
-    pub(crate) fn json(&self) -> Value {
-        serde_json::from_slice(&self.body).unwrap_or_else(|error| panic!("{error}: {self:?}"))
-    }
-
-    pub(crate) fn header(&self, name: &str) -> Option<&str> {
-        self.headers.get(name).map(|value| value.to_str().unwrap())
-    }
-
-    /// Asserts that this is a problem of type `name`, and returns its detail.
-    #[track_caller]
-    pub(crate) fn is_problem(&self, status: u16, name: &str) -> String {
-        assert_eq!(self.status, status, "{self:?}");
-        assert_eq!(self.header("content-type"), Some("application/problem+json"));
-        let json = self.json();
-        assert_eq!(json["type"], format!("/problems/{name}"));
-        assert_eq!(json["status"], status);
-        assert!(json["title"].as_str().is_some_and(|title| !title.is_empty()));
-        json["detail"].as_str().unwrap().to_owned()
-    }
-
-    /// The topics of a list page.
-    pub(crate) fn topics(&self) -> Vec<String> {
-        assert_eq!(self.status, 200, "{self:?}");
-        let json = self.json();
-        json["items"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .map(|item| item["topic"].as_str().unwrap().to_owned())
-            .collect()
+    fn deref(&self) -> &Endpoint {
+        &self.endpoint
     }
 }

@@ -202,6 +202,7 @@ fn new_commands_wait_for_the_upgrade_of_all_members() {
         ),
         ("PATCH", "/v1/topics/t", &[], "1"),
         ("PUT", "/v1/topics/t", &[("Idempotency-Key", "k")], "1"),
+        ("PUT", "/v1/views/v", &[], r#"{"filter":"t","key":"$"}"#),
         ("PUT", "/v1/defaults/t", &[], r#"{"expiry_s":1}"#),
         ("DELETE", "/v1/topics?filter=t&unchanged_since=1", &[], ""),
     ] {

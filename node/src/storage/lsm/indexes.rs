@@ -70,7 +70,13 @@ impl IndexStores for LsmIndexStores {
     fn open(&self, directory: &Path) -> Result<Arc<dyn Store>, StoreOpenError> {
         let mut open = self.open.lock();
         if !open.contains_key(directory) {
-            let index = OpenIndex::open(directory).map_err(|error| opening_error(directory, error))?;
+            let index = OpenIndex::open(directory).map_err(|error| match opening_error(directory, error) {
+                // From a seek to the trailer of a table that is too short.
+                StoreOpenError::Io { error, .. } if error.kind() == io::ErrorKind::InvalidInput => {
+                    StoreOpenError::Damaged(error.to_string())
+                }
+                error => error,
+            })?;
             open.insert(directory.to_owned(), Arc::new(index));
         }
         Ok(Arc::new(IndexStore(Arc::clone(&open[directory]))))

@@ -1,0 +1,218 @@
+//! The promises of views, on node processes.
+//!
+//! | variable | meaning | short form |
+//! |---|---|---|
+//! | `BANYAN_QUERIES` | writes that are each followed by a query at another node | 150 |
+//! | `BANYAN_KILLS` | replacements during which a node and a function are killed | 2 |
+//! | `BANYAN_DOCUMENTS` | documents in those views | 3,000 |
+
+use std::fs;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use banyan_testing::cluster::Cluster;
+use banyan_testing::{OnDrop, number_from_environment};
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::*;
+
+fn endpoint(cluster: &Cluster, index: usize) -> Endpoint {
+    Endpoint::at(cluster.http(index % cluster.size()))
+}
+
+/// Sets two accounts to `1 + amount` and `1 - amount`.
+fn transfer(from: usize, amount: i64) -> String {
+    let put = |account: usize, amount: i64| json!({ "put": { "topic": format!("a/{account}"), "json": 1 + amount } });
+    json!({ "then": [put(from * 2, amount), put(from * 2 + 1, -amount)] }).to_string()
+}
+
+/// A definition whose only group is `factor`, with that multiple of the sum of all accounts.
+fn times(factor: usize) -> Value {
+    json!({ "filter": "a/+", "map": format!("doc => emit([{factor}, doc], {factor} * doc)") })
+}
+
+/// Three nodes with the view `v` of accounts whose sum is their number, which is returned too.
+fn bank() -> (Cluster, usize) {
+    let (cluster, accounts) = (
+        Cluster::start(3, &[]),
+        number_from_environment("BANYAN_DOCUMENTS", 3_000),
+    );
+    endpoint(&cluster, 0).put_all((0..accounts).map(|account| format!("a/{account}")), "1");
+    endpoint(&cluster, 0).define("v", &times(1));
+    (cluster, accounts)
+}
+
+/// Asserts that a page of groups is exact for one definition, and returns its factor.
+fn factor_of(page: &Value, accounts: usize) -> usize {
+    let factor = page["items"][0]["key"][0].as_u64().expect("a group") as usize;
+    assert_eq!(
+        (column(page, "count"), column(page, "sum")),
+        (json!([accounts]), json!([accounts * factor]))
+    );
+    factor
+}
+
+/// Runs `work` beside transfers, and beside a `query` of each node, both without end.
+fn under_load<T>(cluster: &Cluster, accounts: usize, query: impl Fn(usize) + Sync, work: impl FnOnce() -> T) -> T {
+    let is_over = AtomicBool::new(false);
+    let rounds = || {
+        (0_usize..)
+            .take_while(|_| !is_over.load(Ordering::Relaxed))
+            .inspect(|_| wait::let_run(Duration::from_millis(3)))
+    };
+    std::thread::scope(|scope| {
+        let (_ends, query) = (OnDrop(|| is_over.store(true, Ordering::Relaxed)), &query);
+        for index in cluster.indexes() {
+            scope.spawn(move || rounds().for_each(|_| query(index)));
+        }
+        scope.spawn(|| {
+            for round in rounds() {
+                let body = transfer(round * 7_919 % (accounts / 2), round as i64);
+                let _may_be_down = ureq::post(cluster.url(round % 3, "/v1/transactions")).send(body);
+            }
+        });
+        work()
+    })
+}
+
+#[test]
+fn a_query_contains_the_whole_write_before_it() {
+    let cluster = Cluster::start(3, &[]);
+    let nodes = [0, 1, 2].map(|index| endpoint(&cluster, index));
+    nodes[0].define("v", &json!({ "filter": "a/+", "key": "$" }));
+    for round in 1..=number_from_environment("BANYAN_QUERIES", 150) {
+        let amount = round as i64;
+        let written = nodes[round % 3]
+            .call("POST", "/v1/transactions", &[], transfer(0, amount).as_bytes())
+            .json();
+        let page = nodes[(round + 1) % 3].view("v/rows?records");
+        assert_eq!(column(&page, "key"), json!([1 - amount, 1 + amount]));
+        for row in page["items"].as_array().unwrap() {
+            assert_eq!(
+                (&row["record"]["json"], &row["record"]["revision"]),
+                (&row["key"], &written["revision"])
+            );
+        }
+    }
+}
+
+#[test]
+fn all_nodes_change_over_at_one_revision() {
+    let (cluster, accounts) = bank();
+    let (nodes, answers) = (
+        [0, 1, 2].map(|index| endpoint(&cluster, index)),
+        parking_lot::Mutex::new(Vec::new()),
+    );
+    let query = |index: usize| {
+        let page = nodes[index].view("v/rows?group_level=1");
+        answers
+            .lock()
+            .push((index, factor_of(&page, accounts), page["revision"].as_u64()));
+    };
+    let wait_for = |factor| {
+        let has_answered = |index| {
+            answers
+                .lock()
+                .iter()
+                .any(|answer| (answer.0, answer.1) == (index, factor))
+        };
+        wait::until("answers of all nodes", PATIENCE, || {
+            cluster.indexes().all(has_answered).then_some(())
+        });
+    };
+    let begun = tokio::time::Instant::now();
+    let view = under_load(&cluster, accounts, query, || {
+        wait_for(1);
+        let view = nodes[0].define("v", &times(2));
+        wait_for(2);
+        view
+    });
+    println!("{} answers in {:.1?}", answers.lock().len(), begun.elapsed());
+    for (_, factor, revision) in answers.into_inner() {
+        assert_eq!(
+            factor == 2,
+            revision >= view["active_since"].as_u64(),
+            "revision {revision:?}"
+        );
+    }
+    let indexes = || fs::read_dir(cluster.data_dir(0).join("views")).unwrap().count();
+    wait::until("removal of the former index", PATIENCE, || {
+        (indexes() == 1).then_some(())
+    });
+}
+
+#[test]
+fn killed_nodes_and_functions_never_answer_wrongly() {
+    let (cluster, accounts) = bank();
+    let query = |index| match cluster.get(index, "/v1/views/v/rows?group_level=1") {
+        Some((200, page)) => drop(factor_of(&page.parse().unwrap(), accounts)),
+        other => assert!(matches!(other, None | Some((503, _))), "{other:?}"),
+    };
+    under_load(&cluster, accounts, query, || {
+        for round in 0..number_from_environment("BANYAN_KILLS", 2) {
+            let (node, victim) = (endpoint(&cluster, round), round % 3);
+            wait::until("replacement", PATIENCE, || {
+                (node.put_view("v", &times(round + 2)).status == 200).then_some(())
+            });
+            // After one to four quarters of its build; the last is the moment of the change-over.
+            wait::until("progress", PATIENCE, || {
+                let rows = node.get(&path("v")).json()["replacement"]["nodes"][victim]["rows"].as_u64();
+                rows.is_none_or(|rows| rows as usize >= accounts * (round % 4 + 1) / 4)
+                    .then_some(())
+            });
+            kill_functions(&cluster, (victim + 1) % 3);
+            cluster.kill(victim);
+            cluster.start_node(victim);
+            endpoint(&cluster, victim).wait_until_built("v");
+        }
+    });
+    cluster.wait_until_equal();
+    let rows = [0, 1, 2].map(|index| {
+        endpoint(&cluster, index).call("GET", &path("v/rows"), &[("Accept", "application/x-ndjson")], b"")
+    });
+    assert_eq!(rows[0].text().lines().count(), accounts + 1);
+    assert!(rows.iter().all(|other| other.body == rows[0].body), "the rows differ");
+}
+
+fn kill_functions(cluster: &Cluster, index: usize) {
+    let parent = format!("\nPPid:\t{}\n", cluster.pid(index).unwrap());
+    let processes = fs::read_dir("/proc").unwrap().flatten();
+    let children = processes.filter(|process| {
+        fs::read_to_string(process.path().join("status")).is_ok_and(|status| status.contains(&parent))
+    });
+    let pids = children.filter_map(|child| Pid::from_raw(child.file_name().to_str()?.parse().ok()?));
+    assert_ne!(pids.filter(|pid| kill_process(*pid, Signal::KILL).is_ok()).count(), 0);
+}
+
+#[test]
+fn an_index_survives_a_restart_and_is_built_again_after_damage() {
+    let cluster = Cluster::start(1, &[]);
+    endpoint(&cluster, 0).put("a/1", "1");
+    endpoint(&cluster, 0).define("v", &times(1));
+    for (is_damaged, builds) in [(false, 1), (true, 2)] {
+        cluster.kill(0);
+        if is_damaged {
+            overwrite_tables(&cluster.data_dir(0).join("views"));
+        }
+        cluster.start_node(0);
+        let node = endpoint(&cluster, 0);
+        node.wait_until_built("v");
+        assert_eq!(factor_of(&node.view("v/rows?group_level=1"), 1), 1);
+        assert_eq!(
+            fs::read_to_string(cluster.log_file(0))
+                .unwrap()
+                .matches("index build started")
+                .count(),
+            builds
+        );
+    }
+}
+
+fn overwrite_tables(directory: &std::path::Path) {
+    for path in fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()) {
+        if path.is_dir() {
+            overwrite_tables(&path);
+        } else if directory.ends_with("tables") {
+            fs::write(path, "damaged").unwrap();
+        }
+    }
+}
