@@ -1,5 +1,6 @@
 """Three nodes on loopback, for the scripts in this folder."""
 
+import json
 import subprocess
 import sys
 import time
@@ -7,8 +8,10 @@ import urllib.request
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Any
 
 MQTT, HTTP, PEER = 21883, 28080, 27400
+URL = f"http://127.0.0.1:{HTTP}"
 
 
 def playground(programs: Path, directory: Path) -> list[object]:
@@ -41,3 +44,15 @@ def is_ready(port: int) -> bool:
     except OSError:
         return False
     return True
+
+
+def write(programs: Path, arguments: str) -> Any:
+    addresses = ",".join(f"127.0.0.1:{MQTT + index}" for index in range(3))
+    command = [str(programs / "banyan-bench"), "write", "--json", "--addresses", addresses, *arguments.split()]
+    return json.loads(subprocess.check_output(command))
+
+
+def memory() -> str:
+    with urllib.request.urlopen(f"{URL}/v1/cluster") as response:
+        members = json.load(response)["members"]
+    return "memory " + ", ".join(str((member["memory_bytes"] or 0) >> 20) for member in members) + " MiB"

@@ -23,11 +23,9 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
-from typing import Any
 
-from cluster import HTTP, MQTT, nodes, playground
+from cluster import HTTP, URL, memory, nodes, playground, write
 
-URL = f"http://127.0.0.1:{HTTP}"
 Reader = Callable[[threading.Event], object]
 
 
@@ -53,18 +51,6 @@ def main() -> None:
                 print(f"  all nodes ready {time.monotonic() - started:.1f} s after a restart; {memory()}", flush=True)
             if million == 1 and options.rounds:
                 measure_writers(options.bin, options.rounds)
-
-
-def write(programs: Path, arguments: str) -> Any:
-    addresses = ",".join(f"127.0.0.1:{MQTT + index}" for index in range(3))
-    command = [str(programs / "banyan-bench"), "write", "--json", "--addresses", addresses, *arguments.split()]
-    return json.loads(subprocess.check_output(command))
-
-
-def memory() -> str:
-    with urllib.request.urlopen(f"{URL}/v1/cluster") as response:
-        members = json.load(response)["members"]
-    return "memory " + ", ".join(str((member["memory_bytes"] or 0) >> 20) for member in members) + " MiB"
 
 
 def measure_reads() -> None:

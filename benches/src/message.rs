@@ -13,6 +13,9 @@ pub(crate) const TOPICS_MAX: u32 = 10_u32.pow(TOPIC_DIGITS as u32);
 /// Maximum digits of the serial number at the start of each payload; a shorter payload contains only the last digits.
 const SERIAL_DIGITS: usize = 16;
 
+/// Smallest payload that has room for a document.
+pub(crate) const DOCUMENT_BYTES_MIN: u32 = 100;
+
 /// Encoded bytes of one write, to copy and patch: `head`, the topic number, `middle`, the payload, `tail`.
 #[derive(Debug, Clone)]
 pub(crate) struct Template {
@@ -58,6 +61,8 @@ impl Template {
 pub(crate) struct Message {
     packet: Template,
     packet_id_at: usize,
+    /// Whether payloads are JSON; they must have at least [`DOCUMENT_BYTES_MIN`] bytes then.
+    pub(crate) is_document: bool,
 }
 
 impl Message {
@@ -93,6 +98,7 @@ impl Message {
                 &[],
             ),
             packet_id_at,
+            is_document: false,
         }
     }
 
@@ -100,7 +106,23 @@ impl Message {
     pub(crate) fn write(&self, topic: u32, packet_id: u16, serial: u64, out: &mut BytesMut) {
         let packet = self.packet.write(topic, serial, out);
         packet[self.packet_id_at..self.packet_id_at + 2].copy_from_slice(&packet_id.to_be_bytes());
+        if self.is_document {
+            write_document(topic, serial, &mut packet[self.packet.payload_at..]);
+        }
     }
+}
+
+/// Turns the dots of `payload` into a document: one of 200 sites by topic, and a name and a value that differ with each write.
+fn write_document(topic: u32, serial: u64, payload: &mut [u8]) {
+    let scattered = serial.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32;
+    let head = format!(
+        r#"{{"site":{},"name":"{scattered:08x}","value":{}.5,"on":true,"tags":["a","b"],"note":""#,
+        topic % 200,
+        scattered % 100_000
+    );
+    let end = payload.len() - 2;
+    payload[..head.len()].copy_from_slice(head.as_bytes());
+    payload[end..].copy_from_slice(b"\"}");
 }
 
 /// The last digits of `number`, with leading zeros.

@@ -59,7 +59,7 @@ impl Answer {
 #[derive(Debug, Clone)]
 pub(crate) struct Mqtt {
     version: ProtocolVersion,
-    message: Message,
+    pub(crate) message: Message,
 }
 
 impl Mqtt {

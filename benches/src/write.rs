@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use banyan_core::mqtt::packet::ProtocolVersion;
 
 use crate::load::{self, End, Load};
-use crate::message::TOPICS_MAX;
+use crate::message::{DOCUMENT_BYTES_MIN, TOPICS_MAX};
 use crate::report::Report;
 use crate::target::Mqtt;
 
@@ -31,6 +31,9 @@ pub(crate) struct Options {
     /// Bytes of each payload.
     #[arg(long, default_value_t = 128, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub(crate) payload: u32,
+    /// Send JSON documents with the members site, name, value, on, tags and note.
+    #[arg(long)]
+    pub(crate) documents: bool,
     /// Seconds to measure.
     #[arg(long, default_value_t = 10.0)]
     pub(crate) seconds: f64,
@@ -91,7 +94,13 @@ pub(crate) async fn run(options: Options) -> Result<Report, String> {
         end: options.count.map_or(End::After(duration), End::Count),
         stall_timeout: seconds("stall", options.stall)?,
     };
-    let target = Mqtt::new(version, &options.prefix, options.payload as usize);
+    if options.documents && options.payload < DOCUMENT_BYTES_MIN {
+        return Err(format!(
+            "--documents needs a --payload of at least {DOCUMENT_BYTES_MIN} bytes"
+        ));
+    }
+    let mut target = Mqtt::new(version, &options.prefix, options.payload as usize);
+    target.message.is_document = options.documents;
     let interrupted = async {
         let _interrupted = tokio::signal::ctrl_c().await;
     };
