@@ -1,11 +1,19 @@
 //! Ranges of keys.
 
+use banyan_core::limits::{STORE_KEY_BYTES_MAX, TOPIC_BYTES_MAX};
 use banyan_core::store::{Direction, ReadView, StoreError};
 use banyan_document::{Value, key};
+use banyan_function::limits::KEY_BYTES_MAX;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::format::Kind;
+
+/// A bound is cut to this length, since stores panic at keys of 64 KiB. All places are shorter, so it selects the same ones.
+const BOUND_BYTES_MAX: usize = 32 * 1024;
+
+// The longest encoding is that of an array of digits: 9 bytes for 2 of JSON.
+const _: () = assert!(5 * KEY_BYTES_MAX + TOPIC_BYTES_MAX < BOUND_BYTES_MAX && BOUND_BYTES_MAX < STORE_KEY_BYTES_MAX);
 
 /// The rows whose places are `lower <= place < upper`. The default contains all.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -95,8 +103,9 @@ impl KeyRange {
         kind: Kind,
         direction: Direction,
     ) -> impl Iterator<Item = Result<(Bytes, Bytes), StoreError>> + use<'a> {
-        let rows =
-            (!self.is_empty()).then(|| index.range(&kind.key(&self.lower), Some(&kind.key(&self.upper())), direction));
+        let [lower, upper] =
+            [&self.lower, &self.upper()].map(|bound| kind.key(&bound[..bound.len().min(BOUND_BYTES_MAX)]));
+        let rows = (lower < upper).then(|| index.range(&lower, Some(&upper), direction));
         rows.into_iter()
             .flatten()
             .map(|row| row.map(|(key, value)| (key.slice(1..), value)))

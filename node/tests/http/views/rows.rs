@@ -11,6 +11,7 @@ fn parameters_select_rows() {
         (r#"key=["DE"]"#, json!([])),
         (r#"keys=[["FR","Paris"],0,["CH","Bern"]]"#, json!([21, 1])),
         ("keys=[]", json!([])),
+        (&format!("startkey={}", json!(vec![0; 8_000])), json!([1, 34, 3, 21])),
         (r#"prefix=["DE"]&order=desc"#, json!([3, 34])),
         (r#"prefix=["DE"]&startkey=["DE","Bo"]"#, json!([3])),
         (r#"startkey=["D"]&endkey=["DE","Bonn"]"#, json!([34, 3])),
