@@ -64,6 +64,16 @@ pub(crate) struct Call<'a> {
     pub(crate) body: Vec<u8>,
 }
 
+impl<'a> Call<'a> {
+    /// A `GET` without parameters.
+    pub(crate) fn get(path: &'a str) -> Self {
+        Self {
+            path,
+            ..Self::default()
+        }
+    }
+}
+
 impl Client {
     /// Creates a client.
     pub(crate) fn new(options: &ClientOptions) -> Result<Self, CliError> {

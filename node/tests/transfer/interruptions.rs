@@ -47,7 +47,9 @@ fn killed_export_resumes_without_its_cursor() {
     cluster.restart(0);
     run(&cluster, "put n/0000/a later", "", 0);
     run(&cluster, &format!("export {file} --resume"), "", 2);
-    let resumed = run(&cluster, &format!("export {file} --filter n/+/a --resume"), "", 0);
+    let resume = format!("export {file} --filter n/+/a --resume");
+    assert_contains(&run(&start(1, &[]), &resume, "", 2).stderr, "differs");
+    let resumed = run(&cluster, &resume, "", 0);
     assert_contains(&resumed.stderr, "watch --since");
     assert_eq!(fs::read_to_string(&file).unwrap(), expected);
     assert_eq!(fs::read_dir(&folder).unwrap().count(), 1);

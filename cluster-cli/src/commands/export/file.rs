@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use super::{Export, Progress};
 use crate::checkpoint::{Checkpoint, with_suffix};
 use crate::error::CliError;
+use crate::output::or_dash;
 
 /// An incomplete export. Invariant: the checkpoint covers only bytes that are synced.
 pub(super) struct PartialFile {
@@ -19,7 +20,11 @@ pub(super) struct PartialFile {
 
 impl PartialFile {
     /// Creates the file, or with `--resume` cuts it back to its checkpoint.
-    pub(super) fn open(final_path: &Path, export: &Export) -> Result<(Self, Progress), CliError> {
+    pub(super) fn open(
+        final_path: &Path,
+        cluster_id: Option<String>,
+        export: &Export,
+    ) -> Result<(Self, Progress), CliError> {
         let refused = |path: &Path, reason: &str| Err(CliError::Usage(format!("{} {reason}", path.display())));
         if final_path.exists() && !final_path.is_file() {
             return refused(final_path, "is not a regular file: name one, or - for standard output");
@@ -35,7 +40,7 @@ impl PartialFile {
         }
         let checkpoint = Checkpoint::new(
             with_suffix(final_path, ".export-progress"),
-            format!("filter {}", export.filter),
+            format!("cluster {}, filter {}", or_dash(cluster_id), export.filter),
         );
         if !export.resume {
             checkpoint.remove();

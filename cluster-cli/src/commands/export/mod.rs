@@ -6,6 +6,7 @@ mod pages;
 use std::io::IsTerminal;
 use std::path::PathBuf;
 
+use banyan_api::cluster::ClusterStatus;
 use banyan_api::list::ListEnd;
 use banyan_core::topic::TopicFilter;
 use clap::Args;
@@ -14,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use self::file::PartialFile;
 use self::pages::{Pages, Position};
 use super::ReadOptions;
-use crate::client::{Client, Retrying};
+use crate::client::{Call, Client, Retrying};
 use crate::complain;
 use crate::error::CliError;
 use crate::output::{Output, bytes_text, count_text};
@@ -67,7 +68,7 @@ impl Export {
                 output.bytes(lines)
             });
         };
-        let (mut file, mut progress) = PartialFile::open(path, self)?;
+        let (mut file, mut progress) = PartialFile::open(path, cluster_id(client)?, self)?;
         if let Err(error) = self.copy(client, &mut progress, true, |lines, progress| {
             file.append(lines, progress)
         }) {
@@ -145,6 +146,14 @@ impl Export {
             ));
         }
         Ok(())
+    }
+}
+
+/// `None` without the right `monitor`.
+fn cluster_id(client: &Client) -> Result<Option<String>, CliError> {
+    match Retrying::new(client).send(&Call::get("/v1/cluster"))? {
+        Ok(body) => Ok(Some(serde_json::from_slice::<ClusterStatus>(&body)?.cluster_id)),
+        Err(_) => Ok(None),
     }
 }
 
