@@ -11,12 +11,15 @@ pub(crate) enum CliError {
     /// The arguments are invalid.
     #[error("{0}")]
     Usage(String),
-    /// The topic holds no value, or the client has no session.
+    /// The topic holds no value, or the named object does not exist.
     #[error("{0}")]
     NotFound(String),
     /// The request requires credentials.
     #[error("{0}")]
     CredentialsRequired(String),
+    /// A feed cannot continue at its position.
+    #[error("{0}")]
+    SinceTooOld(String),
     /// No node could serve the request. Nothing has happened.
     #[error("{0}")]
     Unavailable(String),
@@ -34,7 +37,7 @@ impl CliError {
         match self {
             Self::OutputClosed => 0,
             Self::Reported(code) => *code,
-            Self::Failed(_) | Self::CredentialsRequired(_) => 1,
+            Self::Failed(_) | Self::CredentialsRequired(_) | Self::SinceTooOld(_) => 1,
             Self::Usage(_) => 2,
             Self::NotFound(_) => 3,
             Self::Unavailable(_) => 4,
@@ -49,23 +52,30 @@ impl From<Problem> for CliError {
             Some(ProblemKind::CredentialsRequired) => {
                 Self::CredentialsRequired(format!("{text} With banyanctl: --login USER, --token or --token-file."))
             }
-            Some(ProblemKind::Unavailable | ProblemKind::TooManyRequests | ProblemKind::InsufficientStorage) => {
-                Self::Unavailable(text)
-            }
+            Some(
+                ProblemKind::Unavailable
+                | ProblemKind::TooManyRequests
+                | ProblemKind::InsufficientStorage
+                | ProblemKind::ViewBuilding
+                | ProblemKind::ViewBehind,
+            ) => Self::Unavailable(text),
             Some(
                 ProblemKind::TopicNotFound
                 | ProblemKind::DefaultsNotFound
                 | ProblemKind::SessionNotFound
                 | ProblemKind::MemberNotFound
-                | ProblemKind::AccountNotFound,
+                | ProblemKind::AccountNotFound
+                | ProblemKind::ViewNotFound,
             ) => Self::NotFound(text),
             Some(
                 ProblemKind::InvalidTopic
                 | ProblemKind::InvalidFilter
                 | ProblemKind::InvalidParameter
                 | ProblemKind::InvalidHeader
+                | ProblemKind::InvalidView
                 | ProblemKind::EmptyPayload,
             ) => Self::Usage(text),
+            Some(ProblemKind::SinceTooOld) => Self::SinceTooOld(text),
             _ => Self::Failed(text),
         }
     }
@@ -119,6 +129,7 @@ mod tests {
             (ProblemKind::TopicNotFound, 3),
             (ProblemKind::RouteNotFound, 1),
             (ProblemKind::Unavailable, 4),
+            (ProblemKind::ViewBuilding, 4),
             (ProblemKind::OutcomeUnknown, 1),
             (ProblemKind::ConditionFailed, 1),
             (ProblemKind::InvalidTopic, 2),

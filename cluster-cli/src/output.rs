@@ -41,13 +41,6 @@ impl<'a> Output<'a> {
         Ok(self.writer.write_all(b"\n")?)
     }
 
-    /// Prints a value as one line of JSON and flushes it.
-    pub(crate) fn json_line<T: Serialize>(&mut self, value: &T) -> Result<(), CliError> {
-        serde_json::to_writer(&mut *self.writer, value)?;
-        self.writer.write_all(b"\n")?;
-        Ok(self.writer.flush()?)
-    }
-
     /// Prints a line of text and flushes it.
     pub(crate) fn line(&mut self, text: &str) -> Result<(), CliError> {
         self.writer.write_all(text.as_bytes())?;
@@ -114,6 +107,15 @@ pub(crate) fn count_text(count: u64) -> String {
         text.push(digit);
     }
     text
+}
+
+/// Formats a count with its noun: `no rows`, `1 row`, `1,000 rows`.
+pub(crate) fn counted(count: u64, noun: &str) -> String {
+    match count {
+        0 => format!("no {noun}s"),
+        1 => format!("1 {noun}"),
+        _ => format!("{} {noun}s", count_text(count)),
+    }
 }
 
 /// Formats bytes in a suitable unit.

@@ -11,7 +11,7 @@ use crate::error::CliError;
 use crate::output::{Output, or_dash, shorten};
 
 /// Maximum characters of a payload in a table.
-const VALUE_CHARACTERS: usize = 80;
+pub(super) const VALUE_CHARACTERS: usize = 80;
 
 /// Arguments of `list`.
 #[derive(Debug, Args)]
@@ -28,6 +28,9 @@ pub(crate) struct List {
     /// Stop before this topic
     #[arg(long, value_name = "TOPIC")]
     end: Option<String>,
+    /// Only values that meet a condition such as '$.temp > 30'; uses no index
+    #[arg(long = "where", value_name = "CONDITION", conflicts_with = "count")]
+    condition: Option<String>,
     /// Print at most this many topics
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     limit: Option<u64>,
@@ -61,6 +64,7 @@ impl List {
             })?;
             remaining = remaining.saturating_sub(page.items.len() as u64);
             whole.items.extend(page.items);
+            whole.scanned = whole.scanned.map(|scanned| scanned + page.scanned.unwrap_or(0));
             whole.next = page.next;
         }
         self.print(&whole, output)
@@ -72,6 +76,7 @@ impl List {
             ("prefix", self.prefix.clone()),
             ("start", self.start.clone()),
             ("end", self.end.clone()),
+            ("where", self.condition.clone()),
             ("order", self.reverse.then(|| "desc".to_owned())),
             ("values", (!self.values && !self.count).then(|| "false".to_owned())),
             ("count", self.count.then(|| "true".to_owned())),
@@ -120,8 +125,8 @@ impl List {
     }
 }
 
-/// Number of topics to request at a time.
-fn page_limit(remaining: u64) -> String {
+/// Number of items to request at a time.
+pub(super) fn page_limit(remaining: u64) -> String {
     remaining.min(LIMIT_DEFAULT as u64).to_string()
 }
 
@@ -138,6 +143,7 @@ mod tests {
             prefix: None,
             start: None,
             end: None,
+            condition: None,
             limit: None,
             values,
             reverse: false,

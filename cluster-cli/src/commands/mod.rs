@@ -7,6 +7,7 @@ mod concern;
 mod defaults;
 mod delete;
 mod export;
+mod feed;
 mod get;
 mod health;
 mod import;
@@ -24,6 +25,7 @@ mod snapshot;
 mod status;
 mod top;
 mod txn;
+mod view;
 mod waiting;
 mod watch;
 
@@ -62,6 +64,9 @@ pub(crate) enum Command {
     Children(children::Children),
     /// Send a transaction; exit code 1 if its conditions do not hold
     Txn(txn::Txn),
+    /// Define, query and watch views: ordered indexes over JSON values
+    #[command(subcommand)]
+    View(view::Commands),
     /// Show and change the default expiry of subtrees
     #[command(subcommand)]
     Defaults(defaults::Commands),
@@ -136,6 +141,7 @@ impl Command {
             Self::List(list) => list.run(client, output),
             Self::Children(children) => children.run(client, output),
             Self::Txn(txn) => txn.run(client, output),
+            Self::View(view) => view.run(client, output),
             Self::Defaults(defaults) => defaults.run(client, output),
             Self::Export(export) => export.run(client, output),
             Self::Import(import) => import.run(client, output),

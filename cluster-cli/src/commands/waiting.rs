@@ -1,6 +1,7 @@
 //! Waits for operations that continue after the answer, with progress on a terminal.
 
 use std::io::{IsTerminal, Write};
+use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use banyan_api::cluster::Members;
@@ -29,43 +30,52 @@ impl Waiting {
     pub(super) fn has_terminal() -> bool {
         std::io::stderr().is_terminal()
     }
+
+    /// Repeats `check` while it continues with a text of progress, or no node answers. After the time limit, the error
+    /// refers to `status_command`.
+    pub(super) fn poll<T>(
+        &self,
+        status_command: &str,
+        check: impl Fn() -> Result<ControlFlow<T, String>, CliError>,
+    ) -> Result<T, CliError> {
+        let (started, mut progress) = (Instant::now(), StatusLine::default());
+        loop {
+            let checked = check();
+            let has_time = started.elapsed().as_secs() < self.timeout;
+            match checked {
+                Ok(ControlFlow::Break(result)) => return Ok(result),
+                Ok(ControlFlow::Continue(text)) if has_time => progress.show(&text),
+                Ok(ControlFlow::Continue(_)) => {
+                    return Err(CliError::Failed(format!(
+                        "not completed after {} s; the operation continues, see `banyanctl {status_command}`",
+                        self.timeout
+                    )));
+                }
+                Err(CliError::Unavailable(_)) if has_time => {}
+                Err(error) => return Err(error),
+            }
+            std::thread::sleep(INTERVAL);
+        }
+    }
 }
 
 /// Waits until the members satisfy `is_done`; meanwhile shows the progress of node `id` (0: any that is not ready).
 ///
 /// # Errors
 /// The time limit has passed, or no node answers.
-#[expect(clippy::disallowed_methods, reason = "this program waits in real time")]
 pub(super) fn wait_until(
     client: &Client,
     waiting: &Waiting,
     id: u64,
     is_done: impl Fn(&Members) -> bool,
 ) -> Result<Members, CliError> {
-    let deadline = Instant::now() + Duration::from_secs(waiting.timeout);
-    let mut progress = StatusLine::default();
-    loop {
-        let reason = match members(client) {
-            Ok(members) if is_done(&members) => return Ok(members),
-            Ok(members) => {
-                progress.show(&doing(&members, id));
-                None
-            }
-            Err(CliError::Unavailable(reason)) => Some(reason),
-            Err(error) => return Err(error),
-        };
-        if Instant::now() >= deadline {
-            drop(progress);
-            return Err(match reason {
-                Some(reason) => CliError::Unavailable(reason),
-                None => CliError::Failed(format!(
-                    "not completed after {} s; the operation continues, see `banyanctl member list`",
-                    waiting.timeout
-                )),
-            });
-        }
-        std::thread::sleep(INTERVAL);
-    }
+    waiting.poll("member list", || {
+        let members = members(client)?;
+        Ok(match is_done(&members) {
+            true => ControlFlow::Break(members),
+            false => ControlFlow::Continue(doing(&members, id)),
+        })
+    })
 }
 
 fn doing(members: &Members, id: u64) -> String {

@@ -1,96 +1,39 @@
 //! `banyanctl watch`: prints changes as they happen.
 
-use std::time::Duration;
-
-use banyan_api::changes::{ChangeItem, FeedLine};
+use banyan_api::changes::ChangeItem;
 use clap::Args;
 
+use super::feed::{Feed, FeedOptions};
 use super::payload_text;
-use crate::client::{Call, Client};
-use crate::complain;
+use crate::client::Client;
 use crate::error::CliError;
 use crate::output::{Output, printable};
-
-/// Pause before the nodes are tried again after none could serve.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Arguments of `watch`.
 #[derive(Debug, Args)]
 pub(crate) struct Watch {
     /// A topic filter; default: all topics
     filter: Option<String>,
-    /// Start after this cursor or revision
-    #[arg(long, value_name = "CURSOR", conflicts_with = "from_start")]
-    since: Option<String>,
-    /// Start with the current value of every topic
-    #[arg(long)]
-    from_start: bool,
-    /// Stop after this many changes
-    #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
-    limit: Option<u64>,
+    /// Only values that meet a condition such as '$.temp > 30', and all deletions
+    #[arg(long = "where", value_name = "CONDITION")]
+    condition: Option<String>,
+    #[command(flatten)]
+    feed: FeedOptions,
 }
 
 impl Watch {
-    /// Prints changes until stopped. If a node fails, another continues after the last change.
+    /// Prints changes until stopped.
     pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
-        let begin = if self.from_start { "0" } else { "now" };
-        let mut since = self.since.clone().unwrap_or_else(|| begin.to_owned());
-        let mut remaining = self.limit;
-        let mut connected = false;
-        loop {
-            let query = vec![
-                ("feed", Some("continuous".to_owned())),
-                ("filter", self.filter.clone()),
-                ("since", Some(since.clone())),
-                ("limit", remaining.map(|limit| limit.to_string())),
-            ];
-            match client.send(&Call {
-                path: "/v1/changes",
-                query,
-                ..Call::default()
-            }) {
-                Ok(answer) => {
-                    connected = true;
-                    for line in answer.into_lines() {
-                        // The feed has ended, failed, or been open for a minute: continue at another node after the
-                        // last complete line.
-                        let Ok(line) = line else { break };
-                        let Ok(parsed) = serde_json::from_str(&line) else { break };
-                        match parsed {
-                            FeedLine::Change(change) => {
-                                print(&change, output)?;
-                                since = change.cursor;
-                                remaining = remaining.map(|remaining| remaining.saturating_sub(1));
-                            }
-                            FeedLine::Progress(progress) => since = progress.cursor,
-                        }
-                    }
-                    if remaining == Some(0) {
-                        return Ok(());
-                    }
-                }
-                Err(CliError::Unavailable(reason)) if connected => {
-                    complain(&format_args!("{reason}; retrying"));
-                    pause();
-                }
-                Err(error) => return Err(error),
-            }
-        }
+        let selection = vec![("filter", self.filter.clone()), ("where", self.condition.clone())];
+        Feed::new("/v1/changes", selection, &self.feed).follow(client, |change| print(change, output))
     }
 }
 
-#[expect(
-    clippy::disallowed_methods,
-    reason = "a single-threaded program with no other work, outside the simulator"
-)]
-fn pause() {
-    std::thread::sleep(RETRY_PAUSE);
-}
-
-fn print(change: &ChangeItem, output: &mut Output<'_>) -> Result<(), CliError> {
+fn print(change: &str, output: &mut Output<'_>) -> Result<(), CliError> {
     if output.is_json() {
-        return output.json_line(change);
+        return output.line(change);
     }
+    let change: ChangeItem = serde_json::from_str(change)?;
     let value = if change.deleted {
         "(deleted)".to_owned()
     } else {
@@ -105,12 +48,13 @@ fn print(change: &ChangeItem, output: &mut Output<'_>) -> Result<(), CliError> {
 
 #[cfg(test)]
 mod tests {
+    use banyan_api::changes::FeedLine;
     use banyan_api::record::{Payload, Record};
 
     use super::*;
     use crate::output::{Format, printed};
 
-    fn change(deleted: bool) -> ChangeItem {
+    fn change(deleted: bool) -> String {
         let payload = if deleted {
             Payload::default()
         } else {
@@ -122,11 +66,12 @@ mod tests {
             payload,
             ..Record::default()
         };
-        ChangeItem {
+        let change = ChangeItem {
             cursor: "0.7.0".into(),
             deleted,
             record,
-        }
+        };
+        serde_json::to_string(&change).unwrap()
     }
 
     #[test]

@@ -5,3 +5,4 @@ mod commands;
 mod files;
 mod interruptions;
 mod support;
+mod views;

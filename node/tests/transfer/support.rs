@@ -1,6 +1,6 @@
 //! Runs `banyanctl`, and reads the state of a cluster without it.
 
-use std::process::{Child, Command};
+use std::process::{Child, Command, Stdio};
 
 use banyan_core::metadata::MetadataBuilder;
 use banyan_core::mqtt::packet::Publish;
@@ -41,13 +41,17 @@ pub struct Running(pub Child);
 
 impl Running {
     pub fn start(cluster: &Cluster, line: &str) -> Self {
+        Self::with_output(cluster, line, Stdio::inherit())
+    }
+
+    pub fn with_output(cluster: &Cluster, line: &str, output: impl Into<Stdio>) -> Self {
         // Builds the program if necessary.
         run_at(&endpoints(cluster), "--version");
         let mut command = Command::new(programs::folder().join("banyanctl"));
         command
             .env("BANYAN_ENDPOINT", endpoints(cluster))
             .args(line.split_whitespace());
-        Self(command.spawn().unwrap())
+        Self(command.stdout(output).spawn().unwrap())
     }
 }
 
