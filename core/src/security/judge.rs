@@ -2,7 +2,7 @@
 
 use super::{Action, Actions, ClusterRight, Rights};
 use crate::command::{Condition, Operation, Step, Transaction, Will};
-use crate::topic::{SubscriptionFilter, TopicName};
+use crate::topic::{SubscriptionFilter, TopicFilter, TopicName, ViewFilter};
 
 /// The right that a client lacks for a request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -104,13 +104,16 @@ impl Rights {
         }
     }
 
-    /// Judges any subscription: nothing of it may be readable.
+    /// Judges any subscription: a part of it must be readable. For a view, the right to read records suffices.
     ///
     /// # Errors
     /// Nothing of the filter may be read, or of a shared one not everything.
     pub fn judge_subscription(&self, filter: &SubscriptionFilter) -> Result<(), Denied> {
         self.judge_shared(filter)?;
-        match self.readable(filter.filter()).is_empty() {
+        let records =
+            ViewFilter::of(filter.filter()).and_then(|view| view.rows.or_else(|| TopicFilter::parse("#").ok()));
+        let mut filters = records.iter().chain([filter.filter()]);
+        match filters.all(|filter| self.readable(filter).is_empty()) {
             true => Err(denied(Action::Read, filter.filter())),
             false => Ok(()),
         }

@@ -5,6 +5,7 @@
 //! | [`TopicName`] | a topic: no wildcards |
 //! | [`TopicFilter`] | the filter of a subscription or query: levels, `+` and `#` |
 //! | [`SubscriptionFilter`] | an entry of SUBSCRIBE: a filter, plain or as `$share/GROUP/FILTER` |
+//! | [`ViewFilter`] | the parts of a filter that selects rows or groups of a view |
 //! | [`FilterTrie`] | many filters with their subscribers, searched by topic |
 //!
 //! Names and filters have the same limits ([`crate::limits`]) and the same rules for characters: well-formed UTF-8
@@ -17,6 +18,7 @@ mod filter;
 mod name;
 mod shared;
 mod trie;
+mod view;
 
 #[cfg(test)]
 pub(crate) mod testing;
@@ -25,6 +27,7 @@ pub use filter::{FilterLevel, TopicFilter, TopicFilterError};
 pub use name::{TopicName, TopicNameError};
 pub use shared::{SharedFilter, SubscriptionFilter};
 pub use trie::FilterTrie;
+pub use view::{VIEW_PREFIX, ViewFilter};
 
 /// Separates topic levels (§4.7.1.1).
 pub const LEVEL_SEPARATOR: char = '/';

@@ -71,6 +71,18 @@ impl TopicName {
         Ok(Self(bytes))
     }
 
+    /// A name that is only sent to clients, and never stored: it may be as long and as deep as MQTT permits. `None` if it is invalid
+    /// even so.
+    pub fn for_delivery(text: String) -> Option<Self> {
+        let is_valid = (1..=usize::from(u16::MAX)).contains(&text.len()) && Self::may_contain(&text);
+        is_valid.then(|| Self(text.into()))
+    }
+
+    /// Whether all characters of `text` are allowed in a name.
+    pub fn may_contain(text: &str) -> bool {
+        !text.contains(['+', '#']) && character::check(text).is_ok()
+    }
+
     /// The text.
     pub fn as_str(&self) -> &str {
         // Checked on construction; without `unsafe` the compiler requires a second check.

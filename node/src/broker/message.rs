@@ -11,7 +11,7 @@ use banyan_core::topic::TopicName;
 use bytes::{Bytes, BytesMut};
 
 /// Topic of the marker that follows retained messages.
-const MARKER_TOPIC: &str = "$SYS/marker";
+pub const MARKER_TOPIC: &str = "$SYS/marker";
 
 /// The kind of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

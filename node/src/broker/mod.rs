@@ -52,7 +52,7 @@ use tokio::sync::Notify;
 pub use index::DeliveryOptions;
 use index::Index;
 pub use lagging::Turns;
-pub use message::{Marker, Message, qos_of, send_retained};
+pub use message::{MARKER_TOPIC, Marker, Message, qos_of, send_retained};
 pub use outbox::{Delivery, Item, Outbox};
 pub use taps::{Tap, TapCounts, Taps};
 pub use traffic::{Traffic, TrafficCounts};

@@ -285,8 +285,8 @@ impl Outbox {
         self.wake_backlog(&queue, needed_refill);
     }
 
-    /// Wakes the connection, so that it notices other rules.
-    pub fn notice_rules(&self) {
+    /// Wakes the connection, so that it notices other rules, or messages of views.
+    pub fn wake(&self) {
         self.wake.notify_one();
     }
 

@@ -50,7 +50,7 @@ pub fn attach(
     }
     broker.traffic().connected();
     let driver = if replicated {
-        resume::resume(context, &session, &outbox, settings)
+        resume::resume(context, &session, &outbox, settings).resume_views(&session, view.revision)
     } else {
         broker.attach(&outbox, [], []);
         Driver::new(context, outbox, Recording::SharedExactlyOnce, settings)

@@ -29,9 +29,11 @@ use bytes::BytesMut;
 use tokio::time::Instant;
 
 use super::batch::{Batch, Outgoing, Recording};
+use super::conditions::Conditions;
 use super::replay::Replay;
 use super::replays::Replays;
 use super::resume::Resend;
+use super::views::ViewSubscription;
 use super::{Context, DeliverySettings};
 use crate::blocking;
 use crate::broker::{Delivery, Item, Message, Outbox};
@@ -88,6 +90,12 @@ pub struct Driver {
     /// Messages in flight on the previous connection, to be sent again before anything else.
     resends: VecDeque<Resend>,
     pub(super) replays: Replays,
+    /// The subscriptions to views, in the order of their turns.
+    pub(super) views: VecDeque<ViewSubscription>,
+    /// Alternates, so that neither views nor the outbox can keep the client's window to themselves.
+    views_go_first: bool,
+    /// `None` until the client uses `where`.
+    pub(super) conditions: Option<Box<Conditions>>,
     /// The next `Progress`.
     pub(super) next: Batch,
     pending: Option<Pending>,
@@ -120,6 +128,9 @@ impl Driver {
             view_lease: settings.view_lease,
             resends: VecDeque::new(),
             replays: Replays::new(settings.replay_rate_max),
+            views: VecDeque::new(),
+            views_go_first: false,
+            conditions: None,
             next: Batch::default(),
             pending: None,
             acknowledged: Progress::default(),
@@ -174,6 +185,9 @@ impl Driver {
 
     /// Handles an acknowledgement of `packet_id` from the client.
     pub fn acknowledge(&mut self, packet_id: u16, kind: AckKind) {
+        if self.acknowledge_view(packet_id) {
+            return;
+        }
         match (self.recording, kind) {
             (Recording::SharedExactlyOnce, _) => match self.shared.remove(&packet_id) {
                 Some(position) => self.acknowledged.settled.push(position),
@@ -204,6 +218,14 @@ impl Driver {
 
     /// Returns the acknowledgements that are not in the state yet, after the connection has ended.
     pub fn final_progress(&mut self) -> Option<Progress> {
+        let progress = Progress {
+            replayed: self.take_view_positions(true),
+            ..self.take_acknowledged().unwrap_or_default()
+        };
+        (progress != Progress::default()).then_some(progress)
+    }
+
+    fn take_acknowledged(&mut self) -> Option<Progress> {
         self.acknowledged_at.take()?;
         Some(std::mem::take(&mut self.acknowledged))
     }
@@ -234,11 +256,21 @@ impl Driver {
         // Acknowledgements are proposed even before everything was sent again: the client's receive window may depend
         // on them.
         if is_sent_again && (self.pending.is_none() || self.recording == Recording::SharedExactlyOnce) {
+            let before = (out.len(), connection.inflight_count());
+            if self.views_go_first {
+                self.send_views(connection, out, bytes_target);
+            }
             step.yields = self.collect(connection, out, bytes_target)?;
+            if !self.views_go_first {
+                self.send_views(connection, out, bytes_target);
+            }
+            self.views_go_first ^= before != (out.len(), connection.inflight_count());
         }
         if self.pending.is_some() {
             return Ok(step);
         }
+        let mut positions = self.take_view_positions(false);
+        self.next.progress.replayed.append(&mut positions);
         let Batch {
             mut progress, messages, ..
         } = std::mem::take(&mut self.next);
@@ -257,7 +289,7 @@ impl Driver {
             received,
             mut settled,
             ..
-        }) = self.final_progress()
+        }) = self.take_acknowledged()
         {
             (progress.done, progress.received) = (done, received);
             progress.settled.append(&mut settled);
@@ -340,6 +372,10 @@ impl Driver {
             && self.is_up_to_date()
             && !self.next.is_full(replayed.len())
         {
+            if self.conditions.as_deref_mut().is_some_and(Conditions::ends_turn) {
+                collected = Ok(Collected::Yield);
+                break;
+            }
             collected = match self.replays.current.take() {
                 Some(replay) => self.replay(replay, connection, out, &mut replayed),
                 None => Ok(self.take_next(connection, out)),
@@ -354,7 +390,15 @@ impl Driver {
     fn take_next(&mut self, connection: &mut Connection, out: &mut BytesMut) -> Collected {
         match self.outbox.pop(|delivery| connection.can_deliver(delivery.qos)) {
             None => return Collected::Blocked,
-            Some(Item::Message(delivery)) => self.take(delivery, connection, out),
+            Some(Item::Message(delivery)) => {
+                let admitted = match &mut self.conditions {
+                    Some(conditions) => conditions.narrow(delivery, connection.client_id()),
+                    None => Some(delivery),
+                };
+                if let Some(delivery) = admitted {
+                    self.take(delivery, connection, out);
+                }
+            }
             Some(Item::Replay(number)) => {
                 self.replays.start(number);
                 if let Some(replay) = self

@@ -25,9 +25,12 @@
 //! | `rows` | their rows in the state |
 //! | `pace` | rate limit for retained messages |
 //! | `resume` | the continuation of a stored session |
+//! | `conditions` | subscriptions with `where` |
+//! | `views` | subscriptions to `$view/…` |
 
 mod attach;
 mod batch;
+mod conditions;
 mod driver;
 mod pace;
 mod replay;
@@ -37,6 +40,7 @@ mod resume;
 mod rows;
 mod rules;
 mod subscriptions;
+mod views;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,6 +53,7 @@ pub use driver::{Driver, Step};
 pub use replay::replay_from;
 
 use crate::broker::Broker;
+use crate::views::Views;
 
 /// The state that this node has applied.
 pub trait AppliedState: Send + Sync {
@@ -64,6 +69,8 @@ pub struct Context {
     pub broker: Arc<Broker>,
     /// Contains the retained messages and the stored sessions.
     pub state: Arc<dyn AppliedState>,
+    /// Provides the feeds of views; `None` in tests without a replica.
+    pub views: Option<Arc<Views>>,
 }
 
 /// Limits of each connection.

@@ -56,6 +56,11 @@ impl Driver {
                 let qos = message.qos().min(filter.qos);
                 if !connection.can_deliver(qos) {
                     Collected::Blocked
+                } else if let Some(conditions) = &mut self.conditions
+                    && !conditions.admit(&filter.filter, message)
+                {
+                    replay.advance();
+                    Collected::More
                 } else if self.recording == Recording::All {
                     self.record_retained(&mut replay, qos, connection, replayed);
                     Collected::More

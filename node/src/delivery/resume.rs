@@ -10,7 +10,7 @@ use banyan_core::mqtt::connection::subscribe::{Subscription, SubscriptionOptions
 use banyan_core::mqtt::packet::QoS;
 use banyan_core::state::{Session, StateView};
 use banyan_core::store::StoreError;
-use banyan_core::topic::{FilterTrie, SubscriptionFilter};
+use banyan_core::topic::{FilterTrie, SubscriptionFilter, ViewFilter};
 use bytes::Bytes;
 
 use super::replay::{Replay, ReplayFilter};
@@ -127,6 +127,9 @@ pub fn resume(context: &Arc<Context>, session: &Session, outbox: &Arc<Outbox>, s
         let SubscriptionFilter::Plain(filter) = &row.subscription.filter else {
             continue;
         };
+        if ViewFilter::of(filter).is_some() {
+            continue;
+        }
         let options = &row.subscription.options;
         plain.push((
             filter,
@@ -217,19 +220,8 @@ fn resends(session: &Session) -> VecDeque<Resend> {
 /// The parts of `session` that the MQTT connection needs.
 #[must_use]
 pub fn resumed(session: &Session) -> Resumed {
-    let subscriptions = session.subscriptions.values().map(|row| {
-        let options = &row.subscription.options;
-        let subscription = Subscription {
-            options: SubscriptionOptions {
-                qos: qos_of(options.qos),
-                no_local: options.no_local,
-                retain_as_published: options.retain_as_published,
-            },
-            subscription_id: row.subscription.subscription_id,
-            latest: row.subscription.latest,
-        };
-        (row.subscription.filter.clone(), subscription)
-    });
+    let stored = session.subscriptions.values().map(|row| &row.subscription);
+    let subscriptions = stored.map(|stored| (stored.filter.clone(), subscription_of(stored)));
     let in_flight = session.in_flight.iter().map(|in_flight| InFlight {
         packet_id: in_flight.packet_id,
         qos: qos_of(in_flight.qos),
@@ -239,5 +231,18 @@ pub fn resumed(session: &Session) -> Resumed {
         subscriptions: subscriptions.collect(),
         inbound: session.inbound.clone(),
         in_flight: in_flight.collect(),
+    }
+}
+
+/// The options of a stored subscription.
+pub(super) fn subscription_of(stored: &SessionSubscription) -> Subscription {
+    Subscription {
+        options: SubscriptionOptions {
+            qos: qos_of(stored.options.qos),
+            no_local: stored.options.no_local,
+            retain_as_published: stored.options.retain_as_published,
+        },
+        subscription_id: stored.subscription_id,
+        latest: stored.latest,
     }
 }

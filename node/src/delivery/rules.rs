@@ -19,6 +19,7 @@ impl Driver {
             // They have changed since the client has connected.
             let subscriptions = self.context.broker.subscriptions_of(&self.outbox);
             self.grow(subscriptions);
+            self.reset_views(true);
         }
         self
     }
@@ -73,6 +74,7 @@ impl Driver {
             self.rules = revision;
             let wider = self.context.broker.narrow(&self.outbox);
             self.grow(wider);
+            self.reset_views(false);
             self.replays.narrow(self.outbox.access());
         }
         let is_checked = std::mem::replace(&mut self.shared_are_checked, true);

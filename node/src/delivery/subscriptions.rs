@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use banyan_core::mqtt::connection::effect::SubscribeRequest;
 use banyan_core::store::StoreError;
-use banyan_core::topic::{SubscriptionFilter, TopicFilter};
+use banyan_core::topic::{SubscriptionFilter, TopicFilter, ViewFilter};
 
 use super::replay::Replay;
 use super::{Driver, resume};
@@ -15,7 +15,22 @@ impl Driver {
     /// Subscribes to the plain filters of `request`, and sends their retained messages. Returns the revision R: this node
     /// must have applied everything that was acknowledged before the SUBSCRIBE arrived. `annotates`: whether the client has
     /// requested annotations.
-    pub fn subscribe(&mut self, request: &SubscribeRequest, annotates: bool) -> u64 {
+    pub fn subscribe(&mut self, mut request: SubscribeRequest, annotates: bool) -> u64 {
+        let views: Vec<_> = request
+            .subscriptions
+            .extract_if(.., |new| ViewFilter::of(new.filter.filter()).is_some())
+            .collect();
+        let revision = match request.subscriptions.is_empty() {
+            true => self.context.state.view().revision,
+            false => self.subscribe_topics(&request, annotates),
+        };
+        for new in &views {
+            self.subscribe_view(new, &request, revision);
+        }
+        revision
+    }
+
+    fn subscribe_topics(&mut self, request: &SubscribeRequest, annotates: bool) -> u64 {
         if request.since.is_none() {
             // A repeated subscription replaces a replay in progress, so that messages are sent once, with the new
             // options. If the new subscription has no replay, the old one continues.
@@ -60,6 +75,12 @@ impl Driver {
             .collect();
         self.context.broker.unsubscribe(&self.outbox, &plain);
         self.replays.stop(&plain);
+        for filter in &plain {
+            self.unsubscribe_view(filter);
+            if let Some(conditions) = &mut self.conditions {
+                conditions.remove(filter);
+            }
+        }
         if plain.len() < filters.len() {
             // Undelivered messages of the shared subscriptions go to other members of the group.
             self.outbox.stop_assigned();

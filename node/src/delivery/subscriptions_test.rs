@@ -153,7 +153,11 @@ async fn messages_assigned_by_skipped_entries_are_sent() {
     let broker = Arc::new(Broker::new());
     let registry = Registry::new(NODE, Arc::clone(&broker));
     let state = Arc::clone(&applied) as _;
-    let context = Arc::new(Context { broker, state });
+    let context = Arc::new(Context {
+        views: None,
+        broker,
+        state,
+    });
     let (mut driver, mut connection) = connect(&applied, &context, &registry);
     let mut sent = BytesMut::new();
     let mut pump = || {

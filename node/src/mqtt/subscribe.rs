@@ -5,13 +5,17 @@ use std::collections::BTreeSet;
 use banyan_core::command::{Operation, SessionSubscription, StoredOptions, Subscribe, Unsubscribe};
 use banyan_core::mqtt::connection::NewSubscription;
 use banyan_core::mqtt::connection::effect::{SubscribeRequest, SubscribeResult, Token, UnsubscribeResult};
+use banyan_core::mqtt::reason::ReasonCode;
 use banyan_core::store::StoreError;
-use banyan_core::topic::SubscriptionFilter;
+use banyan_core::topic::{SubscriptionFilter, ViewFilter};
+use banyan_document::Condition;
 use tokio::time::Instant;
 
 use super::requests::SessionRequest;
 use super::task::Task;
+use crate::blocking;
 use crate::service::clients::replay_from;
+use crate::service::views::ViewError;
 use crate::service::{Consistency, ReadError};
 use crate::trace::OperationReport;
 
@@ -20,6 +24,9 @@ impl Task {
     /// date as well, because it has applied that command. For other subscriptions it requests the current position of
     /// the cluster and waits until it has applied everything up to there.
     pub(super) fn request_subscribe(&mut self, request: SubscribeRequest) {
+        let Some(request) = self.check_filters(request) else {
+            return;
+        };
         let stored: Vec<_> = request
             .subscriptions
             .iter()
@@ -45,6 +52,46 @@ impl Task {
         }));
     }
 
+    /// Refuses the filters that the connection cannot judge by itself. Returns the rest of `request`, if any.
+    fn check_filters(&mut self, request: SubscribeRequest) -> Option<SubscribeRequest> {
+        let (views, has_condition) = (self.service.views(), request.condition.is_some());
+        let unsupported = |advice| {
+            Err((
+                ReasonCode::ImplementationSpecificError,
+                format!("where-unsupported: {advice}"),
+            ))
+        };
+        let judge = |new: &NewSubscription| match ViewFilter::of(new.filter.filter()) {
+            Some(_) if has_condition => unsupported("write the condition into the definition of the view"),
+            Some(_) if new.is_new && !views.accepts_followers() => {
+                Err((ReasonCode::QuotaExceeded, ViewError::TooManyFollowers.to_string()))
+            }
+            Some(ViewFilter { name, rows: None }) => views
+                .require_groups(&self.access, &name)
+                .map_err(|refused| (ReasonCode::NotAuthorized, refused.to_string())),
+            None if has_condition && self.driver.as_ref().is_some_and(|driver| driver.is_stored(&new.filter)) => {
+                unsupported("use a clean session without expiry and a filter without $share, or subscribe to a view")
+            }
+            _ => Ok(()),
+        };
+        self.connection.refuse_filters(request, judge, &mut self.effects)
+    }
+
+    /// Passes the `where` of `request` to the driver. Returns the request without the filters that are refused, if any are left.
+    fn set_conditions(&mut self, request: SubscribeRequest) -> Option<SubscribeRequest> {
+        let driver = self.driver.as_mut()?;
+        let parse = |text| blocking::read(true, || Condition::parse(text));
+        let parsed = request.condition.as_deref().map(parse).transpose();
+        let judge = |new: &NewSubscription| match &parsed {
+            Ok(condition) => driver.set_condition(new, condition.as_ref()),
+            Err(error) => Err((
+                ReasonCode::ImplementationSpecificError,
+                format!("where-invalid: column {}: {}", error.column, error.message),
+            )),
+        };
+        self.connection.refuse_filters(request, judge, &mut self.effects)
+    }
+
     /// Subscribes as if the client had sent a SUBSCRIBE: by now it may read more, and gets the retained messages.
     pub(super) fn subscribe_anew(&mut self, mut subscriptions: Vec<NewSubscription>) {
         // A SUBSCRIBE that is on its way replays by the new rights, with its own options.
@@ -65,6 +112,7 @@ impl Task {
             consistency_local: true,
             since: None,
             marker: false,
+            condition: None,
         };
         match stored.is_empty() {
             true => self.subscribed_anew(request),
@@ -80,7 +128,7 @@ impl Task {
         if let Some(driver) = &mut self.driver {
             // The client may have unsubscribed meanwhile.
             request.subscriptions.retain(|new| driver.is_subscribed(&new.filter));
-            driver.subscribe(&request, annotates);
+            driver.subscribe(request, annotates);
         }
     }
 
@@ -103,12 +151,12 @@ impl Task {
     /// Completes a SUBSCRIBE. The current revision is R: this node has applied everything that was acknowledged before
     /// the SUBSCRIBE arrived.
     pub(super) fn subscribed(&mut self, request: SubscribeRequest, received: Instant) {
-        let Some(driver) = &mut self.driver else {
+        let (Some(request), Some(driver)) = (self.set_conditions(request), &mut self.driver) else {
             return;
         };
-        let revision = driver.subscribe(&request, self.connection.annotates());
         let token = request.token;
-        let subject = request.subscriptions.into_iter().next().map(|first| first.filter);
+        let subject = request.subscriptions.first().map(|first| first.filter.clone());
+        let revision = driver.subscribe(request, self.connection.annotates());
         let result = SubscribeResult::Subscribed { revision };
         self.connection.on_subscribed(token, result, &mut self.effects);
         self.subscribe_took(received, subject);

@@ -156,7 +156,7 @@ impl Service {
                         unproven_left -= 1.0;
                         outbox.close(ReasonCode::AdministrativeAction);
                     }
-                    _ if is_changed => outbox.notice_rules(),
+                    _ if is_changed => outbox.wake(),
                     _ => {}
                 }
             }
@@ -194,10 +194,15 @@ impl Service {
 }
 
 impl delivery::Context {
-    pub(super) fn new(broker: &Arc<crate::broker::Broker>, replica: &Arc<Replica>) -> Arc<Self> {
+    pub(super) fn new(
+        broker: &Arc<crate::broker::Broker>,
+        replica: &Arc<Replica>,
+        views: Arc<crate::views::Views>,
+    ) -> Arc<Self> {
         Arc::new(Self {
             broker: Arc::clone(broker),
             state: Arc::<Replica>::clone(replica),
+            views: Some(views),
         })
     }
 }

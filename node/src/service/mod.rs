@@ -212,10 +212,10 @@ impl Service {
         let inner = Arc::new(Inner {
             guard: Guard::new(rules, settings.guard, &*components.random, catch_up),
             list_views: ListViews::new(settings.view_lease, LIST_VIEWS_MAX),
-            views,
+            views: Arc::clone(&views),
             settings,
             components,
-            delivery: delivery::Context::new(&broker, &replica),
+            delivery: delivery::Context::new(&broker, &replica, views),
             replica,
             origin,
             registry,

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_core::topic::TopicFilter;
+use banyan_core::security::is_covered;
 use banyan_index::{FeedCursor, FeedItem, FollowError, Followed, Follower, Snapshot};
 use tokio::sync::{OwnedSemaphorePermit, watch};
 
 use super::{ViewError, Views, opaque};
 use crate::blocking;
-use crate::security::{Access, Readable, Standing};
+use crate::security::{Access, Readable, Refused, Standing};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
@@ -83,9 +83,10 @@ pub struct ViewFeed {
     access: Arc<Access>,
     name: String,
     followed: Followed,
-    /// Only the rows of these topics.
-    pub topics: Option<TopicFilter>,
-    revision_min: u64,
+    /// Only the rows of these topics, and groups only of a view within them, even if the client's rights grow.
+    pub topics: Option<Readable>,
+    /// No batch is of an older revision.
+    pub revision_min: u64,
     /// The copy after the last batch.
     since: Since,
     /// Continues at `since`. It is made again after a call that has failed or was cancelled.
@@ -96,6 +97,22 @@ pub struct ViewFeed {
 }
 
 impl Views {
+    /// Whether the node has room for another follower.
+    #[must_use]
+    pub fn accepts_followers(&self) -> bool {
+        self.followers.available_permits() > 0
+    }
+
+    /// Checks that a client may read the groups of the view `name`, if it exists.
+    ///
+    /// # Errors
+    /// It may not.
+    pub fn require_groups(self: &Arc<Self>, access: &Access, name: &str) -> Result<(), Refused> {
+        let Ok(active) = self.active(name) else { return Ok(()) };
+        let definition = active.handle.definition.as_ref();
+        definition.map_or(Ok(()), |definition| access.require_whole_view(&definition.filter))
+    }
+
     /// Follows the view `name`, which need not exist yet. The first batch is of `revision_min` or later.
     ///
     /// # Errors
@@ -129,6 +146,35 @@ impl ViewFeed {
     /// Begins again with all rows, for a client that has discarded its copy.
     pub fn restart(&mut self) {
         (self.since, self.follower) = (Since::Beginning, None);
+    }
+
+    /// Continues with all changes after `revision`, including those that it has returned already.
+    pub fn rewind(&mut self, revision: u64) {
+        self.revision_min = self.since.revision();
+        (self.since, self.follower) = (
+            Since::Cursor(FeedCursor::after(revision.min(self.revision_min)), None),
+            None,
+        );
+    }
+
+    /// The revision of this node's state, which the index follows.
+    #[must_use]
+    pub fn applied_revision(&self) -> u64 {
+        self.views.parts.replica.follow_applied().borrow().revision
+    }
+
+    /// Waits until the view has a definition that became active after `revision`.
+    pub async fn redefined_after(&self, revision: u64) {
+        // The catalog may be ahead of the applied revision, and the caller must not spin meanwhile.
+        tokio::time::sleep(RETRY_PAUSE).await;
+        let replica = &self.views.parts.replica;
+        while replica
+            .catalog()
+            .get(&self.name)
+            .is_none_or(|view| view.active_since <= revision)
+        {
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
     }
 
     /// Waits until [`next`](Self::next) may have another result than last time. Cancel safe.
@@ -175,7 +221,7 @@ impl ViewFeed {
             let (readable, topics, read) = (self.readable(&snapshot)?, self.topics.clone(), Arc::clone(&snapshot));
             let reading = blocking::run_in_background(move || {
                 let visible =
-                    |topic: &_| readable.contains(topic) && topics.as_ref().is_none_or(|topics| topics.matches(topic));
+                    |topic: &_| readable.contains(topic) && topics.as_ref().is_none_or(|topics| topics.contains(topic));
                 follower
                     .read(&read, &visible, topics_max, &mut items)
                     .map(|more| (follower, items, more))
@@ -208,6 +254,10 @@ impl ViewFeed {
         }
         if self.followed.group_level.is_some() {
             self.access.require_whole_view(&snapshot.filter)?;
+            let among = self.topics.as_ref().and_then(Readable::among);
+            if among.is_some_and(|among| !is_covered(&snapshot.filter, among)) {
+                return Err(ViewError::Unavailable("the rights have changed; try again".to_owned()));
+            }
         }
         Ok(self.access.readable(Some(&snapshot.filter)))
     }

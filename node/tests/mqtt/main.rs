@@ -9,6 +9,8 @@
 //! | [`resume`] | `since`, `marker`, `consistency`, expired snapshots |
 //! | [`conditions`] | `if-*`, timestamps, annotations |
 //! | [`transactions`] | `$db/txn`, `write-id` |
+//! | [`views`] | `$view/…` |
+//! | [`where_property`] | subscriptions with a condition |
 //! | [`expiry`] | Message Expiry Interval |
 //! | [`lifecycle`] | how connections end |
 //! | [`quorum`] | what is served without a quorum |
@@ -38,3 +40,5 @@ mod slow;
 mod slow_disk;
 mod subscriptions;
 mod transactions;
+mod views;
+mod where_property;

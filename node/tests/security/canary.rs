@@ -28,6 +28,7 @@ use ureq::Agent;
 use crate::guest::{Copy, END, Feed, Guest, Login, Topics, agent, publish, send};
 use crate::shadow::Shadow;
 use crate::tap::Secrets;
+use crate::view_guest::{VIEWS, ViewCopy};
 use crate::{ADMIN, PASSWORD, basic, login};
 
 const CLIENTS: usize = 8;
@@ -164,6 +165,11 @@ fn nothing_is_sent_against_the_rules() {
         let user = json!({ "roles": [name], "password": PASSWORD });
         admin.call("PUT", &format!("/v1/security/users/{name}"), &user);
     }
+    for (name, filter) in VIEWS {
+        let view = json!({ "filter": filter, "key": ["topic", "$"], "value": "$" });
+        admin.call("PUT", &format!("/v1/views/{name}"), &view);
+    }
+    let mut view_copies = vec![ViewCopy::new(); CLIENTS];
     let mut feeds: Vec<_> = guests.iter().map(|_| Feed::new()).collect();
     let options = login("admin", ADMIN);
     let mut writer = Client::connect_soon(cluster.mqtt(0), &options);
@@ -206,6 +212,10 @@ fn nothing_is_sent_against_the_rules() {
                 .collect()
         });
 
+        let rows = admin.call("GET", "/v1/views/all/rows", &Value::Null);
+        for (guest, copy) in guests.iter().zip(&mut view_copies) {
+            guest.check_view(round, &rows, copy);
+        }
         let state = admin.state();
         for ((guest, feed), copy) in guests.iter().zip(&feeds).zip(copies) {
             let leaks = guest.tap.leaks();

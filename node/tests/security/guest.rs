@@ -79,8 +79,10 @@ impl Topics {
 fn value(random: &mut StdRng, secrets: &Secrets, topic: &str) -> Vec<u8> {
     let token = Secrets::token();
     secrets.add(&token, topic);
-    match random.random_range(0..3) {
+    match random.random_range(0..4) {
         0 => token.into_bytes(),
+        // Views list it as an error.
+        2 => format!("{{{token}").into_bytes(),
         1 => json!({ "value": token }).to_string().into_bytes(),
         // HTTP answers contain it in base64.
         _ => [&[0xFF], token.as_bytes()].concat(),
@@ -127,7 +129,7 @@ pub(crate) struct Login {
 pub(crate) struct Guest {
     pub(crate) name: String,
     pub(crate) tap: Arc<Tap>,
-    mqtt: Vec<SocketAddr>,
+    pub(crate) mqtt: Vec<SocketAddr>,
     http: Vec<SocketAddr>,
     pub(crate) login: Login,
     pub(crate) rights: Shadow,
@@ -183,13 +185,20 @@ impl Guest {
     }
 
     /// Sends a request and reads the whole answer: status and body.
-    fn ask(&self, node: usize, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> (u16, String) {
+    pub(crate) fn ask(
+        &self,
+        node: usize,
+        method: &str,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: &[u8],
+    ) -> (u16, String) {
         let mut answer = self.send(node, method, path, headers, body);
         let text = answer.body_mut().read_to_vec().expect("a body");
         (answer.status().as_u16(), String::from_utf8_lossy(&text).into_owned())
     }
 
-    fn options(&self, version: ProtocolVersion, client_id: &str) -> ConnectOptions {
+    pub(crate) fn options(&self, version: ProtocolVersion, client_id: &str) -> ConnectOptions {
         let mut options = ConnectOptions::new(version, client_id);
         options.connect.user_name.clone_from(&self.login.user);
         options.connect.password.clone_from(&self.login.password);
@@ -200,7 +209,8 @@ impl Guest {
     pub(crate) fn act(&self, random: &mut StdRng, topics: &Topics, secrets: &Secrets) {
         let routes: Vec<_> = banyan_node::http::routes().collect();
         for _ in 0..ACTIONS {
-            match random.random_range(0..10) {
+            match random.random_range(0..12) {
+                10.. => self.query_view(random),
                 0..3 => {
                     let (method, path) = routes.choose(random).expect("routes");
                     self.use_route(random, topics, method.as_str(), path);
@@ -219,7 +229,7 @@ impl Guest {
             return;
         }
         let topic = topics.for_client(random, &self.rights);
-        let mut path = route.replace("{*topic}", topic);
+        let mut path = route.replace("{*topic}", topic).replace("views/{name}", "views/all");
         for (name, values) in [
             ("{*client_id}", ["kept-u0", "kept-u1"]),
             ("{action}", ["promote", "none"]),
@@ -236,6 +246,7 @@ impl Guest {
             "?view=record",
             "?dry_run=true",
             "?since=0",
+            "?where=$.value",
         ];
         path += queries.choose(random).expect("queries");
         let entry = json!({ "topic": topic, "payload": "x" }).to_string();
@@ -267,6 +278,7 @@ impl Guest {
             "start=a/y&end=u&",
             "order=desc&",
             "values=false&",
+            "where=$.value&",
         ];
         let selection = selections.choose(random).expect("selections");
         if random.random_bool(0.3) {
@@ -333,7 +345,7 @@ impl Guest {
             .expect("versions");
         let mut options = self.options(version, &format!("{}-{}", self.name, random.random_range(0..2)));
         options.connect.clean_start = random.random();
-        options.connect.session_expiry_s = (version == ProtocolVersion::V5).then_some(60);
+        options.connect.session_expiry_s = (version == ProtocolVersion::V5 && random.random_bool(0.7)).then_some(60);
         let mut may_connect = true;
         if random.random_bool(0.3) {
             let topic = topics.for_client(random, &self.rights);
@@ -363,6 +375,11 @@ impl Guest {
             "$share/g/#",
             "$share/g/a/x/#",
             "u1/+/+",
+            "$view/#",
+            "$view/+/rows/#",
+            "$view/all/rows/#",
+            "$view/all/groups/#",
+            "$view/part/groups/+",
             known,
         ];
         for _ in 0..2 {
@@ -381,6 +398,7 @@ impl Guest {
                     ("marker", "on"),
                     ("since", "1"),
                     ("deliver", "latest"),
+                    ("where", "$.value"),
                     ("consistency", "local"),
                 ];
                 let (name, value) = options.choose(random).expect("options");

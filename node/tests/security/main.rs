@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`accounts`] | users, roles and tokens, and the mode of the cluster |
 //! | [`backups`] | users and tokens in a restored cluster |
-//! | [`canary`], [`guest`], [`tap`], [`shadow`] | clients get all that the rules permit, and nothing else |
+//! | [`canary`], [`guest`], [`view_guest`], [`tap`], [`shadow`] | clients get all that the rules permit, and nothing else |
 //! | [`clients`] | MQTT clients within their rules |
 //! | [`failover`] | rules that change while leaders are killed |
 //! | [`matrix`] | which requests each kind of client may send, as `docs/rights.md` shows them |
@@ -16,6 +16,7 @@
 //! | [`sign_in`] | tokens in exchange for credentials |
 //! | [`streams`] | searches, feeds with several filters, and message streams |
 //! | [`switch`] | the rules are switched on under load |
+//! | [`views`] | rows by the right to their topics, groups by the right to the whole view |
 //! | [`vouched`] | JSON Web Tokens of other systems, and newer tokens for open connections |
 #![allow(
     clippy::disallowed_methods,
@@ -43,6 +44,8 @@ mod streams;
 mod switch;
 mod tap;
 mod transactions;
+mod view_guest;
+mod views;
 mod vouched;
 
 use banyan_testing::client::ConnectOptions;

@@ -24,8 +24,10 @@ const INTRODUCTION: &str = "\
 # Rights of each request
 
 The user has the rules `allow read,write plant/#`, its token `allow read #`, and the role `everyone` has none. `plant/#`: permitted for these topics
-only. Requests about other topics get the same answer whether the topic exists or not.
+only. Requests about other topics get the same answer whether the topic exists or not. The view has the filter `#`.
 ";
+
+const VIEW: &str = r##"{"filter":"#","key":"topic"}"##;
 
 /// A topic within the rules of the user, and one that is not.
 const TOPICS: [&str; 2] = ["plant/1", "office/1"];
@@ -107,6 +109,26 @@ const REQUESTS: &[Request] = &[
     to("DELETE", "/v1/defaults/{*topic}").at("/v1/defaults/plant"),
     to("GET", "/v1/children").at("/v1/children?topic=plant"),
     to("GET", "/v1/children/{*topic}").at("/v1/children/plant"),
+    to("GET", "/v1/views"),
+    to("GET", "/v1/views/{name}").at("/v1/views/all"),
+    to("PUT", "/v1/views/{name}").at("/v1/views/all").with(VIEW),
+    to("DELETE", "/v1/views/{name}").at("/v1/views/none"),
+    to("PUT", "/v1/views/{name}")
+        .at("/v1/views/all?dry_run=true")
+        .with(VIEW)
+        .note("dry run"),
+    to("GET", "/v1/views/{name}/errors").at("/v1/views/all/errors"),
+    to("GET", "/v1/views/{name}/rows").at("/v1/views/all/rows?records=true"),
+    to("GET", "/v1/views/{name}/rows")
+        .at("/v1/views/all/rows?count=true")
+        .note("count"),
+    to("GET", "/v1/views/{name}/rows")
+        .at("/v1/views/all/rows?group_level=1")
+        .note("groups"),
+    to("GET", "/v1/views/{name}/changes").at("/v1/views/all/changes"),
+    to("GET", "/v1/views/{name}/changes")
+        .at("/v1/views/all/changes?group_level=1")
+        .note("groups"),
     to("GET", "/v1/security"),
     to("PUT", "/v1/security").with(r#"{"mode":"enforce"}"#),
     to("GET", "/v1/security/me"),
@@ -284,7 +306,7 @@ fn subscribed(client: &mut Client, filter: &str) -> Response {
             break;
         }
         for (name, is_named) in TOPICS.iter().zip(&mut response.names) {
-            *is_named |= topic == *name;
+            *is_named |= topic.ends_with(name);
         }
     }
     response
@@ -311,6 +333,12 @@ const PACKETS: &[(&str, bool, Send)] = &[
     ("SUBSCRIBE `$share/…`", true, |client, topic| {
         subscribed(client, &format!("$share/group/{topic}"))
     }),
+    ("SUBSCRIBE `$view/NAME/rows/#`", false, |client, _| {
+        subscribed(client, "$view/all/rows/#")
+    }),
+    ("SUBSCRIBE `$view/NAME/groups/…`", false, |client, _| {
+        subscribed(client, "$view/all/groups/+")
+    }),
     ("SUBSCRIBE `$SYS/#`", false, |client, _| subscribed(client, "$SYS/#")),
 ];
 
@@ -328,6 +356,7 @@ fn each_request_needs_the_documented_right() {
     add_user(&node, "monitor", &["allow monitor"]);
     add_user(&node, "operate", &["allow operate"]);
     add_user(&node, "other", &[]);
+    crate::views::define(&node, "all", &VIEW.into());
     let (_, token) = add_token(&node, "app", json!({ "rules": ["allow read #"] }));
     let clients = [
         ("anonymous", By::Nobody),

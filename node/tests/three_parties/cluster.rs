@@ -82,6 +82,7 @@ impl Node {
         Self {
             registry: Registry::new(node_id, Arc::clone(&broker)),
             context: Arc::new(Context {
+                views: None,
                 broker: Arc::clone(&broker),
                 state: Arc::<Applied>::clone(&state),
             }),

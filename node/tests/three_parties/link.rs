@@ -270,7 +270,7 @@ impl Link {
 
     fn subscribed(&mut self, request: &SubscribeRequest, cluster: &mut Cluster) {
         let Some(driver) = &mut self.driver else { return };
-        let revision = driver.subscribe(request, false);
+        let revision = driver.subscribe(request.clone(), false);
         let result = SubscribeResult::Subscribed { revision };
         self.call(cluster, |connection, out| {
             connection.on_subscribed(request.token, result, out);

@@ -220,6 +220,8 @@ pub struct SubscribeRequest {
     /// `marker=on`: after the last retained message, send an empty PUBLISH to `$SYS/marker` with user property
     /// `revision=R`.
     pub marker: bool,
+    /// `where=CONDITION`, not parsed yet: send only the messages that meet it, and deletions.
+    pub condition: Option<Box<str>>,
 }
 
 /// Result of [`Effect::Subscribe`].

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::effect::Token;
 use super::subscribe::{NewSubscription, Subscription};
 use crate::mqtt::reason::ReasonCode;
-use crate::topic::SubscriptionFilter;
+use crate::topic::{SubscriptionFilter, VIEW_PREFIX};
 
 /// Maximum number of packets that wait for the driver; one more stops reading.
 const PENDING_MAX: usize = 64;
@@ -20,6 +20,8 @@ pub(super) struct PendingPacket<T> {
     pub(super) detail: Option<String>,
     /// The changes requested from the driver: [`NewSubscription`]s, or filters to remove.
     pub(super) changes: Vec<T>,
+    /// The filters that a SUBSCRIBE repeats: index of the first occurrence, and of the later one.
+    pub(super) repeats: Vec<(usize, usize)>,
 }
 
 /// Current and pending subscriptions. Invariant: at most one pending packet contains a given filter.
@@ -120,16 +122,51 @@ impl Subscriptions {
     pub(super) fn subscribed(&mut self, token: Token, hold: bool) -> Option<PendingPacket<NewSubscription>> {
         let packet = self.subscribing.remove(&token)?;
         for new in &packet.changes {
-            self.pending_filters.remove(&new.filter);
-            if new.is_new {
-                self.pending_new -= 1;
-                self.pending_new_wildcards -= wildcards_of(&new.filter);
-            }
+            self.release(new);
             if hold {
                 self.hold(new.filter.clone(), new.subscription);
             }
         }
         Some(packet)
+    }
+
+    /// Removes `new` from a pending SUBSCRIBE, whose SUBACK reports `reason` for it.
+    pub(super) fn refuse(&mut self, token: Token, new: &NewSubscription, reason: ReasonCode, detail: &str) {
+        let Some(packet) = self.subscribing.get_mut(&token) else {
+            return;
+        };
+        let Ok(at) = packet.changes.binary_search_by_key(&new.index, |change| change.index) else {
+            return;
+        };
+        packet.changes.remove(at);
+        let repeats = packet.repeats.iter().filter(|(first, _)| *first == new.index);
+        for index in repeats.map(|(_, later)| *later).chain([new.index]) {
+            if let Some(code) = packet.reasons.get_mut(index) {
+                *code = reason;
+            }
+        }
+        packet
+            .detail
+            .get_or_insert_with(|| format!("filter {}: {detail}", new.index + 1));
+        self.release(new);
+    }
+
+    /// Reverts [`Self::expect`].
+    fn release(&mut self, new: &NewSubscription) {
+        self.pending_filters.remove(&new.filter);
+        if new.is_new {
+            self.pending_new -= 1;
+            self.pending_new_wildcards -= wildcards_of(&new.filter);
+        }
+    }
+
+    /// Number of current and pending subscriptions to views.
+    pub(super) fn view_count(&self) -> usize {
+        let pending = self.pending_filters.iter().filter(|filter| !self.is_held(filter));
+        let filters = self.held.keys().chain(pending);
+        filters
+            .filter(|filter| filter.filter().as_bytes().starts_with(VIEW_PREFIX.as_bytes()))
+            .count()
     }
 
     /// Completes an UNSUBSCRIBE; with `remove` its subscriptions are removed. `None` if no UNSUBSCRIBE with this token

@@ -5,7 +5,7 @@
 //! | CONNECT | `annotate=on` | annotations on deliveries and acknowledgements |
 //! | PUBLISH with retain | `timestamp=UNIX-TIME` | time of the value; stays in the metadata |
 //! | PUBLISH with retain | `if-revision=N`, `if-absent`, `if-present` | condition; removed from the metadata |
-//! | SUBSCRIBE | `since=N`, `marker=on`, `consistency=local` | see [`SubscribeRequest`](super::SubscribeRequest) |
+//! | SUBSCRIBE | `since=N`, `marker=on`, `consistency=local`, `where=CONDITION` | see [`SubscribeRequest`](super::SubscribeRequest) |
 //! | SUBSCRIBE | `deliver=latest` | see [`Subscription`](super::Subscription) |
 //!
 //! All other user properties belong to the client and are forwarded or ignored as the standard requires.
@@ -39,6 +39,7 @@ const SINCE: &str = "since";
 const MARKER: &str = "marker";
 const CONSISTENCY: &str = "consistency";
 const DELIVER: &str = "deliver";
+const WHERE: &str = "where";
 
 /// The user properties of a retained PUBLISH.
 #[derive(Debug, PartialEq, Eq)]
@@ -205,6 +206,12 @@ pub(super) fn of_subscribe(user_properties: &UserProperties) -> Result<Subscribe
         }
     }
     Ok(properties)
+}
+
+/// The text of the last `where` of a SUBSCRIBE.
+pub(super) fn where_of(user_properties: &UserProperties) -> Option<Box<str>> {
+    let (_, text) = user_properties.iter().rfind(|(name, _)| name == WHERE)?;
+    Some(String::from_utf8_lossy(text).into())
 }
 
 /// Parses a whole number that consists only of digits: no sign, no space.

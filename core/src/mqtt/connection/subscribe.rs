@@ -17,15 +17,17 @@ use crate::mqtt::packet::{
     UserProperties,
 };
 use crate::mqtt::reason::ReasonCode;
-use crate::topic::{SubscriptionFilter, TopicFilterError};
+use crate::topic::{SubscriptionFilter, TopicFilterError, VIEW_PREFIX, ViewFilter};
 
 /// Largest number of narrowed filters that a SUBACK names.
 const NARROWED_MAX: usize = 16;
+/// Most subscriptions to views of one session, so that it cannot take all followers of a node.
+const VIEWS_MAX: usize = 100;
 
 /// The options of a subscription that apply until it is removed (§3.8.3.1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SubscriptionOptions {
-    /// The granted QoS, which is the requested one.
+    /// The granted QoS: the requested one, but at most 1 for a view.
     pub qos: QoS,
     /// No Local: do not deliver messages published by this client identifier [MQTT-3.8.3-3].
     pub no_local: bool,
@@ -138,6 +140,8 @@ impl Connection {
         let mut subscriptions: Vec<NewSubscription> = Vec::new();
         // Index of each filter in `subscriptions`.
         let mut places = BTreeMap::new();
+        let mut repeats = Vec::new();
+        let mut view_count = None;
         for (index, (asked, filter)) in subscribe.filters.iter().zip(filters).enumerate() {
             let is_plain = matches!(filter, Ok(SubscriptionFilter::Plain(_)));
             let subscription = Subscription {
@@ -150,7 +154,7 @@ impl Connection {
                 subscription_id: subscribe.subscription_id,
                 latest: properties.latest,
             };
-            match self.take_filter(index, filter, subscription, asked.retain_handling) {
+            match self.take_filter(index, filter, subscription, asked.retain_handling, &mut view_count) {
                 Ok(new) => {
                     reasons.push(granted(new.subscription.options.qos)); // [MQTT-3.8.4-7]
                     match places.entry(new.filter.clone()) {
@@ -161,6 +165,7 @@ impl Connection {
                         Entry::Occupied(place) => {
                             if let Some(earlier) = subscriptions.get_mut(*place.get()) {
                                 earlier.replace(&new);
+                                repeats.push((earlier.index, index));
                             }
                         }
                     }
@@ -180,6 +185,7 @@ impl Connection {
             reasons,
             detail,
             changes: subscriptions.clone(),
+            repeats,
         });
         let SubscribeProperties {
             consistency_local,
@@ -193,15 +199,18 @@ impl Connection {
             consistency_local,
             since,
             marker,
+            condition: properties::where_of(&subscribe.user_properties),
         }));
     }
 
+    /// `view_count` caches the number of subscriptions to views for one packet.
     fn take_filter(
         &mut self,
         index: usize,
         filter: Result<SubscriptionFilter, TopicFilterError>,
-        subscription: Subscription,
+        mut subscription: Subscription,
         retain_handling: RetainHandling,
+        view_count: &mut Option<usize>,
     ) -> Result<NewSubscription, Refused> {
         let filter = filter.map_err(|error| Refused::new(ReasonCode::TopicFilterInvalid, error.to_string()))?;
         let limited = |reason, limit, detail| {
@@ -213,6 +222,10 @@ impl Connection {
         if index >= per_packet_max {
             let detail = format!("more than {per_packet_max} filters in one SUBSCRIBE");
             return quota(FilterLimit::PerPacket, detail);
+        }
+        if matches!(&filter, SubscriptionFilter::Shared(shared) if shared.filter().as_str().starts_with(VIEW_PREFIX)) {
+            let detail = "a subscription to a view cannot be shared; remove $share/GROUP/".to_owned();
+            return Err(Refused::new(ReasonCode::SharedSubscriptionsNotSupported, detail));
         }
         if subscription.latest && matches!(filter, SubscriptionFilter::Shared(_)) {
             let detail =
@@ -261,6 +274,15 @@ impl Connection {
             let detail = format!("a shared subscription beside {SHARED_SUBSCRIPTIONS_PER_SESSION_MAX} others");
             return quota(FilterLimit::Subscriptions, detail);
         }
+        if ViewFilter::of(filter.filter()).is_some() {
+            let count = view_count.get_or_insert_with(|| self.subscriptions.view_count());
+            if is_new && *count >= VIEWS_MAX {
+                let detail = format!("more than {VIEWS_MAX} subscriptions to views; combine them with wildcards");
+                return Err(Refused::new(ReasonCode::QuotaExceeded, detail));
+            }
+            *count += usize::from(is_new);
+            subscription.options.qos = subscription.options.qos.min(QoS::AtLeastOnce);
+        }
         self.subscriptions.expect(&filter);
         Ok(NewSubscription {
             index,
@@ -269,6 +291,31 @@ impl Connection {
             retain_handling,
             is_new,
         })
+    }
+
+    /// Removes the filters from a pending `request` for which `judge` returns a reason code and its explanation. Returns the rest of
+    /// the request; if no filter is left, sends SUBACK instead.
+    pub fn refuse_filters(
+        &mut self,
+        mut request: SubscribeRequest,
+        mut judge: impl FnMut(&NewSubscription) -> Result<(), (ReasonCode, String)>,
+        out: &mut Vec<Effect>,
+    ) -> Option<SubscribeRequest> {
+        request.subscriptions.retain(|new| {
+            judge(new)
+                .map_err(|(reason, detail)| self.subscriptions.refuse(request.token, new, reason, &detail))
+                .is_ok()
+        });
+        if !request.subscriptions.is_empty() {
+            return Some(request);
+        }
+        if self.is_connected()
+            && let Some(packet) = self.subscriptions.subscribed(request.token, false)
+        {
+            self.send_suback(packet.packet_id, packet.reasons, packet.detail, Vec::new(), out);
+            self.take_held(out);
+        }
+        None
     }
 
     /// The response to [`Effect::Subscribe`]: sends SUBACK and handles the packet that waited for it. No effect if the
@@ -302,8 +349,11 @@ impl Connection {
 
     /// Whether the client may read only a part of `filter`.
     fn is_narrowed(&self, filter: &SubscriptionFilter) -> bool {
-        let rights = self.rights.as_ref();
-        rights.is_some_and(|rights| rights.readable(filter.filter()) != [filter.filter().clone()])
+        self.rights.as_ref().is_some_and(|rights| {
+            let records =
+                ViewFilter::of(filter.filter()).map_or_else(|| Some(filter.filter().clone()), |view| view.rows);
+            records.is_some_and(|records| rights.readable(&records) != [records])
+        })
     }
 
     /// Handles the packet that waited for another one; it is held again if it must still wait.
@@ -377,6 +427,7 @@ impl Connection {
             reasons,
             detail,
             changes,
+            repeats: Vec::new(),
         });
         out.push(Effect::Unsubscribe { token, filters });
     }

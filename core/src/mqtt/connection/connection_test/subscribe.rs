@@ -79,6 +79,7 @@ fn all_options_reach_the_driver() {
     let first = subscription(QoS::ExactlyOnce, true, true);
     let second = subscription(QoS::AtMostOnce, false, false);
     let expected = SubscribeRequest {
+        condition: None,
         token: request.token,
         subscriptions: vec![
             NewSubscription {
