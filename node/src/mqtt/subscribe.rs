@@ -48,7 +48,7 @@ impl Task {
         self.subscribing.push(Box::pin(async move {
             let received = Instant::now();
             let fresh = service.read(consistency).await.map(|_| received);
-            (request, fresh)
+            (Box::new(request), fresh)
         }));
     }
 

@@ -53,7 +53,7 @@ const SETTLE: Duration = Duration::from_millis(500);
 const DRAIN: Duration = Duration::from_secs(2);
 
 /// A SUBSCRIBE that waits until this node has caught up with the cluster.
-pub(super) type Subscribing = BoxFuture<'static, (SubscribeRequest, Result<Instant, ReadError>)>;
+pub(super) type Subscribing = BoxFuture<'static, (Box<SubscribeRequest>, Result<Instant, ReadError>)>;
 
 /// Serves one connection until it ends.
 ///
@@ -216,7 +216,7 @@ impl Task {
                 () = self.large_packet.granted(&self.settings.large_packets), if self.large_packet.is_waiting() => {}
                 () = tokio::task::yield_now(), if self.yielded => {}
                 Some((request, fresh)) = self.subscribing.next(), if !self.subscribing.is_empty() => {
-                    self.subscribe_fresh(request, fresh);
+                    self.subscribe_fresh(*request, fresh);
                     self.take_bytes();
                 }
                 (authenticated, decided) = wait_held => {
