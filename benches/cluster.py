@@ -14,9 +14,10 @@ MQTT, HTTP, PEER = 21883, 28080, 27400
 URL = f"http://127.0.0.1:{HTTP}"
 
 
-def playground(programs: Path, directory: Path) -> list[object]:
-    """The command that runs them."""
-    return [programs / "banyan", "playground", "--data-dir", directory, "--mqtt", MQTT, "--http", HTTP, "--peer", PEER]
+def playground(programs: Path, directory: Path, offset: int = 0) -> list[object]:
+    """The command that runs them; a second cluster has an `offset` to all ports."""
+    ports = ["--mqtt", MQTT + offset, "--http", HTTP + offset, "--peer", PEER + offset]
+    return [programs / "banyan", "playground", "--data-dir", directory, *ports]
 
 
 @contextmanager
@@ -46,8 +47,8 @@ def is_ready(port: int) -> bool:
     return True
 
 
-def write(programs: Path, arguments: str) -> Any:
-    addresses = ",".join(f"127.0.0.1:{MQTT + index}" for index in range(3))
+def write(programs: Path, arguments: str, offset: int = 0) -> Any:
+    addresses = ",".join(f"127.0.0.1:{MQTT + offset + index}" for index in range(3))
     command = [str(programs / "banyan-bench"), "write", "--json", "--addresses", addresses, *arguments.split()]
     return json.loads(subprocess.check_output(command))
 

@@ -4,12 +4,14 @@
     cargo build --profile dist -p banyan-node -p banyan-bench && benches/views.py
 
 Runs three nodes with documents of 200 bytes: first 10,000 of them (parts faults and few), then 1,000,000.
+Writers are compared with a second cluster without views; the two take turns, and the other one is stopped.
 """
 
 import argparse
 import http.client
 import json
 import statistics
+import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Mapping
@@ -20,6 +22,7 @@ from typing import Any
 
 from cluster import HTTP, memory, nodes, playground, write
 
+OFFSET = 10
 PARTS = ("faults", "few", "builds", "queries", "many")
 VIEWS: dict[str, dict[str, Any]] = {
     "declared": {"key": ["$.site", "$.name"], "value": "$.value"},
@@ -47,23 +50,32 @@ def main() -> None:
     parser.add_argument("--builds", type=int, default=3, help="of each kind")
     options = parser.parse_args()
 
-    def documents(count: int) -> Load:
+    def documents(count: int, offset: int = 0) -> Load:
         def load(arguments: str) -> Any:
-            return write(options.bin, f"--documents --payload 200 --topics {count} {arguments}")
+            return write(options.bin, f"--documents --payload 200 --topics {count} {arguments}", offset)
 
         loaded = load(f"--count {count} --inflight 128 --warmup 0")
-        print(f"{count:,} documents, written in {loaded['seconds']:.1f} s; {memory()}")
+        print(f"{count:,} documents written in {loaded['seconds']:.1f} s")
         return load
 
-    with (
-        tempfile.TemporaryDirectory(prefix="banyan-views-") as name,
-        nodes([playground(options.bin, Path(name) / "data")], HTTP, Path(name)),
-    ):
+    @contextmanager
+    def cluster(offset: int) -> Iterator[Path]:
+        with (
+            tempfile.TemporaryDirectory(prefix="banyan-views-") as name,
+            nodes([playground(options.bin, Path(name) / "data", offset)], HTTP + offset, Path(name)),
+        ):
+            yield Path(name)
+
+    def compare_writers(count: int) -> None:
+        with cluster(OFFSET) as other:
+            measure_writers((directory, load), (other, documents(count, OFFSET)), options.pairs)
+
+    with cluster(0) as directory:
         load = documents(10_000)
         if "faults" in options.parts:
             measure_faults(load, options.pairs)
         if "few" in options.parts:
-            measure_writers(load, options.pairs)
+            compare_writers(10_000)
         if {"builds", "queries", "many"} & set(options.parts):
             load = documents(1_000_000)
         if "builds" in options.parts:
@@ -71,7 +83,7 @@ def main() -> None:
         if "queries" in options.parts:
             measure_queries(load)
         if "many" in options.parts:
-            measure_writers(load, options.pairs)
+            compare_writers(1_000_000)
 
 
 def call(method: str, path: str, body: object = None) -> Any:
@@ -154,18 +166,31 @@ def measure_queries(load: Load) -> None:
         print(f"  20 rows beside 1,000 writes/s: p50 {p50:.2f} ms, p99 {p99:.2f} ms")
 
 
-def measure_writers(load: Load, pairs: int) -> None:
+@contextmanager
+def stopped(directory: Path) -> Iterator[None]:
+    subprocess.check_call(["pkill", "-STOP", "-f", directory])
+    try:
+        yield
+    finally:
+        subprocess.check_call(["pkill", "-CONT", "-f", directory])
+
+
+def measure_writers(indexed: tuple[Path, Load], plain: tuple[Path, Load], pairs: int) -> None:
     without, within, lags_s = [], [], []
-    for _ in range(pairs):
-        without.append(load("--seconds 5"))
-        with defined(VIEWS):
-            settle()
-            within.append(load("--seconds 5"))
-            lags_s.append(max(index["lag_s"] for index in indexes()))
+    with defined(VIEWS):
+        settle()
+        for _ in range(pairs):
+            with stopped(plain[0]):
+                within.append(indexed[1]("--warmup 2 --seconds 5"))
+                lags_s.append(max(index["lag_s"] for index in indexes()))
+            with stopped(indexed[0]):
+                without.append(plain[1]("--warmup 2 --seconds 5"))
     rates = [one["acknowledged_per_s"] / other["acknowledged_per_s"] for one, other in zip(within, without)]
     p99s = [one["latency_us"]["p99"] / other["latency_us"]["p99"] for one, other in zip(within, without)]
     print(f"  writes/s without views: {statistics.median(one['acknowledged_per_s'] for one in without):,.0f}")
-    print(f"  with five views: rate times {spread(rates)}, p99 times {spread(p99s)}, {spread(lags_s)} s behind")
+    print(f"  with five views: rate times {spread(rates)}, p99 times {spread(p99s)}")
+    # Later lags include the time for which the cluster was stopped.
+    print(f"  after the first 7 s of writes, the slowest index is {lags_s[0]:.1f} s behind")
 
 
 def measure_faults(load: Load, pairs: int) -> None:
