@@ -34,6 +34,18 @@ pub enum Bug {
     P14,
     /// Wills are published without the right to do so.
     P27,
+    /// An index misses the deletions whose tombstones the state has dropped.
+    P33,
+    /// The value of a removed row stays in the sum.
+    P34,
+    /// A query does not wait for the index.
+    P36,
+    /// A lagging follower of a view does not receive deletions.
+    P37,
+    /// A node answers by a replacement as soon as it has built it.
+    P38,
+    /// An interrupted step of an index is not repeated.
+    P39,
     /// A connection keeps the decisions of former rules.
     P50,
     /// Stored values are selected by the filter of a client instead of by its rights.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::faults::plan::{Class, Healing, Plan};
+use crate::faults::plan::{Class, ClientSet, Healing, Plan};
 
 /// A named scenario.
 pub struct Scenario {
@@ -102,9 +102,14 @@ pub const SCENARIOS: &[Scenario] = &[
         name: "bank",
         about: "eight clients move amounts between accounts by transactions, with crashes and partitions in every seed",
         turn: |plan| {
-            plan.is_bank = true;
+            plan.clients = ClientSet::Bank;
             plan.classes.extend([Class::Crash, Class::Partition]);
         },
+    },
+    Scenario {
+        name: "views",
+        about: "clients write documents, and query, follow and replace views, with crashes and partitions in every seed",
+        turn: views,
     },
     Scenario {
         name: "disks",
@@ -123,6 +128,21 @@ pub const SCENARIOS: &[Scenario] = &[
         },
     },
 ];
+
+/// Three seeds of four keep so little of the log and of tombstones that an absence of seconds outlasts both.
+pub(crate) fn views(plan: &mut Plan) {
+    plan.clients = ClientSet::Views;
+    plan.classes.extend([Class::Crash, Class::Partition]);
+    // Idle steps and heartbeats would take most of the processor time.
+    plan.tick = Duration::from_millis(5);
+    plan.knobs.heartbeat_ms = 200;
+    plan.after_healing_us = 1_000_000;
+    if plan.seed % 4 != 3 {
+        let knobs = &mut plan.knobs;
+        (knobs.log_segment_bytes, knobs.log_keep_bytes, knobs.checkpoint_bytes) = (16 * 1024, 0, 8 * 1024);
+        (knobs.tombstone_bounds.age_us, knobs.tombstone_bounds.revisions) = (1_500_000, 5);
+    }
+}
 
 /// The scenario of that name.
 #[must_use]

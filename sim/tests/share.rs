@@ -16,6 +16,7 @@ use std::time::{Duration, Instant, SystemTime};
 use banyan_sim::apart;
 use banyan_sim::invariants::coverage::{
     BANK_TRANSFERS, Coverage, LEADER_CHANGES, ORIGIN_RESENDS, REFUSED_CORRUPTIONS, REFUSED_READS, SNAPSHOT_INSTALLS,
+    VIEW_CHANGE_OVERS, VIEW_COPIES, VIEW_PAIRS, VIEW_QUERIES,
 };
 
 /// Together these contain every event in [`MUST_SEE`]. Rarer events are required of a set of a hundred seeds
@@ -77,16 +78,29 @@ fn meta(seeds: &str) {
     assert!(output.status.success(), "a seed is not reproducible:\n{told}");
 }
 
-#[test]
-fn the_bank_keeps_its_balances() {
+/// Runs short seeds of `scenario`, which must break no promise.
+fn run_scenario(scenario: &str, seeds: Range<u64>) -> Coverage {
     let program = Path::new(env!("CARGO_BIN_EXE_banyan-sim"));
     let mut coverage = Coverage::default();
-    for seed in 0..3 {
-        let ran = apart::run(program, seed, &["--scenario", "bank", "--minutes", "0.3"]).expect("the simulator runs");
+    for seed in seeds {
+        let ran = apart::run(program, seed, &["--scenario", scenario, "--minutes", "0.3"]).expect("the simulator runs");
         assert_eq!(ran.violation.map(|violation| violation.text), None, "seed {seed}");
         coverage.merge(&ran.coverage);
     }
-    assert!(coverage.get(BANK_TRANSFERS) >= 100);
+    coverage
+}
+
+#[test]
+fn the_bank_keeps_its_balances() {
+    assert!(run_scenario("bank", 0..3).get(BANK_TRANSFERS) >= 100);
+}
+
+#[test]
+fn views_equal_the_model() {
+    let coverage = run_scenario("views", 0..2);
+    for name in [VIEW_QUERIES, VIEW_PAIRS, VIEW_COPIES, VIEW_CHANGE_OVERS] {
+        assert!(coverage.get(name) > 0, "these seeds contain no {name}");
+    }
 }
 
 #[test]

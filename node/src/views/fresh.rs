@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use banyan_core::planted::{Bug, planted};
 use banyan_core::store::StoreError;
 use banyan_index::Snapshot;
 use tokio::time::timeout;
@@ -38,7 +39,8 @@ impl Views {
             if view.active.has_failed {
                 return Err(ViewError::Failed);
             }
-            if let Some(handle) = self.handles.lock().get(&view.active.revision) {
+            let stored = if planted(Bug::P38) { view.latest() } else { &view.active };
+            if let Some(handle) = self.handles.lock().get(&stored.revision) {
                 return Ok(Active {
                     handle: Arc::clone(handle),
                     since: view.active_since,
@@ -69,7 +71,7 @@ impl Views {
                         .state
                         .catalog()
                         .get(name)
-                        .is_some_and(|view| view.active.revision == handle.id)
+                        .is_some_and(|view| view.active.revision == handle.id || planted(Bug::P38))
                 {
                     return Ok((active, snapshot));
                 }

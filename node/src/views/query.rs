@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use banyan_core::planted::{Bug, planted};
 use banyan_core::security::ClusterRight;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_index::{Chunk, Content, Item, Query, Snapshot, Subject};
@@ -68,7 +69,7 @@ impl Views {
             query,
         };
         Reading {
-            revision_min: Some(revision_min),
+            revision_min: Some(if planted(Bug::P36) { 0 } else { revision_min }),
             ..self.reading(access, name, cursor)
         }
     }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use banyan_api::view::{BuildProgress, ViewState};
 use banyan_core::command::ViewChange;
+use banyan_core::planted::{Bug, planted};
 use banyan_core::state::StateView;
 use banyan_core::store::StoreError;
 use banyan_core::topic::TopicFilter;
@@ -73,6 +74,7 @@ pub(super) async fn run(views: Arc<Views>, handle: Arc<IndexHandle>) {
             Err(interruption) = maintain(&views, &handle) => interruption,
         };
         match interruption {
+            Interruption::Pause(_) if planted(Bug::P39) => return,
             Interruption::Pause(reason) => handle.pause(&reason),
             Interruption::Discard(reason) => discard(&views, &handle, &reason).await,
             Interruption::Silent => {

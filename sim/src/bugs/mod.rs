@@ -5,6 +5,7 @@
 //! |---|---|
 //! | [`disk`] | the disks of the nodes |
 //! | [`entries`] | the entries that nodes apply |
+//! | `index` | the stores of indexes |
 //! | [`log`] | the recovery of a damaged log |
 //! | [`store`] | the stores of the nodes' state |
 //!
@@ -12,6 +13,7 @@
 
 pub mod disk;
 pub mod entries;
+mod index;
 pub mod log;
 pub mod store;
 
@@ -19,7 +21,9 @@ use banyan_core::planted::{self, Alter, Bug};
 
 use self::disk::DiskBug;
 use self::store::StoreBug;
-use crate::faults::plan::{Class, Plan};
+use crate::faults::plan::{Class, ClientSet, Plan};
+use crate::invariants::bank;
+use crate::scenario;
 
 /// A place where a bug is planted.
 #[derive(Debug, Clone, Copy)]
@@ -30,7 +34,7 @@ pub enum PlantedIn {
     Entries(Alter),
     /// The disks of the nodes.
     Disks(DiskBug),
-    /// The stores of the nodes' state.
+    /// The stores of the nodes' state or indexes.
     Stores(StoreBug),
     /// Another part of the simulator.
     Simulator(Part),
@@ -41,6 +45,8 @@ pub enum PlantedIn {
 pub enum Part {
     /// The answers to clients: every put is acknowledged.
     Answers,
+    /// The engine of functions: a variable outlives the record.
+    Functions,
     /// The network between the nodes: snapshots do not get through.
     Network,
     /// The recovery of a damaged log: the log ends too early, and the node starts.
@@ -67,9 +73,14 @@ pub struct PlantedBug {
 }
 
 impl PlantedBug {
-    /// Adds the fault classes that the bug needs to the plan of a seed.
+    /// Adds the fault classes and clients that the bug needs to the plan of a seed.
     pub fn turn(&self, plan: &mut Plan) {
         plan.classes.extend(self.needs);
+        match self.invariants {
+            [bank::ID] => plan.clients = ClientSet::Bank,
+            ["I-70" | "I-71" | "I-72" | "I-73" | "I-74" | "I-75", ..] => scenario::views(plan),
+            _ => {}
+        }
     }
 
     /// Its part in the disks of the nodes.
@@ -331,6 +342,81 @@ pub const BUGS: &[PlantedBug] = &[
         invariants: &["I-61"],
         budget: 200,
         needs: &[Class::OneWay],
+    },
+    PlantedBug {
+        id: "P31",
+        planted_in: &[PlantedIn::Stores(StoreBug::IndexRowsKept)],
+        what: "the row of a former key stays in the index",
+        // In the view with a function, a difference between nodes is reported first.
+        invariants: &["I-70", "I-71"],
+        budget: 20,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "P32",
+        planted_in: &[PlantedIn::Stores(StoreBug::IndexPositionFirst)],
+        what: "the position of an index is saved before its rows",
+        // In the view with a function, a difference between nodes is reported first.
+        invariants: &["I-70", "I-71"],
+        budget: 20,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "P33",
+        planted_in: &[PlantedIn::Code(Bug::P33)],
+        what: "an index misses deletions whose tombstones are gone, as after an installed snapshot",
+        // In the view with a function, a difference between nodes is reported first.
+        invariants: &["I-70", "I-71"],
+        budget: 20,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "P34",
+        planted_in: &[PlantedIn::Code(Bug::P34)],
+        what: "a removed value stays in the sum",
+        invariants: &["I-70"],
+        budget: 20,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "P35",
+        planted_in: &[PlantedIn::Simulator(Part::Functions)],
+        what: "a function's variable outlives the record",
+        invariants: &["I-71"],
+        budget: 20,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "P36",
+        planted_in: &[PlantedIn::Code(Bug::P36)],
+        what: "a query does not wait for the index",
+        invariants: &["I-72"],
+        budget: 20,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "P37",
+        planted_in: &[PlantedIn::Code(Bug::P37)],
+        what: "a lagging follower of a view does not receive deletions",
+        invariants: &["I-73"],
+        budget: 20,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "P38",
+        planted_in: &[PlantedIn::Code(Bug::P38)],
+        what: "a node changes over to a replacement as soon as it has built it",
+        invariants: &["I-74"],
+        budget: 20,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "P39",
+        planted_in: &[PlantedIn::Code(Bug::P39)],
+        what: "an interrupted step of an index is not repeated",
+        invariants: &["I-75"],
+        budget: 20,
+        needs: &[],
     },
     PlantedBug {
         id: "P50",

@@ -6,6 +6,8 @@ use banyan_core::keyspace::{KeyKind, Session};
 use banyan_core::store::{Direction, Store, WriteBatch};
 use bytes::Bytes;
 
+use super::index;
+
 /// How a store treats checkpoints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StoreBug {
@@ -17,9 +19,19 @@ pub enum StoreBug {
     ChangeMissing,
     /// It keeps the first membership, also when a snapshot replaces all other rows.
     MembershipKept,
+    /// It keeps the removed rows of an index.
+    IndexRowsKept,
+    /// It makes the position of an index durable at once, and its rows only with the next checkpoint.
+    IndexPositionFirst,
 }
 
 impl StoreBug {
+    /// Whether it affects the stores of indexes instead of the state's.
+    #[must_use]
+    pub const fn is_of_indexes(self) -> bool {
+        matches!(self, Self::IndexRowsKept | Self::IndexPositionFirst)
+    }
+
     /// The batches that are written to `store` one after the other for the checkpoint `batch`.
     #[must_use]
     pub fn write(self, store: &dyn Store, mut batch: WriteBatch) -> Vec<WriteBatch> {
@@ -28,6 +40,8 @@ impl StoreBug {
                 let (position, rows) = batch.into_iter().partition(|(key, _)| key[..] == POSITION_KEY);
                 vec![rows, position]
             }
+            Self::IndexRowsKept => vec![index::keep_removed_rows(store, batch)],
+            Self::IndexPositionFirst => index::with_undo(store, batch),
             Self::PacketIdsLost => vec![batch],
             Self::MembershipKept => {
                 batch.retain(|(key, _)| key[..] != MEMBERSHIP_KEY || self.kept(store, key).is_none());
@@ -55,6 +69,9 @@ impl StoreBug {
     /// # Panics
     /// If the store does not contain a valid state.
     pub fn open(self, store: &dyn Store) {
+        if self == Self::IndexPositionFirst {
+            index::lose_last_rows(store);
+        }
         if self != Self::PacketIdsLost {
             return;
         }

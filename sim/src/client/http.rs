@@ -96,13 +96,25 @@ impl HttpClient {
         deadline: Duration,
     ) -> Option<(u16, Value)> {
         let until = Instant::now() + deadline;
-        let body = if body.is_null() {
-            Vec::new()
-        } else {
-            body.to_string().into_bytes()
-        };
-        let response = self.exchange(method, target, headers, &body, until).await.ok()?;
+        let response = self
+            .exchange(method, target, headers, &bytes_of(body), until)
+            .await
+            .ok()?;
         Some((response.status, problem(&response)))
+    }
+
+    /// As [`request`](Self::request), for an answer of any number of JSON values.
+    pub async fn request_lines(
+        &mut self,
+        method: &str,
+        target: &str,
+        body: &Value,
+        deadline: Duration,
+    ) -> Option<(u16, Vec<Value>)> {
+        let until = Instant::now() + deadline;
+        let response = self.exchange(method, target, &[], &bytes_of(body), until).await.ok()?;
+        let lines = serde_json::Deserializer::from_slice(&response.body).into_iter();
+        Some((response.status, lines.collect::<Result<_, _>>().ok()?))
     }
 
     async fn list(
@@ -266,7 +278,15 @@ fn write_headers(timestamp_us: Option<u64>, condition: Condition) -> Vec<(&'stat
     headers
 }
 
-fn consistency_query(consistency: Consistency) -> String {
+fn bytes_of(body: &Value) -> Vec<u8> {
+    if body.is_null() {
+        Vec::new()
+    } else {
+        body.to_string().into_bytes()
+    }
+}
+
+pub(crate) fn consistency_query(consistency: Consistency) -> String {
     match consistency {
         Consistency::Linearizable => "consistency=linearizable".to_owned(),
         Consistency::Local => "consistency=local".to_owned(),

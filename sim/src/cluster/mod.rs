@@ -35,8 +35,6 @@ use crate::history::{MembershipSeen, Time};
 use crate::trace::Trace;
 use crate::trace::event::Event;
 
-/// One step of the simulation.
-pub const TICK: Duration = Duration::from_millis(1);
 /// The host on which all clients run.
 pub const CLIENTS: &str = "clients";
 /// Time limit for a node to reach the step at which its power is to fail, microseconds.
@@ -59,6 +57,8 @@ pub struct ClusterSettings {
     pub latency: (Duration, Duration),
     /// Settings of all nodes.
     pub knobs: Knobs,
+    /// Simulated time of one step.
+    pub tick: Duration,
     /// The bug that is planted in all nodes.
     pub bug: Option<&'static PlantedBug>,
 }
@@ -125,7 +125,7 @@ impl Cluster {
         let mut sim = turmoil::Builder::new()
             .rng_seed(stream(settings.seed, "turmoil").random())
             .epoch(std::time::UNIX_EPOCH)
-            .tick_duration(TICK)
+            .tick_duration(settings.tick)
             .simulation_duration(Duration::from_secs(1_000_000_000))
             .min_message_latency(settings.latency.0)
             .max_message_latency(settings.latency.1)
@@ -177,7 +177,7 @@ impl Cluster {
         });
     }
 
-    /// Advances the simulation by one [`TICK`].
+    /// Advances the simulation by one tick.
     ///
     /// # Panics
     /// If a node panics, because one of its own invariants is broken.

@@ -20,6 +20,7 @@ use super::links::host;
 use crate::bugs::{Part, PlantedBug};
 use crate::components::clock::SimClock;
 use crate::components::disk::SimDisk;
+use crate::components::engine::SimEngine;
 use crate::components::net::{HTTP_PORT, MQTT_PORT, PEER_PORT, SimNet, Wire};
 use crate::components::random::{SimRandom, stream};
 use crate::components::store::SimStores;
@@ -86,6 +87,7 @@ pub struct SimNode {
     seed: u64,
     disk: SimDisk,
     stores: Arc<SimStores>,
+    functions: Arc<SimEngine>,
     clock: Arc<SimClock>,
     net: SimNet,
     lives: AtomicU32,
@@ -125,6 +127,10 @@ impl SimNode {
                 bug.and_then(PlantedBug::of_stores),
             )),
             disk,
+            functions: Arc::new(SimEngine::new(
+                stream(settings.seed, &format!("functions of {name}")),
+                bug.is_some_and(|bug| bug.is_in(Part::Functions)),
+            )),
             clock: Arc::default(),
             net: SimNet::new(wire),
             lives: AtomicU32::new(0),
@@ -284,7 +290,7 @@ impl SimNode {
             disk: Arc::new(self.disk.clone()),
             stores: Arc::clone(&self.stores) as _,
             indexes: Arc::clone(&self.stores) as _,
-            functions: Arc::new(banyan_function::InPlace),
+            functions: Arc::clone(&self.functions) as _,
             tombstone_bounds: self.tombstone_bounds,
         };
         let settings = Settings {

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`clock`] | the wall clock, which may be off, drift, jump and stop |
 //! | [`disk`] | files that lose unsynced data, tear, fail and take time |
+//! | [`engine`] | the processes of functions, which may be killed |
 //! | [`failpoint`] | the steps of disk and store at which power may fail |
 //! | [`net`] | turmoil's TCP, with bits that may flip between nodes |
 //! | [`random`] | seeded randomness |
@@ -13,6 +14,7 @@
 
 pub mod clock;
 pub mod disk;
+pub mod engine;
 pub mod failpoint;
 pub mod net;
 pub mod random;

@@ -79,11 +79,12 @@ impl SimStores {
 
 impl Stores for SimStores {
     fn open(&self, _directory: &Path, _cache_bytes: u64) -> Result<Arc<dyn Store>, StoreOpenError> {
-        if let Some(bug) = self.bug {
+        let bug = self.bug.filter(|bug| !bug.is_of_indexes());
+        if let Some(bug) = bug {
             bug.open(&self.store);
         }
         Ok(Arc::new(SimStore {
-            bug: self.bug,
+            bug,
             life: self.disk.life(),
             disk: self.disk.clone(),
             store: self.store.clone(),
@@ -94,8 +95,12 @@ impl Stores for SimStores {
 impl IndexStores for SimStores {
     fn open(&self, directory: &Path) -> Result<Arc<dyn Store>, StoreOpenError> {
         let store = self.indexes.lock().entry(directory.to_owned()).or_default().clone();
+        let bug = self.bug.filter(|bug| bug.is_of_indexes());
+        if let Some(bug) = bug {
+            bug.open(&store);
+        }
         Ok(Arc::new(SimStore {
-            bug: None,
+            bug,
             life: self.disk.life(),
             disk: self.disk.clone(),
             store,

@@ -146,12 +146,27 @@ pub struct Plan {
     pub latency: (Duration, Duration),
     /// Settings of the nodes.
     pub knobs: Knobs,
+    /// Simulated time of one step, after which hosts exchange messages. It must divide 5 ms.
+    pub tick: Duration,
+    /// Time for which clients continue after the faults have ended, microseconds.
+    pub after_healing_us: u64,
     /// Longest duration of blocking work.
     pub blocking_max: Duration,
     /// The network after the faults have ended.
     pub healing: Healing,
-    /// Whether the clients are those of the bank test.
-    pub is_bank: bool,
+    /// The clients.
+    pub clients: ClientSet,
+}
+
+/// The clients of a run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ClientSet {
+    /// Clients of topics, sessions and rules, over both protocols.
+    Mixed,
+    /// The tellers of the bank test.
+    Bank,
+    /// Writers of documents, and readers of views.
+    Views,
 }
 
 /// The network after the faults have ended.
@@ -230,8 +245,10 @@ impl Plan {
             ),
             knobs,
             blocking_max: Duration::from_millis(random.random_range(0..=20)),
+            tick: Duration::from_millis(1),
+            after_healing_us: 5_000_000,
             healing: Healing::Whole,
-            is_bank: false,
+            clients: ClientSet::Mixed,
         }
     }
 

@@ -10,6 +10,7 @@
 //! | `subscription` | one subscription, and its deliveries |
 //! | `limited` | what clients with limited rights receive |
 //! | `bank` | transfers between accounts, and reads of all balances |
+//! | `views` | queries of views, and copies of followers |
 //! | `recorder` | collects both from the clients |
 //! | `observation` | the observable state of nodes and their disks at one moment |
 //! | `invariant` | the interface of a check, and the violation it reports |
@@ -22,6 +23,7 @@ mod operation;
 mod recorder;
 mod serial;
 mod subscription;
+mod views;
 
 pub use bank::{ACCOUNTS, Audit, OPENING_BALANCE, Transfer};
 pub use invariant::{Finished, Invariant, Violation};
@@ -34,6 +36,7 @@ pub use operation::{Answer, BLIND, Call, Condition, Consistency, KILLED, Observe
 pub use recorder::{Connection, History, Now, OpId, ProtocolError, Receipt, Recorder, SubId};
 pub use serial::Serial;
 pub use subscription::{Delivery, Subscription};
+pub use views::{ViewContents, ViewHistory, ViewItem, ViewQuery, ViewSelection};
 
 /// Microseconds since the start of the run, on the single clock of its observer.
 pub type Time = u64;

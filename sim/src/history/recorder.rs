@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::{
     Answer, Audit, Call, Delivery, LimitedList, Operation, Reception, RuleChange, Serial, Sighting, Subscription, Time,
-    Transfer,
+    Transfer, ViewHistory,
 };
 use crate::model::Principal;
 
@@ -50,6 +50,8 @@ pub struct History {
     pub transfers: Vec<Transfer>,
     /// Its reads of all accounts.
     pub audits: Vec<Audit>,
+    /// The records of the scenario `views`.
+    pub views: ViewHistory,
 }
 
 impl History {
@@ -192,6 +194,11 @@ impl Recorder {
     /// Records a read of all accounts.
     pub fn audit(&self, audit: Audit) {
         self.lock().audits.push(audit);
+    }
+
+    /// Reads or changes the records of views. `access` must not use the recorder.
+    pub fn views<T>(&self, access: impl FnOnce(&mut ViewHistory) -> T) -> T {
+        access(&mut self.lock().views)
     }
 
     /// Records an acknowledged change of the rules.

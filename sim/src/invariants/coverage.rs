@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::i71_equal_rows::pairs;
 use crate::history::{Answer, Finished, Operation};
-use crate::model::{Outcome, SessionWhat, What};
+use crate::model::{Outcome, Replay, SessionWhat, What};
 
 /// Events that a set of seeds must contain.
 pub const REQUIRED: &[&str] = &[
@@ -57,6 +58,44 @@ pub const REQUIRED: &[&str] = &[
     "limited lists",
     FAILOVER_REVOCATIONS,
 ];
+
+/// The same for the scenario `views`.
+pub const REQUIRED_OF_VIEWS: &[&str] = &[
+    LEADER_CHANGES,
+    SNAPSHOT_INSTALLS,
+    SNAPSHOT_BEGINNINGS,
+    "deletes forgotten",
+    VIEW_QUERIES,
+    VIEW_PAIRS,
+    VIEW_COPIES,
+    VIEW_CHANGE_OVERS,
+    VIEW_PAGES_ELSEWHERE,
+    VIEW_FEEDS_MOVED[0],
+    VIEW_FEEDS_MOVED[1],
+    VIEW_FEEDS_RESET[0],
+    VIEW_FEEDS_RESET[1],
+    VIEW_REMOVALS,
+    VIEW_PAUSES,
+];
+
+/// Answered queries of views.
+pub const VIEW_QUERIES: &str = "view queries";
+/// Answers that were compared with another node's.
+pub const VIEW_PAIRS: &str = "view answers paired";
+/// Complete copies of followers.
+pub const VIEW_COPIES: &str = "view copies";
+/// Replacements that became active.
+pub const VIEW_CHANGE_OVERS: &str = "view change-overs";
+/// Pages from another node than the first page.
+pub const VIEW_PAGES_ELSEWHERE: &str = "view pages elsewhere";
+/// Followers of rows, and of groups, that resumed at another node.
+pub const VIEW_FEEDS_MOVED: [&str; 2] = ["view row feeds moved", "view group feeds moved"];
+/// Followers of rows, and of groups, that had to discard their copy.
+pub const VIEW_FEEDS_RESET: [&str; 2] = ["view row feeds reset", "view group feeds reset"];
+/// Topics and groups that left the copy of a follower.
+pub const VIEW_REMOVALS: &str = "view removals followed";
+/// Interrupted builds and steps of indexes. Counted by the run.
+pub const VIEW_PAUSES: &str = "view indexes paused";
 
 /// Changes that took rights away, during which a new leader was elected. Counted by the run.
 pub const FAILOVER_REVOCATIONS: &str = "failover revocations";
@@ -128,6 +167,7 @@ impl Coverage {
         let changes = ids.clone().zip(ids.skip(1)).filter(|(one, next)| one != next).count();
         coverage.add(LEADER_CHANGES, changes as u64);
         coverage.count_members(finished);
+        coverage.count_views(finished);
         for operation in &finished.history.operations {
             coverage.count_answer(operation);
         }
@@ -210,6 +250,29 @@ impl Coverage {
         coverage
     }
 
+    fn count_views(&mut self, finished: &Finished<'_>) {
+        let views = &finished.history.views;
+        if views.queries.is_empty() {
+            return;
+        }
+        views.events.iter().for_each(|event| self.add(event, 1));
+        self.add("view runs", 1);
+        self.add("view writes", views.writes.len() as u64);
+        self.add(VIEW_QUERIES, views.queries.len() as u64);
+        let healed_at = finished.settings.healed_at;
+        let early = views
+            .queries
+            .iter()
+            .filter(|query| Some(query.contents.invoked_at) < healed_at);
+        self.add("view queries under faults", early.count() as u64);
+        self.add(VIEW_PAIRS, pairs(&views.queries).count() as u64);
+        self.add(VIEW_COPIES, views.copies.len() as u64);
+        self.add(
+            VIEW_CHANGE_OVERS,
+            finished.replay.map_or(0, Replay::change_overs) as u64,
+        );
+    }
+
     /// Counts membership changes, from one settled membership to the next.
     fn count_members(&mut self, finished: &Finished<'_>) {
         let memberships = || {
@@ -275,10 +338,15 @@ impl Coverage {
         self.0.iter().map(|(name, count)| (&**name, *count))
     }
 
-    /// Those of [`REQUIRED`] that never occurred. If empty, the set of seeds counts.
+    /// The required events that never occurred. If empty, the set of seeds counts.
     #[must_use]
     pub fn missing(&self) -> Vec<&'static str> {
-        REQUIRED.iter().copied().filter(|name| self.get(name) == 0).collect()
+        let required = if self.get(VIEW_QUERIES) > 0 {
+            REQUIRED_OF_VIEWS
+        } else {
+            REQUIRED
+        };
+        required.iter().copied().filter(|name| self.get(name) == 0).collect()
     }
 }
 
@@ -287,7 +355,6 @@ mod tests {
     use super::super::testing::*;
     use super::*;
     use crate::history::Consistency;
-    use crate::model::Replay;
 
     #[test]
     fn a_run_is_counted() {

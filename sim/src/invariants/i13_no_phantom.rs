@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::history::{Answer, Call, Finished, History, Invariant, ObservedValue, Operation, Serial, Time, Violation};
-use crate::model::{Decision, Outcome, Replay, Request};
+use crate::model::{DOCUMENT_PREFIX, Decision, Outcome, Replay, Request};
 
 const ID: &str = "I-13";
 
@@ -96,14 +96,16 @@ fn is_in_log(replay: &Replay, topic: &str, seen: ObservedValue) -> bool {
     changes.any(|change| change.topic == topic && change.serial() == seen.serial)
 }
 
-/// Checks that a client requested every write in the log.
+/// Checks that a client requested every write in the log, except for documents, which have no serial.
 fn attempted(replay: &Replay, attempts: &BTreeSet<(&str, Serial)>, at: Time) -> Result<(), Violation> {
     for decision in replay.decisions() {
         let (Request::Put(crate::model::Write { topic, .. }) | Request::Event { topic, .. }) = &decision.request else {
             continue;
         };
         let serial = decision.request.serial();
-        if !serial.is_some_and(|serial| attempts.contains(&(topic.as_str(), serial))) {
+        if !topic.starts_with(DOCUMENT_PREFIX)
+            && !serial.is_some_and(|serial| attempts.contains(&(topic.as_str(), serial)))
+        {
             return violation(
                 at,
                 format!(

@@ -48,6 +48,12 @@
 //! | I-63 | a node behind the purged log catches up | every moment, the end |
 //! | I-64 | queues, buffers and tasks stay bounded | every moment |
 //! | I-65 | a set of seeds has covered the expected events | [`coverage`] |
+//! | I-70 | rows and groups are what the definition makes of the state at their revision | history, the log |
+//! | I-71 | nodes return equal rows at equal revisions | history |
+//! | I-72 | a query of a view contains every write acknowledged before it | history |
+//! | I-73 | a follower's copy equals the view | history, the log |
+//! | I-74 | one definition answers at each revision | history, the log |
+//! | I-75 | indexes catch up after healing | history |
 //! | membership | nodes at the same log index have the same membership | every moment |
 //! | goals | the membership reaches the desired one after healing | the end of the [run](crate::run) |
 //! | refused | refused requests have no effect | history |
@@ -102,6 +108,12 @@ mod i61_requests_answered;
 mod i62_convergence;
 mod i63_catch_up;
 mod i64_bounded;
+mod i70_exact_rows;
+mod i71_equal_rows;
+mod i72_fresh_queries;
+mod i73_copies_of_views;
+mod i74_one_definition;
+mod i75_indexes_catch_up;
 mod limited;
 mod membership;
 mod protocol;
@@ -177,6 +189,12 @@ impl Checker {
             Box::new(i61_requests_answered::RequestsAnswered),
             Box::new(i62_convergence::Convergence),
             Box::<i63_catch_up::CatchUp>::default(),
+            Box::new(i74_one_definition::OneDefinition),
+            Box::new(i70_exact_rows::ExactRows),
+            Box::new(i71_equal_rows::EqualRows),
+            Box::new(i72_fresh_queries::FreshQueries),
+            Box::new(i75_indexes_catch_up::IndexesCatchUp),
+            Box::new(i73_copies_of_views::CopiesOfViews),
             Box::<i64_bounded::Bounded>::default(),
         ];
         Self {

@@ -12,7 +12,8 @@
 //! | `replay` | the log, entry by entry: log time, origins, batches |
 //! | `sessions` | the connection in force of each client, and wills |
 //! | `topic` | one topic: conditions and timestamps |
-//! | `transaction` | the transactions of the bank test |
+//! | `transaction` | the transactions that clients send |
+//! | `views` | definitions, and their rows at any revision |
 //! | `rules` | users, tokens and what they permit |
 //! | `rows` | the digest, row by row |
 //! | `past` | queries about the past |
@@ -31,6 +32,7 @@ mod sessions;
 pub(crate) mod testing;
 mod topic;
 mod transaction;
+mod views;
 
 use bytes::Bytes;
 
@@ -44,6 +46,7 @@ pub use replay::{Replay, ReplayError};
 pub use rules::{Principal, Rules};
 pub(crate) use sessions::Unfinished;
 pub use sessions::{SessionStep, SessionWhat};
+pub use views::{DOCUMENT_PREFIX, FUNCTION_VIEW, REPLACED_VIEW, VIEWS, ViewDefinition};
 
 /// The request of a replayed operation.
 #[derive(Debug, Clone, PartialEq, Eq)]

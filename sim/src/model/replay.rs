@@ -21,6 +21,7 @@ use super::rows::Rows;
 use super::rules::{Principal, Rules};
 use super::sessions::{SessionStep, Sessions};
 use super::topic::{TopicState, Value, decide};
+use super::views::Views;
 use super::{Change, Decision, Forbidden, Outcome, RefusedWill, Request, What, Write, filter};
 use crate::history::{CommittedLog, Condition, RunSettings, Serial};
 
@@ -61,6 +62,7 @@ pub struct Replay {
     pub(super) sessions: Sessions,
     pub(super) session_steps: Vec<SessionStep>,
     rows: Rows,
+    pub(super) views: Views,
     pub(super) revision: u64,
     pub(super) log_time_us: u64,
     pub(super) feature_level: FeatureLevel,
@@ -328,7 +330,7 @@ impl Replay {
     pub(super) fn operation(&mut self, index: u64, operation: Operation) -> (Outcome, Option<u64>) {
         match operation {
             Operation::Put(put) => self.put(index, put, 0),
-            Operation::Delete(delete) => self.delete(index, &delete),
+            Operation::Delete(delete) => self.delete(index, &delete, 0),
             Operation::DeleteFilter(delete) => (self.delete_filter(index, &delete), None),
             Operation::Event(event) => {
                 let serial = Serial::of_payload(&event.payload);
@@ -404,7 +406,8 @@ impl Replay {
         (Outcome::Done { revision }, Some(timestamp_us))
     }
 
-    fn delete(&mut self, index: u64, delete: &command::Delete) -> (Outcome, Option<u64>) {
+    /// Ordinal 0 takes the next revision.
+    pub(super) fn delete(&mut self, index: u64, delete: &command::Delete, ordinal: u32) -> (Outcome, Option<u64>) {
         let key = key_of(delete.topic.as_str());
         let state = self.topics.get(&key);
         let decided = decide(
@@ -428,9 +431,9 @@ impl Replay {
             Ok(timestamp_us) => timestamp_us,
             Err(outcome) => return (outcome, delete.timestamp_us),
         };
-        self.revision += 1;
-        self.change(index, 0, delete.topic.as_str(), What::Delete { timestamp_us });
-        self.bury(key, 0, timestamp_us);
+        self.revision += u64::from(ordinal == 0);
+        self.change(index, ordinal, delete.topic.as_str(), What::Delete { timestamp_us });
+        self.bury(key, ordinal, timestamp_us);
         let revision = self.revision;
         (Outcome::Done { revision }, Some(timestamp_us))
     }
@@ -514,6 +517,11 @@ impl Replay {
     fn set_topic(&mut self, key: String, state: Option<TopicState>) {
         // Every topic in the log was decoded as a valid topic.
         let topic = TopicName::parse(&topic_of(&key)).expect("topics in the log are valid");
+        let payload = state
+            .as_ref()
+            .and_then(TopicState::value)
+            .map(|value| &value.payload[..]);
+        self.views.set_topic(topic.as_str(), self.revision, payload);
         let (value, tombstone) = match &state {
             Some(TopicState::Value(value)) => (Some(record(value)), None),
             Some(TopicState::Tombstone {

@@ -237,6 +237,9 @@ impl Replay {
         match (sender, operation) {
             (None, Operation::Connect(connect)) => self.connect(index, batch, connect),
             (None, Operation::Kick(kick)) => self.end_session(index, &kick.client_id),
+            (None, Operation::ChangeView(change)) => {
+                self.revision += u64::from(self.views.change(change, self.revision + 1))
+            }
             (None, Operation::Security(change)) => self.change_rules(&change),
             (Some(sender), operation) => {
                 if let Some(client) = self.sessions.client_of(sender.fence).cloned()

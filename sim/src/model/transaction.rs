@@ -1,4 +1,4 @@
-//! The transactions of the bank test: tests of revisions and JSON, puts, and patches of flat objects.
+//! The transactions that clients send: tests of revisions and JSON, puts, deletes, and patches of flat objects.
 
 use banyan_core::command::{Condition, Expectation, Operation, Patch, Put, RequestKey, Step, Test, Transaction};
 use serde_json::{Map, Value};
@@ -17,15 +17,20 @@ impl Replay {
         } else {
             transaction.otherwise
         };
-        let puts = steps.into_iter().filter_map(|step| match step {
-            Step::Write(Operation::Put(put)) => Some(Some(put)),
-            Step::Patch(patch) => Some(self.patched(patch)),
+        let writes = steps.into_iter().filter_map(|step| match step {
+            Step::Write(write) => Some(Some(write)),
+            Step::Patch(patch) => Some(self.patched(patch).map(Operation::Put)),
             Step::Get(_) | Step::List(_) => None,
-            Step::Write(other) => unreachable!("no client sends {other:?} in a transaction"),
         });
-        let all_or_none: Vec<Put> = puts.collect::<Option<_>>().unwrap_or_default();
-        for (ordinal, put) in (0..).zip(all_or_none) {
-            self.put(index, put, ordinal);
+        let all_or_none: Vec<Operation> = writes.collect::<Option<_>>().unwrap_or_default();
+        let first_change = self.changes.len();
+        for write in all_or_none {
+            let ordinal = (self.changes.len() - first_change) as u32;
+            match write {
+                Operation::Put(put) => self.put(index, put, ordinal),
+                Operation::Delete(delete) => self.delete(index, &delete, ordinal),
+                other => unreachable!("no client sends {other:?} in a transaction"),
+            };
         }
     }
 

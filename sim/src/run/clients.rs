@@ -15,9 +15,8 @@ use crate::cluster::links::host;
 use crate::components::clock::{SimClock, simulated_us};
 use crate::components::net::{HTTP_PORT, MQTT_PORT, SimNet};
 use crate::components::random::stream;
-use crate::faults::plan::Plan;
+use crate::faults::plan::{ClientSet, Plan};
 use crate::history::{Answer, Call, Condition, Consistency, Operation, Recorder, Serial, Transport};
-use crate::invariants::bank;
 use crate::workload::{self, Context, Ending, NodeAddresses, Stop};
 
 /// Time for subscribers to receive messages after the last request.
@@ -74,16 +73,26 @@ impl Clients {
             shared: Arc::default(),
         };
         let mut rng = stream(plan.seed, "workload");
-        let plan = match plan.is_bank || cluster.bug().is_some_and(|bug| bug.invariants.contains(&bank::ID)) {
-            true => workload::WorkloadPlan::bank(TELLER_PAUSE, &mut rng),
-            false => workload::WorkloadPlan::draw(&mut rng),
+        let plan = match plan.clients {
+            ClientSet::Mixed => Some(workload::WorkloadPlan::draw(&mut rng)),
+            ClientSet::Bank => Some(workload::WorkloadPlan::bank(TELLER_PAUSE, &mut rng)),
+            ClientSet::Views => None,
         };
         let (finish, shared) = (clients.finish.clone(), Arc::clone(&clients.shared));
         cluster.start_clients(async move {
-            let workload = workload::spawn(&plan, &context);
-            finish.cancelled().await;
-            context.ending.serve(&shared.core.lock());
-            let aborted = workload.finish(DRAIN, context.timeout * 2).await;
+            let stopping = async {
+                finish.cancelled().await;
+                context.ending.serve(&shared.core.lock());
+                context.stop.requests.cancel();
+            };
+            let aborted = if let Some(plan) = plan {
+                let workload = workload::spawn(&plan, &context);
+                stopping.await;
+                workload.finish(DRAIN, context.timeout * 2).await
+            } else {
+                tokio::join!(stopping, Box::pin(workload::views::run(&context, rng)));
+                0
+            };
             if aborted > 0 {
                 *shared.failure.lock() = Some(format!("{aborted} clients still wait for an answer"));
             }

@@ -20,7 +20,7 @@ use crate::cluster::log::LogCollector;
 use crate::cluster::{Cluster, ClusterCounters, ClusterSettings, members, observe};
 use crate::components::random::stream;
 use crate::faults::Faults;
-use crate::faults::plan::{Class, Plan};
+use crate::faults::plan::{Class, ClientSet, Plan};
 use crate::history::{
     FinalState, Finished, History, NodeObservation, Observation, RunSettings, SnapshotSeen, Time, Violation,
 };
@@ -36,8 +36,6 @@ const OBSERVE_US: u64 = 50_000;
 const DISKS_EVERY: u64 = 10;
 /// Simulated time between two checks for due faults.
 const FAULTS_US: u64 = 5_000;
-/// Time for which clients continue after the faults have ended.
-const AFTER_HEALING_US: u64 = 5_000_000;
 /// Time limit, from the end of the faults, until every request has completed and all core nodes have the same state.
 const LIVENESS_US: u64 = 60_000_000;
 
@@ -185,6 +183,7 @@ fn coverage(run: &Run<'_>, trace: &[Line]) -> Seen {
     coverage.add(seen::SNAPSHOT_INSTALLS, count("snapshot installed"));
     coverage.add(seen::ORIGIN_RESENDS, count("sent the batches in flight again"));
     coverage.add(seen::TORN_TAILS, count("removed a torn last append"));
+    coverage.add(seen::VIEW_PAUSES, count("index paused"));
     coverage.add(seen::RARE, run.rare.rare);
     coverage.add(seen::REPEATS, run.rare.repeats);
     coverage.add(seen::FAILPOINTS, run.cluster.counters().failpoints);
@@ -239,6 +238,7 @@ impl<'a> Run<'a> {
             spare_count: plan.spare_count(),
             latency: plan.latency,
             knobs: plan.knobs,
+            tick: plan.tick,
             bug: config.bug,
         };
         let mut cluster = Cluster::new(&settings, trace);
@@ -285,7 +285,7 @@ impl<'a> Run<'a> {
         let core = self.settings.core.iter().map(|id| &self.cluster.nodes()[id]);
         let disks_healed_at = core.map(|node| node.disk().busy_until_us()).max();
         self.settings.disks_healed_at = disks_healed_at.max(Some(healed_at));
-        while self.cluster.now() < healed_at + AFTER_HEALING_US {
+        while self.cluster.now() < healed_at + self.config.plan.after_healing_us {
             self.step_healed()?;
         }
         self.clients.finish(&self.settings.core);
@@ -296,7 +296,8 @@ impl<'a> Run<'a> {
             }
             self.step_healed()?;
         }
-        while self.cluster.now() < healed_at + SETTLED_US {
+        // The clients of views have no wills to wait for.
+        while self.cluster.now() < healed_at + SETTLED_US && self.config.plan.clients != ClientSet::Views {
             self.step_healed()?;
         }
         while !self.core_agrees() {

@@ -18,6 +18,7 @@
 //! | `subscriber` | follows a filter, resumes, reads slowly |
 //! | `twin` | takes over the connection of another client |
 //! | `teller` | moves amounts between accounts by transactions |
+//! | `views` | write documents, query and follow views |
 //! | `steward` | the administrator: changes users, tokens and rules |
 //! | `marks` | writes the protected topics, as the administrator |
 //! | `guest` | has limited rights, over MQTT |
@@ -38,6 +39,7 @@ mod subscriber;
 mod teller;
 mod topics;
 mod twin;
+pub mod views;
 mod visitor;
 mod witness;
 

@@ -9,6 +9,7 @@
 use std::sync::Arc;
 
 use banyan_core::keyspace::{MessagePosition, Selection, TopicRecord};
+use banyan_core::planted::{Bug, planted};
 use banyan_core::state::StateView;
 use banyan_core::store::Direction::Ascending;
 use banyan_core::store::{Store, StoreError};
@@ -163,7 +164,7 @@ impl Indexer {
         );
         self.read_from(&state);
         let from = self.index.position.revision;
-        let unswept = (from < state.compacted_revision).then(KeyRange::default);
+        let unswept = (from < state.compacted_revision && !planted(Bug::P33)).then(KeyRange::default);
         // Swept topics have no position, so followers cannot get them as differences.
         self.history.take_if(|_| unswept.is_some());
         self.step = Some(Step {

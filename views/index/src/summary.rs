@@ -1,6 +1,7 @@
 //! Count, sum, minimum and maximum of a set of rows.
 
 use banyan_api::rows::ViewGroup;
+use banyan_core::planted::{Bug, planted};
 use banyan_core::store::StoreError;
 use serde::{Deserialize, Serialize};
 
@@ -55,7 +56,7 @@ impl Summary {
     pub(crate) fn remove(&mut self, json: &[u8]) {
         self.count = self.count.saturating_sub(1);
         let Some(value) = number(json) else { return };
-        self.sum.add(-value);
+        self.sum.add(if planted(Bug::P34) { 0.0 } else { -value });
         for (maximum, value) in [(&mut self.max, value), (&mut self.negated_min, -value)] {
             if let Some(maximum) = maximum.as_mut().filter(|maximum| maximum.value == value) {
                 maximum.count = maximum.count.saturating_sub(1);

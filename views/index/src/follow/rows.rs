@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use banyan_core::keyspace::MessagePosition;
+use banyan_core::planted::{Bug, planted};
 use banyan_core::store::Direction::Ascending;
 use banyan_core::store::StoreError;
 use banyan_core::topic::TopicName;
@@ -197,6 +198,9 @@ impl RowFollower {
         for change in changes.rows.into_iter().filter(|change| visible(&change.topic)) {
             if reading.is_full() {
                 return Ok(());
+            }
+            if planted(Bug::P37) && change.record.is_none() {
+                continue;
             }
             let rows = reading.rows_of(&change.topic)?;
             reading.push(
