@@ -5,7 +5,7 @@
 #   docker compose up        # three nodes, compose.yaml
 
 FROM rust:1.93-alpine AS build
-# For the C and assembler parts of the allocator and of TLS. On Alpine programs are linked with musl, statically.
+# For the C and assembler parts of the allocator, of TLS and of QuickJS. On Alpine programs are linked with musl, statically.
 RUN apk add --no-cache build-base
 WORKDIR /src
 COPY . .
