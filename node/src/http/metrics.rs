@@ -10,6 +10,7 @@ use axum::response::{IntoResponse, Response};
 use tokio::time::Instant;
 
 use super::Http;
+use super::views;
 use crate::blocking;
 use crate::metrics::exposition::{self, Format};
 use crate::metrics::families::Unit;
@@ -20,7 +21,7 @@ use crate::trace::context::within;
 /// Categories of requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum About {
-    /// Reads one topic or a list.
+    /// Reads one topic, a list or a view.
     Read,
     /// Writes or deletes a topic, or publishes messages.
     Write,
@@ -53,7 +54,7 @@ impl About {
             return Self::Monitoring;
         }
         let begins = |prefix: &str| path.starts_with(prefix);
-        if begins("/v1/topics") || begins("/v1/children") {
+        if begins("/v1/topics") || begins("/v1/children") || begins("/v1/views") && !views::is_feed(path) {
             return match *method {
                 Method::GET | Method::HEAD => Self::Read,
                 _ => Self::Write,
@@ -61,7 +62,7 @@ impl About {
         }
         if begins("/v1/publish") || begins("/v1/transactions") {
             Self::Write
-        } else if begins("/v1/changes") || begins("/v1/messages") {
+        } else if begins("/v1/changes") || begins("/v1/messages") || views::is_feed(path) {
             Self::Changes
         } else if begins("/v1/cluster") || begins("/v1/sessions") || begins("/v1/groups") {
             Self::Cluster

@@ -11,6 +11,7 @@ use banyan_api::record::{decode_base64url, encode_base64url};
 use banyan_api::session::{Kicked, Session, Sessions, Subscription};
 use banyan_core::command::Kick;
 use banyan_core::state::{self, Outcome, StateView};
+use banyan_core::topic::ViewFilter;
 use bytes::Bytes;
 
 use super::access::Caller;
@@ -159,7 +160,7 @@ fn subscriptions(session: &state::Session) -> Vec<Subscription> {
         retain_as_published: subscription.options.retain_as_published,
         latest: subscription.latest,
         subscription_id: subscription.subscription_id,
-        replaying: subscription.replay.is_some(),
+        replaying: subscription.replay.is_some() && ViewFilter::of(subscription.filter.filter()).is_none(),
     })
     .collect()
 }
