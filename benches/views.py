@@ -205,6 +205,7 @@ def measure_faults(load: Load, pairs: int) -> None:
             settle()
             without = rows_beside_writes(load, 4)
             with defined({name: {"map": source} for name, source in FAULTS.items()}):
+                time.sleep(3)  # The first record of each function shows that it is faulty.
                 within = rows_beside_writes(load, 4)
             queries.append(within[1] / without[1])
             writes.append(within[2] / without[2])

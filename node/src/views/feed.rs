@@ -167,14 +167,10 @@ impl ViewFeed {
     pub async fn redefined_after(&self, revision: u64) {
         // The catalog may be ahead of the applied revision, and the caller must not spin meanwhile.
         tokio::time::sleep(RETRY_PAUSE).await;
-        let replica = &self.views.parts.replica;
-        while replica
-            .catalog()
-            .get(&self.name)
-            .is_none_or(|view| view.active_since <= revision)
-        {
-            tokio::time::sleep(RETRY_PAUSE).await;
-        }
+        let mut catalog = self.views.parts.replica.follow_catalog();
+        let _ = catalog
+            .wait_for(|catalog| catalog.get(&self.name).is_some_and(|view| view.active_since > revision))
+            .await;
     }
 
     /// Waits until [`next`](Self::next) may have another result than last time. Cancel safe.

@@ -7,7 +7,7 @@
 //! | module | responsibility |
 //! |---|---|
 //! | `supervisor` | starts and stops workers; removes files; disk space and the alarm |
-//! | `worker` | builds one index and keeps it current, at a pace that spares writers |
+//! | `worker`, `pace` | builds one index and keeps it current, at a pace that spares writers |
 //! | `handle` | the data that a worker shares with readers |
 //! | `fresh` | waits for a snapshot that is new enough |
 //! | `query`, `remote` | queries and their cursors, on this node's index or another's |
@@ -25,6 +25,7 @@ mod handle;
 mod members;
 mod metrics;
 mod opaque;
+mod pace;
 mod query;
 mod remote;
 mod supervisor;
@@ -48,6 +49,7 @@ pub use self::error::ViewError;
 pub use self::feed::{FeedBatch, Since, ViewFeed};
 use self::handle::IndexHandle;
 pub use self::members::INDEXES_REQUEST;
+use self::pace::Pace;
 pub use self::query::Reading;
 pub use self::remote::CHUNK_REQUEST;
 use self::supervisor::Space;
@@ -98,8 +100,7 @@ pub struct Views {
     /// The view of the state that a worker took last. Taking one holds up apply, so workers share it.
     recent_state: Mutex<Option<(Instant, StateView)>>,
     space: watch::Sender<Space>,
-    /// Limits the threads that work on indexes for which no query waits.
-    worker_turns: Semaphore,
+    pace: Pace,
     query_turns: Semaphore,
     feed_turns: Semaphore,
     trials: Arc<Semaphore>,
@@ -118,7 +119,7 @@ impl Views {
             handles: Mutex::default(),
             recent_state: Mutex::default(),
             space: watch::Sender::new(Space::Enough),
-            worker_turns: Semaphore::new(cores.div_ceil(2)),
+            pace: Pace::new(cores),
             query_turns: Semaphore::new(2 * cores),
             feed_turns: Semaphore::new(cores),
             trials: Arc::new(Semaphore::new(TRIALS_MAX)),

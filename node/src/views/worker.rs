@@ -18,9 +18,9 @@ use banyan_index::{IndexError, Indexer, Mapper, count_records};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::Views;
 use super::handle::IndexHandle;
 use super::supervisor::Space;
+use super::{Views, pace};
 use crate::blocking;
 use crate::simulation::{self, FaultPoint};
 use crate::storage::StoreOpenError;
@@ -35,9 +35,6 @@ const FOLLOWED_REST_MAX: Duration = Duration::from_millis(100);
 const CHECKPOINT_BYTES: usize = 16 * 1024 * 1024;
 /// Longest time between checkpoints: the work that a crash can cost.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(20);
-
-/// Longest wait for a turn, which a function that does not return may hold.
-const TURN_TIMEOUT: Duration = Duration::from_secs(5);
 
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
@@ -264,11 +261,22 @@ impl Worker<'_> {
     ) -> Result<T, IndexError> {
         let indexer = Arc::clone(&self.indexer);
         let work = move || work(&mut indexer.lock());
-        tokio::select! {
+        let (is_faulty, is_built) = (
+            self.indexer.lock().meets_mostly_faults(),
+            self.handle.revision().is_some(),
+        );
+        let turn = tokio::select! {
             biased;
-            () = self.handle.until_wanted() => blocking::run(work).await,
-            _turn = timeout(TURN_TIMEOUT, self.views.worker_turns.acquire()) => blocking::run_in_background(work).await,
+            () = self.handle.until_wanted() => return blocking::run(work).await,
+            turn = self.views.pace.turn(is_faulty, is_built && self.handle.is_followed()) => turn,
+        };
+        let begun = Instant::now();
+        let (result, contention) = blocking::run_in_background(move || pace::with_contention(work)).await;
+        let has_writes = self.views.parts.replica.applied().at > begun;
+        if let Some(turn) = turn {
+            turn.end(begun.elapsed(), if has_writes { contention } else { Duration::ZERO });
         }
+        result
     }
 
     /// Updates the status of the index, which is built unless it has a `progress`.

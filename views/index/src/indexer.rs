@@ -97,6 +97,12 @@ impl Indexer {
         self.index.position.is_scanned
     }
 
+    /// Whether the function has failed for most records of the last chunk.
+    #[must_use]
+    pub const fn meets_mostly_faults(&self) -> bool {
+        self.mapper.meets_mostly_faults
+    }
+
     /// Whether the store contains everything.
     #[must_use]
     pub fn is_saved(&self) -> bool {

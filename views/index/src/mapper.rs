@@ -21,6 +21,8 @@ pub struct Mapper {
     function: Option<Box<dyn Function>>,
     /// The lines that the function has logged in a trial.
     pub(crate) log: Vec<String>,
+    /// Whether the function has failed for most records of the last call.
+    pub(crate) meets_mostly_faults: bool,
 }
 
 /// Whether the record is a document that meets `condition`.
@@ -62,6 +64,7 @@ impl Mapper {
             definition,
             function,
             log: Vec::new(),
+            meets_mostly_faults: false,
         })
     }
 
@@ -89,8 +92,12 @@ impl Mapper {
             }
         }
         let function = self.function.as_mut().filter(|_| !inputs.is_empty());
-        let outputs = function.map(|function| function.map(&inputs)).transpose()?;
-        let mut outputs = outputs.into_iter().flatten().map(|output| {
+        let outputs = function
+            .map(|function| function.map(&inputs))
+            .transpose()?
+            .unwrap_or_default();
+        self.meets_mostly_faults = 2 * outputs.iter().filter(|output| output.rows.is_err()).count() > outputs.len();
+        let mut outputs = outputs.into_iter().map(|output| {
             self.log.extend(output.log);
             let parse = |json| {
                 Value::parse(json).map_err(|error| fault(format_args!("an emitted value cannot be stored: {error}")))
