@@ -11,11 +11,13 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use crate::simulation;
 
 /// Longest wait for an ordinary turn, which a function that does not return may hold.
-const TURN_TIMEOUT: Duration = Duration::from_secs(5);
+const TURN_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A turn stays closed this many times as long as its work has waited for a processor, within the following bound.
-const CONTENTION_FACTOR: u32 = 9;
-const CONTENTION_PAUSE_MAX: Duration = Duration::from_millis(800);
+/// A turn stays closed this many times as long as its work has waited for a processor, within the following bounds.
+const CONTENTION_FACTOR: u32 = 39;
+const CONTENTION_PAUSE_MAX: Duration = Duration::from_secs(2);
+/// For each write during the work, so that a trickle of writes hardly slows a build.
+const WRITE_PAUSE_MAX: Duration = Duration::from_millis(1);
 
 /// The same for the duration of work on faulty records.
 const FAULT_FACTOR: u32 = 19;
@@ -56,10 +58,11 @@ impl Pace {
 }
 
 impl Turn {
-    /// Ends a turn that `took` so long, and has `competed` with writes for that much of it.
-    pub(super) fn end(self, took: Duration, competed: Duration) {
+    /// Ends a turn that `took` so long, of which it has `waited` for a processor, while so many `writes` were applied.
+    pub(super) fn end(self, took: Duration, waited: Duration, writes: u64) {
+        let pause_max = CONTENTION_PAUSE_MAX.min(WRITE_PAUSE_MAX * writes.try_into().unwrap_or(u32::MAX));
         let (permit, pause) = match self {
-            Self::Ordinary(permit) => (permit, CONTENTION_PAUSE_MAX.min(competed * CONTENTION_FACTOR)),
+            Self::Ordinary(permit) => (permit, pause_max.min(waited * CONTENTION_FACTOR)),
             Self::Faulty(permit) => (permit, FAULT_PAUSE_MAX.min(took * FAULT_FACTOR)),
         };
         if !pause.is_zero() {
@@ -95,4 +98,33 @@ fn run_queue_ns() -> Option<u64> {
         .nth(1)?
         .parse()
         .ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::Instant;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_contention_with_writes_and_faults_close_a_turn() {
+        let (pace, ms) = (Pace::new(2), Duration::from_millis);
+        for (is_faulty, waited_ms, writes, pause_ms) in [
+            (false, 0, 5_000, 0),
+            (false, 10, 0, 0),
+            (false, 10, 3, 3),
+            (false, 10, 5_000, 390),
+            (true, 0, 0, 380),
+        ] {
+            pace.turn(is_faulty, false)
+                .await
+                .unwrap()
+                .end(ms(20), ms(waited_ms), writes);
+            let begun = Instant::now();
+            pace.turn(!is_faulty, false).await;
+            assert_eq!(begun.elapsed(), Duration::ZERO, "the other kind of turn stays open");
+            pace.turn(is_faulty, false).await;
+            assert_eq!(begun.elapsed(), ms(pause_ms));
+        }
+    }
 }

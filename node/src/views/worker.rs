@@ -270,11 +270,11 @@ impl Worker<'_> {
             () = self.handle.until_wanted() => return blocking::run(work).await,
             turn = self.views.pace.turn(is_faulty, is_built && self.handle.is_followed()) => turn,
         };
-        let begun = Instant::now();
-        let (result, contention) = blocking::run_in_background(move || pace::with_contention(work)).await;
-        let has_writes = self.views.parts.replica.applied().at > begun;
+        let applied = || self.views.parts.replica.applied().revision;
+        let (begun, revision) = (Instant::now(), applied());
+        let (result, waited) = blocking::run_in_background(move || pace::with_contention(work)).await;
         if let Some(turn) = turn {
-            turn.end(begun.elapsed(), if has_writes { contention } else { Duration::ZERO });
+            turn.end(begun.elapsed(), waited, applied().saturating_sub(revision));
         }
         result
     }
