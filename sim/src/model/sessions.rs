@@ -238,7 +238,7 @@ impl Replay {
             (None, Operation::Connect(connect)) => self.connect(index, batch, connect),
             (None, Operation::Kick(kick)) => self.end_session(index, &kick.client_id),
             (None, Operation::ChangeView(change)) => {
-                self.revision += u64::from(self.views.change(change, self.revision + 1))
+                self.revision += u64::from(self.views.change(change, self.revision + 1));
             }
             (None, Operation::Security(change)) => self.change_rules(&change),
             (Some(sender), operation) => {

@@ -78,7 +78,7 @@ pub(super) async fn read(
             consistency,
             pages,
             contents,
-        })
+        });
     });
     true
 }
