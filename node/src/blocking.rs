@@ -43,6 +43,15 @@ pub fn read<T>(may_block: bool, read: impl FnOnce() -> T) -> T {
     }
 }
 
+/// As [`read`], for a long computation that any client can request. Such computations take turns, so they occupy one processor at most.
+pub fn compute<T>(work: impl FnOnce() -> T) -> T {
+    static TURN: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
+    read(true, || {
+        let _turn = TURN.lock();
+        work()
+    })
+}
+
 async fn spawn<T, W>(work: W, spawn_blocking: impl FnOnce(W) -> JoinHandle<T>) -> T
 where
     T: Send + 'static,

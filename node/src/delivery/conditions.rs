@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use banyan_core::mqtt::connection::NewSubscription;
 use banyan_core::mqtt::reason::ReasonCode;
 use banyan_core::topic::{FilterTrie, TopicFilter};
-use banyan_document::{Condition, Document, Fields};
+use banyan_document::{Condition, Fields};
 
 use super::Driver;
 use crate::blocking;
@@ -44,10 +44,9 @@ impl Conditions {
             content_type: message.metadata().content_type(),
         };
         self.tested_bytes += fields.topic.len() + message.payload().len() + fields.content_type.map_or(0, str::len);
-        blocking::read(
-            self.tested_bytes > 2 * TURN_BYTES_MAX,
-            || matches!(Document::parse(fields, message.payload()), Ok(Some(document)) if condition.is_met(&document)),
-        )
+        blocking::read(self.tested_bytes > 2 * TURN_BYTES_MAX, || {
+            condition.is_met_by(fields, message.payload())
+        })
     }
 
     /// Reduces `delivery` to the subscriptions that admit its message; `None` if none does.

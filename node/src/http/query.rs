@@ -126,7 +126,7 @@ impl Query {
     pub(super) fn condition(&self) -> Result<Option<Condition>, Failure> {
         let parsed = self
             .get("where")
-            .map(|text| blocking::read(true, || Condition::parse(text)))
+            .map(|text| blocking::compute(|| Condition::parse(text)))
             .transpose();
         parsed.map_err(|error| Failure::parameter("where", format_args!("column {}: {}.", error.column, error.message)))
     }

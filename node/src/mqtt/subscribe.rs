@@ -80,7 +80,7 @@ impl Task {
     /// Passes the `where` of `request` to the driver. Returns the request without the filters that are refused, if any are left.
     fn set_conditions(&mut self, request: SubscribeRequest) -> Option<SubscribeRequest> {
         let driver = self.driver.as_mut()?;
-        let parse = |text| blocking::read(true, || Condition::parse(text));
+        let parse = |text| blocking::compute(|| Condition::parse(text));
         let parsed = request.condition.as_deref().map(parse).transpose();
         let judge = |new: &NewSubscription| match &parsed {
             Ok(condition) => driver.set_condition(new, condition.as_ref()),

@@ -1,8 +1,9 @@
 //! From a record to its rows. The result depends on the definition and the record alone.
 
 use banyan_core::keyspace::TopicRecord;
+use banyan_core::metadata::Metadata;
 use banyan_core::topic::{TopicFilter, TopicName};
-use banyan_document::{Condition, Document, Fields, InvalidJson, Value, key};
+use banyan_document::{Condition, Document, Fields, Value, key};
 use banyan_function::limits::{KEY_BYTES_MAX, ROWS_BYTES_MAX, ROWS_MAX, VALUE_BYTES_MAX};
 use banyan_function::{Engine, EngineError, Fault, Function, Input, Purpose};
 
@@ -28,26 +29,16 @@ pub struct Mapper {
 /// Whether the record is a document that meets `condition`.
 #[must_use]
 pub fn meets(condition: &Condition, topic: &TopicName, record: &TopicRecord) -> bool {
-    matches!(
-        with_document(topic, record, |document| condition.is_met(document)),
-        Ok(Some(true))
-    )
+    condition.is_met_by(fields(topic, record, &record.metadata()), record.payload_bytes())
 }
 
-/// Calls `read` with a record as a document. `None` if its payload is not text.
-fn with_document<T>(
-    topic: &TopicName,
-    record: &TopicRecord,
-    read: impl FnOnce(&Document<'_>) -> T,
-) -> Result<Option<T>, InvalidJson> {
-    let metadata = record.metadata();
-    let fields = Fields {
+fn fields<'a>(topic: &'a TopicName, record: &'a TopicRecord, metadata: &'a Metadata) -> Fields<'a> {
+    Fields {
         topic: topic.as_str(),
         timestamp_us: record.timestamp_us(),
         publisher: record.publisher(),
         content_type: metadata.content_type(),
-    };
-    Ok(Document::parse(fields, record.payload_bytes())?.as_ref().map(read))
+    }
 }
 
 impl Mapper {
@@ -81,8 +72,9 @@ impl Mapper {
         let mut results: Vec<Option<Mapped>> = Vec::new();
         let (mut inputs, mut bytes) = (Vec::new(), 0);
         for (topic, record) in records {
-            let result = match with_document(topic, record, |document| self.map_or_defer(document, &mut inputs)) {
-                Ok(result) => result.unwrap_or(Some(Ok(Vec::new()))),
+            let result = match Document::parse(fields(topic, record, &record.metadata()), record.payload_bytes()) {
+                Ok(Some(document)) => self.map_or_defer(&document, &mut inputs),
+                Ok(None) => Some(Ok(Vec::new())),
                 Err(error) => Some(Err(fault(error))),
             };
             bytes += result.iter().flatten().flatten().map(Emitted::bytes).sum::<usize>();

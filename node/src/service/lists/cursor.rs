@@ -138,7 +138,7 @@ impl Cursor {
                 value: Needle::new(reader.text()?),
                 condition: match reader.text()? {
                     "" => None,
-                    text => Some(blocking::read(true, || Condition::parse(text)).ok()?),
+                    text => Some(blocking::compute(|| Condition::parse(text)).ok()?),
                 },
             },
         };

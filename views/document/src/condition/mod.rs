@@ -14,10 +14,12 @@ mod parse;
 mod regexp;
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
-use crate::{Document, SyntaxError};
+use crate::{Document, Fields, SyntaxError};
 use expression::Expression;
+
+const LARGE_PAYLOAD_BYTES: usize = 16 * 1024;
 
 /// A test of a document, such as `$.temp > 30 && match(topic[-1], 'room.*')`. Cheap to clone; `==` compares texts.
 #[derive(Clone)]
@@ -50,6 +52,14 @@ impl Condition {
     /// `!=` negates `==`. Only two numbers or two strings can be less than each other (§2.3.5.2.2).
     pub fn is_met(&self, document: &Document<'_>) -> bool {
         self.expression.is_met(document)
+    }
+
+    /// Whether `payload` is a document that meets the condition. A large payload waits until no other one is being tested.
+    pub fn is_met_by(&self, fields: Fields<'_>, payload: &[u8]) -> bool {
+        // A parsed payload takes up to 32 times its size, and any number of readers may send conditions.
+        static TESTING_LARGE: Mutex<()> = Mutex::new(());
+        let _alone = (payload.len() > LARGE_PAYLOAD_BYTES).then(|| TESTING_LARGE.lock());
+        matches!(Document::parse(fields, payload), Ok(Some(document)) if self.is_met(&document))
     }
 }
 
