@@ -7,6 +7,7 @@
 //! | `BANYAN_DOCUMENTS` | documents in those views | 3,000 |
 
 use std::fs;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use banyan_testing::cluster::Cluster;
@@ -150,17 +151,29 @@ fn killed_nodes_and_functions_never_answer_wrongly() {
     under_load(&cluster, accounts, query, || {
         for round in 0..number_from_environment("BANYAN_KILLS", 2) {
             let (node, victim) = (endpoint(&cluster, round), round % 3);
+            let views = cluster.data_dir(victim).join("views");
+            let former_indexes = entries(&views);
+            let has_begun_checkpoint = || {
+                let mut new = entries(&views)
+                    .into_iter()
+                    .filter(|index| !former_indexes.contains(index));
+                // Keyspace 0 is fjall's own.
+                new.any(|index| !tables(&index.join("keyspaces/1")).is_empty())
+            };
+            let has_built = |quarters: usize| {
+                let rows = node.get(&path("v")).json()["replacement"]["nodes"][victim]["rows"].as_u64();
+                rows.is_none_or(|rows| rows as usize >= accounts * quarters / 4)
+            };
             wait::until("replacement", PATIENCE, || {
                 (node.put_view("v", &times(round + 2)).status == 200).then_some(())
             });
-            // After one to four quarters of its build; the last is the moment of the change-over.
-            wait::until("progress", PATIENCE, || {
-                let rows = node.get(&path("v")).json()["replacement"]["nodes"][victim]["rows"].as_u64();
-                rows.is_none_or(|rows| rows as usize >= accounts * (round % 4 + 1) / 4)
-                    .then_some(())
+            // Four quarters are the moment of the change-over.
+            wait::until("progress", PATIENCE, || match round % 5 {
+                0 => has_begun_checkpoint().then_some(()),
+                quarters => has_built(quarters).then_some(()),
             });
-            kill_functions(&cluster, (victim + 1) % 3);
             cluster.kill(victim);
+            kill_functions(&cluster, (victim + 1) % 3);
             cluster.start_node(victim);
             endpoint(&cluster, victim).wait_until_built("v");
         }
@@ -191,7 +204,9 @@ fn an_index_survives_a_restart_and_is_built_again_after_damage() {
     for (is_damaged, builds) in [(false, 1), (true, 2)] {
         cluster.kill(0);
         if is_damaged {
-            overwrite_tables(&cluster.data_dir(0).join("views"));
+            for table in tables(&cluster.data_dir(0).join("views")) {
+                fs::write(table, "damaged").unwrap();
+            }
         }
         cluster.start_node(0);
         let node = endpoint(&cluster, 0);
@@ -207,12 +222,15 @@ fn an_index_survives_a_restart_and_is_built_again_after_damage() {
     }
 }
 
-fn overwrite_tables(directory: &std::path::Path) {
-    for path in fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()) {
-        if path.is_dir() {
-            overwrite_tables(&path);
-        } else if directory.ends_with("tables") {
-            fs::write(path, "damaged").unwrap();
-        }
+fn entries(directory: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    entries.map(|entry| entry.path()).collect()
+}
+
+/// The files of all LSM tables below `directory`.
+fn tables(directory: &Path) -> Vec<PathBuf> {
+    if directory.ends_with("tables") {
+        return entries(directory);
     }
+    entries(directory).iter().flat_map(|entry| tables(entry)).collect()
 }
