@@ -519,7 +519,7 @@ fn fields_of_later_versions_are_refused() {
     let mut newer = batch_of(&[]).to_vec();
     newer[0] = 3;
     assert_eq!(Batch::parse(Bytes::from(newer)), Err(DecodeError::Version(3)));
-    assert_eq!(decoded(&raw_batch(&[18])), Err(DecodeError::Kind(18)));
+    assert_eq!(decoded(&raw_batch(&[255])), Err(DecodeError::Kind(255)));
     assert_eq!(
         decoded(&raw_batch(&[1, 0b0100_0000])),
         Err(DecodeError::Flags(0b0100_0000))

@@ -41,7 +41,8 @@ fn only_the_latest_working_replacement_becomes_active() {
         (define("c"), 10, 10, None),
     ] {
         change(&mut harness, "v", step.clone());
-        harness.restore();
+        harness.checkpoint();
+        harness.state = open(&harness.store);
         let view = &harness.state.catalog()["v"];
         let next = view.replacement.as_ref().map(|next| next.revision);
         assert_eq!(
@@ -50,6 +51,8 @@ fn only_the_latest_working_replacement_becomes_active() {
             "{step:?}"
         );
     }
+    harness.restore();
+    assert_eq!(harness.state.catalog()["v"].active.text, "c");
 }
 
 #[test]
