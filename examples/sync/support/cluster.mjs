@@ -1,0 +1,89 @@
+// Banyan nodes on loopback. The first argument of every check is the folder of `banyan` and `banyanctl`.
+
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { resolve } from 'node:path'
+
+import { eventually, range } from './check.mjs'
+import { call } from './http.mjs'
+import { freePort, kill, launch, logTo, run } from './sandbox.mjs'
+
+/** @param {string} name */
+const program = (name) => (process.argv[2] ? resolve(process.argv[2], name) : name)
+
+export class Node {
+  /** @type {import('node:child_process').ChildProcess | undefined} */
+  process
+  /** @type {string[]} */
+  members = []
+
+  /**
+   * @param {string} cluster
+   * @param {number} id
+   * @param {number[]} ports
+   */
+  constructor(cluster, id, [http, mqtt, peer]) {
+    this.id = id
+    this.name = `${cluster}-${id}`
+    this.ports = { http, mqtt, peer }
+    this.url = `http://127.0.0.1:${http}`
+    /** The database that the checks use. */
+    this.home = `${this.url}/couch/home`
+    this.identity = [`--node-id=${id}`, `--data-dir=${this.name}`]
+  }
+
+  async start() {
+    const listeners = Object.entries(this.ports).map(([name, port]) => `--${name}=127.0.0.1:${port}`)
+    const settings = ['--bootstrap', `--members=${this.members}`, '--cors-origins=http://localhost:*', '--disk-reserve-bytes=0']
+    this.process = launch(program('banyan'), [...this.identity, ...listeners, ...settings], logTo(this.name))
+    await eventually(() => call('GET', `${this.url}/health/ready`))
+  }
+
+  kill() {
+    return kill(this.process)
+  }
+
+  /** @param {string} command the arguments of `banyanctl`, separated by spaces */
+  ctl(command) {
+    return run(program('banyanctl'), [`--endpoint=${this.url}`, ...command.split(' ')])
+  }
+
+  /** @param {string} path below `/v1` */
+  get(path) {
+    return call('GET', `${this.url}/v1/${path}`)
+  }
+
+  /** Resident memory in MiB, now and at its highest. Needs Linux. */
+  memory() {
+    const status = readFileSync(`/proc/${this.process?.pid}/status`, 'utf8')
+    const [now, peak] = [/VmRSS:\s+(\d+)/, /VmHWM:\s+(\d+)/].map((field) => Number(field.exec(status)?.[1]) >> 10)
+    return { now, peak }
+  }
+}
+
+/** @type {(name: string, size: number, snapshot?: string) => Promise<Node[]>} */
+export async function startCluster(name, size, snapshot) {
+  const nodes = await Promise.all(range(size).map(async (index) => new Node(name, index + 1, await Promise.all(range(3).map(freePort)))))
+  for (const node of nodes) {
+    node.members = nodes.map(({ id, ports }) => `${id}@127.0.0.1:${ports.peer}`)
+    const members = node.members.map((member) => `--member=${member}`)
+    if (snapshot) await node.ctl(['snapshot restore', snapshot, ...node.identity, ...members].join(' '))
+  }
+  await Promise.all(nodes.map((node) => node.start()))
+  return nodes
+}
+
+/** @type {(nodes: Node[]) => Promise<Node>} */
+export const leaderOf = (nodes) =>
+  eventually(async () => {
+    const { leader } = await nodes[0].get('cluster')
+    return nodes.find(({ id }) => id === leader) ?? assert.fail('no leader')
+  })
+
+/** @type {(nodes: Node[], seconds?: number) => Promise<string>} */
+export const equalDigests = (nodes, seconds) =>
+  eventually(async () => {
+    const digests = await Promise.all(nodes.map(async ({ home }) => (await call('GET', `${home}?digest=true`)).digest))
+    assert(digests[0] && new Set(digests).size === 1, `digests differ: ${digests}`)
+    return digests[0]
+  }, seconds)

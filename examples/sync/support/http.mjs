@@ -1,0 +1,10 @@
+// Requests with JSON.
+
+/** @type {(method: string, url: string, body?: unknown) => Promise<any>} */
+export async function call(method, url, body) {
+  const headers = { 'Content-Type': 'application/json' }
+  const response = await fetch(url, { method, headers, body: JSON.stringify(body), signal: AbortSignal.timeout(120_000) })
+  const text = await response.text()
+  if (!response.ok) throw new Error(`${method} ${url}: ${response.status} ${text}`)
+  return response.headers.get('Content-Type')?.includes('json') ? JSON.parse(text) : text
+}
