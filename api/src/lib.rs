@@ -15,6 +15,7 @@
 //! | [`transaction`] | conditions, operations and results of transactions |
 //! | [`changes`] | the change feed |
 //! | [`view`], [`rows`] | definitions of views; their rows and groups |
+//! | [`sync`] | databases and conflicts |
 //! | [`messages`] | samples of messages |
 //! | [`cluster`] | members and their progress |
 //! | [`history`] | the recent load of the members |
@@ -42,6 +43,7 @@ pub mod rows;
 pub mod schema;
 pub mod security;
 pub mod session;
+pub mod sync;
 pub mod timestamp;
 pub mod transaction;
 pub mod view;

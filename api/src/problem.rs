@@ -76,6 +76,8 @@ problem_kinds! {
     DefaultsNotFound = "defaults-not-found", 404, "The subtree has no defaults";
     /// No view has this name.
     ViewNotFound = "view-not-found", 404, "There is no such view";
+    /// No database has this name.
+    DatabaseNotFound = "database-not-found", 404, "There is no such database";
     /// The client has no session.
     SessionNotFound = "session-not-found", 404, "The client has no session";
     /// There is no such user, role or token.
@@ -96,6 +98,10 @@ problem_kinds! {
     TooManyViews = "too-many-views", 409, "No further view can be defined";
     /// The function of the view did not return. Define the view again.
     ViewFailed = "view-failed", 409, "The view was stopped";
+    /// The cluster has as many databases as it can have.
+    TooManyDatabases = "too-many-databases", 409, "No further database can be created";
+    /// The document has changed, or never had this revision.
+    RevisionNotCurrent = "revision-not-current", 409, "The revision does not identify a current branch";
     /// Users have the role.
     RoleInUse = "role-in-use", 409, "The role is in use";
     /// A membership change would lose the quorum, or contradicts one in progress.
@@ -106,6 +112,8 @@ problem_kinds! {
     SinceTooOld = "since-too-old", 410, "The change feed no longer reaches back so far";
     /// `If-Match` or `If-None-Match` was false at commit.
     ConditionFailed = "condition-failed", 412, "The condition did not hold";
+    /// Another database lies above or beneath the topic.
+    DatabasesOverlap = "databases-overlap", 412, "Databases cannot overlap";
     /// The body is larger than a record may be.
     PayloadTooLarge = "payload-too-large", 413, "The request body is too large";
     /// The body's encoding is not supported.
@@ -118,7 +126,7 @@ problem_kinds! {
     TooManyRequests = "too-many-requests", 429, "Too many requests of this kind";
     /// A bug, or damaged data.
     Internal = "internal", 500, "The node failed";
-    /// Sent by version 0.1 for routes that it lacks.
+    /// A part of CouchDB that Banyan lacks; in version 0.1 also routes of its own.
     NotImplemented = "not-implemented", 501, "Not implemented yet";
     /// The request had no effect; it is safe to retry.
     Unavailable = "unavailable", 503, "The cluster cannot serve this at present";

@@ -44,6 +44,12 @@ pub struct Record {
     /// Client identifier or principal of the writer. Only with `view=record` or `details=true`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub publisher: Option<String>,
+    /// In a database: the revision of the document that has this value. Only with `view=record`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rev: Option<String>,
+    /// In a database: the revisions in conflict with it. Only with `view=record`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub conflicts: Option<Vec<String>>,
     /// If `preview` has cut the payload: its whole size, bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size: Option<u64>,

@@ -65,6 +65,7 @@ impl From<Problem> for CliError {
                 | ProblemKind::SessionNotFound
                 | ProblemKind::MemberNotFound
                 | ProblemKind::AccountNotFound
+                | ProblemKind::DatabaseNotFound
                 | ProblemKind::ViewNotFound,
             ) => Self::NotFound(text),
             Some(

@@ -15,6 +15,7 @@ mod hyphen;
 mod output;
 mod pace;
 mod progress;
+mod times;
 
 use std::ffi::OsString;
 use std::process::ExitCode;

@@ -31,7 +31,7 @@ pub const LEVELS: [Brings; 3] = [
     Brings {
         level: FeatureLevel(3),
         version: "0.2",
-        what: "empty retained messages are delivered even if the topic holds no value; payload format indicator 0 is stored; a restored or recovered cluster continues with revisions that the former one never reached; users, roles and tokens; transactions, idempotency keys and defaults of subtrees; views",
+        what: "empty retained messages are delivered even if the topic holds no value; payload format indicator 0 is stored; a restored or recovered cluster continues with revisions that the former one never reached; users, roles and tokens; transactions, idempotency keys and defaults of subtrees; views; databases and documents",
     },
 ];
 
@@ -59,6 +59,9 @@ pub const HAS_TRANSACTIONS: FeatureLevel = FeatureLevel(3);
 
 /// The state contains the definitions of views.
 pub const HAS_VIEWS: FeatureLevel = FeatureLevel(3);
+
+/// The state contains databases and the revisions of their documents.
+pub const HAS_SYNC: FeatureLevel = FeatureLevel(3);
 
 /// The changes of a level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -14,6 +14,7 @@
 //! | [`store`] | the ordered map that holds the state, its in-memory version, and the layer of uncommitted changes |
 //! | [`command`] | replicated commands and their encoding |
 //! | [`state`] | `apply`, and the queries |
+//! | [`sync`] | revisions of documents, and the rules that choose their winner |
 //! | [`security`] | rules about who may read and write what, and the decisions |
 //! | [`feature`] | features that all members must support before any member uses them |
 //! | [`planted`] | deliberate bugs that the simulator must find; none in a release |
@@ -31,5 +32,6 @@ pub mod planted;
 pub mod security;
 pub mod state;
 pub mod store;
+pub mod sync;
 pub mod timestamp;
 pub mod topic;

@@ -102,6 +102,55 @@ pub const VIEWS_MAX: usize = 64;
 /// Maximum number of views with a function. Each has a process on every node.
 pub const FUNCTION_VIEWS_MAX: usize = 16;
 
+/// Maximum number of created databases.
+pub const DATABASES_MAX: usize = 1_000;
+
+/// Number of revisions of each branch whose ids are stored, as in CouchDB and PouchDB.
+pub const HISTORY_REVISIONS: usize = 1_000;
+
+/// Maximum number of live branches of a document.
+pub const LIVE_BRANCHES_MAX: usize = 100;
+
+/// Maximum number of branches of a document that end in a deletion.
+pub const ENDED_BRANCHES_MAX: usize = 1_000;
+
+/// The branches of a document with more revisions than this keep shorter histories.
+pub const TREE_REVISIONS_MAX: usize = 20_000;
+
+/// Time for which an edit that a value has closed stays listed, microseconds of log time.
+pub const LOST_EDIT_AGE_US: u64 = 30 * 24 * 3600 * 1_000_000;
+
+/// Maximum number of such edits of a document.
+pub const LOST_EDITS_MAX: usize = 100;
+
+/// Number of values of a topic that get a revision without waiting.
+pub const PACE_CREDIT: u8 = 250;
+
+/// Seconds between further revisions. Default of a database's setting.
+pub const PACE_INTERVAL_S: u32 = 120;
+
+/// Seconds for which a deleted document is stored. Default of a database's setting.
+pub const KEEP_DELETIONS_S: u32 = 365 * 24 * 3600;
+
+/// Maximum number of `_local` documents of a database.
+pub const LOCAL_DOCUMENTS_MAX: u64 = 100_000;
+
+/// Largest attachment of a document, bytes. Default of a setting.
+pub const ATTACHMENT_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// Size of each piece of an attachment but the last, bytes.
+pub const BLOB_PIECE_BYTES: usize = 256 * 1024;
+
+/// Time for which the bytes of an attachment are stored without a revision that names them, so that uploads and downloads can
+/// finish; microseconds of log time.
+pub const UNUSED_BLOB_AGE_US: u64 = 3600 * 1_000_000;
+
+/// Work on a document counts as this many bytes against [`ENTRY_READ_BYTES_MAX`], for each subtree that it is in.
+pub const DOCUMENT_COST_BYTES: usize = 4096;
+
+/// Each of its revisions counts as this many.
+pub const REVISION_COST_BYTES: usize = 128;
+
 /// Maximum number of records that one expiry entry deletes; the leader proposes another entry while more are due.
 pub const EXPIRY_CHUNK_TOPICS_MAX: u32 = 1_000;
 
@@ -209,3 +258,5 @@ const _: () = assert!(
 const _: () = assert!(PACKET_BYTES_MAX <= PACKET_BYTES_LIMIT);
 const _: () = assert!(CONNECT_BYTES_MAX <= PACKET_BYTES_MAX);
 const _: () = assert!(METADATA_BYTES_MAX + TOPIC_BYTES_MAX < PACKET_BYTES_MAX as usize);
+// A client that syncs once a day still finds its last revision in the history.
+const _: () = assert!(PACE_CREDIT as usize + 24 * 3600 / (PACE_INTERVAL_S as usize) < HISTORY_REVISIONS);

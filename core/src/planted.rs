@@ -46,6 +46,20 @@ pub enum Bug {
     P38,
     /// An interrupted step of an index is not repeated.
     P39,
+    /// The last revision to arrive becomes the value of the topic.
+    P41,
+    /// A merge discards a branch that loses.
+    P42,
+    /// The id of a value does not depend on its parent.
+    P43,
+    /// The time of a value may be earlier than that of another branch.
+    P44,
+    /// The history of a revision is cut before the merge instead of after it.
+    P47,
+    /// A merge does not revise first, and overwrites the value of a device.
+    P48,
+    /// The right to read is checked for the database, and not for each document.
+    P49,
     /// A connection keeps the decisions of former rules.
     P50,
     /// Stored values are selected by the filter of a client instead of by its rights.

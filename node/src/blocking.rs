@@ -2,10 +2,11 @@
 //! thread, so blocking work must go through this module.
 
 use std::io;
-use std::sync::OnceLock;
+use std::sync::{LazyLock, OnceLock};
 
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio::task::JoinHandle;
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::simulation;
 
@@ -49,6 +50,27 @@ pub fn compute<T>(work: impl FnOnce() -> T) -> T {
     read(true, || {
         let _turn = TURN.lock();
         work()
+    })
+}
+
+/// Runs `task`, which computes or reads from disk between its awaits, on threads that serve neither sockets nor consensus. So do the
+/// tasks that it spawns.
+///
+/// # Panics
+/// If the system cannot start a thread.
+pub fn spawn_aside<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> AbortOnDropHandle<T> {
+    static ASIDE: LazyLock<Runtime> = LazyLock::new(|| {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let mut builder = Builder::new_multi_thread();
+        builder.thread_name("banyan-aside").worker_threads((cores / 2).max(2));
+        builder
+            .enable_time()
+            .build()
+            .expect("a runtime with timers needs only threads")
+    });
+    AbortOnDropHandle::new(match simulation::blocking_delay() {
+        None => ASIDE.spawn(task),
+        Some(_) => tokio::spawn(task),
     })
 }
 

@@ -23,6 +23,7 @@ mod security;
 mod session;
 mod snapshot;
 mod status;
+mod sync;
 mod top;
 mod txn;
 mod view;
@@ -67,6 +68,9 @@ pub(crate) enum Command {
     /// Define, query and watch views: ordered indexes over JSON values
     #[command(subcommand)]
     View(view::Commands),
+    /// Share subtrees with PouchDB, CouchDB and other clusters, and resolve conflicts
+    #[command(subcommand)]
+    Sync(Box<sync::Commands>),
     /// Show and change the default expiry of subtrees
     #[command(subcommand)]
     Defaults(defaults::Commands),
@@ -142,6 +146,7 @@ impl Command {
             Self::Children(children) => children.run(client, output),
             Self::Txn(txn) => txn.run(client, output),
             Self::View(view) => view.run(client, output),
+            Self::Sync(sync) => sync.run(client, output),
             Self::Defaults(defaults) => defaults.run(client, output),
             Self::Export(export) => export.run(client, output),
             Self::Import(import) => import.run(client, output),

@@ -594,7 +594,8 @@ fn an_operation_requires_its_kind_of_sender() {
             | Operation::Kick(_)
             | Operation::Security(_)
             | Operation::SetDefaults(_)
-            | Operation::ChangeView(_) => (false, false),
+            | Operation::ChangeView(_)
+            | Operation::Sync(_) => (false, false),
             Operation::DeleteFilter(_) => (true, false),
             _ => (true, true),
         };

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::wire::{FieldReader, put_block};
 use super::{Batch, DecodeError, MemberChange};
-use crate::feature::{FeatureLevel, HAS_TRANSACTIONS};
+use crate::feature::{FeatureLevel, HAS_SYNC, HAS_TRANSACTIONS};
 
 const VERSION: u8 = 1;
 const HEADER_BYTES: usize = 1 + 8;
@@ -18,6 +18,7 @@ const LOSE_NODE: u8 = 6;
 const TRIM: u8 = 7;
 const ASSIGN: u8 = 8;
 const DROP_RECEIPTS: u8 = 9;
+const TEND_DATABASES: u8 = 10;
 const RAISE_LEVEL: u8 = 16;
 const MEMBER_CHANGE: u8 = 17;
 
@@ -71,6 +72,8 @@ pub enum Item {
         /// Maximum number of messages; capped at [`crate::limits::ASSIGN_CHUNK_MESSAGES_MAX`].
         limit: u32,
     },
+    /// Do the work on documents that is due, as far as one entry allows.
+    TendDatabases,
     /// Drop the receipts of idempotency keys that are old enough.
     DropReceipts {
         /// Maximum number of receipts; capped at [`crate::limits::RECEIPT_CHUNK_MAX`].
@@ -92,6 +95,7 @@ impl Item {
         match self {
             Self::MemberChange(_) => MemberChange::FEATURE_LEVEL,
             Self::DropReceipts { .. } => HAS_TRANSACTIONS,
+            Self::TendDatabases => HAS_SYNC,
             _ => FeatureLevel::FIRST,
         }
     }
@@ -148,6 +152,7 @@ impl EntryBuilder {
                 out.extend_from_slice(&keep_us.to_be_bytes());
             }),
             Item::Assign { limit } => self.push_body(ASSIGN, |out| out.extend_from_slice(&limit.to_be_bytes())),
+            Item::TendDatabases => self.push_body(TEND_DATABASES, |_| {}),
             Item::DropReceipts { limit } => {
                 self.push_body(DROP_RECEIPTS, |out| out.extend_from_slice(&limit.to_be_bytes()));
             }
@@ -223,6 +228,7 @@ impl Entry {
     pub fn may_take_long(&self) -> bool {
         self.items().map_while(Result::ok).any(|item| match item {
             Item::Batch(batch) => Batch::parse(batch).is_ok_and(|batch| batch.may_take_long()),
+            Item::TendDatabases => true,
             _ => false,
         })
     }
@@ -272,6 +278,7 @@ impl Items<'_> {
                 keep_us: body.u64()?,
             },
             ASSIGN => Item::Assign { limit: body.u32()? },
+            TEND_DATABASES => Item::TendDatabases,
             DROP_RECEIPTS => Item::DropReceipts { limit: body.u32()? },
             RAISE_LEVEL => {
                 let level = FeatureLevel::new(body.u16()?);

@@ -53,6 +53,12 @@ pub enum DecodeError {
     /// An invalid change of security.
     #[error("change of security: {0}")]
     Security(&'static str),
+    /// An invalid revision of a document.
+    #[error("invalid revision of a document")]
+    Rev,
+    /// An invalid name of a `_local` document.
+    #[error("invalid name of a local document")]
+    LocalName,
     /// The topic name is invalid.
     #[error("topic name: {0}")]
     Topic(#[from] TopicNameError),

@@ -11,14 +11,14 @@
 //! ```text
 //! Entry      version=1 u8 | time_us u64 | item*
 //! item       kind u8 | length u32 | body                 1 Batch, 2 OpenOrigin, 3 Expire, 4 Compact, 5 EndDue, 6 LoseNode,
-//!                                                        7 Trim, 8 Assign, 9 DropReceipts, 16 RaiseLevel, 17 MemberChange
+//!                                                        7 Trim, 8 Assign, 9 DropReceipts, 10 TendDatabases, 16 RaiseLevel, 17 MemberChange
 //! Batch      version u8 | node_id u64 | incarnation u64 | sequence u64 | deadline_us u64 | count u32 | command*
 //!            | rules u64 in version 2; 0 in version 1
 //! command    length u32 | key? | sender? | kind u8 | body
 //!                                                        1 Put, 2 Delete, 3 DeleteFilter, 4 Event, 5 Connect, 6 Disconnect,
 //!                                                        7 Subscribe, 8 Unsubscribe, 9 Release, 10 Progress, 11 CaughtUp,
 //!                                                        12 Kick, 13 Security, 14 Blind, 15 DeleteUnchanged,
-//!                                                        16 Transaction, 17 SetDefaults, 18 ChangeView
+//!                                                        16 Transaction, 17 SetDefaults, 18 ChangeView, 19 Sync (see `sync.rs`)
 //! key        0x21 u8 | id u128 | request u128
 //! sender     0x20 u8 | fence u64 | packet_id u16         packet_id 0: none
 //!
@@ -91,6 +91,7 @@ mod progress;
 mod security;
 mod sender;
 mod subscribe;
+mod sync;
 mod transaction;
 mod will;
 pub(crate) mod wire;
@@ -109,6 +110,7 @@ pub use progress::{CaughtUp, Progress, Release, Sent};
 pub use security::{ChangeSecurity, SecurityChange};
 pub use sender::{Command, RequestKey, Sender};
 pub use subscribe::{ReplayFrom, SessionSubscription, StoredOptions, Subscribe, Unsubscribe};
+pub use sync::{ChangeSync, DocumentWrite, Revision, SyncChange};
 pub use transaction::{Expectation, ListStep, Patch, Step, Test, Transaction};
 pub use will::Will;
 pub use write::{Delete, DeleteFilter, Event, Put};

@@ -2,10 +2,10 @@
 
 use super::wire::FieldReader;
 use super::{
-    CaughtUp, ChangeSecurity, ChangeView, Connect, DecodeError, Delete, DeleteFilter, Disconnect, Event, Kick,
-    Progress, Put, Release, SetDefaults, Subscribe, Transaction, Unsubscribe,
+    CaughtUp, ChangeSecurity, ChangeSync, ChangeView, Connect, DecodeError, Delete, DeleteFilter, Disconnect, Event,
+    Kick, Progress, Put, Release, SetDefaults, Subscribe, Transaction, Unsubscribe,
 };
-use crate::feature::{DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_SECURITY, HAS_TRANSACTIONS, HAS_VIEWS};
+use crate::feature::{DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_SECURITY, HAS_SYNC, HAS_TRANSACTIONS, HAS_VIEWS};
 
 const PUT: u8 = 1;
 const DELETE: u8 = 2;
@@ -25,6 +25,7 @@ const DELETE_UNCHANGED: u8 = 15;
 const TRANSACTION: u8 = 16;
 const SET_DEFAULTS: u8 = 17;
 const CHANGE_VIEW: u8 = 18;
+const SYNC: u8 = 19;
 
 /// One request of a client, or of a node on behalf of its clients. Each operation has its own outcome: a batch is not
 /// atomic.
@@ -66,6 +67,8 @@ pub enum Operation {
     SetDefaults(SetDefaults),
     /// Define, replace or remove a view.
     ChangeView(ChangeView),
+    /// Change a database or a document.
+    Sync(Box<ChangeSync>),
 }
 
 impl Operation {
@@ -86,6 +89,7 @@ impl Operation {
             Self::Blind(operation) => HAS_SECURITY.max(operation.feature_level()),
             Self::Transaction(_) | Self::SetDefaults(_) => HAS_TRANSACTIONS,
             Self::ChangeView(_) => HAS_VIEWS,
+            Self::Sync(_) => HAS_SYNC,
             Self::DeleteFilter(delete) if delete.unchanged_since.is_some() => HAS_TRANSACTIONS,
             Self::DeleteFilter(_)
             | Self::Disconnect(_)
@@ -125,7 +129,8 @@ impl Operation {
             | Self::Blind(_)
             | Self::Transaction(_)
             | Self::SetDefaults(_)
-            | Self::ChangeView(_) => {}
+            | Self::ChangeView(_)
+            | Self::Sync(_) => {}
         }
     }
 
@@ -139,14 +144,15 @@ impl Operation {
             Self::Event(event) => event.topic.len() + event.payload.len() + event.metadata.as_bytes().len(),
             Self::Blind(operation) => operation.written_bytes(),
             Self::Transaction(transaction) => transaction.content_bytes(),
+            Self::Sync(sync) => sync.bytes(),
             _ => 0,
         }
     }
 
-    /// Whether the encoded operation of `kind` is a delete by filter or a transaction.
+    /// Whether the encoded operation of `kind` is a delete by filter, a transaction, or about documents.
     pub(super) fn may_take_long(kind: u8, mut reader: FieldReader<'_>) -> bool {
         let kind = if kind == BLIND { reader.u8() } else { Ok(kind) };
-        matches!(kind, Ok(DELETE_FILTER | DELETE_UNCHANGED | TRANSACTION))
+        matches!(kind, Ok(DELETE_FILTER | DELETE_UNCHANGED | TRANSACTION | SYNC))
     }
 
     /// Appends the encoding.
@@ -174,6 +180,7 @@ impl Operation {
             Self::Transaction(transaction) => transaction.encode(out),
             Self::SetDefaults(set) => set.encode(out),
             Self::ChangeView(change) => change.encode(out),
+            Self::Sync(sync) => sync.encode(out),
         }
     }
 
@@ -197,6 +204,7 @@ impl Operation {
             Self::Transaction(_) => TRANSACTION,
             Self::SetDefaults(_) => SET_DEFAULTS,
             Self::ChangeView(_) => CHANGE_VIEW,
+            Self::Sync(_) => SYNC,
         }
     }
 
@@ -218,6 +226,7 @@ impl Operation {
             TRANSACTION => Transaction::decode(&mut reader).map(Self::from),
             SET_DEFAULTS => SetDefaults::decode(&mut reader).map(Self::SetDefaults),
             CHANGE_VIEW => ChangeView::decode(&mut reader).map(Self::ChangeView),
+            SYNC => ChangeSync::decode(&mut reader).map(Self::from),
             EVENT => Event::decode(&mut reader).map(Self::Event),
             CONNECT => Connect::decode(&mut reader).map(Self::Connect),
             DISCONNECT => Disconnect::decode(&mut reader).map(Self::Disconnect),
@@ -255,5 +264,11 @@ from_operations!(Put Delete DeleteFilter Event Connect Disconnect Subscribe Unsu
 impl From<Transaction> for Operation {
     fn from(transaction: Transaction) -> Self {
         Self::Transaction(Box::new(transaction))
+    }
+}
+
+impl From<ChangeSync> for Operation {
+    fn from(sync: ChangeSync) -> Self {
+        Self::Sync(Box::new(sync))
     }
 }

@@ -58,8 +58,10 @@ impl Command {
     #[must_use]
     pub fn adds_data(&self) -> bool {
         let is_message = |operation: &Operation| matches!(operation, Operation::Put(_) | Operation::Event(_));
-        let Operation::Transaction(transaction) = &self.operation else {
-            return is_message(&self.operation);
+        let transaction = match &self.operation {
+            Operation::Transaction(transaction) => transaction,
+            Operation::Sync(sync) => return sync.adds_data(),
+            other => return is_message(other),
         };
         transaction.steps().any(|step| match step {
             Step::Write(write) => is_message(write),
@@ -105,7 +107,7 @@ impl Command {
         self.operation.encode(out);
     }
 
-    /// Whether the encoded command is a delete by filter or a transaction.
+    /// As [`Operation::may_take_long`], for an encoded command.
     pub(super) fn may_take_long(mut reader: FieldReader<'_>) -> bool {
         Prefixes::decode(&mut reader).is_ok_and(|prefixes| Operation::may_take_long(prefixes.kind, reader))
     }
@@ -168,7 +170,8 @@ const fn is_allowed(sender: Option<Sender>, operation: &Operation) -> bool {
         | Operation::Kick(_)
         | Operation::Security(_)
         | Operation::SetDefaults(_)
-        | Operation::ChangeView(_) => fence.is_none(),
+        | Operation::ChangeView(_)
+        | Operation::Sync(_) => fence.is_none(),
         Operation::Disconnect(_)
         | Operation::Subscribe(_)
         | Operation::Unsubscribe(_)

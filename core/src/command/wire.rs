@@ -169,6 +169,14 @@ impl<'a> FieldReader<'a> {
         (0..count).map(|_| read(self)).collect()
     }
 
+    /// Reads a flag, and a value with `read` if it is set.
+    pub(crate) fn option<T>(
+        &mut self,
+        read: impl FnOnce(&mut Self) -> Result<T, DecodeError>,
+    ) -> Result<Option<T>, DecodeError> {
+        self.flag()?.then(|| read(self)).transpose()
+    }
+
     /// Returns all remaining bytes.
     pub(crate) fn rest(&mut self) -> Bytes {
         let range = self.at..self.end;
@@ -206,6 +214,19 @@ pub(crate) fn put_field(out: &mut Vec<u8>, field: &[u8]) {
 /// Writes a field with a length of four bytes.
 pub(crate) fn put_long_field(out: &mut Vec<u8>, field: &[u8]) {
     put_block(out, |out| out.extend_from_slice(field));
+}
+
+/// Writes a flag, and `value` with `write` if there is one.
+pub(crate) fn put_option<T>(out: &mut Vec<u8>, value: Option<T>, write: impl FnOnce(T, &mut Vec<u8>)) {
+    out.push(value.is_some().into());
+    if let Some(value) = value {
+        write(value, out);
+    }
+}
+
+/// Writes numbers of eight bytes.
+pub(crate) fn put_numbers(out: &mut Vec<u8>, numbers: &[u64]) {
+    out.extend(numbers.iter().flat_map(|number| number.to_be_bytes()));
 }
 
 /// Writes revision and ordinal.

@@ -38,11 +38,13 @@ pub enum KeyKind {
     Message = 0x24,
     /// The outcome of a command with an idempotency key.
     Receipt = 0x30,
+    /// Databases and their documents.
+    Sync = 0x40,
 }
 
 impl KeyKind {
     /// Every kind, in key order.
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 18] = [
         Self::Meta,
         Self::Origin,
         Self::Member,
@@ -60,6 +62,7 @@ impl KeyKind {
         Self::Group,
         Self::Message,
         Self::Receipt,
+        Self::Sync,
     ];
 
     /// The kind with this byte.

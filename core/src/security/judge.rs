@@ -1,7 +1,7 @@
 //! Judges requests that change something. Requests that read are given narrowed filters instead; see [`Rights::readable`].
 
 use super::{Action, Actions, ClusterRight, Rights};
-use crate::command::{Condition, Operation, Step, Transaction, Will};
+use crate::command::{ChangeSync, Condition, DocumentWrite, Operation, Step, SyncChange, Transaction, Will};
 use crate::topic::{SubscriptionFilter, TopicFilter, TopicName, ViewFilter};
 
 /// The right that a client lacks for a request.
@@ -76,6 +76,7 @@ impl Rights {
             }
             Operation::Transaction(transaction) => self.judge_transaction(transaction),
             Operation::SetDefaults(_) | Operation::ChangeView(_) => self.require(ClusterRight::Admin),
+            Operation::Sync(sync) => self.judge_sync(sync),
             Operation::Kick(_) => self.require(ClusterRight::Operate),
             Operation::Security(change) => match change.is_about(user) {
                 true => Ok(Sight::Full),
@@ -159,6 +160,34 @@ impl Rights {
             }
         }
         Ok(sight)
+    }
+
+    /// An edit needs the right to read too, since its outcome depends on the stored revisions.
+    fn judge_sync(&self, ChangeSync { topic, change }: &ChangeSync) -> Result<Sight, Denied> {
+        let judge = |action| self.judge_write(action, topic, Condition::Present);
+        match change {
+            SyncChange::PutDatabase { .. } | SyncChange::DropDatabase { .. } | SyncChange::Revise { .. } => {
+                self.require(ClusterRight::Admin)
+            }
+            SyncChange::PutLocal { .. } => self.judge_some_write(topic).map(|()| Sight::Full),
+            SyncChange::Write { write, .. } if !matches!(write, DocumentWrite::Resolve { .. }) => {
+                for revision in write.revisions() {
+                    judge(if revision.is_live { Action::Put } else { Action::Delete })?;
+                }
+                Ok(Sight::Full)
+            }
+            SyncChange::Write { .. } | SyncChange::PutPiece { .. } => judge(Action::Put),
+        }
+    }
+
+    /// # Errors
+    /// The client may write nothing in `subtree`.
+    pub fn judge_some_write(&self, subtree: &TopicName) -> Result<(), Denied> {
+        let text = format!("{subtree}/#");
+        match TopicFilter::parse(&text).is_ok_and(|filter| self.allow_some_write(&filter)) {
+            true => Ok(()),
+            false => Err(denied(Action::Put, &text)),
+        }
     }
 
     fn judge_write(&self, action: Action, topic: &TopicName, condition: Condition) -> Result<Sight, Denied> {

@@ -24,6 +24,8 @@ pub struct RuleSet {
     cluster: ClusterRights,
     /// What may be read; no filter covers another.
     readable: Vec<TopicFilter>,
+    /// The filters of the rules that allow to put or delete.
+    writable: Vec<TopicFilter>,
     /// By the position of the rule.
     allowed: FilterTrie<usize, Actions>,
     denied: FilterTrie<usize, Actions>,
@@ -38,6 +40,7 @@ impl RuleSet {
         let mut set = Self {
             cluster: ClusterRights::default(),
             readable: Vec::new(),
+            writable: Vec::new(),
             allowed: FilterTrie::new(),
             denied: FilterTrie::new(),
             denials: Vec::new(),
@@ -74,6 +77,9 @@ impl RuleSet {
 
     fn allow(&mut self, filter: TopicFilter, position: usize, actions: Actions) {
         self.allowed.insert(&filter, position, actions);
+        if actions.contains(Action::Put) || actions.contains(Action::Delete) {
+            self.writable.push(filter.clone());
+        }
         if actions.contains(Action::Read) {
             self.readable.push(filter);
         }
@@ -155,6 +161,14 @@ impl Rights {
     #[must_use]
     pub fn permit_all(&self, action: Action, filter: &TopicFilter) -> bool {
         self.sets().all(|set| set.permits_all(action, filter))
+    }
+
+    /// Whether rules allow the client to put or delete some topic of `filter`. Denials are not considered.
+    #[must_use]
+    pub fn allow_some_write(&self, filter: &TopicFilter) -> bool {
+        let overlaps = |writable: &TopicFilter| meet(writable, filter).is_some();
+        self.sets()
+            .all(|set| set.is_admin() || set.writable.iter().any(overlaps))
     }
 
     /// What the client may read of `filter`: filters of which none covers another, though topics may match several.

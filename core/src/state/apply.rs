@@ -93,6 +93,7 @@ impl State {
                 } => self.lose_node(node_id, through_fence, limit, &mut applied)?,
                 Item::Assign { limit } => self.assign(limit, &mut applied.assigned)?,
                 Item::DropReceipts { limit } => self.drop_receipts(limit)?,
+                Item::TendDatabases => self.tend_databases(&mut applied)?,
                 Item::RaiseLevel(level) => {
                     level.check(FeatureLevel::KNOWN)?;
                     self.position.feature_level = self.position.feature_level.max(level);
@@ -213,6 +214,7 @@ impl State {
                 Operation::Security(change) => Ok(self.change_security(&change)),
                 Operation::SetDefaults(set) => Ok(self.set_defaults(set)),
                 Operation::ChangeView(change) => Ok(self.change_view(change)),
+                Operation::Sync(sync) => self.change_sync(*sync, applied),
                 write => self.write(write, applied),
             };
         };

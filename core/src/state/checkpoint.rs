@@ -109,6 +109,7 @@ impl State {
             directory: Arc::default(),
             defaults: super::defaults::read(&*view)?,
             catalog: super::catalog::read(&*view)?,
+            databases: super::Databases::read(&*view)?,
             receipts: super::receipt::read_totals(&*view)?,
             membership,
             changed: Changed::default(),

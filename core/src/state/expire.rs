@@ -113,6 +113,9 @@ impl State {
     /// creates the topic again.
     pub(super) fn compact(&mut self, limit: u32) -> Result<(), ApplyError> {
         for (stored, tombstone) in self.due_tombstones(limit.min(COMPACTION_CHUNK_TOMBSTONES_MAX))? {
+            if !self.revise_deleted(&stored)? {
+                break;
+            }
             self.drop_tombstone(&stored, &tombstone);
             // Tombstones of a restored state are older than the revision before which no delta can start.
             self.position.compacted_revision = self.position.compacted_revision.max(tombstone.revision);

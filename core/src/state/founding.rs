@@ -50,6 +50,7 @@ impl State {
         let revision = self.position.log_time_us.max(former + 1);
         self.position.revision = revision;
         self.position.compacted_revision = revision;
+        self.restart_databases();
         self.groups_skip(RevisionGap {
             after: former,
             through: revision,

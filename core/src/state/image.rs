@@ -3,7 +3,7 @@
 //!
 //! | kinds | in the image | why |
 //! |---|---|---|
-//! | Origin, Security, Defaults, Catalog, Topic, Tombstone, Session, Subscription, Will, Group, Message, Receipt | yes | the digest includes them |
+//! | Origin, Security, Defaults, Catalog, Topic, Tombstone, Session, Subscription, Will, Group, Message, Receipt, Sync | yes | the digest includes them |
 //! | Change, Expiry, TombstoneAge | no | [`push_indexed`] creates them from topics and tombstones |
 //! | Member | yes, but not in a new data directory | the digest includes it; the desired membership belongs to one cluster |
 //! | Meta | no | the position is stored separately; the membership belongs to one cluster |
@@ -35,7 +35,7 @@ enum Part {
     /// The incarnation and sequence of each node's batches.
     Origins,
     /// Sessions with their subscriptions and wills, groups and stored messages; users, roles and tokens; defaults;
-    /// views; receipts.
+    /// views; receipts; databases.
     Sessions,
     /// The desired membership of the cluster.
     Members,
@@ -57,7 +57,8 @@ const fn part_of(kind: KeyKind) -> Part {
         | KeyKind::Message
         | KeyKind::Defaults
         | KeyKind::Catalog
-        | KeyKind::Receipt => Part::Sessions,
+        | KeyKind::Receipt
+        | KeyKind::Sync => Part::Sessions,
         KeyKind::Meta | KeyKind::Change | KeyKind::Expiry | KeyKind::TombstoneAge => Part::Left,
     }
 }

@@ -20,6 +20,7 @@
 //! | `receipt` | the stored outcomes of commands with an idempotency key |
 //! | `defaults` | expiry for a subtree |
 //! | `catalog` | the definitions of views |
+//! | `sync` | databases, and the revisions of their documents |
 //! | `winner` | the newest timestamp wins: the exact rule |
 //! | `expire` | the leader's housekeeping: expired values and old tombstones |
 //! | `rows` | a topic's row with its indexes, counts and digest |
@@ -98,6 +99,7 @@ mod rows;
 mod security;
 mod session;
 mod shared;
+mod sync;
 mod transaction;
 mod trim;
 mod view;
@@ -115,6 +117,8 @@ mod session_model_test;
 mod shared_test;
 #[cfg(test)]
 mod state_test;
+#[cfg(test)]
+mod sync_test;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]
@@ -149,6 +153,7 @@ pub use outcome::{
 };
 pub use receiver::Receiver;
 pub use security::SecurityRefusal;
+pub use sync::{Databases, SyncRefusal};
 pub use transaction::{PatchError, StepResult, Transacted};
 pub use trim::Retention;
 pub use view::{ChangeRow, StateView};
@@ -173,8 +178,10 @@ pub struct State {
     /// Written like `members`.
     catalog: Arc<Catalog>,
     /// Written like `members`.
+    databases: Databases,
+    /// Written like `members`.
     receipts: ReceiptTotals,
-    /// Bytes of stored values that transactions of the current entry have read.
+    /// Bytes of stored values that transactions and documents of the current entry have read.
     entry_read_bytes: usize,
     /// Written like `position`.
     membership: Option<Bytes>,

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use super::{PatchError, SecurityRefusal, Transacted};
+use super::{PatchError, SecurityRefusal, SyncRefusal, Transacted};
 use crate::command::{BatchId, Event};
 use crate::keyspace::TopicRecord;
 use crate::metadata::Metadata;
@@ -11,7 +11,7 @@ use crate::topic::TopicName;
 
 /// The outcome of an operation. It is the same on every node.
 ///
-/// Only `Applied`, `Deleted`, `DeletedMany` of at least one topic and `Published`, alone or within `Transacted`, are visible
+/// Only `Synced`, `Applied`, `Deleted`, `DeletedMany` of at least one topic and `Published`, alone or within `Transacted`, are visible
 /// to subscribers; all others change no topic. The end of a session may also publish its will. Changes of views have the
 /// outcomes of writes and deletes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -81,8 +81,8 @@ pub enum Outcome {
     },
     /// The values that a transaction compares or patches exceed [`crate::limits::TRANSACTION_EXAMINED_BYTES_MAX`]. Nothing changed.
     TooCostly,
-    /// The log entry has reached [`crate::limits::ENTRY_READ_BYTES_MAX`]. The transaction changed nothing, and its node proposes it
-    /// again.
+    /// The log entry has reached [`crate::limits::ENTRY_READ_BYTES_MAX`]. A transaction has changed nothing. The node proposes
+    /// the command again.
     Deferred,
     /// The idempotency key belongs to another request. Nothing changed.
     KeyReused,
@@ -97,6 +97,15 @@ pub enum Outcome {
     TooManyDefaults,
     /// No further view, or none with a function, can be defined.
     TooManyViews,
+    /// A database or document was changed as requested, or was so already. A new winner has changed its topic.
+    Synced,
+    /// Documents were revised.
+    Revised {
+        /// Number of topics of the command that are done. Its node proposes the others again.
+        count: usize,
+    },
+    /// This change of a database or document is not possible.
+    SyncRefused(SyncRefusal),
     /// The client is connected.
     Connected {
         /// The fence that all commands of the connection must contain.

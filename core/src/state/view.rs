@@ -60,6 +60,7 @@ pub struct StateView {
     pub(super) directory: Arc<Directory>,
     pub(super) defaults: super::defaults::DefaultsByTopic,
     pub(super) catalog: Arc<Catalog>,
+    pub(super) databases: super::Databases,
     pub(super) membership: Option<Bytes>,
     pub(super) sessions: OrdMap<Bytes, Arc<Session>>,
     pub(super) groups: Groups,
@@ -134,6 +135,7 @@ impl State {
             directory: Arc::clone(self.directory()),
             defaults: self.defaults.clone(),
             catalog: Arc::clone(&self.catalog),
+            databases: self.databases.clone(),
             membership: self.membership.clone(),
             sessions: self.sessions.by_client(),
             connection_count: self.sessions.connection_count(),
@@ -147,8 +149,8 @@ impl State {
 /// Kinds of rows in the digest of topics, in addition to origins.
 const OF_TOPICS: [KeyKind; 2] = [KeyKind::Topic, KeyKind::Tombstone];
 
-/// Kinds of rows in the digest of sessions, which also covers the desired members, accounts, defaults, views and receipts.
-const OF_SESSIONS: [KeyKind; 10] = [
+/// Kinds of rows in the digest of sessions, which also covers the desired members, accounts, defaults, views, receipts and databases.
+const OF_SESSIONS: [KeyKind; 11] = [
     KeyKind::Member,
     KeyKind::Security,
     KeyKind::Defaults,
@@ -159,6 +161,7 @@ const OF_SESSIONS: [KeyKind; 10] = [
     KeyKind::Group,
     KeyKind::Message,
     KeyKind::Receipt,
+    KeyKind::Sync,
 ];
 
 impl StateView {

@@ -105,6 +105,18 @@ impl TopicName {
         self.as_str().split(LEVEL_SEPARATOR)
     }
 
+    /// The topics above this one, from the root.
+    pub fn ancestors(&self) -> impl Iterator<Item = Self> {
+        let ends = (1..self.len()).filter(|at| self.0[*at] == b'/');
+        ends.map(|end| Self(self.0.slice(..end)))
+    }
+
+    /// The text after `ancestor` and its separator; `None` if that is empty, or this topic lies elsewhere.
+    pub fn relative_to(&self, ancestor: &Self) -> Option<&str> {
+        let rest = self.as_str().strip_prefix(ancestor.as_str())?;
+        rest.strip_prefix(LEVEL_SEPARATOR).filter(|rest| !rest.is_empty())
+    }
+
     /// Whether the name begins with `$`: reserved for the server, and never matched by a leading wildcard (§4.7.2).
     pub fn is_reserved(&self) -> bool {
         self.0.first() == Some(&b'$')

@@ -94,6 +94,9 @@ impl Housekeeper {
                 limit: RECEIPT_CHUNK_MAX,
             });
         }
+        if state.tending_due(now_us)? {
+            entry.push_item(&Item::TendDatabases);
+        }
         self.lose_nodes(&state, led_since, &mut entry);
         Ok(entry)
     }

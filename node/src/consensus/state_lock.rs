@@ -12,7 +12,7 @@
 use std::sync::Arc;
 
 use banyan_core::keyspace::OriginRow;
-use banyan_core::state::{Members, State, StateView};
+use banyan_core::state::{Databases, Members, State, StateView};
 use banyan_core::store::StoreError;
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -117,6 +117,14 @@ impl StateLock {
         match &*self.slot.lock() {
             StateSlot::Present(state) => state.origin(node_id),
             StateSlot::Lent(before) => Ok(before.view.origin(node_id).copied()),
+        }
+    }
+
+    /// The databases.
+    pub(super) fn databases(&self) -> Databases {
+        match &*self.slot.lock() {
+            StateSlot::Present(state) => state.databases().clone(),
+            StateSlot::Lent(before) => before.view.databases().clone(),
         }
     }
 

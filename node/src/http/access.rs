@@ -10,7 +10,7 @@ use axum::http::request::Parts;
 use axum::http::{Extensions, HeaderMap};
 use axum::middleware::Next;
 use banyan_api::problem::ProblemKind;
-use banyan_core::command::{Command, Operation, RequestKey, Transaction};
+use banyan_core::command::{ChangeSync, Command, Operation, RequestKey, Transaction};
 use banyan_core::security::{Action, ClusterRight};
 use banyan_core::state::Outcome;
 use banyan_core::topic::{TopicFilter, TopicName};
@@ -37,6 +37,7 @@ pub(super) enum Needs {
 }
 
 /// The HTTP interface, for the client of one request.
+#[derive(Clone)]
 pub(super) struct Caller {
     http: Http,
     /// What the client may do.
@@ -127,6 +128,17 @@ impl Caller {
     pub(super) async fn transact(&self, transaction: Transaction) -> Result<Outcome, Failure> {
         let committed = transaction::commit(&self.requester(), transaction, None, self.key).await;
         committed.map_err(|error| Failure::not_written(&self.access, error))
+    }
+
+    /// Carries out `change` and waits for its outcome.
+    pub(super) async fn change_sync(&self, change: ChangeSync) -> Result<Outcome, Failure> {
+        let changed = self.service.change_sync(&self.access, change).await;
+        changed.map_err(|error| Failure::not_written(&self.access, error))
+    }
+
+    /// The interface without the client.
+    pub(super) fn shared(&self) -> Http {
+        self.http.clone()
     }
 
     /// The client, for requests that MQTT has too.

@@ -9,16 +9,17 @@
 
 use axum::extract::{Request, State};
 use axum::http::header::{
-    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
-    ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_METHOD, HOST, ORIGIN, VARY,
+    ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS,
+    ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_METHOD,
+    HOST, ORIGIN, VARY,
 };
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use banyan_api::problem::ProblemKind;
 
-use super::Http;
 use super::problem::Failure;
+use super::{Http, couch};
 use crate::settings::PageOrigin;
 
 /// Methods that pages of listed origins may use.
@@ -26,7 +27,7 @@ const METHODS: HeaderValue = HeaderValue::from_static("GET, HEAD, PUT, PATCH, PO
 /// Request headers that such pages may set, in addition to those that browsers always allow.
 const REQUEST_HEADERS: HeaderValue = HeaderValue::from_static(
     "Authorization, Content-Type, If-Match, If-None-Match, Last-Event-ID, Banyan-Timestamp, Banyan-Expiry, \
-     Banyan-User-Property, Idempotency-Key, traceparent, tracestate",
+     Banyan-User-Property, Idempotency-Key, Content-Encoding, traceparent, tracestate",
 );
 /// Response headers that such pages may read, in addition to those that browsers always expose.
 const RESPONSE_HEADERS: HeaderValue = HeaderValue::from_static(
@@ -48,6 +49,9 @@ pub(super) async fn apply(State(http): State<Http>, request: Request, next: Next
             is_listed(headers, origins, is_secure) || is_listed(headers, &http.service.member_origins(), is_secure)
         })
         .cloned();
+    // PouchDB sends all requests with credentials. `*` does not extend to them.
+    let allows_credentials = couch::serves(request.uri().path())
+        && (is_listed(headers, origins, false) || is_listed(headers, &http.service.member_origins(), false));
     let is_preflight =
         request.method() == Method::OPTIONS && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD);
     let mut response = if listed.is_some() && is_preflight {
@@ -62,6 +66,9 @@ pub(super) async fn apply(State(http): State<Http>, request: Request, next: Next
     if let Some(origin) = listed {
         headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
         headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, RESPONSE_HEADERS);
+        if allows_credentials {
+            headers.insert(ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true"));
+        }
     }
     response
 }

@@ -9,8 +9,8 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use tokio::time::Instant;
 
-use super::Http;
 use super::views;
+use super::{Http, couch};
 use crate::blocking;
 use crate::metrics::exposition::{self, Format};
 use crate::metrics::families::Unit;
@@ -31,16 +31,19 @@ enum About {
     Cluster,
     /// Health and metrics, and `OPTIONS`.
     Monitoring,
+    /// The CouchDB protocol without its feeds, and the settings and conflicts of databases.
+    Sync,
     /// Anything else.
     Other,
 }
 
-const ABOUT: [(About, &str); 6] = [
+const ABOUT: [(About, &str); 7] = [
     (About::Read, "read"),
     (About::Write, "write"),
     (About::Changes, "changes"),
     (About::Cluster, "cluster"),
     (About::Monitoring, "watch"),
+    (About::Sync, "sync"),
     (About::Other, "other"),
 ];
 
@@ -64,6 +67,12 @@ impl About {
             Self::Write
         } else if begins("/v1/changes") || begins("/v1/messages") || views::is_feed(path) {
             Self::Changes
+        } else if couch::serves(path) || begins("/v1/sync") {
+            if path.ends_with("/_changes") {
+                Self::Changes
+            } else {
+                Self::Sync
+            }
         } else if begins("/v1/cluster") || begins("/v1/sessions") || begins("/v1/groups") {
             Self::Cluster
         } else if begins("/health") || path == "/metrics" {

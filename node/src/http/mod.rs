@@ -11,6 +11,7 @@
 //! | `patch`, `transactions` | changes of members of a JSON value; several reads and writes at one revision |
 //! | `defaults` | expiry for a subtree |
 //! | `views` | definitions of views, their rows and feeds |
+//! | `couch`, `sync` | databases over the CouchDB protocol; their settings and conflicts |
 //! | `idempotency` | writes that are safe to repeat |
 //! | `node_topics` | topics beneath `$SYS` |
 //! | `ndjson` | lists as a stream in constant memory |
@@ -49,6 +50,7 @@ mod cluster;
 mod conditions;
 mod consistency;
 mod cors;
+mod couch;
 mod defaults;
 mod delete_filter;
 mod drain;
@@ -78,6 +80,7 @@ mod serve;
 mod sessions;
 mod snapshot;
 mod stream;
+mod sync;
 mod topics;
 mod transactions;
 mod views;
@@ -98,18 +101,23 @@ use crate::security::sign_in::RecentSignIns;
 use crate::service::Service;
 use crate::settings::PageOrigin;
 
+/// Attachments that are decoded and stored at a time.
+const UPLOADS_MAX: usize = 4;
+
 /// Settings of the HTTP interface.
 #[derive(Debug, Clone)]
 pub struct HttpSettings {
     /// Largest record as an MQTT packet, bytes; also the largest body.
     pub packet_bytes_max: u32,
+    /// Largest attachment of a document, bytes.
+    pub attachment_bytes_max: usize,
     /// Time for a request's body to arrive.
     pub body_timeout: Duration,
     /// How long a stream waits for a client that does not read.
     pub stall_timeout: Duration,
     /// Heartbeat interval of a feed without changes.
     pub heartbeat: Duration,
-    /// Largest number of lists streamed at a time. Each holds a view of the state.
+    /// Largest number of lists streamed at a time, and of long responses with documents. Each holds a view of the state.
     pub list_streams_max: usize,
     /// Largest number of backups streamed at a time. Each holds a view of the state.
     pub snapshots_max: usize,
@@ -129,6 +137,7 @@ impl Default for HttpSettings {
     fn default() -> Self {
         Self {
             packet_bytes_max: limits::PACKET_BYTES_MAX,
+            attachment_bytes_max: limits::ATTACHMENT_BYTES_MAX,
             body_timeout: Duration::from_secs(30),
             stall_timeout: Duration::from_secs(60),
             heartbeat: Duration::from_secs(15),
@@ -149,6 +158,8 @@ struct Http {
     service: Service,
     settings: Arc<HttpSettings>,
     list_streams: Arc<Semaphore>,
+    document_streams: Arc<Semaphore>,
+    uploads: Arc<Semaphore>,
     snapshots: Arc<Semaphore>,
     feeds: Arc<Semaphore>,
     message_streams: Arc<Semaphore>,
@@ -165,6 +176,8 @@ pub fn router(service: Service, settings: HttpSettings, shutdown: CancellationTo
     let http = Http {
         service,
         list_streams: Arc::new(Semaphore::new(settings.list_streams_max)),
+        document_streams: Arc::new(Semaphore::new(settings.list_streams_max)),
+        uploads: Arc::new(Semaphore::new(UPLOADS_MAX)),
         snapshots: Arc::new(Semaphore::new(settings.snapshots_max)),
         feeds: Arc::new(Semaphore::new(settings.feeds_max)),
         message_streams: Arc::new(Semaphore::new(settings.message_streams_max)),
@@ -177,6 +190,7 @@ pub fn router(service: Service, settings: HttpSettings, shutdown: CancellationTo
         .fallback(fallback::path)
         .method_not_allowed_fallback(fallback::method)
         .layer(axum::middleware::from_fn_with_state(http.clone(), cors::apply))
+        .layer(axum::middleware::from_fn(couch::translate))
         .layer(axum::middleware::from_fn(body::finish))
         .layer(axum::middleware::from_fn_with_state(http.clone(), metrics::count))
         .with_state(http)

@@ -8,6 +8,7 @@ use banyan_api::problem::ProblemKind;
 
 pub(super) use crate::request::failure::{Failure, topic_not_found};
 use crate::service::ReadError;
+use crate::service::documents::ReviseError;
 use crate::service::lists::ListError;
 
 /// Suggested delay before a retry, seconds: by then an election is over.
@@ -58,6 +59,15 @@ impl From<ReadError> for Failure {
         Self::unavailable(&format!(
             "{reason}. Try again, or read the state of this node with consistency=local."
         ))
+    }
+}
+
+impl From<ReviseError> for Failure {
+    fn from(error: ReviseError) -> Self {
+        match error {
+            ReviseError::Store(error) => error.into(),
+            ReviseError::Unavailable => Self::unavailable(&format!("{error}. Try again.")),
+        }
     }
 }
 
@@ -119,6 +129,8 @@ impl IntoResponse for Failure {
                 .headers_mut()
                 .insert(ACCEPT_ENCODING, HeaderValue::from_static("identity"));
         }
+        // For `couch::translate`.
+        response.extensions_mut().insert(self.0);
         response
     }
 }

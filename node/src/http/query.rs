@@ -37,10 +37,15 @@ impl Query {
         Self::parse_up_to(raw, allowed, FILTERS_MAX)
     }
 
+    /// Accepts any names, as CouchDB does. There the topic filter has the name `topic`.
+    pub(super) fn parse_any(raw: Option<&str>) -> Result<Self, Failure> {
+        let pairs = split(raw).map(|(name, value)| decode(name, value, name == "topic"));
+        pairs.collect::<Result<_, _>>().map(Self)
+    }
+
     fn parse_up_to(raw: Option<&str>, allowed: &[&str], filters_max: usize) -> Result<Self, Failure> {
         let mut pairs: Vec<(String, String)> = Vec::new();
-        for pair in raw.unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
-            let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+        for (name, value) in split(raw) {
             if !allowed.contains(&name) {
                 let name: String = name.chars().take(64).collect();
                 let known = if allowed.is_empty() {
@@ -60,14 +65,7 @@ impl Query {
                     _ => Failure::parameter(name, format_args!("given too often; give at most {count_max}.")),
                 });
             }
-            let spaced = if name == "filter" {
-                blanks_in_filter(value)
-            } else {
-                value.replace('+', " ")
-            };
-            let decoded = percent_decode(&spaced).ok_or_else(|| Failure::parameter(name, NOT_DECODABLE))?;
-            let text = String::from_utf8(decoded).map_err(|_| Failure::parameter(name, "not UTF-8."))?;
-            pairs.push((name.to_owned(), text));
+            pairs.push(decode(name, value, name == "filter")?);
         }
         Ok(Self(pairs))
     }
@@ -161,6 +159,22 @@ impl Query {
     pub(super) fn filter(&self) -> Result<Option<TopicFilter>, Failure> {
         Ok(self.get("filter").map(TopicFilter::parse).transpose()?)
     }
+}
+
+fn split(raw: Option<&str>) -> impl Iterator<Item = (&str, &str)> {
+    let pairs = raw.unwrap_or_default().split('&').filter(|pair| !pair.is_empty());
+    pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")))
+}
+
+fn decode(name: &str, value: &str, is_filter: bool) -> Result<(String, String), Failure> {
+    let spaced = if is_filter {
+        blanks_in_filter(value)
+    } else {
+        value.replace('+', " ")
+    };
+    let decoded = percent_decode(&spaced).ok_or_else(|| Failure::parameter(name, NOT_DECODABLE))?;
+    let text = String::from_utf8(decoded).map_err(|_| Failure::parameter(name, "not UTF-8."))?;
+    Ok((name.to_owned(), text))
 }
 
 /// Advice for an invalid percent encoding.

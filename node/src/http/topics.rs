@@ -19,6 +19,7 @@ use super::access::Caller;
 use super::conditions::{self, Verdict, View};
 use super::problem::{Answer, Failure};
 use super::query::{self, Query};
+use super::sync::conflicts;
 use super::{body, consistency, headers, node_topics, problem, render};
 use crate::request::message::{refuse_reserved, refuse_too_large};
 
@@ -72,7 +73,15 @@ pub(super) async fn read(http: &Caller, topic: &TopicName, query: &Query, reques
         consistency::parse(query)?;
         return node_topics::read(http, topic, view, request);
     }
-    let read = consistency::read(http, query).await?;
+    let mut read = consistency::read(http, query).await?;
+    if matches!(view, View::Record) && read.is_linearizable && read.view.needs_revising(topic)? {
+        // If this fails, the record has no `rev`.
+        let revised = http
+            .service
+            .revise(read.view.clone(), std::slice::from_ref(topic))
+            .await;
+        read.view = revised.unwrap_or(read.view);
+    }
     // It may have waited for a later state.
     http.require(Action::Read, topic)?;
     let record = read.view.get(topic)?.ok_or_else(problem::topic_not_found)?;
@@ -84,7 +93,11 @@ pub(super) async fn read(http: &Caller, topic: &TopicName, query: &Query, reques
                 headers::describe_payload(&record.metadata(), response.headers_mut());
                 response
             }
-            View::Record => Json(render::item(topic, &record, render::Shown::WHOLE)).into_response(),
+            View::Record => {
+                let mut item = render::item(topic, &record, render::Shown::WHOLE);
+                conflicts::annotate(&mut item, &read.view, topic)?;
+                Json(item).into_response()
+            }
         },
     };
     headers::describe(&record, view, response.headers_mut());

@@ -25,6 +25,7 @@ fn restore(file: &Path, data_dir: &Path, node_id: u64, members: &[InitialMember]
         members,
         prefix: None,
         accounts: &Accounts::default(),
+        rolls_back: false,
         dry_run: false,
     };
     restore.run(&mut |_, _| {})
@@ -145,6 +146,7 @@ fn a_subtree_alone_and_a_rehearsal() {
         members: &one,
         prefix: Some(&prefix),
         accounts: &Accounts::default(),
+        rolls_back: false,
         dry_run: true,
     };
     let rehearsed = restore.run(&mut |_, _| {}).unwrap();

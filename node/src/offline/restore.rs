@@ -4,8 +4,9 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::Path;
 
+use banyan_core::keyspace::sync::rolled_back;
 use banyan_core::keyspace::{KeyKind, subtree_range};
-use banyan_core::state::{Digest, ImageSum};
+use banyan_core::state::{Digest, ImageError, ImageSum};
 use banyan_core::topic::TopicName;
 use bytes::Bytes;
 use xxhash_rust::xxh3::Xxh3;
@@ -13,7 +14,7 @@ use xxhash_rust::xxh3::Xxh3;
 use super::OfflineError;
 use super::accounts::{Accounts, Review};
 use super::new_dir::{Founding, NewDir, check_absent};
-use crate::backup::{BackupReader, Header};
+use crate::backup::{BackupError, BackupReader, Header};
 use crate::settings::InitialMember;
 
 /// Called periodically with the rows and bytes of the backup read so far.
@@ -34,6 +35,8 @@ pub struct Restore<'a> {
     pub prefix: Option<&'a TopicName>,
     /// What becomes of users, roles and tokens.
     pub accounts: &'a Accounts,
+    /// The restored values of documents count as written now, so that other databases do not bring later deletions and values back.
+    pub rolls_back: bool,
     /// Read and check everything, but write nothing.
     pub dry_run: bool,
 }
@@ -75,7 +78,7 @@ impl Restore<'_> {
         let mut review = Review::new(self.accounts, are_taken, self.identity(&header).digest128());
         let mut take = |key: Bytes, value: Bytes| -> Result<(), OfflineError> {
             // The reader has checked the rows, and they are in order.
-            taken.add(&key, &value).map_err(crate::backup::BackupError::from)?;
+            taken.add(&key, &value).map_err(BackupError::from)?;
             match &mut new_dir {
                 Some(new_dir) => new_dir.push(key, value),
                 None => Ok(()),
@@ -88,6 +91,10 @@ impl Restore<'_> {
                 }
                 if review.takes(&key, &value)? && self.takes(&key) {
                     let value = review.adapted(&key, value)?;
+                    let value = match self.rolls_back {
+                        true => rolled_back(&key, value).map_err(|error| BackupError::from(ImageError::from(error)))?,
+                        false => value,
+                    };
                     take(key, value)?;
                 }
             }

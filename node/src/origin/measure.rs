@@ -48,6 +48,7 @@ impl CommandSource {
             | Operation::Transaction(_)
             | Operation::SetDefaults(_)
             | Operation::ChangeView(_)
+            | Operation::Sync(_)
             | Operation::Security(_) => match completion.is_for_connection() {
                 true => Self::Mqtt,
                 false => Self::Http,
@@ -114,6 +115,7 @@ impl CommandResult {
                 | Outcome::TooManyKeys
                 | Outcome::TooManyDefaults
                 | Outcome::TooManyViews
+                | Outcome::SyncRefused(_)
                 | Outcome::Fenced
                 | Outcome::TooLate,
             )
@@ -322,6 +324,7 @@ pub(super) fn describe(operation: &Operation) -> (&'static str, String) {
         Operation::Security(_) => ("security", String::new()),
         Operation::Transaction(transaction) => ("transaction", format!("{} operations", transaction.steps().count())),
         Operation::SetDefaults(set) => ("set defaults", set.topic.to_string()),
+        Operation::Sync(sync) => ("sync", sync.topic.to_string()),
         Operation::ChangeView(view) => ("change view", view.name.clone()),
         Operation::Blind(operation) => describe(operation),
     }

@@ -69,6 +69,7 @@ pub fn command_bytes(command: &Command) -> usize {
         | Operation::Delete(_)
         | Operation::DeleteFilter(_)
         | Operation::Event(_)
+        | Operation::Sync(_)
         | Operation::Blind(_)) => write.written_bytes(),
         Operation::Transaction(transaction) => {
             transaction.content_bytes() + (transaction.tests.len() + transaction.steps().count()) * PART_BYTES

@@ -2,7 +2,7 @@
 
 use banyan_api::problem::{Problem, ProblemKind};
 use banyan_core::limits::{DEFAULTS_MAX, TRANSACTION_EXAMINED_BYTES_MAX};
-use banyan_core::state::{Outcome, PatchError};
+use banyan_core::state::{Outcome, PatchError, SyncRefusal};
 use banyan_core::store::StoreError;
 use banyan_core::topic::{TopicFilterError, TopicNameError};
 
@@ -13,7 +13,7 @@ use crate::service::ProposeError;
 const DETAIL_BYTES_MAX: usize = 4096;
 
 /// Why a request was not served.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Failure(pub(crate) Box<Problem>);
 
 impl Failure {
@@ -119,6 +119,15 @@ impl Failure {
                 ProblemKind::UnsafeChange,
                 format!("At most {DEFAULTS_MAX} subtrees can have defaults. Set them for an enclosing subtree."),
             ),
+            Outcome::SyncRefused(refusal) => {
+                let kind = match refusal {
+                    SyncRefusal::NoDatabase | SyncRefusal::Skipped => ProblemKind::DatabaseNotFound,
+                    SyncRefusal::Overlaps => ProblemKind::DatabasesOverlap,
+                    SyncRefusal::TooManyDatabases => ProblemKind::TooManyDatabases,
+                    SyncRefusal::Conflict | SyncRefusal::MissingAttachment => ProblemKind::RevisionNotCurrent,
+                };
+                Self::new(kind, sentence(&refusal))
+            }
             Outcome::TooLate => {
                 Self::unavailable("The write was not committed in time and was dropped. Send it again.")
             }

@@ -6,6 +6,7 @@
 //! | `message` | a value or event as an operation |
 //! | `record` | a record as JSON |
 //! | `transaction` | from the text of a transaction to its answer |
+//! | `spool` | bodies of any size |
 //! | `key` | idempotency keys |
 //!
 //! No client input may cause a panic: the lints deny unwrapping and indexing here.
@@ -18,13 +19,14 @@ pub(crate) mod failure;
 pub(crate) mod key;
 pub(crate) mod message;
 pub(crate) mod record;
+pub(crate) mod spool;
 pub(crate) mod transaction;
 
 use std::sync::Arc;
 
 use banyan_api::problem::ProblemKind;
 use banyan_api::record::within_bounds;
-use banyan_core::feature::{HAS_TRANSACTIONS, HAS_VIEWS};
+use banyan_core::feature::{HAS_SYNC, HAS_TRANSACTIONS, HAS_VIEWS};
 use bytes::Bytes;
 
 use self::failure::{Failure, sentence};
@@ -51,9 +53,11 @@ pub(crate) const fn record_bytes_max(packet_bytes_max: u32) -> u32 {
     packet_bytes_max.saturating_sub(PUBLISH_OVERHEAD_BYTES_MAX)
 }
 
-/// Refuses `what`, which came with transactions and views, until all members support it.
+/// Refuses `what`, which came with transactions, views and databases, until all members support it.
 pub(crate) async fn require_upgrade(service: &Service, what: &'static str) -> Result<(), Failure> {
-    let level = service.require_level(HAS_TRANSACTIONS.max(HAS_VIEWS), what).await;
+    let level = service
+        .require_level(HAS_TRANSACTIONS.max(HAS_VIEWS).max(HAS_SYNC), what)
+        .await;
     level.map_err(|error| {
         // Without a quorum, this node may not have applied the level yet.
         let is_temporary = error.by.is_empty() || service.is_ready().is_err();

@@ -599,12 +599,22 @@ impl Access {
     pub fn require_some(&self, filter: Option<&TopicFilter>) -> Result<(), Refused> {
         let all = TopicFilter::parse("#").ok();
         match (self.credential(), filter.or(all.as_ref())) {
-            (None, Some(filter)) => {
-                let filter = SubscriptionFilter::Plain(filter.clone());
-                self.decide((), |rights| rights.judge_subscription(&filter))
-            }
+            (None, Some(filter)) => self.require_part_of(filter),
             _ => Ok(()),
         }
+    }
+
+    /// # Errors
+    /// The client may read nothing of `filter`.
+    pub fn require_part_of(&self, filter: &TopicFilter) -> Result<(), Refused> {
+        let filter = SubscriptionFilter::Plain(filter.clone());
+        self.decide((), |rights| rights.judge_subscription(&filter))
+    }
+
+    /// # Errors
+    /// The client may write nothing in `subtree`.
+    pub fn require_some_write(&self, subtree: &TopicName) -> Result<(), Refused> {
+        self.decide((), |rights| rights.judge_some_write(subtree))
     }
 
     /// What the client may read of `filter`; `None`: all of it.

@@ -31,6 +31,7 @@ pub(super) fn serve_clients(
         service.clone().raise_level().boxed(),
         service.clone().follow_rules().boxed(),
         service.clone().record_history().boxed(),
+        service.clone().follow_documents().boxed(),
         recovery::follow_requests(service.clone(), Arc::clone(disk), settings.data_dir.clone()).boxed(),
         Arc::clone(service.views()).run().boxed(),
     ];
@@ -59,6 +60,7 @@ pub(super) fn serve_clients(
     };
     let http_settings = HttpSettings {
         packet_bytes_max: settings.packet_bytes_max,
+        attachment_bytes_max: settings.attachment_bytes_max,
         mqtt: Some(serve_mqtt),
         websocket_origins: settings.websocket_origins.clone().into(),
         cors_origins: settings

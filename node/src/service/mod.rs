@@ -6,6 +6,7 @@
 //! | module | responsibility |
 //! |---|---|
 //! | [`clients`] | MQTT clients: their connections, messages and counters |
+//! | [`documents`] | revising the documents that clients read |
 //! | [`drain`] | moving clients away before the node stops |
 //! | [`feature`] | the feature level of the cluster |
 //! | [`feeds`] | change feeds and message streams |
@@ -21,6 +22,7 @@
 //! | this one | the [`Service`] itself |
 
 pub mod clients;
+pub mod documents;
 pub mod drain;
 pub mod events;
 pub mod feature;
@@ -38,7 +40,7 @@ pub mod status;
 mod verdicts;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -155,6 +157,7 @@ struct Inner {
     drain: Drain,
     list_views: ListViews,
     views: Arc<Views>,
+    subtrees: documents::OpenSubtrees,
     feed_turns: Semaphore,
     inspections: Arc<Semaphore>,
     /// The last receiver of each shared subscription, for events of QoS 0.
@@ -223,6 +226,7 @@ impl Service {
             peers,
             alarms,
             drain: Drain::default(),
+            subtrees: documents::OpenSubtrees::default(),
             feed_turns: Semaphore::new(feeds::FEED_TURNS),
             inspections: Arc::new(Semaphore::new(sessions::INSPECTIONS_MAX)),
             turns: Mutex::default(),
@@ -248,6 +252,12 @@ impl Service {
     #[must_use]
     pub fn cluster_id(&self) -> u64 {
         self.0.settings.identity.cluster_id
+    }
+
+    /// This node's data directory.
+    #[must_use]
+    pub fn data_dir(&self) -> &Path {
+        &self.0.settings.data_dir
     }
 
     /// Wall-clock time, microseconds since the epoch.

@@ -165,6 +165,9 @@ settings! {
             bytes(limits::PACKET_BYTES_MAX as u64, limits::CONNECT_BYTES_MAX as u64..=limits::PACKET_BYTES_LIMIT as u64),
             example "4 MiB",
             "Largest MQTT packet or HTTP request body";
+        ATTACHMENT_BYTES_MAX = attachment_bytes_max: usize,
+            bytes(limits::ATTACHMENT_BYTES_MAX as u64, KIB..=256 * MIB), example "16 MiB",
+            "Largest attachment of a document";
         RECEIVE_MAXIMUM = receive_maximum: u16, number(limits::RECEIVE_MAXIMUM as u64, 1..=65_535), example 1024,
             "Receive Maximum: unacknowledged QoS 1 and 2 messages accepted from one client";
         TOPIC_ALIAS_MAXIMUM = topic_alias_maximum: u16,

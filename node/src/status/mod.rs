@@ -5,6 +5,7 @@
 //! | `broker` | clients, messages and bytes, with the names that Mosquitto gives them |
 //! | `cluster` | `cluster/#`: quorum, leader, position of this node |
 //! | `alarms` | `alarms/#`: the alarms of all nodes |
+//! | `sync` | `$SYS/sync/#`: the conflicts of each database |
 //! | `views` | `views/#`: this node's indexes |
 //!
 //! A value is published when it has changed. New subscribers receive the last values at once, as retained messages.
@@ -12,6 +13,7 @@
 mod alarms;
 mod broker;
 mod cluster;
+mod sync;
 mod views;
 
 use std::time::Duration;
@@ -30,6 +32,7 @@ pub async fn run(service: Service, interval: Duration, stop: CancellationToken) 
             alarms::run(&service),
             broker::run(&service, interval),
             cluster::run(&service),
+            sync::run(&service),
             views::run(&service)
         )
     };

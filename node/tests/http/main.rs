@@ -5,6 +5,7 @@ mod in_process;
 
 mod changes;
 mod children;
+mod couch;
 mod curl;
 mod cursors;
 mod defaults;

@@ -34,6 +34,7 @@ fn restore(cluster: &Cluster, index: usize, file: &Path, accounts: &Accounts) ->
         members: &members,
         prefix: None,
         accounts,
+        rolls_back: false,
         dry_run: false,
     };
     restore.run(&mut |_, _| {})

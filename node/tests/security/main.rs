@@ -6,6 +6,7 @@
 //! | [`backups`] | users and tokens in a restored cluster |
 //! | [`canary`], [`guest`], [`view_guest`], [`tap`], [`shadow`] | clients get all that the rules permit, and nothing else |
 //! | [`clients`] | MQTT clients within their rules |
+//! | [`documents`] | the CouchDB protocol within the rules |
 //! | [`failover`] | rules that change while leaders are killed |
 //! | [`matrix`] | which requests each kind of client may send, as `docs/rights.md` shows them |
 //! | [`mistakes`] | what went wrong in other systems |
@@ -30,6 +31,7 @@ mod accounts;
 mod backups;
 mod canary;
 mod clients;
+mod documents;
 mod failover;
 mod guest;
 mod matrix;

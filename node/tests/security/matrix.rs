@@ -129,6 +129,22 @@ const REQUESTS: &[Request] = &[
     to("GET", "/v1/views/{name}/changes")
         .at("/v1/views/all/changes?group_level=1")
         .note("groups"),
+    to("GET", "/v1/sync/databases"),
+    to("GET", "/v1/sync/databases/{*name}").at("/v1/sync/databases/plant"),
+    to("PUT", "/v1/sync/databases/{*name}").at("/v1/sync/databases/plant"),
+    to("DELETE", "/v1/sync/databases/{*name}").at("/v1/sync/databases/none"),
+    to("GET", "/v1/sync/conflicts").note("of readable topics"),
+    to("POST", "/v1/sync/conflicts/{*topic}")
+        .at("/v1/sync/conflicts/{topic}")
+        .with(r#"{"keep":"1-a"}"#),
+    to("GET", "/couch"),
+    to("GET", "/couch/"),
+    to("PUT", "/couch/{*path}").at("/couch/new").note("a database"),
+    to("DELETE", "/couch/{*path}").at("/couch/new").note("a database"),
+    to("GET", "/couch/{*path}").at("/couch/{topic}"),
+    to("PUT", "/couch/{*path}").at("/couch/{topic}").with("{}"),
+    to("DELETE", "/couch/{*path}").at("/couch/{topic}"),
+    to("POST", "/couch/{*path}").at("/couch/plant/_changes").note("a feed"),
     to("GET", "/v1/security"),
     to("PUT", "/v1/security").with(r#"{"mode":"enforce"}"#),
     to("GET", "/v1/security/me"),

@@ -74,6 +74,7 @@ fn restore(cluster: &Cluster, index: usize, file: &Path, prefix: Option<&str>) -
         members: &members_of(cluster),
         prefix: prefix.as_ref(),
         accounts: &Accounts::default(),
+        rolls_back: false,
         dry_run: false,
     };
     restore.run(&mut |_, _| {})

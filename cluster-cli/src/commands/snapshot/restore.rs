@@ -42,6 +42,13 @@ pub(crate) struct Restore {
     /// Permit a cluster that is open to everybody, although that of the snapshot had rules
     #[arg(long, conflicts_with = "admin_password_file")]
     open: bool,
+    /// Count the restored values of synced databases as written now, so that clients and other clusters do not bring back later deletions
+    /// and values
+    #[arg(long)]
+    roll_back: bool,
+    /// Keep the times of those values: clients and other clusters bring back all that the snapshot lacks (the default)
+    #[arg(long = "continue", conflicts_with = "roll_back")]
+    continues: bool,
     /// Read and verify the snapshot, print what would be restored, and write nothing
     #[arg(long)]
     dry_run: bool,
@@ -88,6 +95,7 @@ impl Restore {
             members: &self.members,
             prefix: self.prefix.as_ref(),
             accounts: &accounts,
+            rolls_back: self.roll_back,
             dry_run: self.dry_run,
         };
         let mut progress = ProgressLine::new("rows");

@@ -106,6 +106,9 @@ impl From<ProposeResult> for Verdict {
             | Outcome::DefaultsChanged { .. }
             | Outcome::TooManyDefaults
             | Outcome::TooManyViews
+            | Outcome::Synced
+            | Outcome::Revised { .. }
+            | Outcome::SyncRefused(_)
             | Outcome::Rejudge => Self::Unavailable(Cow::Borrowed("the outcome belongs to another request")),
         }
     }

@@ -146,6 +146,8 @@ pub(super) struct Harness {
     pub(super) state: State,
     pub(super) store: MemoryStore,
     pub(super) now_us: u64,
+    /// Whether the whole state is checked after each entry, which long tests cannot afford.
+    pub(super) verifies: bool,
     sequence: u64,
 }
 
@@ -161,6 +163,7 @@ impl Harness {
             state: open(&store),
             store,
             now_us: START_US,
+            verifies: true,
             sequence: 0,
         };
         let opened = Item::OpenOrigin {
@@ -176,7 +179,9 @@ impl Harness {
             .state
             .apply(next_id(&self.state), &entry(self.now_us, items))
             .unwrap();
-        verify(&mut self.state);
+        if self.verifies {
+            verify(&mut self.state);
+        }
         applied
     }
 

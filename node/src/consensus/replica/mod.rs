@@ -19,7 +19,7 @@ use banyan_core::feature::FeatureLevel;
 use banyan_core::keyspace::catalog::Catalog;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::security::Directory;
-use banyan_core::state::StateView;
+use banyan_core::state::{Databases, StateView};
 use banyan_core::store::Store;
 use bytes::Bytes;
 use openraft::Raft;
@@ -92,6 +92,12 @@ impl Replica {
     #[must_use]
     pub fn view(&self) -> StateView {
         self.shared.view()
+    }
+
+    /// The databases in that state.
+    #[must_use]
+    pub fn databases(&self) -> Databases {
+        self.shared.state.databases()
     }
 
     /// Digests of the state at recent log indexes, by index. Digests at the same index are equal on all nodes, unless

@@ -2,13 +2,14 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `reads`, `writes`, `views`, `security`, `cluster` | the parts of the table |
+//! | `reads`, `writes`, `views`, `sync`, `security`, `cluster` | the parts of the table |
 //! | `parameters` | parameters and headers that several routes have |
 
 mod cluster;
 mod parameters;
 mod reads;
 mod security;
+mod sync;
 mod views;
 mod writes;
 
@@ -23,14 +24,14 @@ use banyan_core::security::ClusterRight;
 
 use super::access::{Needs, authorize};
 use super::openapi::Description;
-use super::{Http, conditions, idempotency};
+use super::{Http, conditions, couch, idempotency};
 
 /// One method of one path.
 pub(super) struct Route {
     pub(super) method: Method,
     pub(super) path: &'static str,
     pub(super) needs: Needs,
-    /// `None` for routes that only explain a mistake or repeat another route.
+    /// `None` for routes that only explain a mistake, repeat another route, or belong to the CouchDB protocol.
     pub(super) description: Option<Description>,
     handler: MethodRouter<Http>,
 }
@@ -79,8 +80,10 @@ impl Route {
         {
             handler = handler.route_layer(from_fn_with_state(http.clone(), idempotency::attach_key));
         }
-        let has_entity_tags =
-            self.path.starts_with("/v1/topics") || self.path.starts_with("/v1/security/") || self.path == views::VIEW;
+        let has_entity_tags = self.path.starts_with("/v1/topics")
+            || self.path.starts_with("/v1/security/")
+            || self.path == views::VIEW
+            || couch::serves(self.path);
         if !has_entity_tags {
             handler = handler.route_layer(from_fn(conditions::without_tags));
         }
@@ -89,13 +92,14 @@ impl Route {
 }
 
 /// All routes, by section.
-pub(super) fn table() -> [(&'static str, Vec<Route>); 9] {
+pub(super) fn table() -> [(&'static str, Vec<Route>); 10] {
     [
         ("reads", reads::topics()),
         ("feeds", reads::feeds()),
         ("writes", writes::topics()),
         ("defaults", writes::defaults()),
         ("views", views::routes()),
+        ("sync", sync::routes()),
         ("security", security::routes()),
         ("sessions", cluster::sessions()),
         ("cluster", cluster::members()),

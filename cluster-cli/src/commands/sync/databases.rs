@@ -1,0 +1,91 @@
+//! `banyanctl sync create`, `drop` and `list`.
+
+use banyan_api::sync::{Database, DatabaseList, DatabaseSettings};
+use banyan_core::topic::TopicName;
+use clap::Args;
+use ureq::http::Method;
+
+use super::{path, report, segment, send};
+use crate::client::{Call, Client};
+use crate::error::CliError;
+use crate::output::{Output, bytes_text, count_text, duration, or_dash};
+use crate::times;
+
+/// Arguments of `sync create`.
+#[derive(Debug, Args)]
+pub(crate) struct Create {
+    /// The topic above the documents
+    name: TopicName,
+    /// Topics that are not documents, such as 'home/+/debug'; can be repeated; '' for none
+    #[arg(long, value_name = "FILTER")]
+    skip: Option<Vec<String>>,
+    /// Time between the revisions of a topic that never rests, after its first 250; 0: no limit; at first 2m
+    #[arg(long, value_name = "TIME", value_parser = seconds)]
+    pace: Option<u32>,
+    /// How long deletions are stored for clients that are offline; at first 365d
+    #[arg(long, value_name = "TIME", value_parser = seconds)]
+    keep_deletions: Option<u32>,
+}
+
+impl Create {
+    pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
+        let mut settings = DatabaseSettings {
+            skip: self.skip.clone(),
+            pace: self.pace,
+            keep_deletions: self.keep_deletions,
+        };
+        settings
+            .skip
+            .iter_mut()
+            .for_each(|skip| skip.retain(|filter| !filter.is_empty()));
+        let name = self.name.as_str();
+        let database: Database = send(client, Method::PUT, &path("databases", name), &settings)?;
+        report(
+            &database,
+            &format!("database {name}: clients sync with /couch/{}", segment(name)),
+            output,
+        )
+    }
+}
+
+pub(super) fn remove(name: &str, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
+    let database: Database = send(client, Method::DELETE, &path("databases", name), &())?;
+    report(&database, &format!("database {name} dropped; its topics stay"), output)
+}
+
+pub(super) fn list(client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
+    let list: DatabaseList = client.fetch(&Call::get("/v1/sync/databases"))?;
+    if output.is_json() {
+        return output.json(&list);
+    }
+    let row = |database: Database| {
+        [
+            database.name,
+            count_text(database.documents),
+            count_text(database.conflicts),
+            bytes_text(database.bytes),
+            or_dash((database.pace > 0).then(|| duration(database.pace.into()))),
+            duration(database.keep_deletions.into()),
+            or_dash((!database.skip.is_empty()).then(|| database.skip.join(" "))),
+        ]
+    };
+    let header = [
+        "DATABASE",
+        "DOCUMENTS",
+        "CONFLICTS",
+        "SIZE",
+        "PACE",
+        "KEEP DELETIONS",
+        "SKIP",
+    ];
+    output.table(header, list.items.into_iter().map(row).collect())
+}
+
+fn seconds(text: &str) -> Result<u32, String> {
+    let seconds = if matches!(text, "0" | "0s") {
+        0
+    } else {
+        times::seconds(text)?
+    };
+    u32::try_from(seconds).map_err(|_| "write at most 49710d".to_owned())
+}

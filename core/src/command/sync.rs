@@ -1,0 +1,302 @@
+//! Changes databases and their documents.
+//!
+//! ```text
+//! Sync      topic | kind u8 | body
+//!           1 PutDatabase: condition | settings          2 DropDatabase: instance u64 | deletes topics u8
+//!           3 Revise: count u16 | topic* | through u64?  4 Edit: publisher | revision
+//!           5 Merge: publisher | count u16 | revision*   6 Resolve: publisher | rev | revision?
+//!           7 PutPiece: SHA-256 | index u32 | length u32 | bytes
+//!           8 PutLocal: user | id | version u64 | (length u32 | members)?
+//! revision  rev | count u16 | id of an ancestor* | is live u8 | content
+//! x?        0 u8, or: 1 u8 | x
+//! ```
+
+use bytes::Bytes;
+
+use super::wire::{FieldReader, put_count, put_field, put_long_field, put_option};
+use super::{Condition, DecodeError};
+use crate::keyspace::sync::{DatabaseSettings, LocalName};
+use crate::sync::{BlobId, Content, Rev, RevId};
+use crate::topic::TopicName;
+
+const PUT_DATABASE: u8 = 1;
+const DROP_DATABASE: u8 = 2;
+const REVISE: u8 = 3;
+const EDIT: u8 = 4;
+const MERGE: u8 = 5;
+const RESOLVE: u8 = 6;
+const PUT_PIECE: u8 = 7;
+const PUT_LOCAL: u8 = 8;
+
+/// A change of a database, a subtree or a document.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ChangeSync {
+    /// The topic of the database, subtree or document.
+    pub topic: TopicName,
+    /// The change.
+    pub change: SyncChange,
+}
+
+/// What a [`ChangeSync`] does.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SyncChange {
+    /// Creates the database, or replaces its settings.
+    PutDatabase {
+        /// Compared with the revision of its settings.
+        condition: Condition,
+        /// The new settings.
+        settings: DatabaseSettings,
+    },
+    /// Removes the database. Deferred while rows remain; the leader continues if it is not repeated.
+    DropDatabase {
+        /// Identifies it, so that a repetition spares its successor.
+        instance: u64,
+        /// Whether its topics are deleted too.
+        deletes_topics: bool,
+    },
+    /// Gives documents of the subtree a revision for the current value of their topic.
+    Revise {
+        /// Their topics.
+        topics: Vec<TopicName>,
+        /// With them, all changes of the subtree up to this revision are revised.
+        through: Option<u64>,
+    },
+    /// Adds revisions to the document, and makes its winner the value of the topic.
+    Write {
+        /// The user that the record names.
+        publisher: Bytes,
+        /// The revisions.
+        write: DocumentWrite,
+    },
+    /// Stores the next piece of an attachment that the document will have.
+    PutPiece {
+        /// The hash of all pieces.
+        blob: BlobId,
+        /// Position of the piece, from 0.
+        index: u32,
+        /// The piece.
+        bytes: Bytes,
+    },
+    /// Writes a `_local` document of the subtree.
+    PutLocal {
+        /// Its owner and id.
+        name: LocalName,
+        /// Must be its current version, if it exists.
+        version: u64,
+        /// A JSON object; `None` deletes it.
+        members: Option<Bytes>,
+    },
+}
+
+/// The ways in which a document gains revisions from outside.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum DocumentWrite {
+    /// A new revision, whose parent must still be a leaf.
+    Edit(Revision),
+    /// Revisions from another database, which are kept as they are.
+    Merge(Vec<Revision>),
+    /// Ends all branches but one, and discards the edits that lost.
+    Resolve {
+        /// The leaf of the remaining branch.
+        keep: Rev,
+        /// A child of it, with a merged content.
+        result: Option<Revision>,
+    },
+}
+
+/// A revision with its history and content.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Revision {
+    /// Its name.
+    pub rev: Rev,
+    /// The ids of its ancestors, newest first.
+    pub ancestors: Vec<RevId>,
+    /// `false` for a deletion.
+    pub is_live: bool,
+    /// A live revision has a payload.
+    pub content: Content,
+}
+
+impl Revision {
+    /// The revision and its ancestors, newest first.
+    pub fn path(&self) -> impl Iterator<Item = Rev> {
+        let ids = std::iter::once(&self.rev.id).chain(&self.ancestors).cloned();
+        let generations = (1..=self.rev.generation).rev();
+        generations.zip(ids).map(|(generation, id)| Rev { generation, id })
+    }
+
+    /// Approximate size in a command, bytes.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        size_of::<Self>() + self.ancestors.len() * size_of::<RevId>() + self.content.bytes()
+    }
+
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.rev.encode(out);
+        put_count(out, self.ancestors.len());
+        self.ancestors.iter().for_each(|id| id.encode(out));
+        out.push(self.is_live.into());
+        self.content.encode(out);
+    }
+
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        let revision = Self {
+            rev: Rev::decode(reader)?,
+            ancestors: reader.list(RevId::decode)?,
+            is_live: reader.flag()?,
+            content: Content::decode(reader)?,
+        };
+        match revision.is_live && revision.content.payload.is_empty() {
+            true => Err(DecodeError::EmptyPayload),
+            false => Ok(revision),
+        }
+    }
+}
+
+impl DocumentWrite {
+    /// The revisions that it contains.
+    #[must_use]
+    pub fn revisions(&self) -> &[Revision] {
+        match self {
+            Self::Edit(revision) => std::slice::from_ref(revision),
+            Self::Merge(revisions) => revisions,
+            Self::Resolve { result, .. } => result.as_slice(),
+        }
+    }
+
+    const fn kind(&self) -> u8 {
+        match self {
+            Self::Edit(_) => EDIT,
+            Self::Merge(_) => MERGE,
+            Self::Resolve { .. } => RESOLVE,
+        }
+    }
+
+    fn encode(&self, out: &mut Vec<u8>) {
+        match self {
+            Self::Edit(revision) => revision.encode(out),
+            Self::Merge(revisions) => {
+                put_count(out, revisions.len());
+                revisions.iter().for_each(|revision| revision.encode(out));
+            }
+            Self::Resolve { keep, result } => {
+                keep.encode(out);
+                put_option(out, result.as_ref(), Revision::encode);
+            }
+        }
+    }
+
+    fn decode(kind: u8, reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        Ok(match kind {
+            EDIT => Self::Edit(Revision::decode(reader)?),
+            MERGE => Self::Merge(reader.list(Revision::decode)?),
+            _ => Self::Resolve {
+                keep: Rev::decode(reader)?,
+                result: reader.option(Revision::decode)?,
+            },
+        })
+    }
+}
+
+impl ChangeSync {
+    /// Approximate size, bytes.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        let of_change = match &self.change {
+            SyncChange::PutDatabase { settings, .. } => settings.skip.iter().map(|skip| skip.as_str().len()).sum(),
+            SyncChange::DropDatabase { .. } => 0,
+            SyncChange::Revise { topics, .. } => topics.iter().map(TopicName::len).sum(),
+            SyncChange::Write { write, .. } => write.revisions().iter().map(Revision::bytes).sum(),
+            SyncChange::PutPiece { bytes, .. } => bytes.len(),
+            SyncChange::PutLocal { name, members, .. } => name.id.len() + members.as_ref().map_or(0, Bytes::len),
+        };
+        self.topic.len() + of_change
+    }
+
+    /// Whether it stores content, and so is refused while disk space is low.
+    pub(super) fn adds_data(&self) -> bool {
+        match &self.change {
+            SyncChange::PutDatabase { .. } | SyncChange::DropDatabase { .. } => false,
+            SyncChange::Revise { .. } | SyncChange::PutPiece { .. } => true,
+            SyncChange::Write { write, .. } => write.revisions().iter().any(|revision| revision.content.bytes() > 0),
+            // A client cannot read on without its checkpoints, and their number is limited.
+            SyncChange::PutLocal { .. } => false,
+        }
+    }
+
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        put_field(out, self.topic.as_bytes());
+        match &self.change {
+            SyncChange::PutDatabase { condition, settings } => {
+                out.push(PUT_DATABASE);
+                condition.encode(out);
+                settings.encode(out);
+            }
+            SyncChange::DropDatabase {
+                instance,
+                deletes_topics,
+            } => {
+                out.push(DROP_DATABASE);
+                out.extend(instance.to_be_bytes());
+                out.push(u8::from(*deletes_topics));
+            }
+            SyncChange::Revise { topics, through } => {
+                out.push(REVISE);
+                put_count(out, topics.len());
+                topics.iter().for_each(|topic| put_field(out, topic.as_bytes()));
+                put_option(out, *through, |through, out| out.extend(through.to_be_bytes()));
+            }
+            SyncChange::Write { publisher, write } => {
+                out.push(write.kind());
+                put_field(out, publisher);
+                write.encode(out);
+            }
+            SyncChange::PutPiece { blob, index, bytes } => {
+                out.push(PUT_PIECE);
+                out.extend(blob.iter().chain(&index.to_be_bytes()));
+                put_long_field(out, bytes);
+            }
+            SyncChange::PutLocal { name, version, members } => {
+                out.push(PUT_LOCAL);
+                put_field(out, name.user.as_bytes());
+                put_field(out, name.id.as_bytes());
+                out.extend(version.to_be_bytes());
+                put_option(out, members.as_ref(), |members, out| put_long_field(out, members));
+            }
+        }
+    }
+
+    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        let topic = reader.topic()?;
+        let change = match reader.u8()? {
+            PUT_DATABASE => SyncChange::PutDatabase {
+                condition: Condition::decode(reader)?,
+                settings: DatabaseSettings::decode(reader)?,
+            },
+            DROP_DATABASE => SyncChange::DropDatabase {
+                instance: reader.u64()?,
+                deletes_topics: reader.flag()?,
+            },
+            REVISE => SyncChange::Revise {
+                topics: reader.list(FieldReader::topic)?,
+                through: reader.option(FieldReader::u64)?,
+            },
+            kind @ (EDIT | MERGE | RESOLVE) => SyncChange::Write {
+                publisher: reader.publisher()?,
+                write: DocumentWrite::decode(kind, reader)?,
+            },
+            PUT_PIECE => SyncChange::PutPiece {
+                blob: reader.array()?,
+                index: reader.u32()?,
+                bytes: reader.long_field()?,
+            },
+            PUT_LOCAL => SyncChange::PutLocal {
+                name: LocalName::new(reader.text()?, reader.text()?).ok_or(DecodeError::LocalName)?,
+                version: reader.u64()?,
+                members: reader.option(FieldReader::long_field)?,
+            },
+            other => return Err(DecodeError::Kind(other)),
+        };
+        reader.finish().map(|()| Self { topic, change })
+    }
+}

@@ -1,0 +1,64 @@
+//! Writes `_local` documents, and removes those that were not written for the longest time.
+
+use bytes::Bytes;
+
+use super::SyncRefusal;
+use crate::keyspace::sync::{Database, Local, local_age_key};
+use crate::limits::LOCAL_DOCUMENTS_MAX;
+use crate::state::{ApplyError, Outcome, State};
+
+impl State {
+    /// The new version is one more than `version`.
+    pub(super) fn put_local(
+        &mut self,
+        mut database: Database,
+        key: Bytes,
+        version: u64,
+        members: Option<Bytes>,
+    ) -> Result<Outcome, ApplyError> {
+        match self.load::<Local>(&key)?.filter(|old| old.is_valid_in(&database)) {
+            Some(old) if old.version != version => return Ok(SyncRefusal::Conflict.into()),
+            None if members.is_none() => return Ok(Outcome::NotFound),
+            _ => database.local_serial += 1,
+        }
+        let new = members.map(|members| Local {
+            instance: database.instance,
+            serial: database.local_serial,
+            version: version.saturating_add(1),
+            members,
+        });
+        self.replace_local(&mut database, key, new.as_ref())?;
+        let (lower, upper) = by_age(&database);
+        if database.local_count > LOCAL_DOCUMENTS_MAX
+            && let Some((_, oldest)) = self.first_row(&lower, &upper)?
+        {
+            self.replace_local(&mut database, oldest, None)?;
+        }
+        self.store_database(database);
+        Ok(Outcome::Synced)
+    }
+
+    /// Removes as many `_local` documents of `database` as the entry allows.
+    pub(super) fn remove_locals(&mut self, database: &mut Database) -> Result<(), ApplyError> {
+        self.visit_rows(by_age(database), |state, _, key| {
+            state.replace_local(database, key, None)
+        })?;
+        Ok(())
+    }
+
+    fn replace_local(&mut self, database: &mut Database, key: Bytes, new: Option<&Local>) -> Result<(), ApplyError> {
+        let old = self.load::<Local>(&key)?;
+        let age = |local: &Local| local_age_key(&database.name, local.serial);
+        self.move_row(old.as_ref().map(age), new.map(age), &key);
+        self.replace(key, old.as_ref(), new);
+        database.local_count = database.local_count + u64::from(new.is_some()) - u64::from(old.is_some());
+        Ok(())
+    }
+}
+
+fn by_age(database: &Database) -> (Bytes, Bytes) {
+    (
+        local_age_key(&database.name, 0),
+        local_age_key(&database.name, u64::MAX),
+    )
+}

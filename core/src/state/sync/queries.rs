@@ -1,0 +1,151 @@
+//! Reads databases and documents from a view. Every error means that the store cannot be read or is damaged.
+
+use std::ops::Bound;
+
+use bytes::Bytes;
+
+use super::Databases;
+use crate::keyspace::sync::{
+    Database, Document, Local, LocalName, Row, Subtree, Table, change_key, content_key, key_after, piece_key,
+    position_of_key,
+};
+use crate::keyspace::topic::{STORED_SUBTREE_END, stored_topic, topic_of_stored};
+use crate::keyspace::{FormatError, KeyKind, MessagePosition};
+use crate::state::StateView;
+use crate::state::waiting::damaged;
+use crate::store::{Direction, RangeIter, ReadView, StoreError};
+use crate::sync::{BlobId, Content, Rev};
+use crate::topic::TopicName;
+
+type Result<T> = std::result::Result<T, StoreError>;
+
+impl StateView {
+    /// The databases.
+    #[must_use]
+    pub const fn databases(&self) -> &Databases {
+        &self.databases
+    }
+
+    /// The document of `topic`, which may be behind.
+    pub fn document(&self, topic: &TopicName) -> Result<Option<Document>> {
+        match self.databases.holding(topic) {
+            Some(_) => self.sync_row(&Table::Document.key_of(topic)),
+            None => Ok(None),
+        }
+    }
+
+    /// The content of a leaf or of a listed edit.
+    pub fn content(&self, topic: &TopicName, rev: &Rev) -> Result<Content> {
+        Ok(self.sync_row(&content_key(topic, rev))?.unwrap_or_default())
+    }
+
+    /// A piece of an attachment.
+    pub fn piece(&self, blob: &BlobId, index: u32) -> Result<Option<Bytes>> {
+        self.view.get(&piece_key(blob, index))
+    }
+
+    /// A `_local` document of `subtree`.
+    pub fn local(&self, database: &Database, subtree: &TopicName, name: &LocalName) -> Result<Option<Local>> {
+        let local = self.sync_row::<Local>(&name.key_in(subtree))?;
+        Ok(local.filter(|local| local.is_valid_in(database)))
+    }
+
+    /// The totals of `subtree`.
+    pub fn subtree(&self, database: &Database, subtree: &TopicName) -> Result<Subtree> {
+        let row = self.sync_row(&Table::Subtree.key_of(subtree))?;
+        Ok(row.unwrap_or_else(|| database.empty_subtree()))
+    }
+
+    /// Whether the document of `topic` is behind, and does not wait for its pace yet.
+    pub fn needs_revising(&self, topic: &TopicName) -> Result<bool> {
+        let Some(database) = self.databases.holding(topic) else {
+            return Ok(false);
+        };
+        let (document, revision) = match (self.document(topic)?, self.get(topic)?) {
+            (None, record) => return Ok(record.is_some()),
+            (Some(document), Some(record)) => (document, Some(record.revision())),
+            (Some(document), None) => (document, self.tombstone(topic)?.map(|tombstone| tombstone.revision)),
+        };
+        Ok(!document.is_waiting && revision.is_some_and(|revision| document.is_behind(revision, database)))
+    }
+
+    /// The topics of `subtree` behind `after` that have a row of `kind`: a record or a tombstone.
+    pub fn topics_beneath(
+        &self,
+        kind: KeyKind,
+        subtree: &TopicName,
+        after: &TopicName,
+    ) -> impl Iterator<Item = Result<TopicName>> + use<'_> {
+        let key = |topic, last| [&[kind as u8], &stored_topic(topic)[..], &[last]].concat();
+        let rows = self.rows_between(&key(after, 0), &key(subtree, STORED_SUBTREE_END), Direction::Ascending);
+        rows.map(|row| topic_of(&row?.0[1..]))
+    }
+
+    /// The latest change of each document of `subtree`, with `after < position <= through`.
+    pub fn document_changes(
+        &self,
+        subtree: &TopicName,
+        (after, through): (MessagePosition, MessagePosition),
+        direction: Direction,
+    ) -> impl Iterator<Item = Result<(MessagePosition, TopicName)>> + use<'_> {
+        let [lower, upper] = [after, through].map(|position| key_after(&change_key(subtree, position)));
+        self.rows_between(&lower, &upper, direction).map(|row| {
+            let (key, stored) = row?;
+            Ok((position_of_key(&key).map_err(damaged)?, topic_of(&stored)?))
+        })
+    }
+
+    /// The documents of `subtree` within `bounds`: topics in stored form, which need not be valid.
+    pub fn documents(
+        &self,
+        subtree: &TopicName,
+        bounds: &(Bound<Bytes>, Bound<Bytes>),
+        direction: Direction,
+    ) -> impl Iterator<Item = Result<(TopicName, Document)>> + use<'_> {
+        let (first, end) = Table::Document.range_beneath(subtree);
+        let key = |stored: &Bytes| Table::Document.key(&[stored]);
+        let lower = match &bounds.0 {
+            Bound::Included(stored) => key(stored).max(first),
+            Bound::Excluded(stored) => key_after(&key(stored)).max(first),
+            Bound::Unbounded => first,
+        };
+        let upper = match &bounds.1 {
+            Bound::Included(stored) => key_after(&key(stored)).min(end),
+            Bound::Excluded(stored) => key(stored).min(end),
+            Bound::Unbounded => end,
+        };
+        self.rows_between(&lower, &upper, direction).map(|row| {
+            let (key, value) = row?;
+            let topic = Table::Document.topic_of(&key).map_err(damaged)?;
+            Ok((topic, Document::from_row(&value).map_err(damaged)?))
+        })
+    }
+
+    /// The topics behind `after` whose documents are in conflict.
+    pub fn conflicts(&self, after: Option<&TopicName>) -> impl Iterator<Item = Result<TopicName>> + use<'_> {
+        let (first, end) = Table::Conflict.range();
+        let lower = after.map_or(first, |topic| key_after(&Table::Conflict.key_of(topic)));
+        let rows = self.rows_between(&lower, &end, Direction::Ascending);
+        rows.map(|row| Table::Conflict.topic_of(&row?.0).map_err(damaged))
+    }
+
+    fn rows_between(&self, lower: &[u8], upper: &[u8], direction: Direction) -> RangeIter<'_> {
+        match lower < upper {
+            true => self.view.range(lower, Some(upper), direction),
+            false => Box::new(std::iter::empty()),
+        }
+    }
+
+    fn sync_row<T: Row>(&self, key: &[u8]) -> Result<Option<T>> {
+        self.view
+            .get(key)?
+            .as_ref()
+            .map(T::from_row)
+            .transpose()
+            .map_err(damaged)
+    }
+}
+
+fn topic_of(stored: &[u8]) -> Result<TopicName> {
+    topic_of_stored(stored).ok_or_else(|| damaged(FormatError::new("stored topic", "is invalid")))
+}

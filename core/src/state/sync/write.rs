@@ -1,0 +1,196 @@
+//! Adds revisions from outside to a document, and makes its winner the value of the topic.
+
+use bytes::Bytes;
+
+use super::SyncRefusal;
+use super::draft::Draft;
+use super::revise::Urgency;
+use crate::command::{DocumentWrite, Revision};
+use crate::keyspace::{RecordFields, TopicRecord};
+use crate::limits::HISTORY_REVISIONS;
+use crate::metadata::Metadata;
+use crate::planted::{Bug, planted};
+use crate::state::rows::{Current, TopicKey};
+use crate::state::{Applied, ApplyError, Change, ChangeKind, DeleteCause, Deletion, Outcome, State};
+use crate::sync::{Content, Rev, RevTree};
+
+/// QoS of the changes that arrive by sync.
+const QOS: u8 = 1;
+
+impl State {
+    pub(super) fn write_document(
+        &mut self,
+        mut draft: Draft,
+        write: DocumentWrite,
+        publisher: Bytes,
+        applied: &mut Applied,
+    ) -> Result<Outcome, ApplyError> {
+        if let Some(outcome) = self.outcome_without_effect(&draft.document.tree, &write)? {
+            return Ok(outcome);
+        }
+        if self.must_revise_before(&draft, &write)? {
+            self.revise(&mut draft, Urgency::Now)?;
+            if !is_current(&draft.document.tree, &write) {
+                return self.save(draft).map(|()| SyncRefusal::Conflict.into());
+            }
+        }
+        let former = draft.live_winner();
+        let is_resolution = matches!(write, DocumentWrite::Resolve { .. });
+        let last = write
+            .revisions()
+            .last()
+            .filter(|last| planted(Bug::P41) && last.is_live);
+        let planted_winner = last.map(|last| last.rev.clone());
+        draft.add(write, self.log_time_us());
+        let winner = planted_winner.or_else(|| draft.live_winner());
+        if winner != former {
+            let has_arrived = !is_resolution && winner.as_ref().is_some_and(|rev| draft.contents.contains_key(rev));
+            let value = winner.map(|rev| self.value_of(&draft, &rev)).transpose()?;
+            self.publish(&draft, value, has_arrived, publisher, applied)?;
+            draft.stand_for(&self.current(&TopicKey::of(&draft.topic))?);
+        }
+        self.save(draft).map(|()| Outcome::Synced)
+    }
+
+    /// The outcome of a write that is refused, or brings nothing new.
+    fn outcome_without_effect(&mut self, tree: &RevTree, write: &DocumentWrite) -> Result<Option<Outcome>, ApplyError> {
+        if !is_current(tree, write) {
+            return Ok(Some(SyncRefusal::Conflict.into()));
+        }
+        let mut has_effect = !matches!(write, DocumentWrite::Merge(_));
+        for revision in write.revisions().iter().filter(|new| !tree.contains(&new.rev)) {
+            let newest_us = revision.path().filter_map(|rev| rev.value_time_us()).max();
+            if let Some(refusal) = newest_us.and_then(|time_us| self.timestamp_ahead(time_us)) {
+                return Ok(Some(refusal));
+            }
+            if !self.has_blobs(&revision.content)? {
+                return Ok(Some(SyncRefusal::MissingAttachment.into()));
+            }
+            has_effect = true;
+        }
+        Ok((!has_effect).then_some(Outcome::Synced))
+    }
+
+    /// Merged revisions were made earlier, and compete with the value of the topic. Edits and resolutions are made now: like any
+    /// write they replace values that no client was offered, but they do not undo a deletion.
+    fn must_revise_before(&self, draft: &Draft, write: &DocumentWrite) -> Result<bool, ApplyError> {
+        Ok(match (write, self.current(&TopicKey::of(&draft.topic))?) {
+            (DocumentWrite::Merge(_), _) => !planted(Bug::P48),
+            _ if draft.document.is_rolled_back(&draft.database) => true,
+            (_, Current::Record(record)) => record.head.created_revision > draft.document.stands_for,
+            _ => true,
+        })
+    }
+
+    /// The content of a live leaf, as the topic holds it.
+    fn value_of(&mut self, draft: &Draft, rev: &Rev) -> Result<Content, ApplyError> {
+        let mut content = self.content(draft, rev)?;
+        content.attachments.clear();
+        content.expires_at_us.take_if(|_| rev.value_time_us().is_none());
+        Ok(content)
+    }
+
+    /// Writes `value` to the topic, or deletes it. An equal value is written only if its revision `has_arrived`.
+    fn publish(
+        &mut self,
+        draft: &Draft,
+        value: Option<Content>,
+        has_arrived: bool,
+        publisher: Bytes,
+        applied: &mut Applied,
+    ) -> Result<(), ApplyError> {
+        let (topic, key) = (draft.topic.clone(), TopicKey::of(&draft.topic));
+        let current = self.current(&key)?;
+        let old = current.value_revision().map(|_| self.record(&key)).transpose()?;
+        if !has_arrived && old.as_ref().map(Content::of_record) == value {
+            return Ok(());
+        }
+        let timestamp_us = match draft.document.tree.winner().and_then(|leaf| leaf.rev.value_time_us()) {
+            Some(time_us) => current
+                .timestamp_us()
+                .map_or(time_us, |last_us| time_us.max(last_us + 1)),
+            None => self.stamp(&current),
+        };
+        let (revision, ordinal) = (self.next_revision(), 0);
+        let kind = if let Some(value) = value {
+            let fields = RecordFields {
+                revision,
+                ordinal,
+                created_revision: old.as_ref().map_or(revision, TopicRecord::created_revision),
+                timestamp_us,
+                expires_at_us: value.expires_at_us,
+                qos: QOS,
+                publisher: &publisher,
+                metadata: &value.metadata,
+                payload: &value.payload,
+            };
+            let record = fields.encode();
+            self.store_record(&topic, key, &current, &record)?;
+            ChangeKind::Put { record, qos: QOS }
+        } else {
+            self.bury(&topic, key, &current, revision, ordinal, timestamp_us)?;
+            ChangeKind::Delete(Box::new(Deletion {
+                timestamp_us,
+                publisher,
+                metadata: Metadata::empty(),
+                qos: QOS,
+                cause: DeleteCause::Client,
+            }))
+        };
+        let change = Change {
+            revision,
+            ordinal,
+            topic,
+            kind,
+        };
+        self.published(std::slice::from_ref(&change), &mut applied.assigned)?;
+        applied.changes.push(change);
+        Ok(())
+    }
+}
+
+/// Whether the leaf that an edit or resolution continues is still one. A deletion is continued only if no branch is live.
+fn is_current(tree: &RevTree, write: &DocumentWrite) -> bool {
+    let is_open = |rev: &Rev| {
+        tree.leaf(rev)
+            .is_some_and(|leaf| leaf.is_live || tree.live().next().is_none())
+    };
+    match write {
+        DocumentWrite::Merge(_) => true,
+        DocumentWrite::Resolve { keep, .. } => is_open(keep),
+        DocumentWrite::Edit(edit) => edit
+            .path()
+            .nth(1)
+            .map_or(tree.winner().is_none(), |parent| is_open(&parent)),
+    }
+}
+
+impl Draft {
+    fn add(&mut self, write: DocumentWrite, now_us: u64) {
+        let revisions: Vec<Revision> = match write {
+            DocumentWrite::Edit(edit) => vec![edit],
+            DocumentWrite::Merge(revisions) => revisions,
+            DocumentWrite::Resolve { keep, result } => {
+                self.document.tree.close_all_but(&keep);
+                for lost in &self.document.lost {
+                    self.document.tree.dismiss(&lost.rev);
+                }
+                result.into_iter().collect()
+            }
+        };
+        let mut live = self.live();
+        let tree = &mut self.document.tree;
+        for mut new in revisions {
+            if tree.contains(&new.rev) || planted(Bug::P42) && new.is_live && tree.live().any(|rev| *rev > new.rev) {
+                continue;
+            }
+            if planted(Bug::P47) {
+                new.ancestors.truncate(HISTORY_REVISIONS - 1);
+            }
+            tree.add(&new.rev, &new.ancestors, new.is_live);
+            live.extend(new.is_live.then(|| new.rev.clone()));
+            self.contents.insert(new.rev, new.content);
+        }
+        self.close(live, now_us);
+    }
+}

@@ -1,0 +1,208 @@
+//! Rows come and go with their database, and topics are not affected.
+
+use super::*;
+use crate::keyspace::KeyKind;
+use crate::keyspace::sync::{Database, LocalName, Subtree};
+use crate::state::SyncRefusal;
+use crate::store::{Direction, ReadView};
+use crate::sync::Attachment;
+use crate::topic::TopicFilter;
+
+const BLOB: [u8; 32] = [7; 32];
+
+impl Harness {
+    fn home(&self) -> Database {
+        self.state.databases().get(&topic("home")).unwrap().clone()
+    }
+
+    fn totals(&mut self, subtree: &str) -> Subtree {
+        self.state.view().subtree(&self.home(), &topic(subtree)).unwrap()
+    }
+
+    fn sync_row_count(&mut self) -> usize {
+        let (lower, upper) = KeyKind::Sync.range();
+        self.state
+            .view()
+            .read_view()
+            .range(&lower, Some(&upper), Direction::Ascending)
+            .count()
+    }
+
+    fn put_checkpoint(&mut self) -> Outcome {
+        let (name, members) = (LocalName::new("user".into(), "id".into()).unwrap(), Some("{}".into()));
+        self.sync(
+            "home/kitchen",
+            SyncChange::PutLocal {
+                name,
+                version: 0,
+                members,
+            },
+        )
+        .0
+    }
+
+    fn put_piece(&mut self) {
+        self.sync(
+            LAMP,
+            SyncChange::PutPiece {
+                blob: BLOB,
+                index: 0,
+                bytes: "photo".into(),
+            },
+        );
+    }
+
+    fn put_photo(&mut self) -> Outcome {
+        let mut revision = edit(None, "{}");
+        revision.content.attachments.push(Attachment {
+            name: "photo".into(),
+            content_type: "image/png".into(),
+            revpos: 1,
+            length: 5,
+            md5: [0; 16],
+            blob: BLOB,
+        });
+        self.write_lamp(DocumentWrite::Edit(revision)).0
+    }
+}
+
+#[test]
+fn databases_do_not_overlap() {
+    let mut cluster = cluster();
+    let overlaps = |name| cluster.put_database(name, Default::default()) == SyncRefusal::Overlaps.into();
+    assert_eq!(
+        ["home/kitchen", "homes", "a/b", "a"].map(overlaps),
+        [true, false, false, true]
+    );
+}
+
+#[test]
+fn topics_have_the_same_rows_with_and_without_a_database() {
+    let (mut plain, mut unread, mut read) = (Harness::new(), cluster(), cluster());
+    // The revision that a new database takes.
+    plain.run(event("other"));
+    for operation in [
+        put(LAMP, "1").into(),
+        put("other", "2").into(),
+        delete(LAMP).into(),
+        event(LAMP),
+    ] {
+        [&mut plain, &mut unread, &mut read]
+            .into_iter()
+            .for_each(|cluster| drop(cluster.run(operation.clone())));
+        read.tree();
+    }
+    assert_eq!(unread.sync_row_count(), 1);
+    let expected = plain.state.view().data_digest();
+    assert_eq!(
+        [unread, read].map(|mut cluster| cluster.state.view().data_digest()),
+        [expected; 2]
+    );
+}
+
+#[test]
+fn large_drop_continues_by_itself_and_leaves_no_row() {
+    for (deletes_topics, topic_count) in [(false, 1_502), (true, 1)] {
+        let mut cluster = cluster();
+        cluster.verifies = false;
+        let names: Vec<_> = (0..1_500)
+            .map(|number| format!("home/{}/{number}", number % 7))
+            .collect();
+        let names: Vec<_> = names.iter().map(String::as_str).collect();
+        names
+            .iter()
+            .for_each(|name| drop(cluster.batch(&[put(name, "1").into()])));
+        let Outcome::Revised { count: count @ ..1_500 } = cluster.revise(&names) else {
+            panic!("unlimited work")
+        };
+        cluster.revise(&names[count..]);
+        cluster.put_piece();
+        cluster.put_photo();
+        cluster.put_checkpoint();
+        cluster.checkpoint();
+        let instance = cluster.home().instance;
+        assert_eq!(
+            cluster
+                .sync(
+                    "home",
+                    SyncChange::DropDatabase {
+                        instance,
+                        deletes_topics
+                    }
+                )
+                .0,
+            Outcome::Deferred
+        );
+        cluster.run(put("home/later", "1"));
+        cluster.pass(0);
+        cluster.pass(3600);
+        assert_eq!(
+            (cluster.sync_row_count(), cluster.state.topic_count()),
+            (0, topic_count)
+        );
+        verify(&mut cluster.state);
+    }
+}
+
+#[test]
+fn attachment_is_stored_until_an_hour_after_its_last_revision() {
+    let mut cluster = cluster();
+    assert_eq!(cluster.put_photo(), SyncRefusal::MissingAttachment.into());
+    cluster.put_piece();
+    assert_eq!(cluster.put_photo(), Outcome::Synced);
+    cluster.pass(DAY_S);
+    cluster.offer("replaces the document");
+    for (seconds, is_stored) in [(3599, true), (1, false)] {
+        cluster.pass(seconds);
+        assert_eq!(cluster.state.view().piece(&BLOB, 0).unwrap().is_some(), is_stored);
+    }
+}
+
+#[test]
+fn new_settings_apply_to_existing_documents() {
+    let mut cluster = cluster();
+    cluster.offer("on");
+    cluster.run(delete(LAMP));
+    cluster.run(put("home/hall/lamp", "on"));
+    cluster.run(put("home/hall/debug", "1"));
+    cluster.revise(&[LAMP, "home/hall/lamp", "home/hall/debug"]);
+    let deleted_at = cluster.document().position;
+    cluster.pass(60);
+    let skip = [TopicFilter::parse("home/+/debug").unwrap()].into();
+    cluster.put_database(
+        "home",
+        DatabaseSettings {
+            skip,
+            keep_deletions_s: 60,
+            pace_s: 0,
+        },
+    );
+    assert_eq!(
+        (cluster.totals("home").live_count, cluster.totals("home").deleted_count),
+        (1, 0)
+    );
+    let dropped = ["home", "home/kitchen", "home/hall"].map(|subtree| cluster.totals(subtree).dropped_through);
+    assert_eq!(dropped, [deleted_at, deleted_at, Default::default()]);
+}
+
+#[test]
+fn restore_voids_checkpoints_and_a_roll_back_undoes_a_deletion() {
+    for (rolled_back_at_us, expected) in [(0, ""), (Database::ROLLS_BACK, "on")] {
+        let (mut restored, mut partner) = (cluster(), cluster());
+        restored.offer("on");
+        restored.put_checkpoint();
+        assert_eq!(restored.put_checkpoint(), SyncRefusal::Conflict.into());
+        partner.pull(&mut restored);
+        partner.run(delete(LAMP));
+        restored.state.store_database(Database {
+            rolled_back_at_us,
+            ..restored.home()
+        });
+        restored.restore();
+        restored.pass(3);
+        assert_eq!(restored.put_checkpoint(), Outcome::Synced);
+        restored.pull(&mut partner);
+        partner.pull(&mut restored);
+        assert_eq!([restored.lamp(), partner.lamp()], [expected; 2]);
+    }
+}

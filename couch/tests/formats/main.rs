@@ -1,0 +1,5 @@
+//! The formats of the CouchDB protocol.
+
+mod mapping;
+mod requests;
+mod selectors;

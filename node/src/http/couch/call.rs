@@ -1,0 +1,117 @@
+//! A request of the CouchDB protocol.
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::http::header::AsHeaderName;
+use axum::http::{HeaderMap, Method};
+use banyan_api::problem::ProblemKind;
+use banyan_core::sync::Rev;
+use banyan_couch::Shown;
+use serde::de::DeserializeOwned;
+
+use super::error::{CouchError, Result};
+use super::scope::Scope;
+use crate::http::problem::Failure;
+use crate::http::query::{NOT_DECODABLE, Query, percent_decode};
+use crate::request::spool::Spool;
+
+/// A request without its path.
+pub(super) struct Call {
+    /// `GET` also for `HEAD`.
+    pub(super) method: &'static str,
+    pub(super) query: Query,
+    headers: HeaderMap,
+    /// The lock only makes it `Sync`.
+    body: parking_lot::Mutex<Body>,
+}
+
+/// The decoded segments of `path` after `/couch`.
+pub(super) fn segments(path: &str) -> Result<Vec<String>> {
+    let decode = |segment| {
+        let bytes = percent_decode(segment).ok_or_else(|| CouchError::bad_request(NOT_DECODABLE))?;
+        String::from_utf8(bytes).map_err(|_| CouchError::bad_request("the path is not UTF-8"))
+    };
+    path.trim_end_matches('/').split('/').skip(2).map(decode).collect()
+}
+
+impl Call {
+    pub(super) fn of(request: Request) -> Result<Self> {
+        let (parts, body) = request.into_parts();
+        Ok(Self {
+            method: match parts.method {
+                Method::PUT => "PUT",
+                Method::POST => "POST",
+                Method::DELETE => "DELETE",
+                _ => "GET",
+            },
+            query: Query::parse_any(parts.uri.query())?,
+            headers: parts.headers,
+            body: body.into(),
+        })
+    }
+
+    pub(super) fn header(&self, name: impl AsHeaderName) -> Option<&str> {
+        self.headers.get(name)?.to_str().ok()
+    }
+
+    /// A parameter that is `false` by default.
+    pub(super) fn flag(&self, name: &str) -> Result<bool> {
+        Ok(self.query.flag(name, false)?)
+    }
+
+    /// A parameter that is JSON.
+    pub(super) fn json_parameter<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>> {
+        let parsed = self.query.get(name).map(serde_json::from_str).transpose();
+        Ok(parsed.map_err(|error| Failure::parameter(name, format_args!("invalid JSON: {error}.")))?)
+    }
+
+    /// The parameter `rev`.
+    pub(super) fn rev(&self) -> Result<Option<Rev>> {
+        Ok(self.query.get("rev").map(str::parse).transpose()?)
+    }
+
+    /// A parameter that is a JSON array of revisions.
+    pub(super) fn revs(&self, name: &str) -> Result<Option<Vec<Rev>>> {
+        let parse = |texts: Vec<String>| texts.iter().map(|text| Ok(text.parse()?)).collect();
+        self.json_parameter(name)?.map(parse).transpose()
+    }
+
+    /// The optional members of documents.
+    pub(super) fn shown(&self) -> Result<Shown> {
+        let (meta, atts_since) = (self.flag("meta")?, self.revs("atts_since")?);
+        Ok(Shown {
+            revs: self.flag("revs")?,
+            revs_info: meta || self.flag("revs_info")?,
+            conflicts: meta || self.flag("conflicts")?,
+            deleted_conflicts: meta || self.flag("deleted_conflicts")?,
+            attachments: atts_since.is_some() || self.flag("attachments")?,
+            short_revs: self.flag("short_revs")?,
+            atts_since: atts_since.unwrap_or_default(),
+        })
+    }
+
+    /// Receives a body with documents. Only clients that may write can send more than fits into memory.
+    pub(super) async fn documents(&self, scope: &Scope) -> Result<Spool> {
+        let overflow = scope
+            .require_some_write()
+            .map(|()| scope.http.service.data_dir().to_owned());
+        self.receive(scope, Spool::new(overflow)).await
+    }
+
+    /// Receives a JSON body with parameters. An empty one is `{}`.
+    pub(super) async fn json<T: DeserializeOwned>(&self, scope: &Scope) -> Result<T> {
+        let too_large = Failure::new(ProblemKind::PayloadTooLarge, "The request is too large. Split it.");
+        let spool = self.receive(scope, Spool::new(Err(too_large))).await?;
+        let bytes = spool.read(spool.all())?;
+        let parsed = serde_json::from_slice(if bytes.is_empty() { b"{}" } else { &bytes });
+        parsed.map_err(|error| CouchError::bad_request(format!("invalid JSON: {error}")))
+    }
+
+    async fn receive(&self, scope: &Scope, spool: Spool) -> Result<Spool> {
+        let body = std::mem::take(&mut *self.body.lock());
+        spool
+            .receive(body, self.header("content-encoding"), scope.http.settings.body_timeout)
+            .await
+            .map_err(CouchError::from)
+    }
+}

@@ -1,0 +1,148 @@
+//! Reads the rows of `_changes` from a position, chunk by chunk. It holds no view in between.
+
+use banyan_api::problem::ProblemKind;
+use banyan_core::keyspace::MessagePosition;
+use banyan_core::store::{Direction, StoreError};
+use banyan_core::topic::TopicName;
+use banyan_couch::{FirstPass, Parts, Seq, Shown};
+use serde_json::{Value, json};
+
+use super::error::{CouchError, Result};
+use super::filter::Filter;
+use super::scope::ScopeView;
+use crate::http::problem::Failure;
+use crate::http::stream::{CHUNK_BYTES, CHUNK_ROWS};
+
+/// A reader of the feed of a subtree.
+pub(super) struct ChangeReader {
+    /// In descending order, the changes before its position are unread.
+    pub(super) seq: Seq,
+    pub(super) direction: Direction,
+    /// Rows until the limit.
+    pub(super) remaining: usize,
+    pub(super) filter: Filter,
+    /// `style=all_docs`.
+    pub(super) shows_all_leaves: bool,
+    /// `active_only`.
+    pub(super) skips_old_deletions: bool,
+    /// With `include_docs`.
+    pub(super) shown: Option<Shown>,
+}
+
+/// Where a reader with the parameter `since` begins.
+pub(super) fn start(view: &ScopeView, since: Option<&str>, direction: Direction) -> Result<Seq> {
+    let last = view.last_seq();
+    let from_beginning = |is_new_reader| Seq {
+        position: MessagePosition::default(),
+        first_pass: FirstPass {
+            end: last.position,
+            is_new_reader,
+        },
+        ..last
+    };
+    Ok(match since {
+        _ if direction == Direction::Descending => Seq {
+            position: last.position.next().unwrap_or(last.position),
+            ..from_beginning(true)
+        },
+        None | Some("" | "0") => from_beginning(true),
+        Some("now") => last,
+        Some(text) => match Seq::parse(text) {
+            Some(seq) if seq.feed == last.feed && seq.position <= last.position => seq,
+            Some(_) => from_beginning(false),
+            None => return Err(CouchError::bad_request("since: write 0, now, or a `seq` of this feed")),
+        },
+    })
+}
+
+impl ChangeReader {
+    /// Refuses a reader that has missed a deletion for good.
+    pub(super) fn check_age(&self, view: &ScopeView) -> Result<()> {
+        let dropped = view.state.subtree(&view.database, &view.root)?.dropped_through;
+        if !self.seq.needs_deletions_through(dropped) {
+            return Ok(());
+        }
+        let advice = "Deletions since this sequence number are no longer stored. Push your changes, then begin with a new local database.";
+        Err(Failure::new(ProblemKind::SinceTooOld, advice).into())
+    }
+
+    /// The number of unread changes that the client may read, among the next `examined_max`.
+    pub(super) fn pending(&self, view: &ScopeView, examined_max: usize) -> Result<usize> {
+        let mut unread = self.unread(view).take(examined_max);
+        unread.try_fold(0, |count, change| Ok(count + usize::from(view.shows(&change?.1))))
+    }
+
+    /// The next rows, and whether more may follow in `view`.
+    pub(super) fn read(&mut self, view: &ScopeView) -> Result<(Vec<(Seq, Parts)>, bool)> {
+        self.check_age(view)?;
+        let (mut rows, mut bytes) = (Vec::new(), 0);
+        // A selector can take long for each document.
+        let examined_max = if matches!(self.filter, Filter::Selector(_)) {
+            16
+        } else {
+            CHUNK_ROWS
+        };
+        for (examined, change) in self.unread(view).enumerate() {
+            if self.remaining == 0 || examined == examined_max || bytes >= CHUNK_BYTES {
+                return Ok((rows, true));
+            }
+            let (position, topic) = change?;
+            self.seq.position = position;
+            if let Some(row) = self.row(view, topic)? {
+                bytes += row.text_bytes();
+                self.remaining -= 1;
+                rows.push((self.seq, row));
+            }
+        }
+        if self.direction == Direction::Ascending {
+            self.seq.position = view.database.last;
+        }
+        Ok((rows, false))
+    }
+
+    fn unread<'a>(
+        &self,
+        view: &'a ScopeView,
+    ) -> impl Iterator<Item = std::result::Result<(MessagePosition, TopicName), StoreError>> + use<'a> {
+        let positions = match self.direction {
+            Direction::Ascending => (self.seq.position, view.database.last),
+            Direction::Descending => (MessagePosition::default(), self.seq.position.previous()),
+        };
+        view.state.document_changes(&view.root, positions, self.direction)
+    }
+
+    fn row(&self, view: &ScopeView, topic: TopicName) -> Result<Option<Parts>> {
+        let is_wanted = view.shows(&topic) && self.filter.admits(&topic);
+        let found = if is_wanted { view.find_topic(topic)? } else { None };
+        let Some((found, winner)) = found.as_ref().and_then(|found| Some((found, found.tree.winner()?))) else {
+            return Ok(None);
+        };
+        let Seq {
+            position, first_pass, ..
+        } = self.seq;
+        let is_old_deletion = !winner.is_live && first_pass.is_new_reader && position <= first_pass.end;
+        if self.skips_old_deletions && is_old_deletion || !self.filter.passes(view, found, winner)? {
+            return Ok(None);
+        }
+        let leaves = found
+            .tree
+            .leaves()
+            .filter(|leaf| self.shows_all_leaves || *leaf == winner);
+        let changes: Value = leaves.map(|leaf| json!({"rev": leaf.rev.to_string()})).collect();
+        let mut row = Parts::default();
+        row.text(format!(
+            r#"{{"seq":"{}","id":{},"changes":{changes}"#,
+            self.seq,
+            json!(found.id)
+        ));
+        if !winner.is_live {
+            row.text(r#","deleted":true"#);
+        }
+        if let Some(shown) = &self.shown {
+            row.text(r#","doc":"#);
+            view.render(found, winner, shown, None, &mut row)?;
+        }
+        row.text("}");
+        Ok(Some(row))
+    }
+}

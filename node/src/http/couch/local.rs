@@ -1,0 +1,60 @@
+//! `_local` documents. Each user has its own in each subtree.
+
+use axum::http::header::CONTENT_TYPE;
+use axum::response::IntoResponse;
+use banyan_core::command::SyncChange;
+use banyan_core::keyspace::sync::LocalName;
+use banyan_core::limits::TOPIC_BYTES_MAX;
+use banyan_couch::id::LOCAL;
+use banyan_couch::{Incoming, Invalid};
+use serde::de::IgnoredAny;
+use serde_json::json;
+
+use super::error::{Answer, CouchError, Result};
+use super::output::JSON;
+use super::scope::Scope;
+
+/// Largest `_local` document, bytes.
+const BYTES_MAX: usize = 64 * 1024;
+
+pub(super) fn get(scope: &Scope, id: &str) -> Answer {
+    let view = scope.view()?;
+    let local = view.state.local(&view.database, &scope.root, &name_of(scope, id)?)?;
+    let local = local.ok_or_else(CouchError::missing)?;
+    let comma = if local.members == "{}" { "" } else { "," };
+    let head = format!(r#"{{"_id":{},"_rev":"0-{}"{comma}"#, json!(id), local.version);
+    let body = [head.as_bytes(), local.members.get(1..).unwrap_or_default()].concat();
+    Ok(([(CONTENT_TYPE, JSON)], body).into_response())
+}
+
+/// Writes or deletes the document, and returns its new revision.
+pub(super) async fn write(scope: &Scope, id: &str, document: Incoming) -> Result<String> {
+    document.problem.map_or(Ok(()), Err)?;
+    if document.members.len() > BYTES_MAX || !document.attachments.is_empty() {
+        return Err(CouchError::too_large(format!(
+            "a local document has at most {BYTES_MAX} bytes, and no attachments"
+        )));
+    }
+    let checked = serde_json::from_str::<IgnoredAny>(&document.members);
+    checked.map_err(|error| CouchError::bad_request(format!("invalid JSON: {error}")))?;
+    let version = document
+        .rev
+        .map_or(Some(0), |rev| rev.strip_prefix("0-")?.parse::<u64>().ok());
+    let version = version.ok_or_else(|| CouchError::bad_request("the revision of a local document is 0-NUMBER"))?;
+    let (name, members) = (name_of(scope, id)?, document.is_live.then(|| document.members.into()));
+    scope
+        .change(scope.root.clone(), SyncChange::PutLocal { name, version, members })
+        .await?;
+    Ok(format!(
+        "0-{}",
+        if document.is_live { version.saturating_add(1) } else { 0 }
+    ))
+}
+
+fn name_of(scope: &Scope, id: &str) -> Result<LocalName> {
+    let user = scope.http.access.user().unwrap_or_default();
+    let name = id
+        .strip_prefix(LOCAL)
+        .and_then(|id| LocalName::new(user.to_string(), id.to_owned()));
+    Ok(name.ok_or_else(|| Invalid::Id(format!("1 to {TOPIC_BYTES_MAX} bytes must follow {LOCAL}")))?)
+}

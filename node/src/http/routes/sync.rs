@@ -1,0 +1,83 @@
+//! The routes of databases: their administration, and the CouchDB protocol.
+
+use banyan_api::problem::ProblemKind::*;
+use banyan_api::sync::{ConflictPage, Database, DatabaseList, DatabaseSettings, Resolution, Resolved};
+
+use super::parameters::CONSISTENCY;
+use super::{ADMIN, DELETE, GET, POST, PUT, Route, route};
+use crate::http::access::Needs::ByHandler;
+use crate::http::couch;
+use crate::http::openapi::Values::{Between, Flag, Like};
+use crate::http::openapi::{Parameter, Values, call, path, query, schema};
+use crate::http::sync::{conflicts, databases};
+
+const DATABASE: &str = "/v1/sync/databases/{*name}";
+
+const TOPIC_NAME: Values = Like(schema::<banyan_api::schema::TopicName>);
+const NAME: Parameter = path("name", TOPIC_NAME, "The topic above the documents.");
+
+pub(super) fn routes() -> Vec<Route> {
+    let mut routes = databases();
+    routes.extend(conflicts());
+    // CouchDB's documentation describes these.
+    for path in [couch::PATH, "/couch/"] {
+        routes.push(route(GET, path, ByHandler, couch::serve));
+    }
+    routes.extend([GET, PUT, POST, DELETE].map(|verb| route(verb, "/couch/{*path}", ByHandler, couch::serve)));
+    routes
+}
+
+fn databases() -> Vec<Route> {
+    let list = call("list_databases", "List the databases")
+        .with(CONSISTENCY)
+        .returns::<DatabaseList>();
+    let get = call("get_database", "Show a database")
+        .with(&[NAME])
+        .with(CONSISTENCY)
+        .returns::<Database>();
+    let put = call("put_database", "Create a database, or change its settings")
+        .explained("PouchDB and CouchDB then replicate with `/couch/NAME`, and with every subtree of it.")
+        .with(&[NAME])
+        .body::<DatabaseSettings>(r#"{"pace": 120}"#)
+        .returns::<Database>()
+        .responds(201, "Created.", &[("application/json", schema::<Database>)])
+        .fails(&[DatabasesOverlap, TooManyDatabases, UpgradeIncomplete]);
+    let delete = call("drop_database", "Drop a database")
+        .explained("Its topics stay. Revisions, conflicts and attachments are removed.")
+        .with(&[NAME])
+        .returns::<Database>();
+    let by_name = [InvalidTopic, DatabaseNotFound];
+    vec![
+        route(GET, "/v1/sync/databases", ADMIN, databases::list).is(list),
+        route(GET, DATABASE, ADMIN, databases::get).is(get.fails(&by_name)),
+        route(PUT, DATABASE, ADMIN, databases::put).is(put.fails(&by_name)),
+        route(DELETE, DATABASE, ADMIN, databases::delete).is(delete.fails(&by_name)),
+    ]
+}
+
+fn conflicts() -> [Route; 2] {
+    let list = call("list_conflicts", "List the documents in conflict")
+        .with(&[
+            query(
+                "filter",
+                Like(schema::<banyan_api::schema::TopicFilter>),
+                "Only topics that match.",
+            ),
+            query("after", TOPIC_NAME, "`next` of the previous page."),
+            query("limit", Between(1, 1_000), "Most topics of a page."),
+            query("json", Flag, "`false` returns JSON payloads as text."),
+        ])
+        .with(CONSISTENCY)
+        .returns::<ConflictPage>()
+        .fails(&[InvalidFilter]);
+    let resolve = call("resolve_conflict", "Resolve a conflict")
+        .explained("Keeps one branch or lost edit, with a merged payload if one is given, and ends the others.")
+        .with(&[path("topic", TOPIC_NAME, "The topic of the document.")])
+        .body::<Resolution>(r#"{"keep": "9-4c1e07"}"#)
+        .returns::<Resolved>()
+        .fails(&[InvalidTopic, TopicNotFound, DatabaseNotFound, RevisionNotCurrent]);
+    [
+        route(GET, "/v1/sync/conflicts", ByHandler, conflicts::list).is(list),
+        route(POST, "/v1/sync/conflicts/{*topic}", ByHandler, conflicts::resolve).is(resolve),
+    ]
+}

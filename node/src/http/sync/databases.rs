@@ -1,0 +1,171 @@
+//! Lists, creates, sets and drops databases.
+
+use axum::Json;
+use axum::body::Body;
+use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::response::IntoResponse;
+use banyan_api::problem::ProblemKind;
+use banyan_api::sync::{self as api, DatabaseList};
+use banyan_core::command::{ChangeSync, Condition, SyncChange};
+use banyan_core::keyspace::sync::{Database, DatabaseSettings};
+use banyan_core::security::meet;
+use banyan_core::state::{Outcome, StateView};
+use banyan_core::topic::{TopicFilter, TopicName};
+
+use crate::http::access::{Caller, sentence};
+use crate::http::problem::{Answer, Failure};
+use crate::http::query::Query;
+use crate::http::topics::topic_of_path;
+use crate::http::{body, consistency};
+use crate::request::require_upgrade;
+
+const PATH_PREFIX: &str = "/v1/sync/databases/";
+
+/// Limits of a name, which leave room for ids and for the status topic.
+const NAME_BYTES_MAX: usize = 255;
+const NAME_LEVELS_MAX: usize = 16;
+/// Most filters in `skip`. Each document is compared with all of them.
+const SKIP_FILTERS_MAX: usize = 32;
+
+pub async fn list(http: Caller, uri: Uri) -> Answer {
+    let view = read(&http, &uri).await?;
+    let items = view.databases().iter().map(|database| render(&view, database));
+    let (revision, items) = (view.revision, items.collect::<Result<_, _>>()?);
+    Ok(Json(DatabaseList { revision, items }).into_response())
+}
+
+pub async fn get(http: Caller, uri: Uri) -> Answer {
+    let view = read(&http, &uri).await?;
+    Ok(Json(render(&view, find(&view, &uri)?)?).into_response())
+}
+
+pub async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
+    Query::parse(uri.query(), &[])?;
+    let name = topic_of_path(&uri, PATH_PREFIX)?;
+    check_name(&name).map_err(|reason| Failure::new(ProblemKind::InvalidTopic, sentence(&reason)))?;
+    let body = body::read(&http, &headers, body).await?;
+    let request = serde_json::from_slice(if body.is_empty() { b"{}" } else { &body });
+    let request = request.map_err(|error| Failure::body(format!("{error}.")))?;
+    let status = loop {
+        let (condition, former) = match read(&http, &uri).await?.databases().get(&name) {
+            Some(database) => (Condition::Revision(database.revision), database.settings.clone()),
+            None => (Condition::Absent, DatabaseSettings::default()),
+        };
+        match store(&http, name.clone(), condition, updated(former, &request, &name)?).await? {
+            Outcome::Applied { created: true, .. } => break StatusCode::CREATED,
+            Outcome::Applied { .. } | Outcome::Unchanged { .. } => break StatusCode::OK,
+            // Another request has changed the settings that this one omits.
+            Outcome::ConditionFailed { .. } => {}
+            other => return Err(Failure::of_outcome(&other)),
+        }
+    };
+    let view = http.service.local_view();
+    Ok((status, Json(render(&view, find(&view, &uri)?)?)).into_response())
+}
+
+/// Answers with the database as it was.
+pub async fn delete(http: Caller, uri: Uri) -> Answer {
+    Query::parse(uri.query(), &[])?;
+    let view = read(&http, &uri).await?;
+    let database = find(&view, &uri)?.clone();
+    let former = render(&view, &database)?;
+    drop(view);
+    remove(&http, &database, false).await?;
+    Ok(Json(former).into_response())
+}
+
+/// Checks the name of a new database.
+pub fn check_name(name: &TopicName) -> Result<(), String> {
+    if name.as_str().starts_with(['$', '_']) || name.as_str().ends_with('/') {
+        return Err("the name of a database must not begin with `$` or `_`, nor end with `/`".to_owned());
+    }
+    match name.len() <= NAME_BYTES_MAX && name.levels().count() <= NAME_LEVELS_MAX {
+        true => Ok(()),
+        false => Err(format!(
+            "the name of a database has at most {NAME_BYTES_MAX} bytes and {NAME_LEVELS_MAX} levels"
+        )),
+    }
+}
+
+pub async fn store(
+    http: &Caller,
+    topic: TopicName,
+    condition: Condition,
+    settings: DatabaseSettings,
+) -> Result<Outcome, Failure> {
+    require_upgrade(&http.service, "a database").await?;
+    let change = SyncChange::PutDatabase { condition, settings };
+    http.change_sync(ChangeSync { topic, change }).await
+}
+
+pub async fn remove(http: &Caller, database: &Database, deletes_topics: bool) -> Result<(), Failure> {
+    let (topic, instance) = (database.name.clone(), database.instance);
+    let change = SyncChange::DropDatabase {
+        instance,
+        deletes_topics,
+    };
+    match http.change_sync(ChangeSync { topic, change }).await? {
+        Outcome::Synced => Ok(()),
+        other => Err(Failure::of_outcome(&other)),
+    }
+}
+
+fn updated(
+    former: DatabaseSettings,
+    request: &api::DatabaseSettings,
+    name: &TopicName,
+) -> Result<DatabaseSettings, Failure> {
+    if request.keep_deletions == Some(0) {
+        return Err(Failure::body("keep_deletions: write 1 second or more."));
+    }
+    let all = TopicFilter::parse(&format!("{name}/+/#"))?;
+    let parse = |text: &String| match TopicFilter::parse(text)? {
+        filter if meet(&filter, &all).is_some() => Ok(filter),
+        _ => Err(Failure::body(format!(
+            "skip: {text} matches no topic of the database. Write {name}/{text}."
+        ))),
+    };
+    Ok(DatabaseSettings {
+        skip: match &request.skip {
+            Some(texts) if texts.len() > SKIP_FILTERS_MAX => {
+                return Err(Failure::body(format!(
+                    "skip: write at most {SKIP_FILTERS_MAX} filters."
+                )));
+            }
+            Some(texts) => texts.iter().map(parse).collect::<Result<_, _>>()?,
+            None => former.skip,
+        },
+        pace_s: request.pace.unwrap_or(former.pace_s),
+        keep_deletions_s: request.keep_deletions.unwrap_or(former.keep_deletions_s),
+    })
+}
+
+async fn read(http: &Caller, uri: &Uri) -> Result<StateView, Failure> {
+    let query = Query::parse(uri.query(), &["consistency", "at_least"])?;
+    Ok(consistency::read(http, &query).await?.view)
+}
+
+fn find<'a>(view: &'a StateView, uri: &Uri) -> Result<&'a Database, Failure> {
+    let name = topic_of_path(uri, PATH_PREFIX)?;
+    let detail = match view.databases().enclosing(&name) {
+        Some(database) if database.name == name => return Ok(database),
+        Some(database) => format!("{name} is a part of the database {}.", database.name),
+        None => format!("No database has the name {name}. List them with GET /v1/sync/databases."),
+    };
+    Err(Failure::new(ProblemKind::DatabaseNotFound, detail))
+}
+
+fn render(view: &StateView, database: &Database) -> Result<api::Database, Failure> {
+    let totals = view.subtree(database, &database.name)?;
+    Ok(api::Database {
+        name: database.name.to_string(),
+        skip: database.settings.skip.iter().map(TopicFilter::to_string).collect(),
+        pace: database.settings.pace_s,
+        keep_deletions: database.settings.keep_deletions_s,
+        documents: totals.live_count,
+        deletions: totals.deleted_count,
+        conflicts: database.conflict_count,
+        discarded: database.discarded_count,
+        bytes: totals.bytes,
+    })
+}

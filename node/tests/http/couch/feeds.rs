@@ -1,0 +1,122 @@
+//! `_changes`.
+
+use banyan_testing::wait;
+
+use super::*;
+
+fn ids(node: &Endpoint, query: &str) -> Value {
+    column(&node.couch(&format!("home/_changes?{query}"))["results"], "id")
+}
+
+#[test]
+fn pages_continue_at_any_node() {
+    let nodes = Node::cluster::<3>();
+    nodes[0].create("home", &json!({}));
+    let expected: Vec<_> = (0..700).map(|number| format!("{number:03}")).collect();
+    nodes[0].put_all(expected.iter().map(|id| format!("home/{id}")), "1");
+    let (mut since, mut seen) = (json!("0"), Vec::new());
+    for node in nodes.iter().cycle().take(8) {
+        let mut page = node.couch(&format!("home/_changes?limit=99&since={}", text(&since)));
+        seen.append(column(&page["results"], "id").as_array_mut().unwrap());
+        since = page["last_seq"].take();
+    }
+    assert_eq!(seen, expected);
+    assert_eq!(nodes[1].couch("home")["update_seq"], since);
+    assert_eq!(ids(&nodes[2], "descending=true&limit=2"), json!(["699", "698"]));
+}
+
+#[test]
+fn live_feed_gets_values_and_losing_revisions_from_other_nodes() {
+    let [writer, reader] = Node::cluster();
+    writer.create("home", &json!({}));
+    writer.put("home/hall/old", "1");
+    let mut lines =
+        reader.json_lines("/couch/home%2Fhall/_changes?feed=continuous&since=now&style=all_docs&include_docs=true");
+    writer.put("home/kitchen/lamp", "1");
+    writer.put("home/hall/lamp", "{\"levels\":[1,\n2]}");
+    assert_eq!(lines.next().unwrap()["doc"]["levels"], json!([1, 2]));
+    writer.push(&json!([{"_id": "hall/lamp", "_rev": "1-0"}]));
+    assert_eq!(lines.next().unwrap()["changes"][1]["rev"], "1-0");
+    writer.couch_call("DELETE", "home", &json!({})).ok();
+    assert!(
+        lines.next().unwrap()["last_seq"].is_string(),
+        "the client gets no deletions"
+    );
+}
+
+#[test]
+fn long_poll_sends_heartbeats_until_a_change() {
+    let node = home();
+    assert_eq!(ids(&node, "feed=longpoll&timeout=1"), json!([]));
+    let mut waiting = node.send("GET", "/couch/home/_changes?feed=longpoll&heartbeat=1", &[], b"");
+    node.put("home/lamp", "1");
+    assert_eq!(
+        waiting.body_mut().read_json::<Value>().unwrap()["results"][0]["id"],
+        "lamp"
+    );
+}
+
+#[test]
+fn value_that_waits_for_its_pace_is_offered_later() {
+    let node = home();
+    for number in 0..260 {
+        node.put("home/lamp", &number.to_string());
+        node.couch("home/lamp");
+    }
+    let mut lines = node.json_lines("/couch/home/_changes?feed=continuous&include_docs=true");
+    assert_eq!(lines.next().unwrap()["doc"]["$mqtt"]["payload"], "249");
+    assert_eq!(node.get("/v1/topics/home/lamp?view=record").json()["rev"], Value::Null);
+    node.create("home", &json!({"pace": 3}));
+    assert_eq!(lines.next().unwrap()["doc"]["$mqtt"]["payload"], "259");
+}
+
+#[test]
+fn filters_select_documents_and_deletions_pass_selectors() {
+    let node = home();
+    for (id, on) in [
+        ("a%2Flamp", true),
+        ("a%2Ffan", false),
+        ("_design/x", false),
+        ("b%2Flamp", false),
+    ] {
+        node.edit(&format!("home/{id}"), &json!({"on": on}));
+    }
+    node.delete("home/b/lamp");
+    assert_eq!(
+        ids(&node, "filter=banyan/topic&topic=+/lamp"),
+        json!(["a/lamp", "b/lamp"])
+    );
+    assert_eq!(ids(&node, "filter=_design"), json!(["_design/x"]));
+    assert_eq!(ids(&node, r#"filter=_doc_ids&doc_ids=["a/fan","_"]"#), json!(["a/fan"]));
+    let selected = node.couch_call(
+        "POST",
+        "home/_changes?filter=_selector",
+        &json!({"selector": {"on": true}}),
+    );
+    assert_eq!(column(&selected.ok()["results"], "id"), json!(["a/lamp", "b/lamp"]));
+
+    let since = node.couch("home/_changes?active_only=true&limit=1")["last_seq"].take();
+    node.delete("home/a/lamp");
+    let rest = ids(&node, &format!("active_only=true&since={}", text(&since)));
+    assert_eq!(
+        rest,
+        json!(["a/fan", "_design/x", "a/lamp"]),
+        "only deletions from before its start are left out"
+    );
+}
+
+#[test]
+fn only_a_reader_that_missed_a_dropped_deletion_is_refused() {
+    let node = home();
+    node.create("home", &json!({"keep_deletions": 1}));
+    node.put_all(["home/a", "home/b", "home/c"].map(String::from).into_iter(), "1");
+    let absent = node.couch("home")["update_seq"].take();
+    node.delete("home/c");
+    wait::until("the dropped deletion", PATIENCE, || {
+        (node.couch("home")["doc_del_count"] == 0).then_some(())
+    });
+    node.get(&format!("/couch/home/_changes?since={}", text(&absent)))
+        .is_error(410, "gone");
+    let new = node.couch("home/_changes?limit=1")["last_seq"].take();
+    assert_eq!(ids(&node, &format!("since={}", text(&new))), json!(["b"]));
+}
