@@ -15,7 +15,7 @@
 //! | [`transaction`] | conditions, operations and results of transactions |
 //! | [`changes`] | the change feed |
 //! | [`view`], [`rows`] | definitions of views; their rows and groups |
-//! | [`sync`] | databases and conflicts |
+//! | [`sync`], [`job`] | databases and conflicts; their links with other servers |
 //! | [`messages`] | samples of messages |
 //! | [`cluster`] | members and their progress |
 //! | [`history`] | the recent load of the members |
@@ -34,6 +34,7 @@ pub mod defaults;
 pub mod drain;
 pub mod group;
 pub mod history;
+pub mod job;
 pub mod list;
 pub mod messages;
 pub mod problem;

@@ -78,6 +78,8 @@ problem_kinds! {
     ViewNotFound = "view-not-found", 404, "There is no such view";
     /// No database has this name.
     DatabaseNotFound = "database-not-found", 404, "There is no such database";
+    /// No job has this name.
+    JobNotFound = "job-not-found", 404, "There is no such job";
     /// The client has no session.
     SessionNotFound = "session-not-found", 404, "The client has no session";
     /// There is no such user, role or token.
@@ -100,6 +102,10 @@ problem_kinds! {
     ViewFailed = "view-failed", 409, "The view was stopped";
     /// The cluster has as many databases as it can have.
     TooManyDatabases = "too-many-databases", 409, "No further database can be created";
+    /// The cluster has as many jobs as it can have.
+    TooManyJobs = "too-many-jobs", 409, "No further job can be added";
+    /// A paused job cannot be started.
+    JobPaused = "job-paused", 409, "The job is paused";
     /// The document has changed, or never had this revision.
     RevisionNotCurrent = "revision-not-current", 409, "The revision does not identify a current branch";
     /// Users have the role.

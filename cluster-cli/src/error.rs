@@ -66,6 +66,7 @@ impl From<Problem> for CliError {
                 | ProblemKind::MemberNotFound
                 | ProblemKind::AccountNotFound
                 | ProblemKind::DatabaseNotFound
+                | ProblemKind::JobNotFound
                 | ProblemKind::ViewNotFound,
             ) => Self::NotFound(text),
             Some(

@@ -31,7 +31,7 @@ pub const LEVELS: [Brings; 3] = [
     Brings {
         level: FeatureLevel(3),
         version: "0.2",
-        what: "empty retained messages are delivered even if the topic holds no value; payload format indicator 0 is stored; a restored or recovered cluster continues with revisions that the former one never reached; users, roles and tokens; transactions, idempotency keys and defaults of subtrees; views; databases and documents",
+        what: "empty retained messages are delivered even if the topic holds no value; payload format indicator 0 is stored; a restored or recovered cluster continues with revisions that the former one never reached; users, roles and tokens; transactions, idempotency keys and defaults of subtrees; views; databases, documents and jobs",
     },
 ];
 

@@ -105,6 +105,12 @@ pub const FUNCTION_VIEWS_MAX: usize = 16;
 /// Maximum number of created databases.
 pub const DATABASES_MAX: usize = 1_000;
 
+/// Maximum number of jobs.
+pub const JOBS_MAX: usize = 1_000;
+
+/// Longest name of a job, bytes.
+pub const JOB_NAME_BYTES_MAX: usize = 64;
+
 /// Number of revisions of each branch whose ids are stored, as in CouchDB and PouchDB.
 pub const HISTORY_REVISIONS: usize = 1_000;
 

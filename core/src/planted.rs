@@ -54,6 +54,10 @@ pub enum Bug {
     P43,
     /// The time of a value may be earlier than that of another branch.
     P44,
+    /// A checkpoint is written before its documents are committed.
+    P45,
+    /// Checkpoints survive a restore.
+    P46,
     /// The history of a revision is cut before the merge instead of after it.
     P47,
     /// A merge does not revise first, and overwrites the value of a device.

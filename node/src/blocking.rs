@@ -53,20 +53,17 @@ pub fn compute<T>(work: impl FnOnce() -> T) -> T {
     })
 }
 
-/// Runs `task`, which computes or reads from disk between its awaits, on threads that serve neither sockets nor consensus. So do the
+/// Runs `task`, which computes or reads from disk between its awaits, on threads that serve neither clients nor consensus. So do the
 /// tasks that it spawns.
 ///
 /// # Panics
-/// If the system cannot start a thread.
+/// If the system cannot start its threads at the first call. A node makes that call when it starts.
 pub fn spawn_aside<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> AbortOnDropHandle<T> {
     static ASIDE: LazyLock<Runtime> = LazyLock::new(|| {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let mut builder = Builder::new_multi_thread();
         builder.thread_name("banyan-aside").worker_threads((cores / 2).max(2));
-        builder
-            .enable_time()
-            .build()
-            .expect("a runtime with timers needs only threads")
+        builder.enable_all().build().expect("the system provides a poller")
     });
     AbortOnDropHandle::new(match simulation::blocking_delay() {
         None => ASIDE.spawn(task),

@@ -46,6 +46,7 @@ pub mod delivery;
 pub mod fatal;
 pub mod gather;
 pub mod http;
+pub mod jobs;
 mod leases;
 mod log_limit;
 pub mod logging;

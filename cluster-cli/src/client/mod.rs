@@ -8,8 +8,7 @@ use std::io::{BufRead, BufReader, Read};
 use std::time::Duration;
 
 use self::incoming::Incoming;
-pub(crate) use self::options::ClientOptions;
-use self::options::is_exposed;
+pub(crate) use self::options::{ClientOptions, is_exposed};
 pub(crate) use self::retry::Retrying;
 
 use banyan_api::problem::Problem;

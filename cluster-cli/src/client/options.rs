@@ -106,7 +106,8 @@ pub(super) fn warn_if_exposed(endpoints: &[String]) {
     }
 }
 
-pub(super) fn is_exposed(endpoint: &str) -> bool {
+/// Whether the network can read what is sent to `endpoint`.
+pub(crate) fn is_exposed(endpoint: &str) -> bool {
     let Some(address) = endpoint.strip_prefix("http://") else {
         return false;
     };

@@ -56,9 +56,9 @@ pub enum DecodeError {
     /// An invalid revision of a document.
     #[error("invalid revision of a document")]
     Rev,
-    /// An invalid name of a `_local` document.
-    #[error("invalid name of a local document")]
-    LocalName,
+    /// An invalid name of a `_local` document or job.
+    #[error("invalid name of a local document or job")]
+    Name,
     /// The topic name is invalid.
     #[error("topic name: {0}")]
     Topic(#[from] TopicNameError),

@@ -7,6 +7,7 @@
 //!           5 Merge: publisher | count u16 | revision*   6 Resolve: publisher | rev | revision?
 //!           7 PutPiece: SHA-256 | index u32 | length u32 | bytes
 //!           8 PutLocal: user | id | version u64 | (length u32 | members)?
+//!           9 Job: see `job.rs`
 //! revision  rev | count u16 | id of an ancestor* | is live u8 | content
 //! x?        0 u8, or: 1 u8 | x
 //! ```
@@ -14,7 +15,7 @@
 use bytes::Bytes;
 
 use super::wire::{FieldReader, put_count, put_field, put_long_field, put_option};
-use super::{Condition, DecodeError};
+use super::{ChangeJob, Condition, DecodeError};
 use crate::keyspace::sync::{DatabaseSettings, LocalName};
 use crate::sync::{BlobId, Content, Rev, RevId};
 use crate::topic::TopicName;
@@ -27,6 +28,7 @@ const MERGE: u8 = 5;
 const RESOLVE: u8 = 6;
 const PUT_PIECE: u8 = 7;
 const PUT_LOCAL: u8 = 8;
+const JOB: u8 = 9;
 
 /// A change of a database, a subtree or a document.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -77,6 +79,8 @@ pub enum SyncChange {
         /// The piece.
         bytes: Bytes,
     },
+    /// Changes a job of the database.
+    Job(ChangeJob),
     /// Writes a `_local` document of the subtree.
     PutLocal {
         /// Its owner and id.
@@ -205,6 +209,7 @@ impl ChangeSync {
         let of_change = match &self.change {
             SyncChange::PutDatabase { settings, .. } => settings.skip.iter().map(|skip| skip.as_str().len()).sum(),
             SyncChange::DropDatabase { .. } => 0,
+            SyncChange::Job(job) => job.bytes(),
             SyncChange::Revise { topics, .. } => topics.iter().map(TopicName::len).sum(),
             SyncChange::Write { write, .. } => write.revisions().iter().map(Revision::bytes).sum(),
             SyncChange::PutPiece { bytes, .. } => bytes.len(),
@@ -216,7 +221,7 @@ impl ChangeSync {
     /// Whether it stores content, and so is refused while disk space is low.
     pub(super) fn adds_data(&self) -> bool {
         match &self.change {
-            SyncChange::PutDatabase { .. } | SyncChange::DropDatabase { .. } => false,
+            SyncChange::PutDatabase { .. } | SyncChange::Job(_) | SyncChange::DropDatabase { .. } => false,
             SyncChange::Revise { .. } | SyncChange::PutPiece { .. } => true,
             SyncChange::Write { write, .. } => write.revisions().iter().any(|revision| revision.content.bytes() > 0),
             // A client cannot read on without its checkpoints, and their number is limited.
@@ -256,6 +261,10 @@ impl ChangeSync {
                 out.extend(blob.iter().chain(&index.to_be_bytes()));
                 put_long_field(out, bytes);
             }
+            SyncChange::Job(job) => {
+                out.push(JOB);
+                job.encode(out);
+            }
             SyncChange::PutLocal { name, version, members } => {
                 out.push(PUT_LOCAL);
                 put_field(out, name.user.as_bytes());
@@ -290,8 +299,9 @@ impl ChangeSync {
                 index: reader.u32()?,
                 bytes: reader.long_field()?,
             },
+            JOB => SyncChange::Job(ChangeJob::decode(reader)?),
             PUT_LOCAL => SyncChange::PutLocal {
-                name: LocalName::new(reader.text()?, reader.text()?).ok_or(DecodeError::LocalName)?,
+                name: LocalName::new(reader.text()?, reader.text()?).ok_or(DecodeError::Name)?,
                 version: reader.u64()?,
                 members: reader.option(FieldReader::long_field)?,
             },

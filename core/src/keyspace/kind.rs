@@ -40,11 +40,13 @@ pub enum KeyKind {
     Receipt = 0x30,
     /// Databases and their documents.
     Sync = 0x40,
+    /// The credentials of a job.
+    Secret = 0x41,
 }
 
 impl KeyKind {
     /// Every kind, in key order.
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 19] = [
         Self::Meta,
         Self::Origin,
         Self::Member,
@@ -63,6 +65,7 @@ impl KeyKind {
         Self::Message,
         Self::Receipt,
         Self::Sync,
+        Self::Secret,
     ];
 
     /// The kind with this byte.

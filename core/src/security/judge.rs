@@ -166,9 +166,10 @@ impl Rights {
     fn judge_sync(&self, ChangeSync { topic, change }: &ChangeSync) -> Result<Sight, Denied> {
         let judge = |action| self.judge_write(action, topic, Condition::Present);
         match change {
-            SyncChange::PutDatabase { .. } | SyncChange::DropDatabase { .. } | SyncChange::Revise { .. } => {
-                self.require(ClusterRight::Admin)
-            }
+            SyncChange::PutDatabase { .. }
+            | SyncChange::DropDatabase { .. }
+            | SyncChange::Revise { .. }
+            | SyncChange::Job(_) => self.require(ClusterRight::Admin),
             SyncChange::PutLocal { .. } => self.judge_some_write(topic).map(|()| Sight::Full),
             SyncChange::Write { write, .. } if !matches!(write, DocumentWrite::Resolve { .. }) => {
                 for revision in write.revisions() {

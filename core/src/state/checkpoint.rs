@@ -110,6 +110,7 @@ impl State {
             defaults: super::defaults::read(&*view)?,
             catalog: super::catalog::read(&*view)?,
             databases: super::Databases::read(&*view)?,
+            jobs: super::sync::read_jobs(&*view)?,
             receipts: super::receipt::read_totals(&*view)?,
             membership,
             changed: Changed::default(),

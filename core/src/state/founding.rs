@@ -51,6 +51,7 @@ impl State {
         self.position.revision = revision;
         self.position.compacted_revision = revision;
         self.restart_databases();
+        self.pause_restored_jobs();
         self.groups_skip(RevisionGap {
             after: former,
             through: revision,

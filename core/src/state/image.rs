@@ -6,6 +6,7 @@
 //! | Origin, Security, Defaults, Catalog, Topic, Tombstone, Session, Subscription, Will, Group, Message, Receipt, Sync | yes | the digest includes them |
 //! | Change, Expiry, TombstoneAge | no | [`push_indexed`] creates them from topics and tombstones |
 //! | Member | yes, but not in a new data directory | the digest includes it; the desired membership belongs to one cluster |
+//! | Secret | no | a backup must not give access to other servers; the digest leaves it out |
 //! | Meta | no | the position is stored separately; the membership belongs to one cluster |
 //!
 //! Rows come in key order and from the view. Between checkpoints the current origins are only in memory, and their rows
@@ -59,7 +60,7 @@ const fn part_of(kind: KeyKind) -> Part {
         | KeyKind::Catalog
         | KeyKind::Receipt
         | KeyKind::Sync => Part::Sessions,
-        KeyKind::Meta | KeyKind::Change | KeyKind::Expiry | KeyKind::TombstoneAge => Part::Left,
+        KeyKind::Meta | KeyKind::Change | KeyKind::Expiry | KeyKind::TombstoneAge | KeyKind::Secret => Part::Left,
     }
 }
 

@@ -153,7 +153,7 @@ pub use outcome::{
 };
 pub use receiver::Receiver;
 pub use security::SecurityRefusal;
-pub use sync::{Databases, SyncRefusal};
+pub use sync::{Databases, Jobs, SyncRefusal};
 pub use transaction::{PatchError, StepResult, Transacted};
 pub use trim::Retention;
 pub use view::{ChangeRow, StateView};
@@ -179,6 +179,8 @@ pub struct State {
     catalog: Arc<Catalog>,
     /// Written like `members`.
     databases: Databases,
+    /// Written like `members`.
+    jobs: Jobs,
     /// Written like `members`.
     receipts: ReceiptTotals,
     /// Bytes of stored values that transactions and documents of the current entry have read.

@@ -215,6 +215,15 @@ impl Alarms {
         Some(received.vitals.clone())
     }
 
+    /// Whether another member has answered within `silence_max`, and was not draining.
+    #[must_use]
+    pub fn is_serving(&self, node_id: u64, silence_max: Duration) -> bool {
+        let received = self.0.received.lock();
+        received
+            .get(&node_id)
+            .is_some_and(|received| received.at.elapsed() < silence_max && !received.vitals.is_draining)
+    }
+
     /// Handles a member's message that it stops, because its state differs from the others'.
     pub fn on_diverged(&self, from: u64, reason: &Bytes) {
         let reason = String::from_utf8_lossy(reason).chars().take(400).collect();

@@ -12,7 +12,7 @@
 use std::sync::Arc;
 
 use banyan_core::keyspace::OriginRow;
-use banyan_core::state::{Databases, Members, State, StateView};
+use banyan_core::state::{Databases, Jobs, Members, State, StateView};
 use banyan_core::store::StoreError;
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -125,6 +125,14 @@ impl StateLock {
         match &*self.slot.lock() {
             StateSlot::Present(state) => state.databases().clone(),
             StateSlot::Lent(before) => before.view.databases().clone(),
+        }
+    }
+
+    /// Their jobs.
+    pub(super) fn jobs(&self) -> Jobs {
+        match &*self.slot.lock() {
+            StateSlot::Present(state) => state.jobs().clone(),
+            StateSlot::Lent(before) => before.view.jobs().clone(),
         }
     }
 

@@ -46,6 +46,8 @@ pub(super) struct Caller {
     pub(super) address: IpAddr,
     /// The `Idempotency-Key` of the request, on routes that support it.
     pub(super) key: Option<RequestKey>,
+    /// The name of a part of this node that acts as a client.
+    internal_name: Option<Arc<str>>,
 }
 
 impl Deref for Caller {
@@ -66,14 +68,31 @@ impl FromRequestParts<Http> for Caller {
             access: access.unwrap_or_else(Access::nobody),
             address: address_of(&parts.extensions),
             key: parts.extensions.get().copied(),
+            internal_name: None,
         })
     }
 }
 
 impl Caller {
+    /// A part of this node, with all rights.
+    pub(super) fn internal(http: &Http, name: &str) -> Self {
+        Self {
+            http: http.clone(),
+            access: Access::free(),
+            address: Ipv4Addr::LOCALHOST.into(),
+            key: None,
+            internal_name: Some(name.into()),
+        }
+    }
+
+    /// The name of the user.
+    pub(super) fn user(&self) -> Option<Arc<str>> {
+        self.internal_name.clone().or_else(|| self.access.user())
+    }
+
     /// The name under which writes are stored.
     pub(super) fn publisher(&self) -> bytes::Bytes {
-        match self.access.user() {
+        match self.user() {
             Some(user) => bytes::Bytes::copy_from_slice(user.as_bytes()),
             None => bytes::Bytes::from_static(b"anonymous"),
         }

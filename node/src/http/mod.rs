@@ -11,7 +11,7 @@
 //! | `patch`, `transactions` | changes of members of a JSON value; several reads and writes at one revision |
 //! | `defaults` | expiry for a subtree |
 //! | `views` | definitions of views, their rows and feeds |
-//! | `couch`, `sync` | databases over the CouchDB protocol; their settings and conflicts |
+//! | `couch`, `sync` | databases over the CouchDB protocol; their settings, conflicts and jobs |
 //! | `idempotency` | writes that are safe to repeat |
 //! | `node_topics` | topics beneath `$SYS` |
 //! | `ndjson` | lists as a stream in constant memory |
@@ -97,6 +97,7 @@ use tokio_util::sync::CancellationToken;
 pub use self::routes::routes;
 pub use self::serve::serve;
 pub use self::websocket::ServeMqtt;
+use crate::jobs::ServeCouch;
 use crate::security::sign_in::RecentSignIns;
 use crate::service::Service;
 use crate::settings::PageOrigin;
@@ -169,23 +170,29 @@ struct Http {
     shutdown: CancellationToken,
 }
 
+impl Http {
+    fn new(service: Service, settings: HttpSettings, shutdown: CancellationToken) -> Self {
+        Self {
+            service,
+            list_streams: Arc::new(Semaphore::new(settings.list_streams_max)),
+            document_streams: Arc::new(Semaphore::new(settings.list_streams_max)),
+            uploads: Arc::new(Semaphore::new(UPLOADS_MAX)),
+            snapshots: Arc::new(Semaphore::new(settings.snapshots_max)),
+            feeds: Arc::new(Semaphore::new(settings.feeds_max)),
+            message_streams: Arc::new(Semaphore::new(settings.message_streams_max)),
+            settings: Arc::new(settings),
+            sign_in: Arc::default(),
+            counts: Arc::default(),
+            shutdown,
+        }
+    }
+}
+
 /// All routes over `service`.
 ///
 /// Cancelling `shutdown` ends streams and feeds, which would otherwise keep their connections open.
 pub fn router(service: Service, settings: HttpSettings, shutdown: CancellationToken) -> Router {
-    let http = Http {
-        service,
-        list_streams: Arc::new(Semaphore::new(settings.list_streams_max)),
-        document_streams: Arc::new(Semaphore::new(settings.list_streams_max)),
-        uploads: Arc::new(Semaphore::new(UPLOADS_MAX)),
-        snapshots: Arc::new(Semaphore::new(settings.snapshots_max)),
-        feeds: Arc::new(Semaphore::new(settings.feeds_max)),
-        message_streams: Arc::new(Semaphore::new(settings.message_streams_max)),
-        settings: Arc::new(settings),
-        sign_in: Arc::default(),
-        counts: Arc::default(),
-        shutdown,
-    };
+    let http = Http::new(service, settings, shutdown);
     routes::router(&http)
         .fallback(fallback::path)
         .method_not_allowed_fallback(fallback::method)
@@ -194,4 +201,10 @@ pub fn router(service: Service, settings: HttpSettings, shutdown: CancellationTo
         .layer(axum::middleware::from_fn(body::finish))
         .layer(axum::middleware::from_fn_with_state(http.clone(), metrics::count))
         .with_state(http)
+}
+
+/// `/couch` for the jobs of this node, with limits apart from those of its clients.
+pub fn serve_couch(service: Service, settings: HttpSettings, shutdown: CancellationToken) -> ServeCouch {
+    let http = Http::new(service, settings, shutdown);
+    Box::new(move |user, request| Box::pin(couch::serve(access::Caller::internal(&http, user), request)))
 }

@@ -84,6 +84,11 @@ pub trait Net: Send + Sync {
 
     /// Connects to `address` (`host:port`). The caller sets the deadline.
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<BoxStream>>;
+
+    /// The addresses of `address` (`host:port`), for callers that must check them before they connect.
+    fn resolve<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+        Box::pin(async move { Ok(tokio::net::lookup_host(address).await?.collect()) })
+    }
 }
 
 /// TCP of the operating system, without Nagle's delay.

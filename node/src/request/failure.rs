@@ -122,6 +122,7 @@ impl Failure {
             Outcome::SyncRefused(refusal) => {
                 let kind = match refusal {
                     SyncRefusal::NoDatabase | SyncRefusal::Skipped => ProblemKind::DatabaseNotFound,
+                    SyncRefusal::TooManyJobs => ProblemKind::TooManyJobs,
                     SyncRefusal::Overlaps => ProblemKind::DatabasesOverlap,
                     SyncRefusal::TooManyDatabases => ProblemKind::TooManyDatabases,
                     SyncRefusal::Conflict | SyncRefusal::MissingAttachment => ProblemKind::RevisionNotCurrent,

@@ -9,15 +9,16 @@ use tokio_util::task::TaskTracker;
 
 use super::listeners::ClientListeners;
 use crate::http::{HttpSettings, ServeMqtt};
+use crate::jobs::{self, JobParts};
 use crate::net::counted::counted;
 use crate::security::recovery;
 use crate::service::Service;
 use crate::service::drain::ClientTransport;
 use crate::settings::Settings;
 use crate::storage::disk::Disk;
-use crate::{http, mqtt, status};
+use crate::{blocking, http, mqtt, status};
 
-/// Serves the clients of `listeners`, and publishes the status topics. The returned tasks end after `stop_clients` is
+/// Serves the clients of `listeners`, runs jobs, and publishes the status topics. The returned tasks end after `stop_clients` is
 /// cancelled and all clients are disconnected.
 pub(super) fn serve_clients(
     service: &Service,
@@ -32,6 +33,7 @@ pub(super) fn serve_clients(
         service.clone().follow_rules().boxed(),
         service.clone().record_history().boxed(),
         service.clone().follow_documents().boxed(),
+        service.clone().spread_jobs().boxed(),
         recovery::follow_requests(service.clone(), Arc::clone(disk), settings.data_dir.clone()).boxed(),
         Arc::clone(service.views()).run().boxed(),
     ];
@@ -71,6 +73,17 @@ pub(super) fn serve_clients(
             .collect(),
         ..HttpSettings::default()
     };
+    let jobs = jobs::run(JobParts {
+        service: service.clone(),
+        couch: http::serve_couch(service.clone(), http_settings.clone(), stop_clients.clone()),
+        remotes: settings.sync_remotes.clone(),
+        ca: settings.sync_ca.clone().map(Into::into),
+    });
+    clients.spawn(
+        stop_clients
+            .clone()
+            .run_until_cancelled_owned(blocking::spawn_aside(jobs)),
+    );
     let routes = http::router(service.clone(), http_settings, stop_clients.clone());
     let mqtt = listeners
         .mqtt

@@ -70,6 +70,7 @@ impl Service {
         self.gather_sessions(families);
         self.gather_mqtt(families);
         self.views().gather(families);
+        self.gather_sync(families);
         let bytes = Unit::Bytes;
         let help = "Changes in memory that are not in a checkpoint yet.";
         families.gauge_of("banyan_state_layer", bytes, help, &[], seen.layer_bytes as f64);

@@ -12,6 +12,7 @@
 //! | [`feeds`] | change feeds and message streams |
 //! | [`status`], `first_status` | status of the node and its cluster |
 //! | `history` | the recent load of all members |
+//! | [`jobs`] | the status of jobs, and the choice of their nodes |
 //! | [`lists`] | lists of topics and their cursors |
 //! | [`members`] | membership changes |
 //! | [`metrics`] | metrics |
@@ -29,6 +30,7 @@ pub mod feature;
 pub mod feeds;
 mod first_status;
 mod history;
+pub mod jobs;
 pub mod lists;
 pub mod members;
 pub mod metrics;
@@ -66,6 +68,7 @@ use crate::broker::Broker;
 use crate::components::{Components, Random};
 use crate::consensus::{Applied, Replica};
 use crate::delivery;
+use crate::net::Net;
 use crate::origin::{Origin, message};
 use crate::peer::{Lane, Peers};
 use crate::security::{Access, Guard, GuardSettings, Refused, Rules};
@@ -282,6 +285,12 @@ impl Service {
     #[must_use]
     pub fn randomness(&self) -> &dyn Random {
         &*self.0.components.random
+    }
+
+    /// The network; that of the operating system unless the node is simulated.
+    #[must_use]
+    pub fn net(&self) -> &dyn Net {
+        &*self.0.components.net
     }
 
     /// Random bits, not for secrets.

@@ -10,7 +10,7 @@ use super::field::Field;
 pub use super::key::{Key, Kind};
 use super::key::{bytes, list, number, one_of, switch, text};
 use super::value::Values;
-use super::{Address, ClientListener, Entry, LogFormat, PageOrigin, TlsSettings};
+use super::{Address, ClientListener, Entry, LogFormat, PageOrigin, Remotes, TlsSettings};
 use crate::net::tls::TlsFiles;
 
 const KIB: u64 = 1024;
@@ -105,6 +105,10 @@ settings! {
         CORS_ORIGINS = cors_origins, list(&[]), example ["https://app.example.org"],
             "Origins of web pages that may read and write over HTTP (CORS), as SCHEME://HOST[:PORT], PORT * for any; \
              empty: only the node's own";
+        SYNC_REMOTES = sync_remotes, list(&[]), example ["*.example.org", "10.0.0.0/8"],
+            "Host names and networks that sync jobs may connect to; empty: all but link-local addresses";
+        SYNC_CA = sync_ca: Option<String>, text(None), example "/etc/banyan/sites-ca.crt",
+            "File with the CA certificates that sync jobs trust (PEM); if not set, those of the system";
         PEER = peer, text(Some("127.0.0.1:7400")), example "127.0.0.1:7400",
             "Address to listen on for other nodes of the cluster";
         PEER_ADVERTISE = peer_advertise, text(None), example "node1.example.org:7400",
@@ -299,6 +303,8 @@ settings! {
         websocket_origins: Vec<String>,
         /// Origins whose pages may read and write over HTTP. Empty: only this node's own.
         cors_origins: Vec<PageOrigin>,
+        /// Hosts that jobs may connect to.
+        sync_remotes: Remotes,
         /// Address to listen on for other nodes.
         peer: Address,
         /// Address that other nodes use to connect to this node. Never port 0 or an unspecified host, unless `peer`

@@ -37,11 +37,13 @@ mod key;
 pub mod keys;
 mod nearest;
 mod page_origin;
+mod remotes;
 mod validate;
 mod value;
 
 use std::path::{Path, PathBuf};
 
+pub use self::remotes::Remotes;
 pub use address::{Address, InitialMember};
 pub use error::{Problem, SettingsError};
 pub use keys::Settings;

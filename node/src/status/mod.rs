@@ -5,7 +5,7 @@
 //! | `broker` | clients, messages and bytes, with the names that Mosquitto gives them |
 //! | `cluster` | `cluster/#`: quorum, leader, position of this node |
 //! | `alarms` | `alarms/#`: the alarms of all nodes |
-//! | `sync` | `$SYS/sync/#`: the conflicts of each database |
+//! | `sync` | `$SYS/sync/#`: conflicts and jobs |
 //! | `views` | `views/#`: this node's indexes |
 //!
 //! A value is published when it has changed. New subscribers receive the last values at once, as retained messages.

@@ -1,24 +1,43 @@
-//! `$SYS/sync/conflicts/DATABASE`: the number of documents in conflict; an empty message once the database is dropped.
+//! `$SYS/sync/conflicts/DATABASE`: the number of documents in conflict. `$SYS/sync/jobs/NAME`: a job as JSON. An empty message follows
+//! their removal.
 
 use std::time::Duration;
 
-use banyan_core::state::Databases;
+use banyan_core::state::{Databases, Jobs};
 use banyan_core::topic::TopicName;
 
 use crate::service::Service;
+use crate::service::jobs::describe;
 
 const INTERVAL: Duration = Duration::from_millis(250);
 
 /// Updates the topics.
 pub(super) async fn run(service: &Service) {
-    let mut published = Databases::default();
+    let (mut databases, mut jobs) = (Databases::default(), Jobs::default());
+    let publish = |rest: String, value: Option<String>| {
+        if let Ok(topic) = TopicName::parse(&format!("$SYS/sync/{rest}")) {
+            service.publish_status(&topic, value.unwrap_or_default().into());
+        }
+    };
     loop {
-        let former = std::mem::replace(&mut published, service.databases());
-        for name in former.differing(&published) {
-            let count = published.get(name).map(|database| database.conflict_count.to_string());
-            if let Ok(topic) = TopicName::parse(&format!("$SYS/sync/conflicts/{name}")) {
-                service.publish_status(&topic, count.unwrap_or_default().into());
-            }
+        let former = std::mem::replace(&mut databases, service.databases());
+        for name in former.differing(&databases) {
+            publish(
+                format!("conflicts/{name}"),
+                databases.get(name).map(|database| database.conflict_count.to_string()),
+            );
+        }
+        let former = std::mem::replace(&mut jobs, service.jobs());
+        for name in former
+            .keys()
+            .chain(jobs.keys())
+            .filter(|name| former.get(*name) != jobs.get(*name))
+        {
+            publish(
+                format!("jobs/{name}"),
+                jobs.get(name)
+                    .and_then(|job| serde_json::to_string(&describe(name, job)).ok()),
+            );
         }
         tokio::time::sleep(INTERVAL).await;
     }

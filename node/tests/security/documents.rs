@@ -1,5 +1,7 @@
 //! Documents have the rights of their topics.
 
+use banyan_testing::cluster::READY_TIMEOUT;
+use banyan_testing::{banyanctl, wait};
 use serde_json::{Value, json};
 
 use crate::in_process::Node;
@@ -99,4 +101,42 @@ fn feed_starts_again_when_rights_change() {
     assert_eq!(changes(&since).json()["results"], json!([]));
     set_role(&node, "guest", &["allow read home/#"]);
     assert!(changes(&since).text.contains("safe/code"));
+}
+
+#[test]
+fn invitation_links_a_cluster_with_a_token_for_one_database() {
+    let ((host, _), partner) = (house(), Node::start());
+    let [host_url, partner_url] = [&host, &partner].map(|node| format!("http://{}", node.server().http_addresses()[0]));
+    let (_, admin) = add_token(&host, "admin", json!({"rules": ["allow admin"]}));
+    let run = |url: &str, line: String| {
+        let ran = banyanctl::run_at(url, &line);
+        assert_eq!(ran.code, 0, "{ran:?}");
+        ran.stdout
+    };
+    for (flag, rule, (from, to)) in [
+        ("--read-only", "allow read home/#", (&host, &partner)),
+        ("", "allow read,put,delete home/#", (&partner, &host)),
+    ] {
+        let invitation = run(
+            &host_url,
+            format!("--token {admin} sync invite home --url {host_url} {flag}"),
+        );
+        assert!(
+            get(&host, ADMIN, "/v1/security/tokens")
+                .text
+                .contains(&format!(r#"["{rule}"]"#))
+        );
+        // Pausing keeps the secret.
+        for command in [
+            &format!("add host --invitation {invitation}"),
+            "pause host",
+            "resume host",
+        ] {
+            run(&partner_url, format!("sync job {command}"));
+        }
+        put(from, By::Token(&admin), "/v1/topics/home/note", &rule.into()).ok();
+        wait::until("the copy", READY_TIMEOUT, || {
+            (get(to, By::Token(&admin), "/v1/topics/home/note").text == rule).then_some(())
+        });
+    }
 }

@@ -137,6 +137,11 @@ const REQUESTS: &[Request] = &[
     to("POST", "/v1/sync/conflicts/{*topic}")
         .at("/v1/sync/conflicts/{topic}")
         .with(r#"{"keep":"1-a"}"#),
+    to("GET", "/v1/sync/jobs"),
+    to("GET", "/v1/sync/jobs/{name}").at("/v1/sync/jobs/none"),
+    to("PUT", "/v1/sync/jobs/{name}").at("/v1/sync/jobs/none"),
+    to("DELETE", "/v1/sync/jobs/{name}").at("/v1/sync/jobs/none"),
+    to("POST", "/v1/sync/jobs/{name}/run").at("/v1/sync/jobs/none/run"),
     to("GET", "/couch"),
     to("GET", "/couch/"),
     to("PUT", "/couch/{*path}").at("/couch/new").note("a database"),

@@ -2,10 +2,11 @@
 
 use banyan_api::sync::{Database, DatabaseList, DatabaseSettings};
 use banyan_core::topic::TopicName;
+use banyan_node::jobs::encode;
 use clap::Args;
 use ureq::http::Method;
 
-use super::{path, report, segment, send};
+use super::{path, report, send};
 use crate::client::{Call, Client};
 use crate::error::CliError;
 use crate::output::{Output, bytes_text, count_text, duration, or_dash};
@@ -42,7 +43,7 @@ impl Create {
         let database: Database = send(client, Method::PUT, &path("databases", name), &settings)?;
         report(
             &database,
-            &format!("database {name}: clients sync with /couch/{}", segment(name)),
+            &format!("database {name}: clients sync with /couch/{}", encode(name)),
             output,
         )
     }

@@ -2,9 +2,12 @@
 
 mod conflicts;
 mod databases;
+mod invitation;
+mod jobs;
+mod status;
 
+use banyan_node::jobs::encode;
 use clap::Subcommand;
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use ureq::http::Method;
@@ -25,6 +28,13 @@ pub(crate) enum Commands {
     },
     /// List the databases
     List,
+    /// Link databases with other clusters or CouchDB
+    #[command(subcommand)]
+    Job(jobs::Commands),
+    /// Print what another cluster needs to link with a database, with a token for just that
+    Invite(invitation::Invite),
+    /// Show what waits on each link, and whether both sides are equal; exit code 1 after errors or refusals
+    Status,
     /// List the documents in conflict, and the edits that have lost
     Conflicts(conflicts::List),
     /// Keep one side of a conflict and end the others
@@ -38,6 +48,9 @@ impl Commands {
             Self::Create(create) => create.run(client, output),
             Self::Drop { name } => databases::remove(name, client, output),
             Self::List => databases::list(client, output),
+            Self::Job(job) => job.run(client, output),
+            Self::Invite(invite) => invite.run(client, output),
+            Self::Status => status::overview(client, output),
             Self::Conflicts(list) => list.run(client, output),
             Self::Resolve(resolve) => resolve.run(client, output),
         }
@@ -46,12 +59,7 @@ impl Commands {
 
 /// The path of the member `name` of a `collection`.
 fn path(collection: &str, name: &str) -> String {
-    format!("/v1/sync/{collection}/{}", segment(name))
-}
-
-fn segment(name: &str) -> String {
-    const ENCODED: &percent_encoding::AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
-    utf8_percent_encode(name, ENCODED).to_string()
+    format!("/v1/sync/{collection}/{}", encode(name))
 }
 
 /// Sends a request with a JSON `body`; `DELETE` has none.

@@ -11,6 +11,7 @@ use crate::command::DecodeError;
 use crate::command::wire::{FieldReader, put_numbers};
 use crate::keyspace::topic::stored_topic;
 use crate::limits::{SECURITY_TEXT_BYTES_MAX, TOPIC_BYTES_MAX};
+use crate::planted::{Bug, planted};
 use crate::topic::TopicName;
 
 /// Names a `_local` document within a subtree. Each user has its own.
@@ -50,7 +51,7 @@ impl LocalName {
 impl Local {
     /// A checkpoint from before a restore would make its client skip what the restored state lacks.
     pub(crate) fn is_valid_in(&self, database: &Database) -> bool {
-        self.instance == database.instance
+        self.instance == database.instance || planted(Bug::P46)
     }
 }
 

@@ -13,12 +13,14 @@
 //! | 9 Piece | SHA-256, index (u32) | bytes of an attachment | the blob exists |
 //! | 10 Local | topic of a subtree, 0xFF, user, 0xFF, id | [`Local`] | it is among the last written of its database |
 //! | 11 LocalAge | topic of the database, 0xFF, serial (u64) | key of the `_local` document | that exists |
+//! | 12 Job | name | [`Job`] | it exists |
 //!
 //! Values with a type begin with the version 1 (u8). UTF-8 never contains 0xFF.
 
 mod blob;
 mod database;
 mod document;
+mod job;
 mod local;
 
 use bytes::Bytes;
@@ -26,6 +28,7 @@ use bytes::Bytes;
 pub use blob::{Blob, blob_key, piece_key};
 pub use database::{Database, DatabaseSettings, Phase, Subtree};
 pub use document::{Document, LostEdit, change_key, content_key, position_of_key};
+pub use job::{Job, secret_key};
 pub use local::{Local, LocalName, local_age_key};
 
 use super::topic::{STORED_SEPARATOR, STORED_SUBTREE_END, stored_topic, topic_of_stored};
@@ -57,6 +60,7 @@ pub enum Table {
     Piece = 9,
     Local = 10,
     LocalAge = 11,
+    Job = 12,
 }
 
 impl Table {

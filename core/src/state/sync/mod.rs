@@ -10,12 +10,14 @@
 //! | `revise` | from the topic to the document |
 //! | `write` | from the document to the topic: edits, merges, resolutions |
 //! | `blobs`, `locals` | bytes of attachments; `_local` documents |
+//! | `jobs` | links with other servers |
 //! | `tend` | the leader's housekeeping |
 //! | `queries` | reading from a view |
 
 mod blobs;
 mod databases;
 mod draft;
+mod jobs;
 mod locals;
 mod queries;
 mod revise;
@@ -25,11 +27,13 @@ mod write;
 use bytes::Bytes;
 
 pub use databases::Databases;
+pub use jobs::Jobs;
+pub(super) use jobs::read_jobs;
 
 use super::{Applied, ApplyError, Outcome, State};
 use crate::command::{ChangeSync, SyncChange};
 use crate::keyspace::sync::Row;
-use crate::limits::{DATABASES_MAX, DOCUMENT_COST_BYTES, ENTRY_READ_BYTES_MAX};
+use crate::limits::{DATABASES_MAX, DOCUMENT_COST_BYTES, ENTRY_READ_BYTES_MAX, JOBS_MAX};
 use crate::store::{Direction, ReadView, StoreError};
 
 /// Why a [`ChangeSync`] is not possible.
@@ -49,6 +53,9 @@ pub enum SyncRefusal {
     /// No further database can be created.
     #[error("at most {DATABASES_MAX} databases can be created; open subtrees of one database instead")]
     TooManyDatabases,
+    /// No further job can be added.
+    #[error("a cluster can have {JOBS_MAX} jobs; remove one, or add this one on the other side")]
+    TooManyJobs,
     /// The revision that the command names is not current.
     #[error("document update conflict")]
     Conflict,
@@ -81,6 +88,7 @@ impl State {
                 },
                 _,
             ) => self.drop_database(&topic, instance, deletes_topics, applied),
+            (SyncChange::Job(job), _) => Ok(self.change_job(&topic, job)),
             (_, None) => Ok(SyncRefusal::NoDatabase.into()),
             (SyncChange::Revise { topics, through }, _) => self.revise_subtree(&topic, &topics, through),
             (SyncChange::PutLocal { name, version, members }, Some(database)) => {

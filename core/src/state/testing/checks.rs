@@ -182,7 +182,7 @@ fn verify_rows(rows: &[(Bytes, Bytes)], revision_max: u64) -> (u64, u64) {
             KeyKind::Catalog => drop(crate::keyspace::catalog::DefinedView::parse(key, value).unwrap()),
             KeyKind::Defaults => drop(crate::keyspace::defaults::parse_defaults(key, value).unwrap()),
             // Checked by the tests of receipts and documents.
-            KeyKind::Receipt | KeyKind::Sync => {}
+            KeyKind::Receipt | KeyKind::Sync | KeyKind::Secret => {}
             KeyKind::Security => drop(SecurityRow::parse(key, value).unwrap()),
             KeyKind::Member => match member_of_key(key).unwrap() {
                 MemberKey::Member(_) => drop(MemberRow::parse(value).unwrap()),

@@ -19,7 +19,7 @@ use banyan_core::feature::FeatureLevel;
 use banyan_core::keyspace::catalog::Catalog;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::security::Directory;
-use banyan_core::state::{Databases, StateView};
+use banyan_core::state::{Databases, Jobs, StateView};
 use banyan_core::store::Store;
 use bytes::Bytes;
 use openraft::Raft;
@@ -98,6 +98,12 @@ impl Replica {
     #[must_use]
     pub fn databases(&self) -> Databases {
         self.shared.state.databases()
+    }
+
+    /// The jobs in that state.
+    #[must_use]
+    pub fn jobs(&self) -> Jobs {
+        self.shared.state.jobs()
     }
 
     /// Digests of the state at recent log indexes, by index. Digests at the same index are equal on all nodes, unless

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_api::EVENT_STREAM;
+use banyan_api::job::PENDING_MAX;
 use banyan_api::problem::ProblemKind;
 use banyan_core::keyspace::MessagePosition;
 use banyan_core::store::Direction;
@@ -30,8 +31,6 @@ const HEARTBEAT_MIN: Duration = Duration::from_millis(100);
 const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 3600);
 /// Interval at which a waiting feed checks that its node is still in contact with the cluster.
 const CONTACT_INTERVAL: Duration = Duration::from_secs(5);
-/// `pending` counts no further.
-const PENDING_MAX: usize = 10_000;
 
 /// The parameter `feed`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

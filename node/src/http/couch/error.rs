@@ -52,7 +52,7 @@ pub(super) fn advice(name: &str) -> Option<&'static str> {
         "_update" | "_rewrite" => "use PATCH /v1/topics or POST /v1/transactions",
         "_purge" => "delete the document; the setting keep_deletions limits how long its deletion is stored",
         "_security" | "_users" => "rights are those of the topics; set them at /v1/security",
-        "_replicate" | "_replicator" | "_scheduler" => "let the other side replicate, for example with PouchDB.sync",
+        "_replicate" | "_replicator" | "_scheduler" => "add a job at /v1/sync/jobs",
         "_revs_limit" => "each branch keeps 1000 revisions",
         "_design_docs" | "_local_docs" | "_missing_revs" => "use _all_docs, _local/ID or _revs_diff",
         "_filter" => "use filter=_doc_ids, _selector, _design or banyan/topic; the server runs no filter functions",
@@ -192,7 +192,7 @@ impl From<SyncRefusal> for CouchError {
             }
             SyncRefusal::Overlaps => precondition("file_exists"),
             SyncRefusal::MissingAttachment => precondition("missing_stub"),
-            SyncRefusal::Skipped | SyncRefusal::TooManyDatabases => {
+            SyncRefusal::Skipped | SyncRefusal::TooManyDatabases | SyncRefusal::TooManyJobs => {
                 Failure::new(ProblemKind::Forbidden, refusal.to_string()).into()
             }
         }

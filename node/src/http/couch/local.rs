@@ -52,7 +52,7 @@ pub(super) async fn write(scope: &Scope, id: &str, document: Incoming) -> Result
 }
 
 fn name_of(scope: &Scope, id: &str) -> Result<LocalName> {
-    let user = scope.http.access.user().unwrap_or_default();
+    let user = scope.http.user().unwrap_or_default();
     let name = id
         .strip_prefix(LOCAL)
         .and_then(|id| LocalName::new(user.to_string(), id.to_owned()));

@@ -1,15 +1,16 @@
 //! The routes of databases: their administration, and the CouchDB protocol.
 
+use banyan_api::job::{Job, JobList, JobSettings};
 use banyan_api::problem::ProblemKind::*;
 use banyan_api::sync::{ConflictPage, Database, DatabaseList, DatabaseSettings, Resolution, Resolved};
 
 use super::parameters::CONSISTENCY;
-use super::{ADMIN, DELETE, GET, POST, PUT, Route, route};
+use super::{ADMIN, DELETE, GET, MONITOR, POST, PUT, Route, route};
 use crate::http::access::Needs::ByHandler;
 use crate::http::couch;
-use crate::http::openapi::Values::{Between, Flag, Like};
+use crate::http::openapi::Values::{Between, Flag, Like, Matching};
 use crate::http::openapi::{Parameter, Values, call, path, query, schema};
-use crate::http::sync::{conflicts, databases};
+use crate::http::sync::{conflicts, databases, jobs};
 
 const DATABASE: &str = "/v1/sync/databases/{*name}";
 
@@ -19,6 +20,7 @@ const NAME: Parameter = path("name", TOPIC_NAME, "The topic above the documents.
 pub(super) fn routes() -> Vec<Route> {
     let mut routes = databases();
     routes.extend(conflicts());
+    routes.extend(jobs());
     // CouchDB's documentation describes these.
     for path in [couch::PATH, "/couch/"] {
         routes.push(route(GET, path, ByHandler, couch::serve));
@@ -79,5 +81,30 @@ fn conflicts() -> [Route; 2] {
     [
         route(GET, "/v1/sync/conflicts", ByHandler, conflicts::list).is(list),
         route(POST, "/v1/sync/conflicts/{*topic}", ByHandler, conflicts::resolve).is(resolve),
+    ]
+}
+
+fn jobs() -> [Route; 5] {
+    const JOB: &str = "/v1/sync/jobs/{name}";
+    let of_job = |id, summary| {
+        let name = path("name", Matching("^[a-z0-9][a-z0-9_-]{0,63}$"), "The name of the job.");
+        call(id, summary).with(&[name]).returns::<Job>().fails(&[JobNotFound])
+    };
+    let list = call("list_jobs", "List the jobs")
+        .with(CONSISTENCY)
+        .returns::<JobList>();
+    let put = of_job("put_job", "Link a database with another server")
+        .body::<JobSettings>(r#"{"database": "home", "remote": "https://b.example/couch/home"}"#)
+        .responds(201, "Created.", &[("application/json", schema::<Job>)])
+        .fails(&[InvalidTopic, InvalidFilter, DatabaseNotFound, TooManyJobs]);
+    let run = of_job("run_job", "End the wait of a job, or run it once more")
+        .with(&[query("from_start", Flag, "Compare all documents again.")])
+        .fails(&[JobPaused]);
+    [
+        route(GET, "/v1/sync/jobs", MONITOR, jobs::list).is(list),
+        route(GET, JOB, MONITOR, jobs::get).is(of_job("get_job", "Show a job").with(CONSISTENCY)),
+        route(PUT, JOB, ADMIN, jobs::put).is(put),
+        route(DELETE, JOB, ADMIN, jobs::delete).is(of_job("delete_job", "Remove a job")),
+        route(POST, "/v1/sync/jobs/{name}/run", ADMIN, jobs::run).is(run),
     ]
 }

@@ -12,11 +12,12 @@ use banyan_core::security::meet;
 use banyan_core::state::{Outcome, StateView};
 use banyan_core::topic::{TopicFilter, TopicName};
 
+use super::read;
 use crate::http::access::{Caller, sentence};
+use crate::http::body;
 use crate::http::problem::{Answer, Failure};
 use crate::http::query::Query;
 use crate::http::topics::topic_of_path;
-use crate::http::{body, consistency};
 use crate::request::require_upgrade;
 
 const PATH_PREFIX: &str = "/v1/sync/databases/";
@@ -36,7 +37,7 @@ pub async fn list(http: Caller, uri: Uri) -> Answer {
 
 pub async fn get(http: Caller, uri: Uri) -> Answer {
     let view = read(&http, &uri).await?;
-    Ok(Json(render(&view, find(&view, &uri)?)?).into_response())
+    Ok(Json(render(&view, find(&view, &topic_of_path(&uri, PATH_PREFIX)?)?)?).into_response())
 }
 
 pub async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
@@ -60,14 +61,14 @@ pub async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answ
         }
     };
     let view = http.service.local_view();
-    Ok((status, Json(render(&view, find(&view, &uri)?)?)).into_response())
+    Ok((status, Json(render(&view, find(&view, &name)?)?)).into_response())
 }
 
 /// Answers with the database as it was.
 pub async fn delete(http: Caller, uri: Uri) -> Answer {
     Query::parse(uri.query(), &[])?;
     let view = read(&http, &uri).await?;
-    let database = find(&view, &uri)?.clone();
+    let database = find(&view, &topic_of_path(&uri, PATH_PREFIX)?)?.clone();
     let former = render(&view, &database)?;
     drop(view);
     remove(&http, &database, false).await?;
@@ -140,17 +141,12 @@ fn updated(
     })
 }
 
-async fn read(http: &Caller, uri: &Uri) -> Result<StateView, Failure> {
-    let query = Query::parse(uri.query(), &["consistency", "at_least"])?;
-    Ok(consistency::read(http, &query).await?.view)
-}
-
-fn find<'a>(view: &'a StateView, uri: &Uri) -> Result<&'a Database, Failure> {
-    let name = topic_of_path(uri, PATH_PREFIX)?;
-    let detail = match view.databases().enclosing(&name) {
-        Some(database) if database.name == name => return Ok(database),
+/// The created database `name`.
+pub fn find<'a>(view: &'a StateView, name: &TopicName) -> Result<&'a Database, Failure> {
+    let detail = match view.databases().enclosing(name) {
+        Some(database) if database.name == *name => return Ok(database),
         Some(database) => format!("{name} is a part of the database {}.", database.name),
-        None => format!("No database has the name {name}. List them with GET /v1/sync/databases."),
+        None => format!("No database has the name {name}. `banyanctl sync create` makes one."),
     };
     Err(Failure::new(ProblemKind::DatabaseNotFound, detail))
 }

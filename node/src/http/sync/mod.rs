@@ -1,4 +1,19 @@
-//! `/v1/sync`: the databases that [`super::couch`] serves, and the conflicts of their documents.
+//! `/v1/sync`: the databases that [`super::couch`] serves, the conflicts of their documents, and their jobs.
 
 pub(super) mod conflicts;
 pub(super) mod databases;
+pub(super) mod jobs;
+
+use axum::http::Uri;
+use banyan_core::state::StateView;
+
+use super::access::Caller;
+use super::consistency;
+use super::problem::Failure;
+use super::query::Query;
+
+/// A view with the consistency that the request names.
+async fn read(http: &Caller, uri: &Uri) -> Result<StateView, Failure> {
+    let query = Query::parse(uri.query(), &["consistency", "at_least"])?;
+    Ok(consistency::read(http, &query).await?.view)
+}

@@ -61,21 +61,27 @@ impl TlsFiles {
 
     /// The CA certificates; empty if no file was given.
     pub(super) fn roots(&self, contents: &Contents) -> Result<RootCertStore, TlsError> {
-        let mut roots = RootCertStore::empty();
-        if let (Some(path), Some(pem)) = (&self.ca, &contents.ca) {
-            for certificate in certificates(path, pem)? {
-                roots.add(certificate).map_err(|error| TlsError::Content {
-                    path: path.clone(),
-                    expected: "CA certificate",
-                    because: format!(": {error}"),
-                })?;
-            }
+        match (&self.ca, &contents.ca) {
+            (Some(path), Some(pem)) => authorities(path, pem),
+            _ => Ok(RootCertStore::empty()),
         }
-        Ok(roots)
     }
 }
 
-fn read(path: &Path, is_secret: bool) -> Result<Vec<u8>, TlsError> {
+/// The CA certificates in `pem`, the contents of `path`.
+pub(super) fn authorities(path: &Path, pem: &[u8]) -> Result<RootCertStore, TlsError> {
+    let mut roots = RootCertStore::empty();
+    for certificate in certificates(path, pem)? {
+        roots.add(certificate).map_err(|error| TlsError::Content {
+            path: path.to_path_buf(),
+            expected: "CA certificate",
+            because: format!(": {error}"),
+        })?;
+    }
+    Ok(roots)
+}
+
+pub(super) fn read(path: &Path, is_secret: bool) -> Result<Vec<u8>, TlsError> {
     let failed = |error| TlsError::Read {
         path: path.to_path_buf(),
         error,

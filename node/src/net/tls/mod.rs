@@ -11,6 +11,7 @@ pub mod clients;
 mod files;
 pub mod peers;
 pub mod reload;
+pub mod remotes;
 
 use std::io;
 use std::path::PathBuf;
@@ -51,6 +52,9 @@ pub enum TlsError {
     /// Certificate and key do not match, or their type is not supported.
     #[error("certificate and key cannot be used together: {0}")]
     Pair(rustls::Error),
+    /// The authorities of the system cannot be read.
+    #[error("the CA certificates of the system cannot be used: {0}")]
+    System(rustls::Error),
     /// The CA cannot be used to verify certificates.
     #[error("the CA certificates cannot be used: {0}")]
     Verifier(#[from] VerifierBuilderError),

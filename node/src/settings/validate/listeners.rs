@@ -8,7 +8,7 @@ use crate::net::tls::clients::ClientCertificates;
 use crate::settings::address::Address;
 use crate::settings::error::Problem;
 use crate::settings::keys::{self, Key};
-use crate::settings::{ClientListener, PageOrigin, TlsSettings};
+use crate::settings::{ClientListener, PageOrigin, Remotes, TlsSettings};
 
 /// The addresses of each kind of client listener, by the setting that lists them.
 type ClientListeners = [(&'static Key, Vec<Address>); 4];
@@ -199,6 +199,17 @@ impl Validation<'_> {
             self.problem(&keys::CORS_ORIGINS, message);
         }
         origins
+    }
+
+    pub(super) fn sync_remotes(&mut self) -> Remotes {
+        Remotes::parse(self.values.list(&keys::SYNC_REMOTES)).unwrap_or_else(|entry| {
+            let example = keys::SYNC_REMOTES.example;
+            let message = format!(
+                "`sync_remotes` lists `{entry}`; write host names or networks, without scheme and port: {example}"
+            );
+            self.problem(&keys::SYNC_REMOTES, message);
+            Remotes::default()
+        })
     }
 
     /// The certificates for connections between nodes: all three files, or none.

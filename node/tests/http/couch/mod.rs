@@ -5,6 +5,7 @@ mod conflicts;
 mod databases;
 mod documents;
 mod feeds;
+mod jobs;
 mod replicator;
 
 use std::time::Duration;

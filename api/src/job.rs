@@ -1,0 +1,137 @@
+//! `/v1/sync/jobs`: replication that the cluster runs with another cluster or a CouchDB.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Banyan counts waiting changes up to this number.
+pub const PENDING_MAX: usize = 10_000;
+
+/// Body of `PUT /v1/sync/jobs/{name}`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct JobSettings {
+    /// A created database of this cluster.
+    pub database: String,
+    /// The URL of a created database on the other side, without credentials.
+    pub remote: String,
+    /// Which way revisions go.
+    #[serde(default)]
+    pub direction: JobDirection,
+    /// Only the documents that match this topic filter, which is relative to the database.
+    pub filter: Option<String>,
+    /// `false`: the job is done once it has caught up.
+    #[serde(default = "yes")]
+    pub continuous: bool,
+    /// Whether the job is paused.
+    #[serde(default)]
+    pub paused: bool,
+    /// The user on the other side.
+    pub user: Option<String>,
+    /// Its password. Never shown again; if omitted, the former secret stays as long as `remote` and `user` do.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub password: Option<String>,
+    /// A token of the other side, instead of user and password; an empty one removes the secret.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub token: Option<String>,
+}
+
+const fn yes() -> bool {
+    true
+}
+
+/// `push`: to the other side. `pull`: from it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[expect(missing_docs, reason = "described together, which keeps the schema a plain list")]
+pub enum JobDirection {
+    #[default]
+    Both,
+    Push,
+    Pull,
+}
+
+/// `waiting`: for the next try after an error. `done`: a job that is not continuous has caught up.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[expect(missing_docs, reason = "described together, which keeps the schema a plain list")]
+pub enum JobState {
+    #[default]
+    Running,
+    Waiting,
+    Paused,
+    Done,
+}
+
+/// A job; also the payload of `$SYS/sync/jobs/NAME`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Job {
+    /// Its name.
+    pub name: String,
+    /// Its settings, without secrets.
+    #[serde(flatten)]
+    pub settings: JobSettings,
+    /// The node that runs it.
+    pub node: Option<u64>,
+    /// Its progress, at most a second old while that node runs.
+    #[serde(flatten)]
+    pub progress: JobProgress,
+}
+
+/// The progress of a job.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct JobProgress {
+    /// Its state.
+    pub state: JobState,
+    /// Why it is waiting.
+    pub error: Option<String>,
+    /// When it tries again, microseconds since the Unix epoch.
+    pub next_try_at: Option<u64>,
+    /// Whether the digests of both sides are equal; `null` while documents change, with a filter, or if the other side shows none.
+    pub in_sync: Option<bool>,
+    /// The way to the other side.
+    pub push: FlowProgress,
+    /// The way from it.
+    pub pull: FlowProgress,
+}
+
+/// The progress of a job in one direction.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct FlowProgress {
+    /// Number of changed documents that wait; Banyan counts up to 10,000. `null` if it is unknown.
+    pub pending: Option<u64>,
+    /// When the job last had all changes, or began, microseconds since the Unix epoch; `null` while it has them.
+    pub behind_since: Option<u64>,
+    /// Number of revisions that were copied.
+    pub revisions: u64,
+    /// Their size as JSON, bytes.
+    pub bytes: u64,
+    /// The last 100 documents that the receiving side has refused. Each is tried again when it changes.
+    pub refused: Vec<RefusedDocument>,
+}
+
+/// A document that was not copied.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RefusedDocument {
+    /// Its id.
+    pub id: String,
+    /// The reason that the receiving side gave.
+    pub reason: String,
+}
+
+/// Answer to `GET /v1/sync/jobs`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct JobList {
+    /// The time of the cluster, microseconds since the Unix epoch.
+    pub now: u64,
+    /// The jobs, by name.
+    pub items: Vec<Job>,
+}
+
+impl JobProgress {
+    /// Seconds at `now` since both directions last had all changes.
+    #[must_use]
+    pub fn lag_s(&self, now: u64) -> u64 {
+        let since = self.push.behind_since.into_iter().chain(self.pull.behind_since).min();
+        since.map_or(0, |since| now.saturating_sub(since) / 1_000_000)
+    }
+}

@@ -1,0 +1,63 @@
+//! Jobs, which link a database with another server. Apply stores their texts without reading them.
+//!
+//! ```text
+//! job     database | revision, pass, node id: u64 each | is paused u8 | definition | report, to the end
+//! secret  key: 0x41 | name of the job; value: the header `Authorization`
+//! ```
+//!
+//! Secrets have a kind of their own, which the digest and backups leave out.
+
+use bytes::Bytes;
+
+use super::Row;
+use crate::command::DecodeError;
+use crate::command::wire::{FieldReader, put_field, put_numbers};
+use crate::keyspace::KeyKind;
+use crate::topic::TopicName;
+
+/// A job.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Job {
+    /// The database on this side.
+    pub database: TopicName,
+    /// The revision that last set or started it.
+    pub revision: u64,
+    /// The revision at which it last had to start from the beginning.
+    pub pass: u64,
+    /// The node that runs it; 0 until the leader has chosen one.
+    pub node_id: u64,
+    /// Whether it is paused.
+    pub is_paused: bool,
+    /// Its settings, as JSON.
+    pub definition: Bytes,
+    /// Its progress as its node last reported it, as JSON; empty at the start of a pass.
+    pub report: Bytes,
+}
+
+/// Key of the secret of the job `name`.
+#[must_use]
+pub fn secret_key(name: &str) -> Bytes {
+    [&[KeyKind::Secret as u8], name.as_bytes()].concat().into()
+}
+
+impl Row for Job {
+    fn encode(&self, out: &mut Vec<u8>) {
+        put_field(out, self.database.as_bytes());
+        put_numbers(out, &[self.revision, self.pass, self.node_id]);
+        out.push(self.is_paused.into());
+        put_field(out, &self.definition);
+        out.extend_from_slice(&self.report);
+    }
+
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        Ok(Self {
+            database: reader.topic()?,
+            revision: reader.u64()?,
+            pass: reader.u64()?,
+            node_id: reader.u64()?,
+            is_paused: reader.flag()?,
+            definition: reader.field()?,
+            report: reader.rest(),
+        })
+    }
+}

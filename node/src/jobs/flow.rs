@@ -1,0 +1,206 @@
+//! One direction of a job: reads the feed of the source in batches, copies each, and saves checkpoints beside that.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use banyan_api::job::{JobDirection, PENDING_MAX, RefusedDocument};
+use banyan_core::planted::{Bug, planted};
+use banyan_core::topic::TopicFilter;
+use banyan_couch::id;
+use serde::Deserialize;
+use serde_json::Value;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use super::checkpoint::{self, Checkpoints};
+use super::copy::{Copied, copy};
+use super::runner::Runner;
+use super::side::Side;
+use super::{Result, encode, excerpt};
+
+/// Documents of the first and of the largest batch. A batch grows while it takes less than [`BATCH_TIME`], and otherwise shrinks.
+const BATCH_DOCUMENTS: (usize, usize) = (16, 1024);
+const BATCH_TIME: Duration = Duration::from_secs(2);
+/// Revisions at which a batch is copied in parts.
+const COPIED_AT_ONCE: usize = 2048;
+/// Shortest time between checkpoints.
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(3);
+/// Interval at which an idle job checks that its target still has the checkpoint.
+const VERIFY_INTERVAL: Duration = Duration::from_secs(20);
+/// Shortest time between requests for changes that have brought none.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Refused documents that stay listed.
+const REFUSED_MAX: usize = 100;
+
+/// One direction of a job.
+pub(super) struct Flow<'a> {
+    pub(super) runner: &'a Runner,
+    pub(super) direction: JobDirection,
+    pub(super) source: &'a Side,
+}
+
+/// A response of `_changes`.
+#[derive(Deserialize)]
+struct Page {
+    results: Vec<Changed>,
+    /// A text or a number.
+    last_seq: Value,
+    pending: Option<u64>,
+}
+
+#[derive(Deserialize)]
+struct Changed {
+    id: String,
+    changes: Vec<ChangedLeaf>,
+}
+
+#[derive(Deserialize)]
+struct ChangedLeaf {
+    rev: String,
+}
+
+impl Flow<'_> {
+    /// Returns when a job that is not continuous has caught up.
+    pub(super) async fn run(&self, target: &Side) -> Result<()> {
+        if !self.runner.has(self.direction) {
+            return Ok(());
+        }
+        let random = self.runner.service().random();
+        let mut checkpoints = Checkpoints::load(self.source, target, &self.checkpoint_id(), random).await?;
+        let (copied, mut saved) = watch::channel(checkpoints.seq().to_owned());
+        let save = async {
+            while !matches!(timeout(VERIFY_INTERVAL, saved.changed()).await, Ok(Err(_))) {
+                let seq = saved.borrow_and_update().clone();
+                // Refusals first, since no later attempt meets their documents again.
+                self.runner.report().await?;
+                checkpoints.save(seq).await?;
+                // Ends early with the feed.
+                let _ = timeout(CHECKPOINT_INTERVAL, saved.clone().wait_for(|_| false)).await;
+            }
+            Ok(())
+        };
+        tokio::try_join!(self.follow(target, copied), save).map(drop)
+    }
+
+    /// Counts the changes after the checkpoint of the source, without the target.
+    pub(super) async fn count_pending(&self) -> Option<u64> {
+        let since = checkpoint::seq_at(self.source, &self.checkpoint_id()).await.ok()?;
+        self.changes(&since, 0, false).await.ok()?.pending
+    }
+
+    async fn follow(&self, target: &Side, copied: watch::Sender<String>) -> Result<()> {
+        let (mut limit, mut has_caught_up) = (BATCH_DOCUMENTS.0, false);
+        while !has_caught_up || self.runner.settings.continuous {
+            let (since, asked_at) = (copied.borrow().clone(), Instant::now());
+            let Page {
+                results,
+                last_seq,
+                pending,
+            } = self.changes(&since, limit, has_caught_up).await?;
+            let seq = last_seq.as_str().map_or_else(|| last_seq.to_string(), str::to_owned);
+            let (count, begun) = (results.len(), Instant::now());
+            if planted(Bug::P45) {
+                copied.send_replace(seq.clone());
+            }
+            if count > 0 {
+                self.runner.set_pending(
+                    self.direction,
+                    pending.map(|pending| {
+                        if pending == PENDING_MAX as u64 {
+                            pending
+                        } else {
+                            pending.saturating_add(count as u64)
+                        }
+                    }),
+                );
+            }
+            for offered in self.offers(results) {
+                self.record(&offered, copy(self.source, target, &offered).await?);
+            }
+            let has_advanced = copied.send_if_modified(|former| std::mem::replace(former, seq) != *former);
+            if !has_advanced && (has_caught_up || count > 0) {
+                sleep_until(asked_at + POLL_INTERVAL).await;
+            }
+            has_caught_up = count < limit || pending == Some(0);
+            self.runner
+                .set_pending(self.direction, if has_caught_up { Some(0) } else { pending });
+            self.runner.has_worked(self.direction);
+            limit = match begun.elapsed() < BATCH_TIME {
+                true => limit.max(count * 2).min(BATCH_DOCUMENTS.1),
+                false => limit.div_ceil(2),
+            };
+        }
+        Ok(())
+    }
+
+    async fn changes(&self, since: &str, limit: usize, waits: bool) -> Result<Page> {
+        let since = if since.is_empty() {
+            "0".to_owned()
+        } else {
+            encode(since)
+        };
+        let mut rest = format!("/_changes?style=all_docs&since={since}&limit={limit}&heartbeat=10000");
+        if waits {
+            rest += "&feed=longpoll";
+        }
+        if let Some(filter) = self.runner.settings.filter.as_ref().filter(|_| self.source.is_banyan) {
+            rest += &format!("&filter=banyan/topic&topic={}", encode(filter));
+        }
+        self.source.get(&rest).await
+    }
+
+    /// The leaves of the documents that match the filter, by id, in parts.
+    fn offers(&self, results: Vec<Changed>) -> Vec<BTreeMap<String, Vec<String>>> {
+        let database = &self.runner.job.database;
+        let filter = self
+            .runner
+            .settings
+            .filter
+            .as_ref()
+            .map(|filter| TopicFilter::parse(&format!("{database}/{filter}")));
+        let matches = |changed: &Changed| match &filter {
+            Some(Ok(filter)) => id::topic_of(database, &changed.id).is_ok_and(|topic| filter.matches(&topic)),
+            other => other.is_none(),
+        };
+        let (mut parts, mut count) = (BTreeMap::<_, BTreeMap<_, _>>::new(), 0);
+        for Changed { id, changes } in results.into_iter().filter(matches) {
+            count += changes.len();
+            let revs = changes.into_iter().map(|leaf| leaf.rev).collect();
+            parts.entry(count / COPIED_AT_ONCE).or_default().insert(id, revs);
+        }
+        parts.into_values().collect()
+    }
+
+    fn record(&self, offered: &BTreeMap<String, Vec<String>>, copied: Copied) {
+        self.runner.note_change();
+        if let Some((id, reason)) = copied.refused.first_key_value() {
+            let (job, count) = (&self.runner.name, copied.refused.len());
+            tracing::warn!(job, count, first = excerpt(id), reason, "sync job: documents refused");
+        }
+        self.runner.update(self.direction, |flow| {
+            flow.revisions += copied.revisions;
+            flow.bytes += copied.bytes;
+            if !flow.refused.is_empty() {
+                let tried: Vec<_> = offered.keys().map(|id| excerpt(id)).collect();
+                flow.refused.retain(|refused| !tried.contains(&refused.id));
+            }
+            let refused = copied.refused.into_iter();
+            flow.refused.extend(refused.map(|(id, reason)| RefusedDocument {
+                id: excerpt(&id),
+                reason,
+            }));
+            flow.refused.drain(..flow.refused.len().saturating_sub(REFUSED_MAX));
+        });
+    }
+
+    fn checkpoint_id(&self) -> String {
+        let way = if self.direction == JobDirection::Push {
+            "push"
+        } else {
+            "pull"
+        };
+        let hash =
+            xxhash_rust::xxh3::xxh3_64_with_seed(self.runner.name.as_bytes(), self.runner.service().cluster_id());
+        format!("banyan-{hash:016x}-{}-{way}", self.runner.job.pass)
+    }
+}

@@ -1,0 +1,191 @@
+//! Requests to the database on one side of a job.
+
+use std::io::Write;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::http::Method;
+use axum::http::header::{ACCEPT, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE};
+use axum::response::Response;
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::remote::Remote;
+use super::{JobError, JobParts, RemoteUrl, Result, encode, excerpt};
+use crate::request::spool::Spool;
+
+/// Longest silence of a side. Feeds send heartbeats more often.
+const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// The slowest link for which a request gets time, bytes per second.
+const RATE_MIN: u64 = 8 * 1024;
+/// Largest response that is parsed in memory, bytes.
+const PARSED_BYTES_MAX: u64 = 64 * 1024 * 1024;
+/// Shorter requests are not compressed.
+const COMPRESSED_BYTES_MIN: u64 = 512;
+
+/// A database that a job reads or writes.
+pub(super) struct Side {
+    parts: Arc<JobParts>,
+    server: Server,
+    path: String,
+    /// Names it in errors.
+    pub(super) label: String,
+    /// Whether it has Banyan's additions to the protocol.
+    pub(super) is_banyan: bool,
+}
+
+enum Server {
+    /// This node, for the user with this name.
+    Own(String),
+    Other(Remote),
+}
+
+/// The members of a database's description that a job uses.
+#[derive(Deserialize)]
+struct Info {
+    db_name: String,
+    /// Only in Banyan: the created database that contains this subtree.
+    banyan_database: Option<String>,
+    digest: Option<String>,
+}
+
+/// CouchDB's errors, and problems of other paths.
+#[derive(Deserialize)]
+struct Refusal {
+    #[serde(alias = "detail")]
+    reason: String,
+}
+
+impl Side {
+    pub(super) fn own(parts: &Arc<JobParts>, job: &str, database: &str) -> Self {
+        Self {
+            parts: Arc::clone(parts),
+            // Names of users contain no colon.
+            server: Server::Own(format!("sync:{job}")),
+            path: format!("/couch/{}", encode(database)),
+            label: "this cluster".to_owned(),
+            is_banyan: true,
+        }
+    }
+
+    /// Connects to the database at `url`.
+    pub(super) async fn other(parts: &Arc<JobParts>, url: RemoteUrl, secret: Option<&[u8]>) -> Result<Self> {
+        let mut side = Self {
+            parts: Arc::clone(parts),
+            path: url.path.clone(),
+            label: url.authority.clone(),
+            server: Server::Other(Remote::new(parts, url, secret)?),
+            is_banyan: false,
+        };
+        let info: Info = side.get("?revise=false").await?;
+        side.is_banyan = info.banyan_database.is_some();
+        match info.banyan_database.filter(|database| *database != info.db_name) {
+            Some(database) => Err(side.error(format!(
+                "the URL names a part of the database {database}; link that, with a filter"
+            ))),
+            None => Ok(side),
+        }
+    }
+
+    pub(super) async fn digest(&self) -> Option<String> {
+        self.get::<Info>("?digest=true").await.ok()?.digest
+    }
+
+    /// `rest` follows the path of the database.
+    pub(super) async fn get<T: DeserializeOwned>(&self, rest: &str) -> Result<T> {
+        self.parse(&self.send(Method::GET, rest, self.spool()).await?)
+    }
+
+    pub(super) async fn send_json(&self, method: Method, rest: &str, body: &(impl Serialize + Sync)) -> Result<Spool> {
+        let mut spool = self.spool();
+        spool.append(&serde_json::to_vec(body).map_err(JobError::new)?)?;
+        self.send(method, rest, spool).await
+    }
+
+    /// Returns the body of a successful response.
+    pub(super) async fn send(&self, method: Method, rest: &str, body: Spool) -> Result<Spool> {
+        let exchanged = Box::pin(self.exchange(method, rest, body)).await;
+        exchanged.map_err(|JobError { status, text }| JobError {
+            status,
+            ..self.error(text)
+        })
+    }
+
+    pub(super) fn parse<T: DeserializeOwned>(&self, body: &Spool) -> Result<T> {
+        if body.all().end > PARSED_BYTES_MAX {
+            return Err(self.error(format!("the response has more than {PARSED_BYTES_MAX} bytes")));
+        }
+        let parsed = serde_json::from_slice(&body.read(body.all())?);
+        parsed.map_err(|error| self.error(format!("the response is not that of a CouchDB database: {error}")))
+    }
+
+    pub(super) fn error(&self, text: impl std::fmt::Display) -> JobError {
+        JobError::new(format!("{}: {text}", self.label))
+    }
+
+    pub(super) fn spool(&self) -> Spool {
+        Spool::new(Ok(self.parts.service.data_dir().to_owned()))
+    }
+
+    async fn exchange(&self, method: Method, rest: &str, body: Spool) -> Result<Spool> {
+        let is_remote = matches!(self.server, Server::Other(_));
+        let compresses = is_remote && self.is_banyan && body.all().end >= COMPRESSED_BYTES_MIN;
+        let body = Arc::new(if compresses { compressed(body).await? } else { body });
+        let make = || {
+            let mut request = Request::builder().method(&method).uri(format!("{}{rest}", self.path));
+            request = request.header(ACCEPT, "application/json");
+            if method == Method::GET {
+                return request.body(Body::empty()).map_err(JobError::new);
+            }
+            request = request
+                .header(CONTENT_TYPE, "application/json")
+                .header(CONTENT_LENGTH, body.all().end);
+            request = if compresses {
+                request.header(CONTENT_ENCODING, "gzip")
+            } else {
+                request
+            };
+            request.body(Arc::clone(&body).into_body()).map_err(JobError::new)
+        };
+        let remote = match &self.server {
+            Server::Own(user) => return self.receive((self.parts.couch)(user, make()?).await).await,
+            Server::Other(remote) => remote,
+        };
+        let patience = SILENCE_MAX + Duration::from_secs(body.all().end / RATE_MIN);
+        let answered = tokio::time::timeout(patience, remote.send(make)).await;
+        let (response, connection) = answered.map_err(|_| JobError::new("no response in time"))??;
+        self.receive(response).await.inspect(|_| remote.release(connection))
+    }
+
+    async fn receive(&self, response: Response) -> Result<Spool> {
+        let (head, body) = response.into_parts();
+        let encoding = head.headers.get(CONTENT_ENCODING).and_then(|value| value.to_str().ok());
+        let body = self.spool().receive(body, encoding, SILENCE_MAX).await?;
+        if head.status.is_success() {
+            return Ok(body);
+        }
+        let status = head.status.as_u16();
+        let refusal = self
+            .parse(&body)
+            .map(|Refusal { reason }| format!("{status} {}", excerpt(&reason)));
+        Err(JobError {
+            status: Some(status),
+            text: refusal.unwrap_or_else(|_| head.status.to_string()),
+        })
+    }
+}
+
+async fn compressed(plain: Spool) -> Result<Spool> {
+    let (mut encoder, mut compressed) = (GzEncoder::new(Vec::new(), Compression::fast()), plain.sibling());
+    for range in Spool::chunks(plain.all()) {
+        encoder.write_all(&plain.read(range)?)?;
+        compressed.append(&std::mem::take(encoder.get_mut()))?;
+        tokio::task::yield_now().await;
+    }
+    compressed.append(&encoder.finish()?)?;
+    Ok(compressed)
+}
