@@ -1,6 +1,7 @@
 """Three nodes on loopback, for the scripts in this folder."""
 
 import json
+import statistics
 import subprocess
 import sys
 import time
@@ -57,3 +58,7 @@ def memory() -> str:
     with urllib.request.urlopen(f"{URL}/v1/cluster") as response:
         members = json.load(response)["members"]
     return "memory " + ", ".join(str((member["memory_bytes"] or 0) >> 20) for member in members) + " MiB"
+
+
+def spread(values: list[float]) -> str:
+    return f"{statistics.median(values):.2f} ({min(values):.2f} to {max(values):.2f})"

@@ -20,7 +20,7 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
-from cluster import HTTP, memory, nodes, playground, write
+from cluster import HTTP, memory, nodes, playground, spread, write
 
 OFFSET = 10
 PARTS = ("faults", "few", "builds", "queries", "many")
@@ -114,10 +114,6 @@ def defined(views: Mapping[str, Mapping[str, Any]]) -> Iterator[None]:
     yield
     for name in views:
         call("DELETE", f"/{name}")
-
-
-def spread(values: list[float]) -> str:
-    return f"{statistics.median(values):.2f} ({min(values):.2f} to {max(values):.2f})"
 
 
 def latency_ms(path: str, seconds: float) -> tuple[float, float]:

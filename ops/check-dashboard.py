@@ -120,6 +120,9 @@ def main():
                   "--mqtt", MQTT, "--http", HTTP, "--peer", PEER)
             for node in NODES:
                 wait_for(node, f"http://{node}/health/ready")
+            fetch(f"http://{NODES[0]}/couch/home", method="PUT")
+            job = {"database": "home", "remote": f"http://{NODES[1]}/couch/home"}
+            fetch(f"http://{NODES[0]}/v1/sync/jobs/link", json.dumps(job).encode(), "PUT")
             (directory / "rules.yml").write_text((OPS / "prometheus/rules.yml").read_text())
             config = (OPS / "prometheus/prometheus.yml").read_text()
             config = config.replace("15s", "1s").replace(

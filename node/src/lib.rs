@@ -27,10 +27,12 @@
 //! | [`views`] | the indexes of views, their queries and feeds |
 //! | [`service`] | the API that MQTT and HTTP use |
 //! | `request` | JSON requests and answers that both transports use |
+//! | `spool` | HTTP bodies of any size |
+//! | [`jobs`] | replication with other clusters and CouchDB |
 //! | [`backup`] | the state at one revision as a file |
 //! | [`offline`] | creates data directories from backups and from existing ones |
 //! | [`mqtt`], [`http`] | listeners, tasks, routes |
-//! | [`status`] | the topics below `$SYS/broker` |
+//! | [`status`] | the topics below `$SYS` |
 //! | [`server`] | wiring, ordered start and stop |
 //! | [`playground`] | a cluster of child processes on this machine |
 
@@ -64,6 +66,7 @@ pub mod service;
 pub mod session;
 pub mod settings;
 pub mod simulation;
+mod spool;
 pub mod status;
 pub mod storage;
 pub mod trace;

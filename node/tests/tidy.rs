@@ -173,6 +173,11 @@ const RULES: &[Rule] = &[
         why: "both transports use it, and it uses only the service",
     },
     Rule {
+        folder: "node/src/jobs",
+        forbidden: &["crate::http", "crate::consensus", "crate::origin", "crate::server"],
+        why: "jobs are clients of the CouchDB protocol, also of this node",
+    },
+    Rule {
         folder: "node/src/status",
         forbidden: &[
             "crate::broker",

@@ -183,3 +183,23 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} restarts again and again"
           description: Its log says why it ends; exit code 3 is storage.
+
+      - alert: BanyanSyncBehind
+        expr: >-
+          min without (instance) (banyan_sync_lag_seconds{job="banyan"}) > 300
+          or min without (instance) (banyan_sync_waiting{job="banyan"}) == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The link {{ $labels.link }} is down or behind"
+          description: Both sides keep working. `banyanctl sync status` shows the error and what waits.
+
+      - alert: BanyanSyncDiffers
+        expr: >-
+          max without (instance, direction) (banyan_sync_refused{job="banyan"}) > 0
+          or max without (instance) (banyan_sync_equal{job="banyan"}) == 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The sides of the link {{ $labels.link }} differ"
+          description: "`banyanctl sync job show` lists refused documents. A link with one direction also differs if its target is written."

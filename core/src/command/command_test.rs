@@ -203,11 +203,80 @@ fn operations() -> Vec<Operation> {
             })
         }),
     );
+    operations.extend(sync_changes().map(|change| {
+        ChangeSync {
+            topic: put().topic,
+            change,
+        }
+        .into()
+    }));
     operations.extend(security_changes().map(|change| {
         let condition = Condition::Revision(7);
         Operation::Security(Box::new(ChangeSecurity { condition, change }))
     }));
     operations
+}
+
+fn sync_changes() -> impl Iterator<Item = SyncChange> {
+    let revision = Revision {
+        rev: "2-b".parse().unwrap(),
+        ancestors: vec!["a".repeat(32).parse().unwrap()],
+        is_live: false,
+        content: Default::default(),
+    };
+    let (keep, result) = (revision.rev.clone(), Some(revision.clone()));
+    let writes = [
+        DocumentWrite::Resolve { keep, result },
+        DocumentWrite::Edit(revision.clone()),
+        DocumentWrite::Merge(vec![revision]),
+    ];
+    let jobs = [
+        JobChange::Put {
+            definition: "{}".into(),
+            secret: Some("x".into()),
+            is_paused: true,
+            starts_over: false,
+        },
+        JobChange::Delete,
+        JobChange::Assign(1),
+        JobChange::Report(1, "{}".into()),
+    ];
+    let others = [
+        SyncChange::PutDatabase {
+            condition: Condition::Absent,
+            settings: Default::default(),
+        },
+        SyncChange::DropDatabase {
+            instance: 1,
+            deletes_topics: true,
+        },
+        SyncChange::Revise {
+            topics: vec![put().topic],
+            through: Some(1),
+        },
+        SyncChange::PutPiece {
+            blob: [1; 32],
+            index: 2,
+            bytes: "x".into(),
+        },
+        SyncChange::PutLocal {
+            name: crate::keyspace::sync::LocalName::new("user".into(), "id".into()).unwrap(),
+            version: 1,
+            members: None,
+        },
+    ];
+    let writes = writes.map(|write| SyncChange::Write {
+        publisher: "page".into(),
+        write,
+    });
+    let jobs = jobs.map(|change| {
+        SyncChange::Job(ChangeJob {
+            name: "link".into(),
+            revision: 1,
+            change,
+        })
+    });
+    others.into_iter().chain(writes).chain(jobs)
 }
 
 fn security_changes() -> [SecurityChange; 11] {

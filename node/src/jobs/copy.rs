@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::side::Side;
 use super::{Result, excerpt};
 use crate::blocking;
-use crate::request::spool::Spool;
+use crate::spool::Spool;
 
 /// A request with more is split, unless it has one document.
 const REQUEST_BYTES_MAX: u64 = 4 * 1024 * 1024;

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::remote::Remote;
 use super::{JobError, JobParts, RemoteUrl, Result, encode, excerpt};
-use crate::request::spool::Spool;
+use crate::spool::Spool;
 
 /// Longest silence of a side. Feeds send heartbeats more often.
 const SILENCE_MAX: Duration = Duration::from_secs(30);

@@ -6,7 +6,6 @@
 //! | `message` | a value or event as an operation |
 //! | `record` | a record as JSON |
 //! | `transaction` | from the text of a transaction to its answer |
-//! | `spool` | bodies of any size |
 //! | `key` | idempotency keys |
 //!
 //! No client input may cause a panic: the lints deny unwrapping and indexing here.
@@ -19,7 +18,6 @@ pub(crate) mod failure;
 pub(crate) mod key;
 pub(crate) mod message;
 pub(crate) mod record;
-pub(crate) mod spool;
 pub(crate) mod transaction;
 
 use std::sync::Arc;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use banyan_core::mqtt::packet::QoS;
 use banyan_testing::client::{Client, ConnectOptions, message};
 use banyan_testing::wait;
+use serde_json::json;
 
 use crate::support::Node;
 
@@ -276,6 +277,9 @@ fn named(text: &str) -> BTreeSet<String> {
 #[test]
 fn dashboard_and_alert_rules_use_existing_metrics() {
     let nodes: [Node; 3] = Node::cluster();
+    nodes[0].create("home", &json!({}));
+    nodes[0].link(&nodes[1], json!({}));
+    nodes[0].job_with("/in_sync", true);
     nodes[0].put("a/b", "1");
     let scrapes = calm(&nodes);
     let names: BTreeSet<_> = scrapes.iter().flat_map(Scrape::names).collect();

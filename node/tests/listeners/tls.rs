@@ -14,6 +14,7 @@ use banyan_node::net::{BoxStream, Listener, Peer};
 use banyan_node::server::Server;
 use banyan_node::settings::{Address, Entry, InitialMember, Settings, TlsSettings};
 use banyan_testing::client::{Client, ClientError, ConnectOptions, SubscribeOptions, message};
+use banyan_testing::cluster::READY_TIMEOUT;
 use banyan_testing::wait;
 use futures_util::future::BoxFuture;
 use rustls::version::{TLS12, TLS13};
@@ -386,4 +387,24 @@ fn unusable_tls_files_prevent_start_and_are_named() {
         ..files.clone()
     };
     assert!(refused(swapped).contains("key.pem contains no valid certificate"));
+}
+
+#[test]
+fn job_trusts_only_the_authorities_in_its_file() {
+    let other = Secure::start();
+    let trust = |authority: &Authority| authority.write(other.dir.path(), "sites.pem");
+    let ca = trust(&Authority::new("strangers"));
+    let node = Node::start_with(|settings| settings.sync_ca = Some(ca.display().to_string()));
+    assert_eq!([&node, &other.node].map(|side| side.put("/couch/home", "").0), [201; 2]);
+    let remote = format!("https://localhost:{}/couch/home", other.https().port());
+    node.put(
+        "/v1/sync/jobs/link",
+        &format!(r#"{{"database":"home","remote":"{remote}"}}"#),
+    );
+    for expected in ["invalid peer certificate", r#""in_sync":true"#] {
+        wait::until(expected, READY_TIMEOUT, || {
+            node.get("/v1/sync/jobs/link").1.contains(expected).then_some(())
+        });
+        trust(&other.authority);
+    }
 }

@@ -23,7 +23,7 @@ use super::output::JSON;
 use super::revision::DocumentWriter;
 use super::scope::Scope;
 use crate::blocking;
-use crate::request::spool::Spool;
+use crate::spool::Spool;
 
 /// A chunk takes no further document once it has this many bytes, and no further revision of its last one at twice as many.
 const CHUNK_BYTES_TARGET: usize = 1024 * 1024;

@@ -13,7 +13,7 @@ use super::error::{CouchError, Result};
 use super::scope::Scope;
 use crate::http::problem::Failure;
 use crate::http::query::{NOT_DECODABLE, Query, percent_decode};
-use crate::request::spool::Spool;
+use crate::spool::Spool;
 
 /// A request without its path.
 pub(super) struct Call {

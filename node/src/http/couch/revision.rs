@@ -16,7 +16,7 @@ use md5::{Digest, Md5};
 use super::error::{CouchError, Result};
 use super::scope::Scope;
 use crate::request::message::refuse_too_large;
-use crate::request::spool::Spool;
+use crate::spool::Spool;
 
 /// JSON needs up to this many bytes for one byte of a payload.
 const ESCAPE_BYTES_MAX: usize = 6;

@@ -1,7 +1,6 @@
 //! Jobs between clusters.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use banyan_node::components::{Clock, Components, SystemClock};
 use banyan_node::settings::Remotes;
@@ -15,7 +14,7 @@ const JOB: &str = "/v1/sync/jobs/link";
 
 impl Endpoint {
     /// Sets the job that links `home` with that of `other`, unless `settings` name another remote.
-    fn link(&self, other: &Self, mut settings: Value) -> Answer {
+    pub(crate) fn link(&self, other: &Self, mut settings: Value) -> Answer {
         let members = settings.as_object_mut().unwrap();
         members.entry("database").or_insert("home".into());
         members
@@ -26,7 +25,7 @@ impl Endpoint {
 
     /// Waits until the member of the job at `pointer` has `value`.
     #[track_caller]
-    fn job_with(&self, pointer: &str, value: impl Into<Value>) -> Value {
+    pub(crate) fn job_with(&self, pointer: &str, value: impl Into<Value>) -> Value {
         let value = value.into();
         let look = || Some(self.get(JOB).json()).filter(|job| job.pointer(pointer) == Some(&value));
         wait::until(&format!("{pointer}: {value}"), PATIENCE, look)
@@ -165,22 +164,21 @@ fn mistakes_are_explained() {
     }
 }
 
-/// A clock that is behind by so many microseconds.
-struct Late(AtomicU64);
+/// A clock that is behind by 12 s.
+struct Late;
 
 impl Clock for Late {
     fn now_us(&self) -> u64 {
-        SystemClock.now_us() - self.0.load(Ordering::Relaxed)
+        SystemClock.now_us() - 12_000_000
     }
 }
 
 #[test]
 fn value_from_the_future_waits_for_the_clock() {
-    let clock = Arc::new(Late(3_600_000_000.into()));
     let [b] = in_process::Node::cluster_on(
         |_| {},
         |_| Components {
-            clock: clock.clone(),
+            clock: Arc::new(Late),
             ..components()
         },
     )
@@ -190,7 +188,6 @@ fn value_from_the_future_waits_for_the_clock() {
     a.put("home/lamp", "1");
     a.link(&b, json!({})).ok();
     assert!(text(&a.job_with("/state", "waiting")["error"]).contains("ahead of this clock"));
-    clock.0.store(0, Ordering::Relaxed);
     assert_eq!(a.job_with("/in_sync", true)["state"], "running");
 }
 

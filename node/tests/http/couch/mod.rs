@@ -36,7 +36,7 @@ impl Endpoint {
     }
 
     /// Creates or sets a database. A new cluster raises its feature level first.
-    fn create(&self, name: &str, settings: &Value) -> Value {
+    pub(crate) fn create(&self, name: &str, settings: &Value) -> Value {
         let put = || self.send_json("PUT", &format!("/v1/sync/databases/{name}"), settings);
         banyan_testing::wait::until("feature level", PATIENCE, || {
             Some(put()).filter(|answer| answer.status != 503)

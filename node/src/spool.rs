@@ -14,7 +14,7 @@ use banyan_couch::Scanner;
 use flate2::write::MultiGzDecoder;
 use futures_util::StreamExt;
 
-use super::failure::Failure;
+use crate::request::failure::Failure;
 
 type Result<T> = std::result::Result<T, Failure>;
 
