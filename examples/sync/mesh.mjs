@@ -58,6 +58,10 @@ async function values(node, query = 'filter=home/%23') {
   return { ...Object.fromEntries(items.map(({ topic, payload }) => [topic, payload])), ...(next ? await values(node, `cursor=${next}`) : {}) }
 }
 
+async function jobsInSync() {
+  for (const node of endpoints) await eventually(async () => assert.match(await node.ctl('sync job list'), / running .* yes\b/), HEALING_S)
+}
+
 await step('each pair is linked', async () => {
   for (const site of SITES.keys()) await show(site, 'sync create home')
   for (const site of SITES.keys()) {
@@ -67,6 +71,7 @@ await step('each pair is linked', async () => {
   }
   await publish(endpoints[0], 'home/lamps/0', { on: true })
   await equalDigests(endpoints)
+  await jobsInSync()
   for (const site of SITES.keys()) await show(site, 'sync job list')
 })
 
@@ -89,9 +94,7 @@ await step('the topics are equal, and none is lost', async () => {
   return `${Object.keys(first).length} topics`
 })
 
-await step('all jobs run and are in sync', async () => {
-  for (const node of endpoints) await eventually(async () => assert.match(await node.ctl('sync job list'), / running .* yes\b/), HEALING_S)
-})
+await step('all jobs run and are in sync', jobsInSync)
 await step('the links are silent for 30 s', () => silence(jobLinks, 30))
-for (const site of SITES.keys()) await show(site, 'sync list')
+for (const site of SITES.keys()) await show(site, 'sync status')
 process.exit()

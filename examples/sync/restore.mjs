@@ -12,14 +12,14 @@ import { LIVE, edit, equalContents, openLocal, openRemote, withPhoto } from './s
 const [[original], [partner]] = await Promise.all([startCluster('original', 1), startCluster('partner', 1)])
 const [clientLink, jobLink] = [await Link.open([original.ports.http]), await Link.open([partner.ports.http])]
 const local = openLocal('client')
+for (const node of [original, partner]) await node.ctl('sync create home')
+const firstSync = local.sync(clientLink.home, LIVE)
 const inSync = () => equalContents([local, openRemote(clientLink.home)])
 
 await step('backup of a cluster with a client and a job', async () => {
-  for (const node of [original, partner]) await node.ctl('sync create home')
   await original.ctl(`sync job add partner --database home --remote ${jobLink.home}`)
   await local.bulkDocs(range(20).map((n) => ({ _id: `before/${n}`, ...withPhoto(randomBytes(1000)) })))
   await publish(original, 'home/lamp', { on: false })
-  local.sync(clientLink.home, LIVE)
   await inSync()
   await original.ctl('snapshot save backup')
 })
@@ -37,9 +37,12 @@ await step('more changes, then the cluster is lost', async () => {
 jobLink.requests = []
 const [copy] = await startCluster('copy', 1, 'backup')
 
-await step('the running client returns these changes to the copy', async () => {
+await step('the next sync of the client returns these changes to the copy', async () => {
   await assert.rejects(copy.get('topics/home/after/0'), /404/)
   clientLink.targets = [copy.ports.http]
+  // PouchDB compares checkpoints only at the start and after an error. A push that was idle during the outage has had no error.
+  firstSync.cancel()
+  local.sync(clientLink.home, LIVE)
   await inSync()
   await equalDigests([copy, partner])
   assert.equal(await copy.get('topics/home/lamp'), '{"on":true}')

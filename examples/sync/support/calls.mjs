@@ -23,11 +23,11 @@ export const DOCUMENTS = [
   revision('_design/app', 'a', { language: 'javascript' }),
   revision('attic', 'cba', { watts: 40, tags: ['old', 'dim'], place: { floor: 2 } }),
   revision('bath', 'ba', { watts: 5 }),
+  revision('bath', 'eda', { _deleted: true }),
   revision('bath', 'ca', { watts: 9, tags: ['led'] }),
   revision('cellar', 'ba', { _deleted: true, why: 'sold' }),
   revision('door', 'a', { watts: 60, ...PHOTO }),
-  revision('empty', 'ba'),
-  revision('empty', 'dda', { _deleted: true }),
+  revision('empty', 'a'),
 ]
 
 /** @typedef {[name: string, call: (database: any) => Promise<unknown>]} Call */

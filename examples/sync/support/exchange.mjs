@@ -11,7 +11,7 @@ import { edit, equalContents, openRemote, withPhoto } from './pouch.mjs'
 /** @typedef {{home: string, kill: () => Promise<void>, start: () => Promise<void>}} Server */
 /** @typedef {{resume: () => Promise<unknown>, pause: () => Promise<unknown>}} Replication at first paused */
 
-const BACKLOG = 600
+const BACKLOG = 400
 
 /** @type {(node: Node, other: Server, replication: Replication) => Promise<void>} */
 export async function exchange(node, other, { resume, pause }) {

@@ -6,8 +6,8 @@ import { eventually } from './check.mjs'
 
 /** @import { Link } from './link.mjs' */
 
-// An idle job only follows the feed and compares digests.
-const IDLE = /^GET \/couch\/home\/?(\?|$)|\/_changes/
+// An idle job only follows the feed, reads its checkpoint and compares digests.
+const IDLE = /^GET \/couch\/home\/?(\?|$|_local\/)|\/_changes/
 
 /**
  * Returns a function that describes the traffic since this call.
@@ -24,7 +24,7 @@ export function meter(links) {
 }
 
 /**
- * Waits until the links have carried no revision and no checkpoint for `seconds`, and describes the traffic of that time.
+ * Waits until the links have carried no revision and no new checkpoint for `seconds`, and describes the traffic of that time.
  *
  * @type {(links: Link[], seconds: number) => Promise<string>}
  */
