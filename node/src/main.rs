@@ -184,7 +184,7 @@ fn run_node(matches: &ArgMatches) -> Result<(), Failure> {
         if matches.get_flag(STOP_WHEN_STDIN_CLOSES) {
             watch_stdin(shutdown.clone());
         }
-        server::run(settings, components, reload, shutdown)
+        Box::pin(server::run(settings, components, reload, shutdown))
             .await
             .map_err(|error| Failure::new(error.exit_code(), error))
     });

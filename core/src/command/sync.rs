@@ -30,6 +30,9 @@ const PUT_PIECE: u8 = 7;
 const PUT_LOCAL: u8 = 8;
 const JOB: u8 = 9;
 
+/// Size of PouchDB's checkpoints and those of jobs, at most.
+const CHECKPOINT_BYTES_MAX: usize = 2048;
+
 /// A change of a database, a subtree or a document.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChangeSync {
@@ -224,8 +227,8 @@ impl ChangeSync {
             SyncChange::PutDatabase { .. } | SyncChange::Job(_) | SyncChange::DropDatabase { .. } => false,
             SyncChange::Revise { .. } | SyncChange::PutPiece { .. } => true,
             SyncChange::Write { write, .. } => write.revisions().iter().any(|revision| revision.content.bytes() > 0),
-            // A client cannot read on without its checkpoints, and their number is limited.
-            SyncChange::PutLocal { .. } => false,
+            // A client cannot read on without its checkpoints, which are small and limited in number.
+            SyncChange::PutLocal { .. } => self.bytes() > CHECKPOINT_BYTES_MAX,
         }
     }
 

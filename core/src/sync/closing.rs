@@ -8,9 +8,10 @@
 //! Closings follow from the tree alone and have the same id everywhere. A tree without values behaves as in CouchDB.
 
 use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Content, Rev, RevTree};
-use crate::limits::{HISTORY_REVISIONS, LIVE_BRANCHES_MAX};
+use crate::limits::LIVE_BRANCHES_MAX;
 use crate::planted::{Bug, planted};
 
 impl RevTree {
@@ -32,14 +33,14 @@ impl RevTree {
 
     /// Closes the branches that rules 2 and 3 end.
     pub fn close_outdated(&mut self) {
-        let values: Vec<_> = self.values().collect();
+        let losers = LazyCell::new(|| self.losers());
         // Ids of values begin with their time.
-        let Some((newest, _)) = values.iter().max_by_key(|(rev, _)| (&rev.id, rev.generation)) else {
+        let Some((newest, _)) = self.values().max_by_key(|(rev, _)| (&rev.id, rev.generation)) else {
             return;
         };
         let is_outdated = |rev: &&Rev| match rev.value_time_us() {
-            Some(_) => rev != newest,
-            None => self.has_lost_to(rev, &values),
+            Some(_) => *rev != newest,
+            None => losers.contains(rev),
         };
         self.close(self.live().filter(is_outdated).cloned().collect());
     }
@@ -59,10 +60,10 @@ impl RevTree {
 
     /// The edits among `revs` that rule 3 has closed, here or on another cluster.
     pub fn lost_edits(&self, revs: impl IntoIterator<Item = Rev>) -> Vec<Rev> {
-        let values = LazyCell::new(|| self.values().collect::<Vec<_>>());
+        let losers = LazyCell::new(|| self.losers());
         let is_closed_edit = |rev: &Rev| rev.value_time_us().is_none() && self.contains(&rev.closing());
         revs.into_iter()
-            .filter(|rev| is_closed_edit(rev) && self.has_lost_to(rev, &values))
+            .filter(|rev| is_closed_edit(rev) && losers.contains(rev))
             .collect()
     }
 
@@ -77,11 +78,24 @@ impl RevTree {
         self.contains(&edit.closing().closing())
     }
 
-    fn has_lost_to(&self, edit: &Rev, values: &[(&Rev, u64)]) -> bool {
-        let seen_us = self.path(edit).take(HISTORY_REVISIONS).find_map(Rev::value_time_us);
-        let newest_us = values.iter().map(|(_, time_us)| *time_us).max();
-        let mut winners = values.iter().filter(|(value, _)| *value > edit);
-        winners.any(|&(_, time_us)| seen_us < Some(time_us) && Some(time_us) < newest_us)
+    /// The edits to which rule 3 applies, whether they are leaves or not. One pass in each direction, however many branches there are.
+    fn losers(&self) -> BTreeSet<&Rev> {
+        let mut seen_us = BTreeMap::new();
+        for rev in self.revs() {
+            let of_parent = || *seen_us.get(self.path(rev).nth(1)?)?;
+            seen_us.insert(rev, rev.value_time_us().or_else(of_parent));
+        }
+        let newest_us = self.values().map(|(_, time_us)| time_us).max();
+        // The latest of the values that rank above the current revision, except the newest of all.
+        let (mut above_us, mut losers) = (None, BTreeSet::new());
+        for (rev, seen_us) in seen_us.into_iter().rev() {
+            match rev.value_time_us() {
+                None => losers.extend((seen_us < above_us).then_some(rev)),
+                time_us if time_us < newest_us => above_us = above_us.max(time_us),
+                _ => {}
+            }
+        }
+        losers
     }
 
     fn close(&mut self, leaves: Vec<Rev>) {

@@ -22,8 +22,8 @@ use crate::planted::{Bug, planted};
 
 /// Longest id, bytes.
 const ID_BYTES_MAX: usize = 64;
-/// Highest generation that a client may bring. JavaScript counts exactly up to twice as far.
-const GENERATION_MAX: u64 = 1 << 52;
+/// Highest generation: JavaScript counts exactly up to it.
+const GENERATION_MAX: u64 = 1 << 53;
 /// The start of the year 2100. An id with a later time is not that of a value.
 const VALUE_TIME_END_US: u64 = 4_102_444_800_000_000;
 /// `{[]}` and `[]` in Erlang's external term format: no members and no attachments.
@@ -56,6 +56,9 @@ enum Spelling {
 pub struct InvalidRev;
 
 impl Rev {
+    /// Highest generation that a client may write. It leaves room for all values and closings that can follow.
+    pub const WRITTEN_GENERATION_MAX: u64 = GENERATION_MAX / 2;
+
     /// The revision with this generation and id.
     ///
     /// # Errors
@@ -131,8 +134,7 @@ impl Rev {
 
     pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let (generation, id) = (reader.u64()?, RevId::decode(reader)?);
-        // Values may have extended the highest revision that a client can bring.
-        let is_valid = (1..=2 * GENERATION_MAX).contains(&generation);
+        let is_valid = (1..=GENERATION_MAX).contains(&generation);
         is_valid.then_some(Self { generation, id }).ok_or(DecodeError::Rev)
     }
 }

@@ -43,7 +43,10 @@ fn value_id_carries_its_time_and_depends_on_its_parent() {
         ..Content::default()
     };
     let of = |parent: &str, time_us| Rev::of_value(Some(&rev(parent)), time_us, Some(&content));
-    assert_eq!(of("1-a", 0x0006_5000_0000_0001).to_string(), "2-GOLDEN");
+    assert_eq!(
+        of("1-a", 0x0006_5000_0000_0001).to_string(),
+        "2-0006500000000001295e3c1b443112d4"
+    );
     assert_eq!(of("1-a", 7).value_time_us(), Some(7));
     assert_ne!(of("1-a", 7), of("1-b", 7));
     assert_eq!(of("1-a", 4_200_000_000_000_000).value_time_us(), None, "after 2100");

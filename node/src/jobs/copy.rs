@@ -1,6 +1,6 @@
 //! Copies the revisions that the target lacks. Documents pass through as text, and on disk if they are large.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead};
 use std::ops::Range;
 
@@ -33,7 +33,7 @@ pub(super) struct Copied {
 
 #[derive(Deserialize)]
 struct Lacking {
-    missing: Vec<String>,
+    missing: BTreeSet<String>,
     #[serde(default)]
     possible_ancestors: Vec<String>,
 }
@@ -70,8 +70,12 @@ pub(super) async fn copy(source: &Side, target: &Side, offered: &BTreeMap<String
     }
     let mut lacking: BTreeMap<String, Lacking> =
         target.parse(&target.send_json(Method::POST, "/_revs_diff", offered).await?)?;
-    // The other side gets only what the filter of the job has selected.
-    lacking.retain(|id, _| offered.contains_key(id));
+    // The other side gets only what was offered.
+    lacking.retain(|id, one| {
+        let revs = offered.get(id).into_iter().flatten();
+        one.missing = revs.filter(|rev| one.missing.contains(*rev)).cloned().collect();
+        !one.missing.is_empty()
+    });
     while !lacking.is_empty() {
         let (body, documents) = fetch(source, &lacking).await?;
         store(target, &body, &documents, &mut copied).await?;
@@ -119,10 +123,7 @@ fn locate(scanner: &mut Scanner<impl BufRead>, wanted: &BTreeMap<String, Lacking
         }),
         _ => Ok(()),
     })?;
-    match wanted
-        .iter()
-        .find(|(id, one)| !one.missing.is_empty() && !documents.contains_key(*id))
-    {
+    match wanted.iter().find(|(id, _)| !documents.contains_key(*id)) {
         Some((id, _)) => Err(io::Error::other(format!("_bulk_get has no result for {id}"))),
         None => Ok(documents.into_iter().filter(|(_, places)| !places.is_empty()).collect()),
     }

@@ -18,9 +18,10 @@ use super::runner::Runner;
 use super::side::Side;
 use super::{Result, encode, excerpt};
 
-/// Documents of the first and of the largest batch. A batch grows while it takes less than [`BATCH_TIME`], and otherwise shrinks.
+/// Documents of the first and of the largest batch.
 const BATCH_DOCUMENTS: (usize, usize) = (16, 1024);
-const BATCH_TIME: Duration = Duration::from_secs(2);
+/// Batches shrink if they take longer and have more bytes, and otherwise grow: a smaller one saves no round trip.
+const BATCH_TARGET: (Duration, u64) = (Duration::from_secs(2), 256 * 1024);
 /// Revisions at which a batch is copied in parts.
 const COPIED_AT_ONCE: usize = 2048;
 /// Shortest time between checkpoints.
@@ -99,8 +100,9 @@ impl Flow<'_> {
             } = self.changes(&since, limit, has_caught_up).await?;
             let seq = last_seq.as_str().map_or_else(|| last_seq.to_string(), str::to_owned);
             let (count, begun) = (results.len(), Instant::now());
-            if planted(Bug::P45) {
+            if planted(Bug::P45) && count > 0 {
                 copied.send_replace(seq.clone());
+                sleep_until(begun + CHECKPOINT_INTERVAL).await;
             }
             if count > 0 {
                 self.runner.set_pending(
@@ -114,8 +116,12 @@ impl Flow<'_> {
                     }),
                 );
             }
-            for offered in self.offers(results) {
-                self.record(&offered, copy(self.source, target, &offered).await?);
+            let offers = self.offers(results);
+            let (has_few_leaves, mut bytes) = (offers.len() <= 2, 0);
+            for offered in offers {
+                let part = copy(self.source, target, &offered).await?;
+                bytes += part.bytes;
+                self.record(&offered, part);
             }
             let has_advanced = copied.send_if_modified(|former| std::mem::replace(former, seq) != *former);
             if !has_advanced && (has_caught_up || count > 0) {
@@ -125,7 +131,7 @@ impl Flow<'_> {
             self.runner
                 .set_pending(self.direction, if has_caught_up { Some(0) } else { pending });
             self.runner.has_worked(self.direction);
-            limit = match begun.elapsed() < BATCH_TIME {
+            limit = match (begun.elapsed() < BATCH_TARGET.0 || bytes < BATCH_TARGET.1) && has_few_leaves {
                 true => limit.max(count * 2).min(BATCH_DOCUMENTS.1),
                 false => limit.div_ceil(2),
             };

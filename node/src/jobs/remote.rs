@@ -82,8 +82,8 @@ impl Remote {
         headers.insert(HOST, self.url.authority.parse().map_err(JobError::new)?);
         headers.insert(ACCEPT_ENCODING, HeaderValue::from_static("gzip"));
         headers.extend(self.authorization.clone().map(|value| (AUTHORIZATION, value)));
-        connection.sender.ready().await.map_err(JobError::new)?;
-        let response = connection.sender.send_request(request).await.map_err(JobError::new)?;
+        connection.sender.ready().await?;
+        let response = connection.sender.send_request(request).await?;
         Ok((response.map(Body::new), connection))
     }
 
@@ -118,5 +118,12 @@ impl Remote {
             sender,
             _driver: AbortOnDropHandle::new(tokio::spawn(driver)),
         })
+    }
+}
+
+impl From<hyper::Error> for JobError {
+    fn from(error: hyper::Error) -> Self {
+        // hyper's own text leaves the cause out.
+        Self::new(std::error::Error::source(&error).unwrap_or(&error))
     }
 }

@@ -151,6 +151,11 @@ impl Runner {
             result = run_both() => result?,
             never = self.keep_comparing(own, other) => match never {},
         };
+        for flow in [&push, &pull] {
+            if self.has(flow.direction) {
+                flow.source.wait_for_pace().await?;
+            }
+        }
         // What has arrived may have closed branches, which the other side needs too.
         run_both().await?;
         self.compare(own, other).await;

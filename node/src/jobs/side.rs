@@ -16,14 +16,15 @@ use serde::{Deserialize, Serialize};
 
 use super::remote::Remote;
 use super::{JobError, JobParts, RemoteUrl, Result, encode, excerpt};
+use crate::request::failure::Failure;
 use crate::spool::Spool;
 
 /// Longest silence of a side. Feeds send heartbeats more often.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// The slowest link for which a request gets time, bytes per second.
 const RATE_MIN: u64 = 8 * 1024;
-/// Largest response that is parsed in memory, bytes.
-const PARSED_BYTES_MAX: u64 = 64 * 1024 * 1024;
+/// Time that a leader needs to revise the documents that are due.
+const PACE_SLACK: Duration = Duration::from_secs(2);
 /// Shorter requests are not compressed.
 const COMPRESSED_BYTES_MIN: u64 = 512;
 
@@ -50,6 +51,8 @@ struct Info {
     db_name: String,
     /// Only in Banyan: the created database that contains this subtree.
     banyan_database: Option<String>,
+    /// Only in Banyan: some values are not documents yet, and will be within so many seconds.
+    banyan_paced_s: Option<u32>,
     digest: Option<String>,
 }
 
@@ -92,7 +95,16 @@ impl Side {
     }
 
     pub(super) async fn digest(&self) -> Option<String> {
-        self.get::<Info>("?digest=true").await.ok()?.digest
+        let info: Info = self.get("?digest=true").await.ok()?;
+        info.digest.filter(|_| info.banyan_paced_s.is_none())
+    }
+
+    /// Waits until the values that the pace holds back now are offered.
+    pub(super) async fn wait_for_pace(&self) -> Result<()> {
+        if let Some(seconds) = self.get::<Info>("?revise=false").await?.banyan_paced_s {
+            tokio::time::sleep(Duration::from_secs(seconds.into()) + PACE_SLACK).await;
+        }
+        Ok(())
     }
 
     /// `rest` follows the path of the database.
@@ -116,9 +128,6 @@ impl Side {
     }
 
     pub(super) fn parse<T: DeserializeOwned>(&self, body: &Spool) -> Result<T> {
-        if body.all().end > PARSED_BYTES_MAX {
-            return Err(self.error(format!("the response has more than {PARSED_BYTES_MAX} bytes")));
-        }
         let parsed = serde_json::from_slice(&body.read(body.all())?);
         parsed.map_err(|error| self.error(format!("the response is not that of a CouchDB database: {error}")))
     }
@@ -152,19 +161,26 @@ impl Side {
             request.body(Arc::clone(&body).into_body()).map_err(JobError::new)
         };
         let remote = match &self.server {
-            Server::Own(user) => return self.receive((self.parts.couch)(user, make()?).await).await,
+            Server::Own(user) => return self.receive(rest, (self.parts.couch)(user, make()?).await).await,
             Server::Other(remote) => remote,
         };
         let patience = SILENCE_MAX + Duration::from_secs(body.all().end / RATE_MIN);
         let answered = tokio::time::timeout(patience, remote.send(make)).await;
         let (response, connection) = answered.map_err(|_| JobError::new("no response in time"))??;
-        self.receive(response).await.inspect(|_| remote.release(connection))
+        self.receive(rest, response)
+            .await
+            .inspect(|_| remote.release(connection))
     }
 
-    async fn receive(&self, response: Response) -> Result<Spool> {
+    async fn receive(&self, rest: &str, response: Response) -> Result<Spool> {
         let (head, body) = response.into_parts();
         let encoding = head.headers.get(CONTENT_ENCODING).and_then(|value| value.to_str().ok());
-        let body = self.spool().receive(body, encoding, SILENCE_MAX).await?;
+        // All responses but those with documents are parsed in memory.
+        let spool = match head.status.is_success() && rest.starts_with("/_bulk_get") {
+            true => self.spool(),
+            false => Spool::new(Err(Failure::body("the response is too large"))),
+        };
+        let body = spool.receive(body, encoding, SILENCE_MAX).await?;
         if head.status.is_success() {
             return Ok(body);
         }

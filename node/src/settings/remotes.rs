@@ -27,7 +27,7 @@ impl Remotes {
             match entry.parse() {
                 Ok(network) => remotes.networks.push(network),
                 _ if entry.strip_prefix("*.").unwrap_or(&entry).split('.').all(is_label) => {
-                    remotes.names.push(entry.to_ascii_lowercase())
+                    remotes.names.push(entry.to_ascii_lowercase());
                 }
                 _ => return Err(entry),
             }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! database  name | settings | phase u8 | (key of the sweep)? | last position | dropped through position
-//!           | instance, revision, started at, rolled back at, locals, local serial, conflicts, discarded: u64 each
+//!           | instance, revision, started at, rolled back at, locals, local serial, waiting, conflicts, discarded: u64 each
 //! settings  count u16 | filter* | pace_s u32 | keep_deletions_s u32
 //! subtree   live, deleted, bytes, revised through: u64 each | digest u128 | dropped through position
 //! ```
@@ -33,7 +33,7 @@ pub struct Database {
     pub last: MessagePosition,
     /// Position of the latest deletion that is no longer stored.
     pub dropped_through: MessagePosition,
-    /// The revision that created or restored it. Sequence numbers and `_local` documents of other instances are void.
+    /// The revision that created, restored or widened it. Sequence numbers and `_local` documents of other instances are void.
     pub instance: u64,
     /// The revision that set its settings, or restored it.
     pub revision: u64,
@@ -45,6 +45,8 @@ pub struct Database {
     pub local_count: u64,
     /// Counts their writes.
     pub local_serial: u64,
+    /// Number of documents whose latest value waits for the pace.
+    pub waiting_count: u64,
     /// Number of documents in conflict.
     pub conflict_count: u64,
     /// Number of conflicting revisions that were discarded because their document had too many.
@@ -160,7 +162,7 @@ impl Row for Database {
         put_numbers(out, &[self.instance, self.revision]);
         put_numbers(out, &[self.started_at_us, self.rolled_back_at_us]);
         put_numbers(out, &[self.local_count, self.local_serial]);
-        put_numbers(out, &[self.conflict_count, self.discarded_count]);
+        put_numbers(out, &[self.waiting_count, self.conflict_count, self.discarded_count]);
     }
 
     fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
@@ -182,6 +184,7 @@ impl Row for Database {
             rolled_back_at_us: reader.u64()?,
             local_count: reader.u64()?,
             local_serial: reader.u64()?,
+            waiting_count: reader.u64()?,
             conflict_count: reader.u64()?,
             discarded_count: reader.u64()?,
         })

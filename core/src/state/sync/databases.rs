@@ -98,12 +98,7 @@ impl State {
             }
             Some(other) if other.name != *name => return Ok(SyncRefusal::Overlaps.into()),
             Some(old) if old.settings == settings => return Ok(Outcome::Unchanged { revision: old.revision }),
-            Some(old) => Database {
-                settings,
-                revision: self.next_revision(),
-                sweep: Some(Table::Document.range_beneath(name).0),
-                ..old
-            },
+            Some(old) => self.set_database(old, settings),
             None if self.databases.0.len() >= DATABASES_MAX => return Ok(SyncRefusal::TooManyDatabases.into()),
             None => self.new_database(name, settings),
         };
@@ -111,6 +106,21 @@ impl State {
         self.store_database(database);
         self.sweep(name, applied)?;
         Ok(Outcome::Applied { revision, created })
+    }
+
+    fn set_database(&mut self, mut database: Database, settings: DatabaseSettings) -> Database {
+        database.revision = self.next_revision();
+        database.sweep = Some(Table::Document.range_beneath(&database.name).0);
+        // Clients may still have revisions of the topics that were skipped, and must bring them back.
+        if !database
+            .settings
+            .skip
+            .iter()
+            .all(|filter| settings.skip.contains(filter))
+        {
+            (database.instance, database.started_at_us) = (database.revision, self.log_time_us());
+        }
+        Database { settings, ..database }
     }
 
     fn new_database(&mut self, name: &TopicName, settings: DatabaseSettings) -> Database {
@@ -128,6 +138,7 @@ impl State {
             rolled_back_at_us: 0,
             local_count: 0,
             local_serial: 0,
+            waiting_count: 0,
             conflict_count: 0,
             discarded_count: 0,
         }

@@ -96,6 +96,8 @@ impl State {
             self.move_row(old.and_then(conflict), new.and_then(conflict), &Bytes::new());
             database.conflict_count += u64::from(new.is_some_and(Document::is_in_conflict));
             database.conflict_count -= u64::from(old.is_some_and(Document::is_in_conflict));
+            database.waiting_count += u64::from(new.is_some_and(|new| new.is_waiting));
+            database.waiting_count -= u64::from(old.is_some_and(|old| old.is_waiting));
             self.replace(key, old, new);
             self.store_database(draft.database);
         }

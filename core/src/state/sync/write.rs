@@ -7,7 +7,7 @@ use super::draft::Draft;
 use super::revise::Urgency;
 use crate::command::{DocumentWrite, Revision};
 use crate::keyspace::{RecordFields, TopicRecord};
-use crate::limits::HISTORY_REVISIONS;
+use crate::limits::{HISTORY_REVISIONS, REVISION_COST_BYTES};
 use crate::metadata::Metadata;
 use crate::planted::{Bug, planted};
 use crate::state::rows::{Current, TopicKey};
@@ -59,6 +59,7 @@ impl State {
         }
         let mut has_effect = !matches!(write, DocumentWrite::Merge(_));
         for revision in write.revisions().iter().filter(|new| !tree.contains(&new.rev)) {
+            self.entry_read_bytes += REVISION_COST_BYTES * (1 + revision.ancestors.len());
             let newest_us = revision.path().filter_map(|rev| rev.value_time_us()).max();
             if let Some(refusal) = newest_us.and_then(|time_us| self.timestamp_ahead(time_us)) {
                 return Ok(Some(refusal));

@@ -10,6 +10,7 @@ use banyan_core::topic::TopicName;
 use banyan_couch::{Parts, Shown, id};
 use bytes::Bytes;
 use serde::Deserialize;
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use super::call::Call;
@@ -24,7 +25,7 @@ type Bounds = (Bound<Bytes>, Bound<Bytes>);
 
 #[derive(Deserialize)]
 struct Body {
-    keys: Option<Vec<Value>>,
+    keys: Option<Vec<Box<RawValue>>>,
 }
 
 struct List {
@@ -108,16 +109,19 @@ fn stored_bound(root: &TopicName, key: &Value) -> Bytes {
 }
 
 impl List {
-    async fn write_keys(self, mut keys: Vec<Value>, out: &mut Output) -> Result<()> {
+    async fn write_keys(self, mut keys: Vec<Box<RawValue>>, out: &mut Output) -> Result<()> {
         if self.is_descending {
             keys.reverse();
         }
         let mut comma = commas();
         for key in keys.into_iter().skip(self.skip).take(self.limit) {
             out.text(comma());
-            match self.view.find(key.as_str().unwrap_or_default())? {
+            match self
+                .view
+                .find(&serde_json::from_str::<String>(key.get()).unwrap_or_default())?
+            {
                 Some(found) => out.parts(self.row(&found)?).await?,
-                None => out.write(json!({"key": key, "error": "not_found"}).to_string()).await?,
+                None => out.write(format!(r#"{{"key":{key},"error":"not_found"}}"#)).await?,
             }
         }
         Ok(())

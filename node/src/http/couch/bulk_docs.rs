@@ -34,11 +34,14 @@ const CHUNK_REVISIONS_MAX: usize = BATCH_COMMANDS_MAX + LIVE_BRANCHES_MAX + ENDE
 #[derive(Default)]
 struct Chunk {
     rows: Vec<Row>,
-    /// The revisions of each command, with the indexes of their rows. Each edit has a command of its own; replicated revisions of a
+    /// Each edit has a command of its own; replicated revisions of a
     /// topic share one, so that subscribers get only the last winner.
-    commands: BTreeMap<(TopicName, Option<usize>), (Vec<usize>, Vec<Revision>)>,
+    commands: BTreeMap<(TopicName, Option<usize>), Members>,
     bytes: usize,
 }
+
+/// The indexes of the rows of a command, and their revisions.
+type Members = (Vec<usize>, Vec<Revision>);
 
 struct Row {
     id: String,

@@ -49,6 +49,8 @@ struct Feed {
     kind: Kind,
     heartbeat: Duration,
     timeout: Duration,
+    /// Whether all values that the feed has to show are revisions.
+    is_revised: bool,
     has_rows: bool,
     last_row_at: Instant,
     last_heartbeat_at: Instant,
@@ -114,6 +116,7 @@ impl Feed {
             timeout: timeout
                 .unwrap_or(heartbeat.map_or(DEFAULT_WAIT, |_| TIMEOUT_MAX))
                 .min(TIMEOUT_MAX),
+            is_revised: false,
             has_rows: false,
             last_row_at: Instant::now(),
             last_heartbeat_at: Instant::now(),
@@ -132,7 +135,9 @@ impl Feed {
         }
         let pending = self
             .view()
-            .map_or(Ok(0), |view| self.reader.pending(&view, PENDING_MAX))?;
+            .map_or(Ok(1), |view| self.reader.pending(&view, PENDING_MAX))?;
+        // Values that are not revised yet cannot be counted.
+        let pending = pending.max((!self.is_revised).into());
         let end = format!("\"last_seq\":\"{}\",\"pending\":{pending}}}\n", self.reader.seq);
         match self.kind {
             Kind::Normal | Kind::Longpoll => out.text(format!("],{end}")),
@@ -152,23 +157,24 @@ impl Feed {
 
     /// Writes all that this node has applied, and returns its revision; `None` if the feed must end.
     async fn catch_up(&mut self, out: &mut Output) -> Result<Option<u64>> {
-        let (mut goal, mut is_revised) = (None, false);
+        let mut goal = None;
+        self.is_revised = false;
         loop {
             self.changed.mark_unchanged();
             let Some(view) = self.view() else { return Ok(None) };
             let revision = *goal.get_or_insert(view.state.revision);
-            if is_revised || self.has_enough_rows(&view)? {
+            if self.is_revised || self.has_enough_rows(&view)? {
                 let (rows, has_more) = self.reader.read(&view)?;
                 drop(view);
                 self.write(rows, out).await?;
-                match (self.reader.remaining, is_revised && !has_more) {
+                match (self.reader.remaining, self.is_revised && !has_more) {
                     (0, _) => return Ok(None),
                     (_, true) => return Ok(goal),
                     _ => tokio::task::yield_now().await,
                 }
             } else {
                 drop(view);
-                is_revised = self.scope.http.service.revise_step(&self.subtree, revision).await?;
+                self.is_revised = self.scope.http.service.revise_step(&self.subtree, revision).await?;
             }
             self.beat(out).await?;
         }

@@ -68,6 +68,8 @@ pub(super) async fn show(scope: Scope, call: Call) -> Answer {
             ("doc_del_count", json!(totals.deleted_count)),
             ("sizes", json!({"active": totals.bytes, "external": totals.bytes})),
         ]);
+        let is_paced = scope.root == view.database.name && view.database.waiting_count > 0;
+        members.extend(is_paced.then(|| ("banyan_paced_s", json!(view.database.settings.pace_s))));
         members.extend(has_digest.then(|| ("digest", json!(format!("{:032x}", totals.digest)))));
     }
     Ok(Json(serde_json::Value::from_iter(members)).into_response())

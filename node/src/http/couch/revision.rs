@@ -69,6 +69,12 @@ CouchError::too_large(format!("the document has {bytes} bytes, and with its id m
             let needs_rev = || CouchError::bad_request("with new_edits=false, a document needs `_rev` or `_revisions`");
             document.path()?.ok_or_else(needs_rev)?
         };
+        if rev.generation > Rev::WRITTEN_GENERATION_MAX {
+            return Err(CouchError::bad_request(format!(
+                "the generation of a revision must not exceed {}",
+                Rev::WRITTEN_GENERATION_MAX
+            )));
+        }
         let mut revision = Revision {
             rev,
             ancestors,
@@ -128,7 +134,7 @@ CouchError::too_large(format!("the document has {bytes} bytes, and with its id m
                 continue;
             };
             let hash = ring::digest::digest(&ring::digest::SHA256, &bytes);
-            let attachment = Attachment {
+            let mut attachment = Attachment {
                 name: attached.name.clone(),
                 content_type: attached
                     .content_type
@@ -140,6 +146,16 @@ CouchError::too_large(format!("the document has {bytes} bytes, and with its id m
                 md5: Md5::digest(&bytes).into(),
                 blob: hash.as_ref().try_into().unwrap_or_default(),
             };
+            // With an older `revpos`, replicators would leave the new bytes out.
+            let is_replaced = |known: &Attachment| {
+                known.name == attachment.name && known.blob != attachment.blob && known.revpos >= attachment.revpos
+            };
+            if stored
+                .iter()
+                .any(|(known, is_inherited)| *is_inherited && is_replaced(known))
+            {
+                attachment.revpos = generation;
+            }
             // PouchDB sends all attachments with every revision.
             if stored.iter().all(|(known, _)| known.blob != attachment.blob) {
                 self.upload(topic, &attachment, bytes.into()).await?;

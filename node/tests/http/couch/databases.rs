@@ -62,7 +62,9 @@ fn skipped_topics_are_not_documents() {
     assert_eq!(count(), 0);
     node.couch_call("PUT", "home/hall%2Fdebug", &json!({}))
         .is_error(403, "forbidden");
+    node.edit("home/_local/checkpoint", &json!({}));
     node.create("home", &json!({"skip": []}));
+    node.get("/couch/home/_local/checkpoint").is_error(404, "not_found");
     assert_eq!(count(), 1);
     let relative = node.send_json("PUT", "/v1/sync/databases/home", &json!({"skip": ["hall/debug"]}));
     assert!(relative.is_problem(400, "invalid-body").contains("home/hall/debug"));

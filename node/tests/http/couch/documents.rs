@@ -118,3 +118,17 @@ fn local_documents_have_versions_and_no_topic() {
     node.couch_call("PUT", "home/_local/x", &json!({"n": "x".repeat(70_000)}))
         .is_error(413, "document_too_large");
 }
+
+#[test]
+fn values_after_the_highest_generation_stay_readable() {
+    let node = home();
+    node.push(&json!([{"_id": "lamp", "_rev": format!("{}-a", 1_u64 << 52)}]));
+    node.put("home/lamp", "1");
+    let document = node.couch("home/lamp");
+    assert_eq!(
+        node.couch(&format!("home/lamp?rev={}", text(&document["_rev"]))),
+        document
+    );
+    node.couch_call("PUT", "home/lamp", &document)
+        .is_error(400, "bad_request");
+}

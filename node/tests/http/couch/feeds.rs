@@ -14,6 +14,7 @@ fn pages_continue_at_any_node() {
     nodes[0].create("home", &json!({}));
     let expected: Vec<_> = (0..700).map(|number| format!("{number:03}")).collect();
     nodes[0].put_all(expected.iter().map(|id| format!("home/{id}")), "1");
+    assert_ne!(nodes[0].couch("home/_changes?limit=256")["pending"], 0);
     let (mut since, mut seen) = (json!("0"), Vec::new());
     for node in nodes.iter().cycle().take(8) {
         let mut page = node.couch(&format!("home/_changes?limit=99&since={}", text(&since)));

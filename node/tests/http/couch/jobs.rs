@@ -203,3 +203,17 @@ fn another_node_takes_over() {
     b.put("home/lamp", "1");
     Endpoint::at(cluster.http((victim + 1) % 3)).wait_for("home/lamp", Some("1"));
 }
+
+#[test]
+fn single_run_waits_for_paced_values() {
+    let (a, b) = (home(), home());
+    a.create("home", &json!({"pace": 3}));
+    let is_held_back = |number: &u32| {
+        a.put("home/lamp", &number.to_string());
+        a.couch("home")["banyan_paced_s"] == 3
+    };
+    let last = (0..1_000).find(is_held_back).unwrap();
+    a.link(&b, json!({"continuous": false})).ok();
+    a.job_with("/state", "done");
+    assert_eq!(b.payload("home/lamp"), Some(last.to_string()));
+}
