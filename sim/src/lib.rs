@@ -8,6 +8,7 @@
 //! | [`client`], [`workload`] | clients and their operations |
 //! | [`history`] | operations and observations of clients and nodes |
 //! | [`invariants`], [`linearizability`], [`model`] | checks of the history |
+//! | [`mesh`] | clients and checks of several clusters that sync |
 //! | [`run`] | one seed: safety under faults, then healing and liveness |
 //! | [`scenario`] | named runs |
 //! | [`trace`] | one line for every relevant event |
@@ -35,6 +36,7 @@ pub mod faults;
 pub mod history;
 pub mod invariants;
 pub mod linearizability;
+pub mod mesh;
 pub mod model;
 pub mod real;
 pub mod report;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::faults::plan::{Class, ClientSet, Healing, Plan};
+use crate::mesh::{CLUSTERS, MeshPlan};
 
 /// A named scenario.
 pub struct Scenario {
@@ -112,6 +113,11 @@ pub const SCENARIOS: &[Scenario] = &[
         turn: views,
     },
     Scenario {
+        name: "mesh",
+        about: "three clusters sync a database by jobs and roaming clients, with crashes, partitions and wrong clocks",
+        turn: mesh,
+    },
+    Scenario {
         name: "disks",
         about: "disks fail, are slow, and lose bits",
         turn: |plan| {
@@ -142,6 +148,23 @@ pub(crate) fn views(plan: &mut Plan) {
         (knobs.log_segment_bytes, knobs.log_keep_bytes, knobs.checkpoint_bytes) = (16 * 1024, 0, 8 * 1024);
         (knobs.tombstone_bounds.age_us, knobs.tombstone_bounds.revisions) = (1_500_000, 5);
     }
+}
+
+/// Three clusters of three nodes.
+pub(crate) fn mesh(plan: &mut Plan) {
+    plan.clients = ClientSet::Mesh(MeshPlan::draw(plan.seed));
+    plan.node_count = 3 * CLUSTERS as u64;
+    plan.healing = Healing::AllNodes;
+    // The damage budget covers one cluster, and clocks that jump or stop would be too far apart.
+    let permanent = [Class::Damage, Class::Cut, Class::Misdirected, Class::Lost, Class::Churn];
+    plan.classes
+        .retain(|class| !permanent.contains(class) && !matches!(class, Class::ClockJump | Class::Pause));
+    plan.classes
+        .extend([Class::Crash, Class::Partition, Class::ClockOffset]);
+    // Idle steps and heartbeats would take most of the processor time.
+    plan.tick = Duration::from_millis(5);
+    plan.knobs.heartbeat_ms = 200;
+    plan.minutes = 0.3;
 }
 
 /// The scenario of that name.

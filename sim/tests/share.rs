@@ -15,8 +15,8 @@ use std::time::{Duration, Instant, SystemTime};
 
 use banyan_sim::apart;
 use banyan_sim::invariants::coverage::{
-    BANK_TRANSFERS, Coverage, LEADER_CHANGES, ORIGIN_RESENDS, REFUSED_CORRUPTIONS, REFUSED_READS, SNAPSHOT_INSTALLS,
-    VIEW_CHANGE_OVERS, VIEW_COPIES, VIEW_PAIRS, VIEW_QUERIES,
+    BANK_TRANSFERS, Coverage, LEADER_CHANGES, MESH_CONFLICTS, MESH_RESTORES, MESH_RESUMED_SYNCS, ORIGIN_RESENDS,
+    REFUSED_CORRUPTIONS, REFUSED_READS, SNAPSHOT_INSTALLS, VIEW_CHANGE_OVERS, VIEW_COPIES, VIEW_PAIRS, VIEW_QUERIES,
 };
 
 /// Together these contain every event in [`MUST_SEE`]. Rarer events are required of a set of a hundred seeds
@@ -67,15 +67,15 @@ fn run_seeds(seeds: &Range<u64>, deadline: Option<Instant>) -> (u64, Coverage, V
     seen.into_inner().expect("no thread panics here")
 }
 
-/// Runs the same seeds in two processes each, with hash maps of different order.
-fn meta(seeds: &str) {
+/// Runs the simulator, which must report success.
+fn simulate(arguments: &[&str]) {
     let output = Command::new(env!("CARGO_BIN_EXE_banyan-sim"))
-        .args(["meta", "--minutes", "0.2", "--seeds", seeds])
+        .args(arguments)
         .output()
         .expect("the simulator starts");
-    let told = String::from_utf8_lossy(&output.stdout);
-    println!("{told}");
-    assert!(output.status.success(), "a seed is not reproducible:\n{told}");
+    let printed = String::from_utf8_lossy(&output.stdout);
+    println!("{printed}");
+    assert!(output.status.success(), "{arguments:?} failed:\n{printed}");
 }
 
 /// Runs short seeds of `scenario`, which must break no promise.
@@ -104,9 +104,26 @@ fn views_equal_the_model() {
 }
 
 #[test]
+fn a_mesh_converges_and_repeats_itself() {
+    let coverage = run_scenario("mesh", 0..3);
+    for name in [MESH_CONFLICTS, MESH_RESUMED_SYNCS, MESH_RESTORES] {
+        assert!(coverage.get(name) > 0, "these seeds contain no {name}");
+    }
+    simulate(&["meta", "--scenario", "mesh", "--minutes", "0.1", "--seeds", "0..1"]);
+}
+
+#[cfg(feature = "planted-bugs")]
+#[test]
+fn the_mesh_finds_the_bugs_of_sync() {
+    for bug in banyan_sim::bugs::BUGS.iter().filter(|bug| bug.is_of_sync()) {
+        simulate(&["bugs", "--bases", "1", bug.id]);
+    }
+}
+
+#[test]
 fn seeds_repeat_themselves_and_break_no_promise() {
     let started = Instant::now();
-    meta("0..3");
+    simulate(&["meta", "--minutes", "0.2", "--seeds", "0..3"]);
     println!("meta: {:.0} s", started.elapsed().as_secs_f64());
 
     let (count, coverage, broken) = run_seeds(&FIXED, None);

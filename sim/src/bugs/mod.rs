@@ -79,8 +79,15 @@ impl PlantedBug {
         match self.invariants {
             [bank::ID] => plan.clients = ClientSet::Bank,
             ["I-70" | "I-71" | "I-72" | "I-73" | "I-74" | "I-75", ..] => scenario::views(plan),
+            _ if self.is_of_sync() => scenario::mesh(plan),
             _ => {}
         }
+    }
+
+    /// Whether it needs the scenario `mesh`.
+    #[must_use]
+    pub fn is_of_sync(&self) -> bool {
+        ("P41"..="P49").contains(&self.id)
     }
 
     /// Its part in the disks of the nodes.
@@ -415,6 +422,64 @@ pub const BUGS: &[PlantedBug] = &[
         planted_in: &[PlantedIn::Code(Bug::P39)],
         what: "an interrupted step of an index is not repeated",
         invariants: &["I-75"],
+        budget: 20,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "P41",
+        planted_in: &[PlantedIn::Code(Bug::P41)],
+        what: "the last revision to arrive becomes the value of the topic",
+        invariants: &["I-83"],
+        budget: 20,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "P42",
+        planted_in: &[PlantedIn::Code(Bug::P42)],
+        what: "a merge discards a branch that loses",
+        // The clusters are equal if all of them discard it.
+        invariants: &["I-80", "I-81"],
+        budget: 20,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "P43",
+        planted_in: &[PlantedIn::Code(Bug::P43)],
+        what: "the id of a value does not depend on its parent",
+        // Two branches get the same deletion. A tree keeps one parent, so the other branch vanishes, or stays live elsewhere.
+        invariants: &["I-82", "I-81", "I-80"],
+        budget: 20,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "P44",
+        planted_in: &[PlantedIn::Code(Bug::P44)],
+        what: "the time of a value may be earlier than that of another branch",
+        invariants: &["I-83"],
+        budget: 20,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "P47",
+        planted_in: &[PlantedIn::Code(Bug::P47)],
+        what: "history is cut before the merge instead of after it",
+        invariants: &["I-81"],
+        budget: 20,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "P48",
+        planted_in: &[PlantedIn::Code(Bug::P48)],
+        what: "a merge does not revise first, and overwrites the value of a device",
+        invariants: &["I-83"],
+        budget: 20,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "P49",
+        planted_in: &[PlantedIn::Code(Bug::P49)],
+        what: "the right to read is checked for the database, and not for each document",
+        invariants: &["I-50"],
         budget: 20,
         needs: &[],
     },

@@ -54,9 +54,9 @@ struct RunOptions {
     /// A named scenario
     #[arg(long, default_value = "swarm")]
     scenario: String,
-    /// Simulated minutes under faults, before the healing
-    #[arg(long, default_value_t = 1.0)]
-    minutes: f64,
+    /// Simulated minutes under faults, before the healing [default: 1, in a mesh 0.3]
+    #[arg(long)]
+    minutes: Option<f64>,
     /// Disable a fault class, by its name or the beginning of it ("N5"); may be repeated
     #[arg(long)]
     without: Vec<String>,
@@ -89,10 +89,11 @@ impl RunOptions {
             }
             bug.turn(&mut plan);
         }
+        let minutes = self.minutes.unwrap_or(plan.minutes);
         Ok(RunConfig {
             plan,
             bug,
-            safety_us: (self.minutes * 60e6) as u64 / 1_000 * 1_000,
+            safety_us: (minutes * 60e6) as u64 / 1_000 * 1_000,
         })
     }
 
@@ -109,8 +110,8 @@ impl RunOptions {
         if self.scenario != "swarm" {
             arguments.extend(["--scenario".to_owned(), self.scenario.clone()]);
         }
-        if self.minutes != 1.0 {
-            arguments.extend(["--minutes".to_owned(), self.minutes.to_string()]);
+        if let Some(minutes) = self.minutes {
+            arguments.extend(["--minutes".to_owned(), minutes.to_string()]);
         }
         for name in &self.without {
             arguments.extend(["--without".to_owned(), name.clone()]);

@@ -294,7 +294,12 @@ pub(crate) fn consistency_query(consistency: Consistency) -> String {
     }
 }
 
-fn encoded(text: &str) -> String {
+/// The elements of a JSON array; none for any other value.
+pub(crate) fn elements(array: &Value) -> &[Value] {
+    array.as_array().map_or(&[], Vec::as_slice)
+}
+
+pub(crate) fn encoded(text: &str) -> String {
     utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
 }
 

@@ -1,4 +1,5 @@
-//! A simulated cluster: whole nodes and one host for clients, driven step by step.
+//! A simulated cluster: whole nodes and one host for clients, driven step by step. In a mesh, its nodes form several
+//! clusters on one network.
 //!
 //! | module | concept |
 //! |---|---|
@@ -7,12 +8,14 @@
 //! | [`links`] | the state of the network between hosts |
 //! | [`log`] | the committed log, collected from nodes as they apply |
 //! | [`observe`] | the observable state of nodes at one moment |
+//! | `restore` | replaces a cluster by its backup |
 
 pub mod links;
 pub mod log;
 pub mod members;
 pub mod node;
 pub mod observe;
+mod restore;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -51,6 +54,8 @@ pub struct ClusterSettings {
     pub seed: u64,
     /// Number of initial nodes, with ids from 1.
     pub node_count: u64,
+    /// Number of clusters of equal size that the initial nodes form.
+    pub cluster_count: usize,
     /// Number of nodes that may join later, with the following ids.
     pub spare_count: u64,
     /// Minimum and maximum latency of a message on a link.
@@ -102,6 +107,7 @@ pub struct ClusterCounters {
 pub struct Cluster {
     sim: turmoil::Sim<'static>,
     nodes: BTreeMap<u64, Arc<SimNode>>,
+    initial_members: Vec<Vec<u64>>,
     links: Links,
     wire: Arc<Wire>,
     trace: Trace,
@@ -137,9 +143,19 @@ impl Cluster {
         }
         let first: Vec<u64> = (1..=settings.node_count).collect();
         let ids: Vec<u64> = (1..=settings.node_count + settings.spare_count).collect();
+        let initial_members: Vec<_> = first
+            .chunks(first.len() / settings.cluster_count)
+            .map(<[u64]>::to_vec)
+            .collect();
         let mut nodes = BTreeMap::new();
         for id in &ids {
-            let node = Arc::new(SimNode::new(*id, &first, settings, Arc::clone(&wire)));
+            let members = initial_members.iter().find(|members| members.contains(id));
+            let node = Arc::new(SimNode::new(
+                *id,
+                members.unwrap_or(&first),
+                settings,
+                Arc::clone(&wire),
+            ));
             nodes.insert(*id, Arc::clone(&node));
             sim.host(links::host(*id), move || Arc::clone(&node).live());
         }
@@ -155,6 +171,7 @@ impl Cluster {
             memberships: Memberships::new(&first),
             links: Links::new(&ids),
             nodes,
+            initial_members,
             wire,
             trace,
             random: stream(settings.seed, "crash"),
@@ -185,6 +202,10 @@ impl Cluster {
         self.sim.step().expect("hosts end with the simulation");
         self.now = self.sim.elapsed().as_micros() as u64;
         self.bury();
+        // The members of a mesh do not change.
+        if self.initial_members.len() > 1 {
+            return;
+        }
         for id in &self.up {
             self.memberships.look(&self.nodes[id]);
         }
@@ -256,6 +277,12 @@ impl Cluster {
     #[must_use]
     pub fn nodes(&self) -> &BTreeMap<u64, Arc<SimNode>> {
         &self.nodes
+    }
+
+    /// The initial nodes of each cluster.
+    #[must_use]
+    pub fn initial_members(&self) -> &[Vec<u64>] {
+        &self.initial_members
     }
 
     /// The running nodes.

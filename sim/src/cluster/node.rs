@@ -132,7 +132,7 @@ impl SimNode {
                 bug.is_some_and(|bug| bug.is_in(Part::Functions)),
             )),
             clock: Arc::default(),
-            net: SimNet::new(wire),
+            net: SimNet::of_node(wire),
             lives: AtomicU32::new(0),
             server: Mutex::default(),
             runtime: Mutex::default(),
@@ -368,6 +368,11 @@ fn address(host: &str, port: u16) -> Address {
 /// The peer address of node `id`.
 pub(crate) fn peer_address(id: u64) -> Address {
     address(&host(id), PEER_PORT)
+}
+
+/// The address of the HTTP listener of node `id`.
+pub(crate) fn http_address(id: u64) -> String {
+    format!("{}:{HTTP_PORT}", host(id))
 }
 
 fn node_settings(id: u64, ids: &[u64], knobs: &Knobs) -> Settings {

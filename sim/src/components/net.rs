@@ -36,6 +36,7 @@ struct State {
     flips: u64,
     /// Whether snapshots do not get through: a planted bug.
     blocks_snapshots: bool,
+    job_requests: Vec<String>,
 }
 
 impl Wire {
@@ -49,6 +50,7 @@ impl Wire {
             flip: 0.0,
             flips: 0,
             blocks_snapshots: false,
+            job_requests: Vec::new(),
         })))
     }
 
@@ -77,6 +79,23 @@ impl Wire {
     pub fn sent(&self) -> (u64, u64) {
         let state = self.0.lock();
         (state.digest, state.bytes)
+    }
+
+    /// Method and target of the HTTP requests that nodes have sent, without the first `skipped`.
+    #[must_use]
+    pub fn job_requests(&self, skipped: usize) -> Vec<String> {
+        self.0.lock().job_requests[skipped..].to_vec()
+    }
+
+    /// Records the request that `bytes` begin with, if any.
+    fn add_job_request(&self, bytes: &[u8]) {
+        let line = bytes.split(|byte| *byte == b'\r').next();
+        if let Some(request) = line.and_then(|line| line.strip_suffix(b" HTTP/1.1")) {
+            self.0
+                .lock()
+                .job_requests
+                .push(String::from_utf8_lossy(request).into_owned());
+        }
     }
 
     /// Adds sent `bytes` to the digest.
@@ -119,20 +138,33 @@ fn opens_snapshots(bytes: &[u8]) -> bool {
 
 /// The network of one host.
 #[derive(Clone)]
-pub struct SimNet(Arc<Wire>);
+pub struct SimNet {
+    wire: Arc<Wire>,
+    is_of_node: bool,
+}
 
 impl SimNet {
-    /// Creates the network of a host.
+    /// Creates the network of a client.
     #[must_use]
     pub fn new(wire: Arc<Wire>) -> Self {
-        Self(wire)
+        Self {
+            wire,
+            is_of_node: false,
+        }
     }
 
-    fn stream(&self, stream: TcpStream, between_nodes: bool) -> BoxStream {
+    /// Creates the network of a node.
+    #[must_use]
+    pub fn of_node(wire: Arc<Wire>) -> Self {
+        Self { wire, is_of_node: true }
+    }
+
+    fn stream(&self, stream: TcpStream, between_nodes: bool, is_of_job: bool) -> BoxStream {
         Box::new(SimStream {
             stream,
-            wire: Arc::clone(&self.0),
+            wire: Arc::clone(&self.wire),
             between_nodes,
+            is_of_job,
         })
     }
 }
@@ -152,7 +184,7 @@ impl Net for SimNet {
         Box::pin(async move {
             let stream = TcpStream::connect(address).await?;
             let between_nodes = stream.peer_addr()?.port() == PEER_PORT;
-            Ok(self.stream(stream, between_nodes))
+            Ok(self.stream(stream, between_nodes, self.is_of_node && !between_nodes))
         })
     }
 }
@@ -171,7 +203,7 @@ impl Listener for SimListener {
         Box::pin(async {
             let (stream, peer) = self.listener.accept().await?;
             let between_nodes = stream.local_addr()?.port() == PEER_PORT;
-            Ok((self.net.stream(stream, between_nodes), peer.into()))
+            Ok((self.net.stream(stream, between_nodes, false), peer.into()))
         })
     }
 }
@@ -180,6 +212,7 @@ struct SimStream {
     stream: TcpStream,
     wire: Arc<Wire>,
     between_nodes: bool,
+    is_of_job: bool,
 }
 
 impl AsyncRead for SimStream {
@@ -197,6 +230,9 @@ impl AsyncWrite for SimStream {
         let sent = Pin::new(&mut self.stream).poll_write(cx, flipped.as_deref().unwrap_or(bytes));
         if let Poll::Ready(Ok(written)) = &sent {
             self.wire.add(&bytes[..*written]);
+            if self.is_of_job {
+                self.wire.add_job_request(bytes);
+            }
         }
         sent
     }

@@ -3,9 +3,28 @@
 use rand::Rng;
 
 use super::episode::{Episode, World};
+use super::plan::Plan;
+
+/// Greatest difference between two clocks of a mesh. Beyond it, clusters refuse each other's values.
+pub const MESH_SPREAD_US: u64 = 5_000_000;
 
 /// All clocks are off by up to 5 s and drift by up to 200 ppm.
-pub struct Offset;
+pub struct Offset {
+    max_us: i64,
+}
+
+impl Offset {
+    /// Creates the fault with the limits of `plan`.
+    #[must_use]
+    pub const fn new(plan: &Plan) -> Self {
+        let max_us = match plan.cluster_count() {
+            1 => 5_000_000,
+            // Leaves room for the drift of four minutes.
+            _ => MESH_SPREAD_US as i64 / 2 - 50_000,
+        };
+        Self { max_us }
+    }
+}
 
 impl Episode for Offset {
     type Active = ();
@@ -20,7 +39,7 @@ impl Episode for Offset {
 
     fn begin(&mut self, world: &mut World<'_>) -> Option<()> {
         for node in world.cluster.nodes().values() {
-            let offset_us = world.random.random_range(-5_000_000..=5_000_000);
+            let offset_us = world.random.random_range(-self.max_us..=self.max_us);
             node.clock().set_offset(offset_us);
             node.clock().set_drift(world.random.random_range(-200..=200));
             world

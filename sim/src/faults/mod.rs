@@ -91,11 +91,15 @@ impl Faults {
                 Class::Lost => Episodes::start(*class, random, damage::Damage::Lost),
                 Class::Failpoint => Episodes::start(*class, random, failpoint::Failpoint),
                 Class::Churn => Episodes::start(*class, random, churn::Churn::default()),
-                Class::ClockOffset => Episodes::start(*class, random, clocks::Offset),
+                Class::ClockOffset => Episodes::start(*class, random, clocks::Offset::new(plan)),
                 Class::ClockJump => Episodes::start(*class, random, clocks::Jump),
                 // These change the behaviour of other classes.
                 Class::HalfOpen | Class::Torn | Class::Knobs | Class::Repeat => None,
             });
+        }
+        if plan.cluster_count() > 1 && plan.classes.contains(&Class::Partition) {
+            let random = stream(plan.seed, "between clusters");
+            faults.extend(Episodes::start(Class::Partition, random, partition::BetweenClusters));
         }
         Self {
             faults,
@@ -123,10 +127,11 @@ impl Faults {
     /// Number of injected faults of each class.
     #[must_use]
     pub fn injected(&self) -> BTreeMap<Class, u64> {
-        self.faults
-            .iter()
-            .map(|fault| (fault.class(), fault.injected()))
-            .collect()
+        let mut injected = BTreeMap::new();
+        for fault in &self.faults {
+            *injected.entry(fault.class()).or_default() += fault.injected();
+        }
+        injected
     }
 
     /// Ends all faults. Enough nodes keep running for a quorum of any membership that is or may become effective; the
@@ -138,6 +143,7 @@ impl Faults {
         cluster.change_links(Links::heal);
         let (alive, core) = match self.healing {
             Healing::Whole => self.survivors(cluster),
+            Healing::AllNodes => cluster.nodes().keys().map(|id| (*id, *id)).unzip(),
             Healing::WithoutLeader => without_leader(cluster),
         };
         let others: Vec<u64> = cluster

@@ -1,6 +1,7 @@
 //! N5: groups of nodes cannot reach each other.
 
 use rand::Rng;
+use rand::seq::SliceRandom;
 
 use super::episode::{Episode, World};
 use crate::cluster::CLIENTS;
@@ -61,27 +62,58 @@ impl Episode for Partition {
         if aside.is_empty() || rest.is_empty() {
             return None;
         }
-        let mut pairs: Vec<_> = aside
-            .iter()
-            .flat_map(|a| rest.iter().map(|b| (host(*a), host(*b))))
-            .collect();
-        let with_clients = world.random.random_bool(0.3);
-        if with_clients {
-            pairs.extend(aside.iter().map(|a| (host(*a), CLIENTS.to_owned())));
-        }
-        let waits = world.random.random_bool(0.3);
-        world.cluster.note(format!(
-            "partition: {aside:?} from {rest:?}{}{}",
-            if with_clients { " and the clients" } else { "" },
-            if waits { ", nothing lost" } else { "" }
-        ));
-        let apart = Apart { pairs, waits };
-        world.cluster.change_links(|links| apart.set(links));
-        Some(apart)
+        Some(separate(world, &aside, &rest))
     }
 
     fn end(&mut self, world: &mut World<'_>, apart: Apart) {
         world.cluster.note("partition over");
         world.cluster.change_links(|links| apart.unset(links));
     }
+}
+
+/// One cluster of a mesh cannot reach some or all of the others.
+pub struct BetweenClusters;
+
+impl Episode for BetweenClusters {
+    type Active = Apart;
+
+    fn gap_s(&self) -> (f64, f64) {
+        (2.0, 12.0)
+    }
+
+    fn length_s(&self) -> (f64, f64) {
+        (0.5, 8.0)
+    }
+
+    fn begin(&mut self, world: &mut World<'_>) -> Option<Apart> {
+        let mut clusters = world.cluster.initial_members().to_vec();
+        clusters.shuffle(world.random);
+        let aside = clusters.pop()?;
+        clusters.truncate(world.random.random_range(1..=clusters.len()));
+        Some(separate(world, &aside, &clusters.concat()))
+    }
+
+    fn end(&mut self, world: &mut World<'_>, apart: Apart) {
+        Partition.end(world, apart);
+    }
+}
+
+fn separate(world: &mut World<'_>, aside: &[u64], rest: &[u64]) -> Apart {
+    let mut pairs: Vec<_> = aside
+        .iter()
+        .flat_map(|a| rest.iter().map(|b| (host(*a), host(*b))))
+        .collect();
+    let with_clients = world.random.random_bool(0.3);
+    if with_clients {
+        pairs.extend(aside.iter().map(|a| (host(*a), CLIENTS.to_owned())));
+    }
+    let waits = world.random.random_bool(0.3);
+    world.cluster.note(format!(
+        "partition: {aside:?} from {rest:?}{}{}",
+        if with_clients { " and the clients" } else { "" },
+        if waits { ", nothing lost" } else { "" }
+    ));
+    let apart = Apart { pairs, waits };
+    world.cluster.change_links(|links| apart.set(links));
+    apart
 }

@@ -9,6 +9,7 @@ use rand::Rng;
 
 use crate::cluster::node::Knobs;
 use crate::components::random::stream;
+use crate::mesh::{CLUSTERS, MeshPlan};
 
 /// A class of faults.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -148,6 +149,8 @@ pub struct Plan {
     pub knobs: Knobs,
     /// Simulated time of one step, after which hosts exchange messages. It must divide 5 ms.
     pub tick: Duration,
+    /// Duration of the faults unless the command sets one, minutes.
+    pub minutes: f64,
     /// Time for which clients continue after the faults have ended, microseconds.
     pub after_healing_us: u64,
     /// Longest duration of blocking work.
@@ -167,6 +170,8 @@ pub enum ClientSet {
     Bank,
     /// Writers of documents, and readers of views.
     Views,
+    /// Clients of several clusters that sync.
+    Mesh(MeshPlan),
 }
 
 /// The network after the faults have ended.
@@ -174,6 +179,8 @@ pub enum ClientSet {
 pub enum Healing {
     /// All running nodes reach each other.
     Whole,
+    /// All nodes run, and reach each other.
+    AllNodes,
     /// One of five voters is down, and the former leader reaches only one of the others. These reach each other, and
     /// are a quorum.
     WithoutLeader,
@@ -246,6 +253,7 @@ impl Plan {
             knobs,
             blocking_max: Duration::from_millis(random.random_range(0..=20)),
             tick: Duration::from_millis(1),
+            minutes: 1.0,
             after_healing_us: 5_000_000,
             healing: Healing::Whole,
             clients: ClientSet::Mixed,
@@ -275,6 +283,15 @@ impl Plan {
         timings.stretch_for(2 * self.latency.1).lengthen(timings.election_max)
     }
 
+    /// Number of clusters that the nodes form.
+    #[must_use]
+    pub const fn cluster_count(&self) -> usize {
+        match self.clients {
+            ClientSet::Mesh(_) => CLUSTERS,
+            _ => 1,
+        }
+    }
+
     /// Number of nodes that may be added while the cluster runs.
     #[must_use]
     pub fn spare_count(&self) -> u64 {
@@ -288,8 +305,12 @@ impl Plan {
     #[must_use]
     pub fn describe(&self) -> String {
         let classes: Vec<_> = self.classes.iter().map(|class| class.name()).collect();
+        let mesh = match self.clients {
+            ClientSet::Mesh(mesh) => format!(" in {CLUSTERS} clusters ({:?})", mesh.topology),
+            _ => String::new(),
+        };
         format!(
-            "{} nodes, {} to {} ms apart; {}",
+            "{} nodes{mesh}, {} to {} ms apart; {}",
             self.node_count,
             self.latency.0.as_millis(),
             self.latency.1.as_millis(),

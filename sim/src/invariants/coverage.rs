@@ -78,6 +78,55 @@ pub const REQUIRED_OF_VIEWS: &[&str] = &[
     VIEW_PAUSES,
 ];
 
+/// The same for the scenario `mesh`.
+pub const REQUIRED_OF_MESH: &[&str] = &[
+    LEADER_CHANGES,
+    SNAPSHOT_INSTALLS,
+    MESH_VALUES,
+    MESH_EXPIRING,
+    MESH_DELETIONS,
+    MESH_EDITS,
+    MESH_OFFLINE_EDITS,
+    MESH_RESOLUTIONS,
+    MESH_CONFLICTS,
+    MESH_LOST_EDITS,
+    MESH_LONG_HISTORIES,
+    MESH_RESUMED_SYNCS,
+    MESH_FEED_ROWS,
+    MESH_LIMITED_ROWS,
+    MESH_TRANSFERS,
+    MESH_RESTORES,
+];
+
+/// Acknowledged values without expiry.
+pub const MESH_VALUES: &str = "mesh values";
+/// Acknowledged values with expiry.
+pub const MESH_EXPIRING: &str = "mesh expiring values";
+/// Deleted topics.
+pub const MESH_DELETIONS: &str = "mesh deletions";
+/// Acknowledged edits over `/couch`.
+pub const MESH_EDITS: &str = "mesh edits";
+/// Edits of roamers.
+pub const MESH_OFFLINE_EDITS: &str = "mesh offline edits";
+/// Resolved conflicts.
+pub const MESH_RESOLUTIONS: &str = "mesh resolutions";
+/// Documents in conflict at the end, in the first cluster.
+pub const MESH_CONFLICTS: &str = "mesh conflicts";
+/// Listed edits that values have closed, in the first cluster.
+pub const MESH_LOST_EDITS: &str = "mesh lost edits";
+/// Revisions with more ancestors than a cluster keeps.
+pub const MESH_LONG_HISTORIES: &str = "mesh long histories";
+/// Syncs of roamers that began at a checkpoint.
+pub const MESH_RESUMED_SYNCS: &str = "mesh resumed syncs";
+/// Rows that the follower with all rights has read.
+pub const MESH_FEED_ROWS: &str = "mesh feed rows";
+/// Rows that the follower with limited rights has read.
+pub const MESH_LIMITED_ROWS: &str = "mesh limited rows";
+/// Requests with which jobs sent or fetched revisions.
+pub const MESH_TRANSFERS: &str = "mesh job transfers";
+/// Clusters that were replaced by their backup.
+pub const MESH_RESTORES: &str = "mesh restores";
+
 /// Answered queries of views.
 pub const VIEW_QUERIES: &str = "view queries";
 /// Answers that were compared with another node's.
@@ -343,6 +392,8 @@ impl Coverage {
     pub fn missing(&self) -> Vec<&'static str> {
         let required = if self.get(VIEW_QUERIES) > 0 {
             REQUIRED_OF_VIEWS
+        } else if self.get(MESH_OFFLINE_EDITS) > 0 {
+            REQUIRED_OF_MESH
         } else {
             REQUIRED
         };

@@ -9,7 +9,7 @@ const ID: &str = "I-7";
 
 /// See the module.
 #[derive(Debug, Default)]
-pub(super) struct EqualState {
+pub(crate) struct EqualState {
     /// The first observed state at an applied log id.
     known: BTreeMap<LogIdSeen, Shown>,
 }

@@ -54,6 +54,12 @@
 //! | I-73 | a follower's copy equals the view | history, the log |
 //! | I-74 | one definition answers at each revision | history, the log |
 //! | I-75 | indexes catch up after healing | history |
+//! | I-80 | linked clusters end with equal digests, leaves and records | the [mesh](crate::mesh) |
+//! | I-81 | an edit wins, is listed as a conflict, is continued, or was ended on request | the mesh |
+//! | I-82 | a revision has one content and one parent everywhere | the mesh |
+//! | I-83 | the record is the winner, and only a newer value replaces a value | the mesh |
+//! | I-84 | a resumed feed ends with the database's leaves; no checkpoint survives a restore | the mesh |
+//! | I-85 | links fall silent, and carry a revision once | the mesh |
 //! | membership | nodes at the same log index have the same membership | every moment |
 //! | goals | the membership reaches the desired one after healing | the end of the [run](crate::run) |
 //! | refused | refused requests have no effect | history |
@@ -72,7 +78,7 @@ mod i03_leader_completeness;
 mod i04_committed_stays;
 mod i05_durable_on_quorum;
 mod i06_order_of_indexes;
-mod i07_equal_state;
+pub(crate) mod i07_equal_state;
 mod i08_digests;
 mod i09_snapshots;
 mod i10_visible_is_durable;

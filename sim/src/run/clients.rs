@@ -12,8 +12,9 @@ use crate::client::http::{HttpClient, Listing};
 use crate::client::{Keys, Login};
 use crate::cluster::Cluster;
 use crate::cluster::links::host;
+use crate::cluster::node::http_address;
 use crate::components::clock::{SimClock, simulated_us};
-use crate::components::net::{HTTP_PORT, MQTT_PORT, SimNet};
+use crate::components::net::{MQTT_PORT, SimNet};
 use crate::components::random::stream;
 use crate::faults::plan::{ClientSet, Plan};
 use crate::history::{Answer, Call, Condition, Consistency, Operation, Recorder, Serial, Transport};
@@ -45,7 +46,7 @@ struct Shared {
 }
 
 impl Clients {
-    /// Starts the clients of `plan`.
+    /// Starts the clients of `plan`. A mesh starts its own.
     pub fn start(cluster: &mut Cluster, plan: &Plan) -> Self {
         let nodes: Vec<_> = cluster.nodes().keys().map(|id| addresses(*id)).collect();
         let recorder = match cluster.bug().is_some_and(|bug| bug.is_in(Part::Answers)) {
@@ -77,6 +78,7 @@ impl Clients {
             ClientSet::Mixed => Some(workload::WorkloadPlan::draw(&mut rng)),
             ClientSet::Bank => Some(workload::WorkloadPlan::bank(TELLER_PAUSE, &mut rng)),
             ClientSet::Views => None,
+            ClientSet::Mesh(_) => return clients,
         };
         let (finish, shared) = (clients.finish.clone(), Arc::clone(&clients.shared));
         cluster.start_clients(async move {
@@ -142,7 +144,7 @@ fn addresses(id: u64) -> NodeAddresses {
     NodeAddresses {
         node: id,
         mqtt: format!("{}:{MQTT_PORT}", host(id)),
-        http: format!("{}:{HTTP_PORT}", host(id)),
+        http: http_address(id),
     }
 }
 

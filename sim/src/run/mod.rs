@@ -2,6 +2,7 @@
 //! request must complete.
 
 pub mod clients;
+mod mesh;
 mod thread;
 
 use std::collections::BTreeMap;
@@ -235,6 +236,7 @@ impl<'a> Run<'a> {
         let settings = ClusterSettings {
             seed: plan.seed,
             node_count: plan.node_count,
+            cluster_count: plan.cluster_count(),
             spare_count: plan.spare_count(),
             latency: plan.latency,
             knobs: plan.knobs,
@@ -272,6 +274,9 @@ impl<'a> Run<'a> {
     }
 
     fn whole(&mut self) -> Result<(), Violation> {
+        if let ClientSet::Mesh(plan) = self.config.plan.clients {
+            return mesh::whole(self, plan);
+        }
         while self.cluster.now() < self.config.safety_us {
             self.step()?;
             if self.cluster.now().is_multiple_of(FAULTS_US) {
@@ -328,14 +333,20 @@ impl<'a> Run<'a> {
         self.rare.repeats += counts.repeats;
     }
 
-    fn step(&mut self) -> Result<(), Violation> {
+    /// One step, without observations.
+    fn advance(&mut self) -> Result<(), Violation> {
         self.cluster.step();
         self.pulse.steps.fetch_add(1, Ordering::Relaxed);
-        self.log.collect(&self.cluster);
         if let Some(id) = self.faults.damage_budget().refused_without_cause().first() {
             let message = format!("node {id} refuses to start although power loss was the only fault of its disk");
             return Err(self.violation("I-45", message));
         }
+        Ok(())
+    }
+
+    fn step(&mut self) -> Result<(), Violation> {
+        self.advance()?;
+        self.log.collect(&self.cluster);
         if self.cluster.now().is_multiple_of(OBSERVE_US) {
             self.observe()?;
         }

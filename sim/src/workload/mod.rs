@@ -59,6 +59,7 @@ use crate::history::{Now, Recorder};
 
 pub use ending::Ending;
 pub use marks::WHISPER_TOPICS;
+pub(crate) use plan::around;
 pub use plan::{
     Behaviour, ClientPlan, Device, Guest, Publisher, Reader, Requester, Steward, Subscriber, Twin, Visitor,
     WorkloadPlan, Writes,

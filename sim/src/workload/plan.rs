@@ -397,7 +397,7 @@ fn seconds(rng: &mut impl Rng, range: std::ops::RangeInclusive<u64>) -> Duration
 }
 
 /// Draws a time around `mean`: often shorter, sometimes much longer.
-pub(super) fn around(mean: Duration, rng: &mut impl Rng) -> Duration {
+pub(crate) fn around(mean: Duration, rng: &mut impl Rng) -> Duration {
     // Exponential, limited to six times the mean so that no client sleeps through its run.
     let factor = -f64::ln(1.0 - rng.random::<f64>());
     // Whole microseconds: the last bits of a logarithm may differ between machines.

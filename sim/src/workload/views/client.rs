@@ -10,7 +10,7 @@ use rand::seq::IteratorRandom;
 use serde_json::Value;
 
 use super::ELEMENT_END;
-use crate::client::http::HttpClient;
+use crate::client::http::{HttpClient, elements};
 use crate::history::{ProtocolError, Time, ViewHistory, ViewItem};
 use crate::workload::Context;
 use crate::workload::calls::percent;
@@ -111,10 +111,6 @@ impl Client {
 
 pub(super) fn revision(answer: &Value) -> u64 {
     answer["revision"].as_u64().unwrap_or_default()
-}
-
-pub(super) fn elements(array: &Value) -> &[Value] {
-    array.as_array().map_or(&[], Vec::as_slice)
 }
 
 /// A row of `topic`; without one, a group.

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use rand::Rng;
 use serde_json::Value;
 
-use super::client::{Client, elements, parse_item, revision};
+use super::client::{Client, parse_item, revision};
+use crate::client::http::elements;
 use crate::history::{ViewContents, ViewItem, ViewSelection};
 use crate::invariants::coverage::{VIEW_FEEDS_MOVED, VIEW_FEEDS_RESET, VIEW_REMOVALS};
 use crate::workload::calls::percent;

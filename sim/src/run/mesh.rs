@@ -1,0 +1,151 @@
+//! The phases of a run with several clusters. The model of the log covers one cluster without sync, so the clients do the
+//! checks ([`crate::mesh`]).
+
+use banyan_core::state::StateView;
+use rand::Rng;
+
+use super::{FAULTS_US, LIVENESS_US, Run};
+use crate::cluster::observe;
+use crate::components::random::stream;
+use crate::history::{Invariant, Observation, Time, Violation};
+use crate::invariants::coverage::LEADER_CHANGES;
+use crate::invariants::i07_equal_state::EqualState;
+use crate::mesh::{CLUSTERS, Mesh, MeshPlan};
+
+/// Simulated time between two observations of the nodes.
+const OBSERVE_US: Time = 250_000;
+/// Time limit for the final checks. Their own limits are shorter, but do not cover a cluster that never answers.
+const ENDING_US: Time = 600_000_000;
+
+struct MeshRun<'a, 'b> {
+    run: &'a mut Run<'b>,
+    mesh: &'a Mesh,
+    equal_states: [EqualState; CLUSTERS],
+}
+
+pub(super) fn whole(run: &mut Run<'_>, plan: MeshPlan) -> Result<(), Violation> {
+    let mesh = &Mesh::start(&mut run.cluster, run.config.plan.seed, plan);
+    let equal_states = Default::default();
+    let result = MeshRun {
+        run,
+        mesh,
+        equal_states,
+    }
+    .phases(plan);
+    run.seen = mesh.coverage.take();
+    run.seen
+        .add(LEADER_CHANGES, run.led_since.len().saturating_sub(CLUSTERS) as u64);
+    result
+}
+
+impl MeshRun<'_, '_> {
+    fn phases(&mut self, plan: MeshPlan) -> Result<(), Violation> {
+        let (mesh, config) = (self.mesh, self.run.config);
+        self.wait(LIVENESS_US, "the mesh is not set up", |_| mesh.is_set_up.get())?;
+        let began_at = self.run.cluster.now();
+        let healed_at = began_at + config.safety_us;
+        if let Some(cluster) = plan.restored {
+            let mut random = stream(config.plan.seed, "restore");
+            let mut times = [(); 2].map(|()| random.random_range(began_at..=healed_at));
+            times.sort_unstable();
+            // All nodes may be down at the time of the backup.
+            let mut states = self.states(cluster);
+            self.inject_until(times[0])?;
+            states.extend(self.states(cluster));
+            let backup = states
+                .iter()
+                .max_by_key(|state| state.applied.map(|applied| applied.index))
+                .expect("a node has served the setup");
+            self.inject_until(times[1])?;
+            self.run.cluster.restore(cluster, backup);
+            self.equal_states[cluster] = EqualState::default();
+            mesh.mark_restored(cluster, self.run.cluster.now());
+        }
+        self.inject_until(healed_at)?;
+        self.run.faults.heal(&mut self.run.cluster);
+        self.run.disable_fault_points();
+        mesh.stop.cancel();
+        self.wait(ENDING_US, "clients still wait for responses", |_| {
+            mesh.result.get().is_some()
+        })?;
+        self.wait(
+            LIVENESS_US,
+            "a node does not catch up with its cluster",
+            Self::nodes_agree,
+        )?;
+        self.observe()
+    }
+
+    fn inject_until(&mut self, until: Time) -> Result<(), Violation> {
+        while self.run.cluster.now() < until {
+            self.step()?;
+            if self.run.cluster.now().is_multiple_of(FAULTS_US) {
+                self.run.faults.tick(&mut self.run.cluster);
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs without faults until `is_done`.
+    fn wait(&mut self, limit_us: Time, failure: &str, is_done: impl Fn(&Self) -> bool) -> Result<(), Violation> {
+        let until = self.run.cluster.now() + limit_us;
+        while !is_done(self) {
+            if self.run.cluster.now() >= until {
+                return Err(self.run.violation(
+                    "I-61",
+                    format!("after {} s without faults, {failure}", limit_us / 1_000_000),
+                ));
+            }
+            self.step()?;
+            self.run.faults.keep_up(&mut self.run.cluster);
+        }
+        Ok(())
+    }
+
+    fn step(&mut self) -> Result<(), Violation> {
+        self.run.advance()?;
+        if self.run.cluster.now().is_multiple_of(OBSERVE_US) {
+            self.observe()?;
+        }
+        self.mesh.result.get().cloned().unwrap_or(Ok(()))
+    }
+
+    /// The states of the running nodes of `cluster`.
+    fn states(&self, cluster: usize) -> Vec<StateView> {
+        let members = self.run.cluster.initial_members()[cluster].iter();
+        let servers = members.filter_map(|id| self.run.cluster.nodes()[id].server());
+        servers.map(|server| server.replica().view()).collect()
+    }
+
+    fn nodes_agree(&self) -> bool {
+        self.run
+            .cluster
+            .initial_members()
+            .iter()
+            .enumerate()
+            .all(|(cluster, members)| {
+                let states = self.states(cluster);
+                states.len() == members.len() && states.iter().all(|state| state.applied == states[0].applied)
+            })
+    }
+
+    fn observe(&mut self) -> Result<(), Violation> {
+        let all = observe::nodes(&self.run.cluster);
+        self.run.mark_leaders(&all);
+        for (members, check) in self.run.cluster.initial_members().iter().zip(&mut self.equal_states) {
+            let nodes: Vec<_> = all
+                .iter()
+                .filter(|node| members.contains(&node.node))
+                .cloned()
+                .collect();
+            check.observe(&Observation {
+                at: self.run.cluster.now(),
+                nodes: &nodes,
+                disks: &[],
+                snapshots: &[],
+                memberships: &[],
+            })?;
+        }
+        Ok(())
+    }
+}
