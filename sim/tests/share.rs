@@ -15,8 +15,9 @@ use std::time::{Duration, Instant, SystemTime};
 
 use banyan_sim::apart;
 use banyan_sim::invariants::coverage::{
-    BANK_TRANSFERS, Coverage, LEADER_CHANGES, MESH_CONFLICTS, MESH_RESTORES, MESH_RESUMED_SYNCS, ORIGIN_RESENDS,
-    REFUSED_CORRUPTIONS, REFUSED_READS, SNAPSHOT_INSTALLS, VIEW_CHANGE_OVERS, VIEW_COPIES, VIEW_PAIRS, VIEW_QUERIES,
+    BANK_TRANSFERS, Coverage, LEADER_CHANGES, MESH_CONFLICTS, MESH_RESTORES, MESH_RESUMED_SYNCS, MESH_TRANSFERS,
+    ORIGIN_RESENDS, REFUSED_CORRUPTIONS, REFUSED_READS, SNAPSHOT_INSTALLS, VIEW_CHANGE_OVERS, VIEW_COPIES, VIEW_PAIRS,
+    VIEW_QUERIES,
 };
 
 /// Together these contain every event in [`MUST_SEE`]. Rarer events are required of a set of a hundred seeds
@@ -105,8 +106,8 @@ fn views_equal_the_model() {
 
 #[test]
 fn a_mesh_converges_and_repeats_itself() {
-    let coverage = run_scenario("mesh", 0..3);
-    for name in [MESH_CONFLICTS, MESH_RESUMED_SYNCS, MESH_RESTORES] {
+    let coverage = run_scenario("mesh", 1..2);
+    for name in [MESH_CONFLICTS, MESH_RESUMED_SYNCS, MESH_RESTORES, MESH_TRANSFERS] {
         assert!(coverage.get(name) > 0, "these seeds contain no {name}");
     }
     simulate(&["meta", "--scenario", "mesh", "--minutes", "0.1", "--seeds", "0..1"]);

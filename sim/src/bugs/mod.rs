@@ -23,6 +23,7 @@ use self::disk::DiskBug;
 use self::store::StoreBug;
 use crate::faults::plan::{Class, ClientSet, Plan};
 use crate::invariants::bank;
+use crate::mesh::Topology;
 use crate::scenario;
 
 /// A place where a bug is planted.
@@ -81,6 +82,15 @@ impl PlantedBug {
             ["I-70" | "I-71" | "I-72" | "I-73" | "I-74" | "I-75", ..] => scenario::views(plan),
             _ if self.is_of_sync() => scenario::mesh(plan),
             _ => {}
+        }
+        if let ClientSet::Mesh(mesh) = &mut plan.clients {
+            match self.id {
+                "P45" => mesh.topology = Topology::Chain,
+                "P46" => mesh.restored = Some(0),
+                // These need many concurrent branches, or values that stay unrevised.
+                "P42" | "P43" | "P48" => mesh.topology = Topology::Islands,
+                _ => {}
+            }
         }
     }
 
@@ -456,6 +466,22 @@ pub const BUGS: &[PlantedBug] = &[
         planted_in: &[PlantedIn::Code(Bug::P44)],
         what: "the time of a value may be earlier than that of another branch",
         invariants: &["I-83"],
+        budget: 20,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "P45",
+        planted_in: &[PlantedIn::Code(Bug::P45)],
+        what: "a job writes its checkpoint before the documents are committed",
+        invariants: &["I-80"],
+        budget: 50,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "P46",
+        planted_in: &[PlantedIn::Code(Bug::P46)],
+        what: "checkpoints survive a restore",
+        invariants: &["I-84"],
         budget: 20,
         needs: &[],
     },

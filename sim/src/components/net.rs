@@ -180,6 +180,16 @@ impl Net for SimNet {
         })
     }
 
+    fn resolve<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+        Box::pin(async move {
+            let (host, port) = address.rsplit_once(':').ok_or(io::ErrorKind::InvalidInput)?;
+            Ok(vec![SocketAddr::new(
+                turmoil::lookup(host),
+                port.parse().map_err(io::Error::other)?,
+            )])
+        })
+    }
+
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<BoxStream>> {
         Box::pin(async move {
             let stream = TcpStream::connect(address).await?;

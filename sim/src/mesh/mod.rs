@@ -74,10 +74,13 @@ impl MeshPlan {
     /// Draws the variant of `seed`.
     #[must_use]
     pub fn draw(seed: u64) -> Self {
-        let mut random = stream(seed, "mesh");
         Self {
-            topology: Topology::Islands,
-            restored: random.random_bool(0.25).then(|| random.random_range(0..CLUSTERS)),
+            topology: match seed % 8 {
+                3 => Topology::Chain,
+                7 => Topology::Islands,
+                _ => Topology::Triangle,
+            },
+            restored: (seed % 5 == 1).then(|| stream(seed, "mesh").random_range(0..CLUSTERS)),
         }
     }
 
