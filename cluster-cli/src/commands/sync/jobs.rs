@@ -162,11 +162,13 @@ fn secret_in(file: &Path) -> Result<String, CliError> {
         ))
     };
     let text = std::fs::read_to_string(file).map_err(|error| invalid(&error))?;
-    match text.trim_start_matches('\u{feff}').trim_matches(['\r', '\n']) {
-        secret if secret.trim().is_empty() || secret.contains(['\r', '\n', '\0']) => {
-            Err(invalid(&"it is empty, or not one line of text"))
-        }
-        secret => Ok(secret.to_owned()),
+    let mut lines = text
+        .trim_start_matches('\u{feff}')
+        .split(['\r', '\n'])
+        .filter(|line| !line.trim().is_empty());
+    match (lines.next(), lines.next()) {
+        (Some(secret), None) if !secret.contains('\0') => Ok(secret.to_owned()),
+        _ => Err(invalid(&"it is empty, or not one line of text")),
     }
 }
 

@@ -139,6 +139,7 @@ fn row(
     let error = progress
         .error
         .as_ref()
+        .map(|error| error.trim_end_matches('.'))
         .zip(progress.next_try_at)
         .map(|(error, at)| match at.saturating_sub(now) {
             0 => format!("{error}; trying again"),
