@@ -176,7 +176,12 @@ impl Subscriber for Capture {
             let place = PLACE
                 .get()
                 .and_then(|id| SPANS.with_borrow(|spans| spans.get(&id).cloned()));
-            trace.add(simulated_us(), place.as_deref().unwrap_or("-"), text);
+            // A crashed host is dropped outside of its runtime, where turmoil adds real time.
+            let at = match PLACE.get() {
+                Some(_) => simulated_us(),
+                None => trace.0.lock().lines.last().map_or(0, |line| line.at),
+            };
+            trace.add(at, place.as_deref().unwrap_or("-"), text);
         });
     }
 
