@@ -47,11 +47,12 @@ pub struct Family {
 pub struct Families(Vec<Family>);
 
 impl Families {
-    /// Adds a sample to the family `name`, which is created here or is the last one.
+    /// Adds a sample to the family `name`, which is created by its first sample. A name may appear only once in a scrape.
     fn push(&mut self, name: &'static str, unit: Unit, help: &'static str, labels: Labels, value: Value) {
-        match self.0.last_mut() {
-            Some(last) if last.name == name && last.unit == unit => last.samples.push((labels, value)),
-            _ => self.0.push(Family {
+        let mut newest_first = self.0.iter_mut().rev();
+        match newest_first.find(|family| family.name == name && family.unit == unit) {
+            Some(family) => family.samples.push((labels, value)),
+            None => self.0.push(Family {
                 name,
                 help,
                 unit,
