@@ -7,6 +7,8 @@
 //! not at all; a write never changes bytes outside of its range; name changes in one directory become durable in their
 //! order.
 
+#[cfg(target_os = "linux")]
+mod direct;
 mod memory;
 #[cfg(test)]
 pub(crate) mod observed;
@@ -18,6 +20,9 @@ use std::time::Duration;
 
 pub use memory::MemoryDisk;
 pub use system::SystemDisk;
+
+/// Unit of the writes of [`Disk::open_for_appends`], bytes: a page, and a multiple of the sectors of disks.
+pub const BLOCK_BYTES: usize = 4096;
 
 /// Size and free space of a file system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,6 +58,15 @@ pub trait Disk: Send + Sync {
     /// # Errors
     /// I/O errors.
     fn open(&self, path: &Path, create: bool) -> io::Result<Box<dyn DiskFile>>;
+
+    /// Opens the existing file `path` for writes that follow each other and are each synced. Such a write may also set the bytes behind it
+    /// to zero, up to a multiple of [`BLOCK_BYTES`].
+    ///
+    /// # Errors
+    /// I/O errors.
+    fn open_for_appends(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
+        self.open(path, false)
+    }
 
     /// Renames `from` to `to`, replacing an existing file. Durable after [`Disk::sync_dir`].
     ///

@@ -57,6 +57,11 @@ impl Disk for SystemDisk {
         Ok(Box::new(SystemFile(file)))
     }
 
+    #[cfg(target_os = "linux")]
+    fn open_for_appends(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
+        super::direct::DirectFile::open(path, self.open(path, false)?)
+    }
+
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         fs::rename(from, to)
     }

@@ -163,16 +163,7 @@ impl Log {
             salt,
         } = recovery::recover(&disk, dir, &recovery)?;
         let (last, purged) = (index.last, index.purged);
-        let Some(active) = index.segments.back().map(|newest| Active {
-            file: Arc::clone(&newest.file),
-            path: segment::path(dir, newest.number),
-            key: newest.key,
-            number: newest.number,
-            bytes: newest.bytes,
-            end: newest.end,
-        }) else {
-            return Err(LogError::Closed);
-        };
+        let active = Active::open(&*disk, dir, index.segments.back().ok_or(LogError::Closed)?)?;
         let flushed = Flushed {
             index: last.map(|last| last.index),
             ended: false,

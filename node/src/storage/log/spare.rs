@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use super::error::{IoContext, LogError};
-use crate::storage::disk::Disk;
+use crate::storage::disk::{BLOCK_BYTES, Disk};
 
 /// Zeros are written in pieces of this size, bytes.
 const PIECE_BYTES: usize = 1024 * 1024;
@@ -140,7 +140,11 @@ fn join(prefilled: JoinHandle<Result<PathBuf, LogError>>) -> Result<PathBuf, Log
 /// With `gently`, each piece is synced, so that the log's own syncs do not queue behind the whole file.
 fn create(disk: &dyn Disk, path: &Path, bytes: u64, gently: bool) -> Result<(), LogError> {
     let beside = path.with_extension("new");
-    let file = disk.open(&beside, true).context("create", &beside)?;
+    let mut file = disk.open(&beside, true).context("create", &beside)?;
+    // Otherwise the last append would extend the file.
+    if bytes.is_multiple_of(BLOCK_BYTES as u64) {
+        file = disk.open_for_appends(&beside).context("open", &beside)?;
+    }
     let zeros = vec![0; PIECE_BYTES.min(bytes as usize)];
     let mut offset = 0;
     while offset < bytes {

@@ -21,13 +21,28 @@ use crate::storage::disk::{Disk, DiskFile, DiskLock};
 
 /// The segment being written.
 pub(super) struct Active {
-    pub(super) file: Arc<dyn DiskFile>,
+    pub(super) file: Box<dyn DiskFile>,
     pub(super) path: PathBuf,
     pub(super) key: SegmentKey,
     pub(super) number: u64,
     pub(super) bytes: u64,
     /// Offset of the next batch.
     pub(super) end: u64,
+}
+
+impl Active {
+    /// Opens `segment` of the log in `dir` for further batches.
+    pub(super) fn open(disk: &dyn Disk, dir: &Path, segment: &IndexedSegment) -> Result<Self, LogError> {
+        let path = segment::path(dir, segment.number);
+        Ok(Self {
+            file: disk.open_for_appends(&path).context("open", &path)?,
+            path,
+            key: segment.key,
+            number: segment.number,
+            bytes: segment.bytes,
+            end: segment.end,
+        })
+    }
 }
 
 /// Limits of the writer, from the settings.
@@ -368,14 +383,7 @@ impl Writer {
             committed: self.committed,
         };
         let segment = create_segment(&self.disk, &self.dir, &mut self.spares, &header)?;
-        self.active = Active {
-            file: Arc::clone(&segment.file),
-            path: segment::path(&self.dir, segment.number),
-            key: segment.key,
-            number: segment.number,
-            bytes: segment.bytes,
-            end: DATA_START,
-        };
+        self.active = Active::open(&*self.disk, &self.dir, &segment)?;
         self.shared.state.lock().index.segments.push_back(segment);
         // Update the mark before writing to the new segment, so that recovery detects if the segment is lost.
         self.write_mark()
