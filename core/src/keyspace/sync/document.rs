@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! document  position | changed at, stands for, timestamp, bytes, start of the pace's interval: u64 each | used credit u8
-//!           | is waiting u8 | due_us u64? | count u16 | (rev | closed at u64)* | tree
+//!           | is waiting u8 | is repeated u8 | due_us u64? | count u16 | (rev | closed at u64)* | tree
 //! ```
 
 use bytes::Bytes;
@@ -33,6 +33,8 @@ pub struct Document {
     pub pace: Pace,
     /// A newer value waits for credit.
     pub is_waiting: bool,
+    /// The record was written after the winner was made, with the same content.
+    pub is_repeated: bool,
     /// The time of its row in [`Table::Due`].
     pub due_us: Option<u64>,
     /// Oldest first.
@@ -123,7 +125,7 @@ impl Row for Document {
         put_position(out, self.position);
         put_numbers(out, &[self.changed_at_us, self.stands_for, self.timestamp_us]);
         put_numbers(out, &[self.bytes, self.pace.since_us]);
-        out.extend([self.pace.used, self.is_waiting.into()]);
+        out.extend([self.pace.used, self.is_waiting.into(), self.is_repeated.into()]);
         put_option(out, self.due_us, |due_us, out| out.extend(due_us.to_be_bytes()));
         put_count(out, self.lost.len());
         for lost in &self.lost {
@@ -145,6 +147,7 @@ impl Row for Document {
                 used: reader.u8()?,
             },
             is_waiting: reader.flag()?,
+            is_repeated: reader.flag()?,
             due_us: reader.option(FieldReader::u64)?,
             lost: reader.list(|reader| {
                 let (rev, closed_at_us) = (Rev::decode(reader)?, reader.u64()?);

@@ -1,6 +1,7 @@
 //! Gives a document a revision for the current value of its topic. Topics do not change.
 
 use super::draft::Draft;
+use crate::command::Revision;
 use crate::keyspace::TopicRecord;
 use crate::keyspace::sync::{Subtree, Table};
 use crate::keyspace::topic::topic_of_stored;
@@ -77,10 +78,28 @@ impl State {
             Current::Tombstone(tombstone) => draft.document.tree.add_deletion(tombstone.timestamp_us),
             _ => self.add_value(draft, &self.record(&key)?)?,
         }
-        if draft.live_winner() != winner {
-            draft.document.pace.take(now_us, interval_us);
-        }
         draft.stand_for(&current);
+        match draft.live_winner() == winner {
+            true => draft.document.is_repeated = winner.is_some(),
+            false => draft.document.pace.take(now_us, interval_us),
+        }
+        Ok(())
+    }
+
+    /// Gives a value that repeats the winner a revision after all, if `merged` brings an older value, which would otherwise replace it.
+    pub(super) fn revise_repeated(&mut self, draft: &mut Draft, merged: &[Revision]) -> Result<(), ApplyError> {
+        let Some(winner) = draft.live_winner().filter(|_| draft.document.is_repeated) else {
+            return Ok(());
+        };
+        let (tree, repeated_us) = (&draft.document.tree, draft.document.timestamp_us);
+        let unknown = merged.iter().flat_map(Revision::path).filter(|rev| !tree.contains(rev));
+        let newest_us = unknown.filter_map(|rev| rev.value_time_us()).max();
+        if newest_us.is_some_and(|time_us| time_us < repeated_us) {
+            let (content, now_us) = (self.content(draft, &winner)?, self.log_time_us());
+            draft.add_value(repeated_us, content, now_us);
+            draft.document.is_repeated = false;
+            draft.document.pace.take(now_us, draft.database.settings.pace_us());
+        }
         Ok(())
     }
 
@@ -101,20 +120,25 @@ impl State {
                 content.attachments = former.attachments;
             }
         }
-        let live = draft.live();
         let time_us = record.timestamp_us().max(draft.database.rolled_back_at_us);
-        let rev = draft.document.tree.add_value(time_us, &content);
-        draft.contents.insert(rev, content);
-        draft.close(live, self.log_time_us());
+        draft.add_value(time_us, content, self.log_time_us());
         Ok(())
     }
 }
 
 impl Draft {
+    fn add_value(&mut self, time_us: u64, content: Content, now_us: u64) {
+        let live = self.live();
+        let rev = self.document.tree.add_value(time_us, &content);
+        self.contents.insert(rev, content);
+        self.close(live, now_us);
+    }
+
     /// Records that the winner is the `current` state of the topic.
     pub(super) fn stand_for(&mut self, current: &Current) {
         self.document.stands_for = current.revision();
         self.document.timestamp_us = current.timestamp_us().unwrap_or(0);
         self.document.is_waiting = false;
+        self.document.is_repeated = false;
     }
 }

@@ -34,6 +34,9 @@ impl State {
                 return self.save(draft).map(|()| SyncRefusal::Conflict.into());
             }
         }
+        if let DocumentWrite::Merge(merged) = &write {
+            self.revise_repeated(&mut draft, merged)?;
+        }
         let former = draft.live_winner();
         let is_resolution = matches!(write, DocumentWrite::Resolve { .. });
         let last = write

@@ -84,6 +84,26 @@ fn link(source: &mut Harness, target: &mut Harness) -> usize {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
+    /// With two payloads, values often repeat the winner.
+    #[test]
+    fn last_value_wins_everywhere(steps in prop::collection::vec((0..3_usize, 0..6_usize), 5..30)) {
+        let mut mesh = Mesh { clusters: [cluster(), cluster(), cluster()], pages: Default::default() };
+        mesh.clusters.iter_mut().for_each(|cluster| cluster.verifies = false);
+        let mut last = "";
+        for (at, kind) in steps {
+            mesh.clusters.iter_mut().for_each(|cluster| cluster.pass(1));
+            if kind < 4 {
+                last = ["on", "off"][kind % 2];
+                mesh.take(at, Step::Put { expires: false, is_read: kind < 2 }, last);
+            } else {
+                mesh.take(at, Step::Link(kind - 3), "");
+            }
+        }
+        let mut round = || (0..6).map(|turn| mesh.take(turn % 3, Step::Link(1 + turn / 3), "")).sum::<usize>();
+        prop_assert!((0..12).any(|_| round() == 0), "the links do not fall silent");
+        prop_assert_eq!(mesh.clusters.each_mut().map(Harness::lamp), [last; 3]);
+    }
+
     #[test]
     fn all_sides_end_alike_and_fall_silent(steps in steps(), skews in [0..5_u64, 0..5, 0..5]) {
         let mut mesh = Mesh { clusters: [cluster(), cluster(), cluster()], pages: Default::default() };

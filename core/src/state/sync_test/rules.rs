@@ -40,6 +40,47 @@ fn unread_and_equal_values_make_no_revision() {
 }
 
 #[test]
+fn repeated_value_beats_an_older_one_of_another_cluster_and_spares_an_edit() {
+    let (mut one, mut page) = pair();
+    let mut other = cluster();
+    other.pull(&mut one);
+    other.pass(2);
+    other.offer("older");
+    one.pass(5);
+    one.offer("first");
+    one.pull(&mut other);
+    other.pull(&mut one);
+    assert_eq!([one.lamp(), other.lamp()], ["first"; 2]);
+
+    page.pull(&mut one);
+    page.edit("edited");
+    one.offer("first");
+    one.pull(&mut page);
+    assert_eq!((one.lamp(), one.document().is_in_conflict()), ("edited".into(), false));
+}
+
+#[test]
+fn edit_stays_when_the_value_that_it_has_seen_leaves_its_history() {
+    let (mut one, mut other) = (cluster(), cluster());
+    [&mut one, &mut other]
+        .into_iter()
+        .for_each(|side| side.verifies = false);
+    let mut parent = Rev::new(5_000, "a").unwrap();
+    one.receive(vec![edit(Some(&parent), "high")]);
+    one.offer("1");
+    one.offer("2");
+    other.pass(3);
+    parent = other.offer("newest");
+    one.pull(&mut other);
+    for number in 0..HISTORY_REVISIONS + 2 {
+        let revision = edit(Some(&parent), &number.to_string());
+        parent = revision.rev.clone();
+        one.receive(vec![revision]);
+    }
+    assert_eq!(one.tree().live().collect::<Vec<_>>(), [&parent]);
+}
+
+#[test]
 fn merge_keeps_the_unread_value_as_a_conflict() {
     let (mut cluster, mut page) = pair();
     page.edit("edited");
