@@ -120,8 +120,11 @@ pub const LIVE_BRANCHES_MAX: usize = 100;
 /// Maximum number of branches of a document that end in a deletion.
 pub const ENDED_BRANCHES_MAX: usize = 1_000;
 
-/// The branches of a document with more revisions than this keep shorter histories.
+/// The branches of a document with more revisions than this keep shorter histories. Live and ended ones each share a half.
 pub const TREE_REVISIONS_MAX: usize = 20_000;
+
+/// No live branch is cut to fewer revisions.
+pub const LIVE_HISTORY_MIN: usize = TREE_REVISIONS_MAX / 2 / LIVE_BRANCHES_MAX;
 
 /// Time for which an edit that a value has closed stays listed, microseconds of log time.
 pub const LOST_EDIT_AGE_US: u64 = 30 * 24 * 3600 * 1_000_000;

@@ -11,7 +11,7 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Content, Rev, RevTree};
-use crate::limits::LIVE_BRANCHES_MAX;
+use crate::limits::{LIVE_BRANCHES_MAX, LIVE_HISTORY_MIN};
 use crate::planted::{Bug, planted};
 
 impl RevTree {
@@ -80,17 +80,21 @@ impl RevTree {
 
     /// The edits to which rule 3 applies, whether they are leaves or not. One pass in each direction, however many branches there are.
     fn losers(&self) -> BTreeSet<&Rev> {
-        let mut seen_us = BTreeMap::new();
+        // For each revision: the time of the last value on its path, and the generation at which the path begins.
+        let mut paths = BTreeMap::<_, (Option<u64>, u64)>::new();
         for rev in self.revs() {
-            let of_parent = || *seen_us.get(self.path(rev).nth(1)?)?;
-            seen_us.insert(rev, rev.value_time_us().or_else(of_parent));
+            let of_parent = self.path(rev).nth(1).and_then(|parent| paths.get(parent));
+            let (seen_us, first) = of_parent.copied().unwrap_or((None, rev.generation));
+            paths.insert(rev, (rev.value_time_us().or(seen_us), first));
         }
         let newest_us = self.values().map(|(_, time_us)| time_us).max();
         // The latest of the values that rank above the current revision, except the newest of all.
         let (mut above_us, mut losers) = (None, BTreeSet::new());
-        for (rev, seen_us) in seen_us.into_iter().rev() {
+        for (rev, (seen_us, first)) in paths.into_iter().rev() {
+            // The value that its author had seen may have left the history.
+            let is_cut = seen_us.is_none() && first > 1 && rev.generation - first + 1 >= LIVE_HISTORY_MIN as u64;
             match rev.value_time_us() {
-                None => losers.extend((seen_us < above_us).then_some(rev)),
+                None => losers.extend((seen_us < above_us && !is_cut).then_some(rev)),
                 time_us if time_us < newest_us => above_us = above_us.max(time_us),
                 _ => {}
             }

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::command::wire::FieldReader;
-use crate::limits::{ENDED_BRANCHES_MAX, HISTORY_REVISIONS, TREE_REVISIONS_MAX};
+use crate::limits::{ENDED_BRANCHES_MAX, HISTORY_REVISIONS, LIVE_BRANCHES_MAX, TREE_REVISIONS_MAX};
 
 fn rev(text: &str) -> Rev {
     text.parse().unwrap()
@@ -86,17 +86,28 @@ fn long_history_connects_before_it_is_cut() {
 }
 
 #[test]
-fn size_of_a_tree_is_limited() {
+fn ended_branches_neither_shorten_the_live_one_nor_displace_its_deletion() {
     let mut tree = RevTree::default();
-    let value = Rev::of_value(Some(&rev("90-a")), 1, Some(&Content::default()));
-    tree.add_child(Some(&value), &value.closing(), false);
+    let values: Vec<_> = (0..=LIVE_BRANCHES_MAX as u64)
+        .map(|time_us| Rev::of_value(Some(&rev("90-a")), time_us, Some(&Content::default())))
+        .collect();
+    for value in &values {
+        tree.add_child(Some(value), &value.closing(), false);
+    }
     for branch in 0..ENDED_BRANCHES_MAX {
         add_branch(&mut tree, &branch.to_string(), 25, false);
     }
+    add_branch(&mut tree, "live", HISTORY_REVISIONS, true);
+    let live = tree.add_value(1_000, &Content::default());
     tree.cut();
-    assert_eq!(tree.leaves().count(), ENDED_BRANCHES_MAX);
-    assert!(!tree.contains(&value), "ended values go first");
-    assert_eq!(tree.revs().len(), TREE_REVISIONS_MAX);
+    assert_eq!(tree.leaves().count(), ENDED_BRANCHES_MAX + 1);
+    assert!(!tree.contains(&values[0]), "old values go first");
+    assert_eq!(tree.path(&live).count(), HISTORY_REVISIONS);
+    assert!(tree.revs().len() <= TREE_REVISIONS_MAX);
+
+    tree.add_deletion(1_001);
+    tree.cut();
+    assert_eq!(tree.leaves_after(&live).len(), 1);
 }
 
 proptest! {

@@ -6,12 +6,13 @@
 //!           | generation u64 unless bit 2 | id | id of the parent if bit 3
 //! ```
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::{Rev, RevId};
 use crate::command::DecodeError;
 use crate::command::wire::FieldReader;
-use crate::limits::{ENDED_BRANCHES_MAX, HISTORY_REVISIONS, TREE_REVISIONS_MAX};
+use crate::limits::{ENDED_BRANCHES_MAX, HISTORY_REVISIONS, LIVE_BRANCHES_MAX, TREE_REVISIONS_MAX};
 
 const LIVE: u8 = 1;
 const DELETED: u8 = 2;
@@ -126,42 +127,50 @@ impl RevTree {
     /// Removes the history and the ended branches that exceed the limits.
     pub fn cut(&mut self) {
         if self.drop_ended_branches() || self.parents.len() > HISTORY_REVISIONS {
-            self.keep_history(HISTORY_REVISIONS);
+            self.keep_history(|_| HISTORY_REVISIONS);
         }
         if self.parents.len() > TREE_REVISIONS_MAX {
-            self.keep_history((TREE_REVISIONS_MAX / self.leaves.len()).max(1));
+            // Clients continue the live branches, or else the deletion that wins.
+            let open_count = self.live().count().max(1);
+            let ended_count = self.leaves.len() - open_count;
+            self.keep_history(|rank| {
+                let count = if rank < open_count { open_count } else { ended_count };
+                (TREE_REVISIONS_MAX / 2 / count).clamp(1, HISTORY_REVISIONS)
+            });
         }
     }
 
-    /// Drops the leaves of the lowest ended branches, first those that end a value: it is closed again if a client brings it back. The
+    /// Drops the leaves of the lowest ended branches, first those that end an old value: it is closed again if a client brings it back. The
     /// choice depends on the tree alone, so two clusters do not return branches to each other forever.
     fn drop_ended_branches(&mut self) -> bool {
         if self.leaves.len() - self.live().count() <= ENDED_BRANCHES_MAX {
             return false;
         }
-        let mut ended: Vec<_> = self
-            .leaves()
-            .filter(|leaf| !leaf.is_live)
-            .map(|leaf| leaf.rev.clone())
-            .collect();
-        ended.sort_by_cached_key(|rev| self.path(rev).nth(1).and_then(Rev::value_time_us).is_some());
-        for rev in &ended[ENDED_BRANCHES_MAX..] {
+        let value_time_us = |rev: &Rev| self.path(rev).take(2).find_map(Rev::value_time_us);
+        let ended = self.leaves().filter(|leaf| !leaf.is_live).map(|leaf| leaf.rev.clone());
+        let (mut kept, of_edits): (Vec<_>, Vec<_>) = ended.partition(|rev| value_time_us(rev).is_some());
+        kept.sort_by_cached_key(|rev| Reverse(value_time_us(rev)));
+        // The deletion of the topic may have just ended all live branches, and must still reach the other sides.
+        let recent_count = kept.len().min(LIVE_BRANCHES_MAX);
+        kept.splice(recent_count..recent_count, of_edits);
+        for rev in &kept[ENDED_BRANCHES_MAX..] {
             self.leaves.remove(rev);
         }
         true
     }
 
-    /// Keeps the last `length` revisions of each branch.
-    fn keep_history(&mut self, length: usize) {
-        let mut distances: BTreeMap<_, _> = self.leaves.keys().map(|leaf| (leaf.clone(), 1)).collect();
+    /// Keeps the last revisions of each branch: as many as `length_of` returns for its rank among the [`leaves`](Self::leaves).
+    fn keep_history(&mut self, length_of: impl Fn(usize) -> usize) {
+        let ranked = self.leaves().enumerate();
+        let mut lengths: BTreeMap<_, _> = ranked.map(|(rank, leaf)| (leaf.rev.clone(), length_of(rank))).collect();
         let mut dropped = Vec::new();
         // Children come before their parents.
         for (rev, parent) in self.parents.iter().rev() {
-            match (distances.remove(rev), parent_of(rev, parent.as_ref())) {
+            match (lengths.remove(rev), parent_of(rev, parent.as_ref())) {
                 (None, _) => dropped.push(rev.clone()),
-                (Some(distance), Some(parent)) if distance < length => {
-                    let least = distances.entry(parent).or_insert(usize::MAX);
-                    *least = (distance + 1).min(*least);
+                (Some(length @ 2..), Some(parent)) => {
+                    let longest = lengths.entry(parent).or_default();
+                    *longest = (length - 1).max(*longest);
                 }
                 _ => {}
             }
