@@ -13,6 +13,7 @@ use banyan_api::problem::ProblemKind;
 use banyan_couch::Scanner;
 use flate2::write::MultiGzDecoder;
 use futures_util::StreamExt;
+use tokio::time::{Instant, timeout_at};
 
 use crate::request::failure::Failure;
 
@@ -20,17 +21,47 @@ type Result<T> = std::result::Result<T, Failure>;
 
 /// Bytes that stay in memory.
 const MEMORY_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// A file leaves this much of the disk free, and as much again as it has: its content is about to be stored.
+/// A file leaves this much free above the floor of the disk, and as much again as it has: its content is about to be stored.
 const FREE_BYTES_MIN: u64 = 128 * 1024 * 1024;
 /// Bytes that are read at once.
 const CHUNK_BYTES: usize = 64 * 1024;
 /// Compressed bytes that are decoded at once. They grow at most a thousandfold.
 const INFLATED_AT_ONCE: usize = 1024;
 
+/// The least rate of a request, bytes per second. Its body holds memory and disk space until it is complete.
+const REQUEST_RATE_MIN: u64 = 1024;
+
+/// The place for the file of a spool.
+#[derive(Clone)]
+pub(crate) struct Folder {
+    pub(crate) path: PathBuf,
+    /// With less free space on its disk, the cluster refuses writes.
+    pub(crate) floor_bytes: u64,
+}
+
+/// How long a body may take.
+#[derive(Clone, Copy)]
+pub(crate) enum Patience {
+    /// It may pause for so long, any number of times.
+    Pause(Duration),
+    /// It may pause for so long, and fall so far behind [`REQUEST_RATE_MIN`].
+    Request(Duration),
+}
+
+impl Patience {
+    /// The time by which more must have arrived, of a body that has brought `bytes` since it has `begun`.
+    fn deadline(self, begun: Instant, bytes: u64) -> Instant {
+        match self {
+            Self::Pause(pause) => Instant::now() + pause,
+            Self::Request(pause) => Instant::now().min(begun + Duration::from_secs(bytes / REQUEST_RATE_MIN)) + pause,
+        }
+    }
+}
+
 /// Bytes that are appended first, and read later.
 pub(crate) struct Spool {
     /// The folder for the file, or the error for bytes that would need one.
-    overflow: Result<PathBuf>,
+    overflow: Result<Folder>,
     file: Option<File>,
     file_bytes: u64,
     /// The bytes after those of the file.
@@ -38,7 +69,7 @@ pub(crate) struct Spool {
 }
 
 impl Spool {
-    pub(crate) const fn new(overflow: Result<PathBuf>) -> Self {
+    pub(crate) const fn new(overflow: Result<Folder>) -> Self {
         Self {
             overflow,
             file: None,
@@ -52,8 +83,8 @@ impl Spool {
         Self::new(self.overflow.clone())
     }
 
-    /// Appends `body`, which has the content `encoding` and may pause for `timeout`.
-    pub(crate) async fn receive(mut self, body: Body, encoding: Option<&str>, timeout: Duration) -> Result<Self> {
+    /// Appends `body`, which has the content `encoding`.
+    pub(crate) async fn receive(mut self, body: Body, encoding: Option<&str>, patience: Patience) -> Result<Self> {
         let mut decoder = match encoding.map(str::to_ascii_lowercase).as_deref() {
             None | Some("identity") => None,
             Some("gzip") => Some(MultiGzDecoder::new(Vec::new())),
@@ -66,9 +97,13 @@ impl Spool {
         };
         let not_gzip = |_| Failure::body("The body is not complete gzip.");
         let stalled = |_| Failure::new(ProblemKind::RequestTimeout, "The body did not arrive in time.");
-        let mut chunks = body.into_data_stream();
-        while let Some(chunk) = tokio::time::timeout(timeout, chunks.next()).await.map_err(stalled)? {
+        let (mut chunks, begun, mut bytes) = (body.into_data_stream(), Instant::now(), 0);
+        while let Some(chunk) = timeout_at(patience.deadline(begun, bytes), chunks.next())
+            .await
+            .map_err(stalled)?
+        {
             let chunk = chunk.map_err(|_| Failure::body("The connection was interrupted within the body."))?;
+            bytes += chunk.len() as u64;
             let Some(decoder) = &mut decoder else {
                 self.append(&chunk)?;
                 continue;
@@ -87,12 +122,14 @@ impl Spool {
 
     pub(crate) fn append(&mut self, bytes: &[u8]) -> Result<()> {
         if self.memory.len() + bytes.len() > MEMORY_BYTES_MAX {
+            let folder = self.overflow.clone()?;
             let file = match &mut self.file {
                 Some(file) => file,
-                none => none.insert(tempfile::tempfile_in(self.overflow.clone()?)?),
+                none => none.insert(tempfile::tempfile_in(folder.path)?),
             };
             let space = rustix::fs::fstatvfs(&*file).map_err(io::Error::from)?;
-            if space.f_bavail.saturating_mul(space.f_frsize) < FREE_BYTES_MIN + self.file_bytes {
+            let free_bytes = space.f_bavail.saturating_mul(space.f_frsize);
+            if free_bytes.saturating_sub(folder.floor_bytes) < FREE_BYTES_MIN + self.file_bytes {
                 return Err(io::Error::from(io::ErrorKind::StorageFull).into());
             }
             file.write_all(&self.memory)?;
@@ -187,5 +224,40 @@ impl From<io::Error> for Failure {
             kind,
             format!("The body cannot be buffered in the data directory: {error}."),
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn spool(floor_bytes: u64) -> Spool {
+        let path = std::env::temp_dir();
+        Spool::new(Ok(Folder { path, floor_bytes }))
+    }
+
+    #[test]
+    fn file_stops_above_the_floor_of_the_disk() {
+        let bytes = vec![0; MEMORY_BYTES_MAX + 1];
+        let fits = |floor_bytes| spool(floor_bytes).append(&bytes).is_ok();
+        assert_eq!([0, u64::MAX].map(fits), [true, false]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn request_must_keep_a_rate_and_a_feed_need_not() {
+        const PAUSE: Duration = Duration::from_secs(30);
+        let arrives = async |patience, chunk_bytes| {
+            let chunks = futures_util::stream::iter(0..10).then(move |_| async move {
+                tokio::time::sleep(PAUSE / 2).await;
+                io::Result::Ok(vec![b' '; chunk_bytes])
+            });
+            spool(0)
+                .receive(Body::from_stream(chunks), None, patience)
+                .await
+                .is_ok()
+        };
+        assert!(arrives(Patience::Request(PAUSE), 20_000).await);
+        assert!(!arrives(Patience::Request(PAUSE), 1).await);
+        assert!(arrives(Patience::Pause(PAUSE), 1).await);
     }
 }

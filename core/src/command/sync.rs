@@ -226,7 +226,15 @@ impl ChangeSync {
         match &self.change {
             SyncChange::PutDatabase { .. } | SyncChange::Job(_) | SyncChange::DropDatabase { .. } => false,
             SyncChange::Revise { .. } | SyncChange::PutPiece { .. } => true,
-            SyncChange::Write { write, .. } => write.revisions().iter().any(|revision| revision.content.bytes() > 0),
+            // Even a deletion can bring a history, and a document that is new here.
+            SyncChange::Write {
+                write: DocumentWrite::Merge(_),
+                ..
+            } => true,
+            SyncChange::Write { write, .. } => {
+                let only_ends_a_branch = |new: &Revision| new.content.bytes() == 0 && !new.ancestors.is_empty();
+                !write.revisions().iter().all(only_ends_a_branch)
+            }
             // A client cannot read on without its checkpoints, which are small and limited in number.
             SyncChange::PutLocal { .. } => self.bytes() > CHECKPOINT_BYTES_MAX,
         }

@@ -215,13 +215,19 @@ impl Alarms {
         Some(received.vitals.clone())
     }
 
-    /// Whether another member has answered within `silence_max`, and was not draining.
+    /// The free space below which this node's disk is low, bytes; 0 if it is unknown.
     #[must_use]
-    pub fn is_serving(&self, node_id: u64, silence_max: Duration) -> bool {
+    pub fn floor_bytes(&self) -> u64 {
+        self.0.own.lock().disk.map_or(0, |disk| disk.floor_bytes)
+    }
+
+    /// Whether another member has answered within `silence_max`, had applied `index`, and was not draining.
+    #[must_use]
+    pub fn is_serving(&self, node_id: u64, silence_max: Duration, index: u64) -> bool {
         let received = self.0.received.lock();
-        received
-            .get(&node_id)
-            .is_some_and(|received| received.at.elapsed() < silence_max && !received.vitals.is_draining)
+        received.get(&node_id).is_some_and(|ReceivedStatus { at, vitals, .. }| {
+            at.elapsed() < silence_max && vitals.applied_index >= index && !vitals.is_draining
+        })
     }
 
     /// Handles a member's message that it stops, because its state differs from the others'.

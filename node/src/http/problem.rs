@@ -67,6 +67,7 @@ impl From<ReviseError> for Failure {
         match error {
             ReviseError::Store(error) => error.into(),
             ReviseError::Unavailable => Self::unavailable(&format!("{error}. Try again.")),
+            ReviseError::DisksLow => Self::new(ProblemKind::InsufficientStorage, format!("{error}.")),
         }
     }
 }

@@ -85,9 +85,11 @@ pub(super) async fn read(http: &Caller, topic: &TopicName, query: &Query, reques
     // It may have waited for a later state.
     http.require(Action::Read, topic)?;
     let record = read.view.get(topic)?.ok_or_else(problem::topic_not_found)?;
+    // `rev` and `conflicts` change without the revision.
+    let shows_document = matches!(view, View::Record) && read.view.databases().holding(topic).is_some();
     let mut response = match conditions::judge_read(request, record.revision(), view)? {
-        Verdict::NotModified => StatusCode::NOT_MODIFIED.into_response(),
-        Verdict::Send => match view {
+        Verdict::NotModified if !shows_document => StatusCode::NOT_MODIFIED.into_response(),
+        Verdict::NotModified | Verdict::Send => match view {
             View::Payload => {
                 let mut response = Response::new(Body::from(record.payload()));
                 headers::describe_payload(&record.metadata(), response.headers_mut());

@@ -47,6 +47,9 @@ struct Page {
     /// A text or a number.
     last_seq: Value,
     pending: Option<u64>,
+    /// Only in Banyan: its latest values are missing.
+    #[serde(default)]
+    banyan_disks_low: bool,
 }
 
 #[derive(Deserialize)]
@@ -97,6 +100,7 @@ impl Flow<'_> {
                 results,
                 last_seq,
                 pending,
+                banyan_disks_low,
             } = self.changes(&since, limit, has_caught_up).await?;
             let seq = last_seq.as_str().map_or_else(|| last_seq.to_string(), str::to_owned);
             let (count, begun) = (results.len(), Instant::now());
@@ -127,7 +131,13 @@ impl Flow<'_> {
             if !has_advanced && (has_caught_up || count > 0) {
                 sleep_until(asked_at + POLL_INTERVAL).await;
             }
-            has_caught_up = count < limit || pending == Some(0);
+            // Not by `pending`: it covers only the next changes, which may all be unreadable.
+            has_caught_up = count < limit;
+            if has_caught_up && banyan_disks_low {
+                return Err(self
+                    .source
+                    .error("its latest values cannot be sent while its disks are low"));
+            }
             self.runner
                 .set_pending(self.direction, if has_caught_up { Some(0) } else { pending });
             self.runner.has_worked(self.direction);

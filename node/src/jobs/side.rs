@@ -13,18 +13,21 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use super::remote::Remote;
 use super::{JobError, JobParts, RemoteUrl, Result, encode, excerpt};
 use crate::request::failure::Failure;
-use crate::spool::Spool;
+use crate::spool::{Patience, Spool};
 
 /// Longest silence of a side. Feeds send heartbeats more often.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// The slowest link for which a request gets time, bytes per second.
 const RATE_MIN: u64 = 8 * 1024;
-/// Time that a leader needs to revise the documents that are due.
-const PACE_SLACK: Duration = Duration::from_secs(2);
+/// Time in which a leader revises the documents that are due, even after an election.
+const PACE_SLACK: Duration = Duration::from_secs(30);
+/// Interval at which a job checks whether values still wait for the pace.
+const PACE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Shorter requests are not compressed.
 const COMPRESSED_BYTES_MIN: u64 = 512;
 
@@ -99,10 +102,13 @@ impl Side {
         info.digest.filter(|_| info.banyan_paced_s.is_none())
     }
 
-    /// Waits until the values that the pace holds back now are offered.
+    /// Waits until the values that the pace holds back now are offered. A topic that never rests always has a newer one.
     pub(super) async fn wait_for_pace(&self) -> Result<()> {
-        if let Some(seconds) = self.get::<Info>("?revise=false").await?.banyan_paced_s {
-            tokio::time::sleep(Duration::from_secs(seconds.into()) + PACE_SLACK).await;
+        let begun = Instant::now();
+        while let Some(seconds) = self.get::<Info>("?revise=false").await?.banyan_paced_s
+            && begun.elapsed() < Duration::from_secs(seconds.into()) + PACE_SLACK
+        {
+            tokio::time::sleep(PACE_POLL_INTERVAL).await;
         }
         Ok(())
     }
@@ -137,7 +143,7 @@ impl Side {
     }
 
     pub(super) fn spool(&self) -> Spool {
-        Spool::new(Ok(self.parts.service.data_dir().to_owned()))
+        Spool::new(Ok(self.parts.service.spool_folder()))
     }
 
     async fn exchange(&self, method: Method, rest: &str, body: Spool) -> Result<Spool> {
@@ -180,7 +186,7 @@ impl Side {
             true => self.spool(),
             false => Spool::new(Err(Failure::body("the response is too large"))),
         };
-        let body = spool.receive(body, encoding, SILENCE_MAX).await?;
+        let body = spool.receive(body, encoding, Patience::Pause(SILENCE_MAX)).await?;
         if head.status.is_success() {
             return Ok(body);
         }

@@ -1,6 +1,6 @@
 //! The jobs of the cluster as every node sees them, and the leader's choice of their nodes. [`crate::jobs`] runs them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use banyan_api::job::{self as api, JobProgress, JobSettings, JobState};
@@ -19,6 +19,8 @@ use crate::security::Access;
 const SPREAD_INTERVAL: Duration = Duration::from_millis(200);
 /// A node that has not answered for so long loses its jobs. Members request each other's status every second.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
+/// A node that is further behind the leader loses its jobs, or gets none: it runs them only once it has caught up.
+const LAG_MAX: Duration = Duration::from_secs(10);
 
 /// [`Job::report`].
 #[derive(Default, Serialize, Deserialize)]
@@ -87,22 +89,26 @@ impl Service {
 
     /// While this node leads, spreads the jobs over the nodes that are ready.
     pub async fn spread_jobs(self) {
+        // The applied index at each of the last checks.
+        let mut applied = VecDeque::from(vec![0; LAG_MAX.div_duration_f64(SPREAD_INTERVAL) as usize]);
         loop {
             tokio::time::sleep(SPREAD_INTERVAL).await;
+            applied.push_back(self.0.replica.applied().index);
+            let index_min = applied.pop_front().unwrap_or(0);
             let jobs = self.jobs();
             if jobs.is_empty() || self.0.replica.leadership().leader != Some(self.node_id()) {
                 continue;
             }
             let access = Access::free();
-            let changes = assignments(&jobs, &self.ready_nodes());
+            let changes = assignments(&jobs, &self.ready_nodes(index_min));
             join_all(changes.into_iter().map(|change| self.change_sync(&access, change))).await;
         }
     }
 
-    fn ready_nodes(&self) -> Vec<u64> {
+    fn ready_nodes(&self, index_min: u64) -> Vec<u64> {
         let is_ready = |node_id: &u64| match *node_id == self.node_id() {
             true => !self.drain().is_draining(),
-            false => self.0.alarms.is_serving(*node_id, SILENCE_MAX),
+            false => self.0.alarms.is_serving(*node_id, SILENCE_MAX, index_min),
         };
         self.0
             .replica

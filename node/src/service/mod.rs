@@ -42,7 +42,7 @@ pub mod status;
 mod verdicts;
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -73,6 +73,7 @@ use crate::origin::{Origin, message};
 use crate::peer::{Lane, Peers};
 use crate::security::{Access, Guard, GuardSettings, Refused, Rules};
 use crate::session::Registry;
+use crate::spool;
 use crate::trace::{Telemetry, context};
 
 use self::drain::{Drain, DrainState};
@@ -257,10 +258,12 @@ impl Service {
         self.0.settings.identity.cluster_id
     }
 
-    /// This node's data directory.
-    #[must_use]
-    pub fn data_dir(&self) -> &Path {
-        &self.0.settings.data_dir
+    /// The place for bodies that do not fit into memory.
+    pub(crate) fn spool_folder(&self) -> spool::Folder {
+        spool::Folder {
+            path: self.0.settings.data_dir.clone(),
+            floor_bytes: self.0.alarms.floor_bytes(),
+        }
     }
 
     /// Wall-clock time, microseconds since the epoch.

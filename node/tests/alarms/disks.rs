@@ -15,7 +15,7 @@ use banyan_node::settings::Settings;
 use banyan_node::storage::disk::{Disk, DiskFile, DiskLock, Space, SystemDisk};
 use banyan_testing::client::message;
 use banyan_testing::packets::{event, state};
-use banyan_testing::wait;
+use banyan_testing::{banyanctl, wait};
 
 use crate::in_process::{Node, components};
 use crate::{ALARM_TIMEOUT, alarm};
@@ -204,6 +204,37 @@ fn writes_refused_while_majority_of_disks_full() {
     wait_for_no_alarm(&nodes[0]);
     client.write("d/1", "after");
     assert_eq!(nodes[1].get("/v1/topics/d/1").1, "after");
+}
+
+/// Values become documents by a write, so a source without room cannot offer them.
+#[test]
+fn sync_job_waits_while_the_disks_of_its_source_are_full() {
+    let (([source], [disk]), target) = (cluster::<1>(|_| {}), Node::start());
+    let [from, to] = [&source, &target].map(|node| format!("http://{}", node.server().http_addresses()[0]));
+    let run = |url: &str, line: &str| banyanctl::run_at(url, line);
+    let job_shows = |text: &str| {
+        wait::until(text, ALARM_TIMEOUT, || {
+            target.get("/v1/sync/jobs/link").1.contains(text).then_some(())
+        });
+    };
+    for url in [&from, &to] {
+        wait::until("the database", ALARM_TIMEOUT, || {
+            (run(url, "sync create home").code == 0).then_some(())
+        });
+    }
+    source.client("device").write("home/lamp", "on");
+    disk.set_free(GIB);
+    wait_for_alarm(&source, "writes-refused", 1);
+    run(
+        &to,
+        &format!("sync job add link --database home --remote {from}/couch/home --direction pull --once"),
+    );
+    job_shows("while its disks are low");
+    assert!(!source.get("/couch/home?digest=true").1.contains("digest"));
+
+    disk.set_free(TOTAL / 2);
+    job_shows(r#""state":"done""#);
+    assert_eq!(target.get("/v1/topics/home/lamp").1, "on");
 }
 
 /// The topics below `$SYS/broker/alarms` change too, on all nodes.

@@ -1,7 +1,6 @@
 //! `_all_docs`: documents in the order of their topics, or by their ids.
 
 use std::ops::Bound;
-use std::time::Duration;
 
 use banyan_core::keyspace::topic::{STORED_SEPARATOR, stored_topic};
 use banyan_core::limits::TOPIC_BYTES_MAX;
@@ -51,7 +50,7 @@ pub(super) async fn get(scope: Scope, call: Call) -> Answer {
         skip: call.query.number("skip")?.unwrap_or(0),
         limit: call.query.number("limit")?.unwrap_or(usize::MAX),
         shown: call.flag("include_docs")?.then_some(call.shown()?),
-        view: scope.complete_view(Duration::MAX).await?,
+        view: scope.complete_view().await?,
     };
     let view = &list.view;
     let count = view.state.subtree(&view.database, &view.root)?.live_count;

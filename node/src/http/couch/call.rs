@@ -13,7 +13,10 @@ use super::error::{CouchError, Result};
 use super::scope::Scope;
 use crate::http::problem::Failure;
 use crate::http::query::{NOT_DECODABLE, Query, percent_decode};
-use crate::spool::Spool;
+use crate::spool::{Patience, Spool};
+
+/// Most values in a body with parameters. Parsed, each takes some ten times the bytes of a short one.
+const VALUES_MAX: usize = 100_000;
 
 /// A request without its path.
 pub(super) struct Call {
@@ -32,6 +35,20 @@ pub(super) fn segments(path: &str) -> Result<Vec<String>> {
         String::from_utf8(bytes).map_err(|_| CouchError::bad_request("the path is not UTF-8"))
     };
     path.trim_end_matches('/').split('/').skip(2).map(decode).collect()
+}
+
+/// The commas of `json` outside of its strings.
+fn count_commas(json: &[u8]) -> usize {
+    let (mut bytes, mut is_quoted, mut count) = (json.iter(), false, 0);
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'"' => is_quoted = !is_quoted,
+            b'\\' => _ = bytes.next(),
+            b',' if !is_quoted => count += 1,
+            _ => {}
+        }
+    }
+    count
 }
 
 impl Call {
@@ -92,17 +109,21 @@ impl Call {
 
     /// Receives a body with documents. Only clients that may write can send more than fits into memory.
     pub(super) async fn documents(&self, scope: &Scope) -> Result<Spool> {
-        let overflow = scope
-            .require_some_write()
-            .map(|()| scope.http.service.data_dir().to_owned());
+        let overflow = scope.require_some_write().map(|()| scope.http.service.spool_folder());
         self.receive(scope, Spool::new(overflow)).await
     }
 
     /// Receives a JSON body with parameters. An empty one is `{}`.
     pub(super) async fn json<T: DeserializeOwned>(&self, scope: &Scope) -> Result<T> {
-        let too_large = Failure::new(ProblemKind::PayloadTooLarge, "The request is too large. Split it.");
-        let spool = self.receive(scope, Spool::new(Err(too_large))).await?;
+        let too_large = Failure::new(
+            ProblemKind::PayloadTooLarge,
+            "The request has more than 8 MiB, or 100,000 values. Split it.",
+        );
+        let spool = self.receive(scope, Spool::new(Err(too_large.clone()))).await?;
         let bytes = spool.read(spool.all())?;
+        if count_commas(&bytes) >= VALUES_MAX {
+            return Err(too_large.into());
+        }
         let parsed = serde_json::from_slice(if bytes.is_empty() { b"{}" } else { &bytes });
         parsed.map_err(|error| CouchError::bad_request(format!("invalid JSON: {error}")))
     }
@@ -110,7 +131,11 @@ impl Call {
     async fn receive(&self, scope: &Scope, spool: Spool) -> Result<Spool> {
         let body = std::mem::take(&mut *self.body.lock());
         spool
-            .receive(body, self.header("content-encoding"), scope.http.settings.body_timeout)
+            .receive(
+                body,
+                self.header("content-encoding"),
+                Patience::Request(scope.http.settings.body_timeout),
+            )
             .await
             .map_err(CouchError::from)
     }

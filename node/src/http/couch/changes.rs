@@ -20,7 +20,7 @@ use super::output::{self, JSON, Output};
 use super::scope::{Scope, ScopeView};
 use crate::http::problem::Failure;
 use crate::http::stream::CHUNK_ROWS;
-use crate::service::documents::OpenSubtree;
+use crate::service::documents::{OpenSubtree, ReviseError};
 use crate::service::drain::DrainState;
 
 /// Default of `timeout` and of `heartbeat=true`, as in CouchDB; also the longest heartbeat.
@@ -31,6 +31,15 @@ const HEARTBEAT_MIN: Duration = Duration::from_millis(100);
 const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 3600);
 /// Interval at which a waiting feed checks that its node is still in contact with the cluster.
 const CONTACT_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How many of the values that a feed has to show are revisions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Revised {
+    Some,
+    All,
+    /// Some, and no more until disks have room.
+    DisksLow,
+}
 
 /// The parameter `feed`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,8 +58,7 @@ struct Feed {
     kind: Kind,
     heartbeat: Duration,
     timeout: Duration,
-    /// Whether all values that the feed has to show are revisions.
-    is_revised: bool,
+    revised: Revised,
     has_rows: bool,
     last_row_at: Instant,
     last_heartbeat_at: Instant,
@@ -116,7 +124,7 @@ impl Feed {
             timeout: timeout
                 .unwrap_or(heartbeat.map_or(DEFAULT_WAIT, |_| TIMEOUT_MAX))
                 .min(TIMEOUT_MAX),
-            is_revised: false,
+            revised: Revised::Some,
             has_rows: false,
             last_row_at: Instant::now(),
             last_heartbeat_at: Instant::now(),
@@ -127,8 +135,12 @@ impl Feed {
         if !self.kind.is_stream() {
             out.text(r#"{"results":["#);
         }
+        let begun = Instant::now();
         while let Some(revision) = self.catch_up(out).await? {
-            let is_complete = self.kind == Kind::Normal || self.kind == Kind::Longpoll && self.has_rows;
+            // Not at once: the client would repeat its request without a pause.
+            let reports_disks = self.revised == Revised::DisksLow && begun.elapsed() >= CONTACT_INTERVAL;
+            let is_complete =
+                self.kind == Kind::Normal || self.kind == Kind::Longpoll && (self.has_rows || reports_disks);
             if is_complete || self.reader.direction == Direction::Descending || !self.wait(revision, out).await? {
                 break;
             }
@@ -137,8 +149,13 @@ impl Feed {
             .view()
             .map_or(Ok(1), |view| self.reader.pending(&view, PENDING_MAX))?;
         // Values that are not revised yet cannot be counted.
-        let pending = pending.max((!self.is_revised).into());
-        let end = format!("\"last_seq\":\"{}\",\"pending\":{pending}}}\n", self.reader.seq);
+        let pending = pending.max((self.revised != Revised::All).into());
+        let disks = if self.revised == Revised::DisksLow {
+            r#","banyan_disks_low":true"#
+        } else {
+            ""
+        };
+        let end = format!("\"last_seq\":\"{}\",\"pending\":{pending}{disks}}}\n", self.reader.seq);
         match self.kind {
             Kind::Normal | Kind::Longpoll => out.text(format!("],{end}")),
             Kind::Continuous => out.text(format!("{{{end}")),
@@ -158,23 +175,29 @@ impl Feed {
     /// Writes all that this node has applied, and returns its revision; `None` if the feed must end.
     async fn catch_up(&mut self, out: &mut Output) -> Result<Option<u64>> {
         let mut goal = None;
-        self.is_revised = false;
+        self.revised = Revised::Some;
         loop {
             self.changed.mark_unchanged();
             let Some(view) = self.view() else { return Ok(None) };
             let revision = *goal.get_or_insert(view.state.revision);
-            if self.is_revised || self.has_enough_rows(&view)? {
+            let has_ended = self.revised != Revised::Some;
+            if has_ended || self.has_enough_rows(&view)? {
                 let (rows, has_more) = self.reader.read(&view)?;
                 drop(view);
                 self.write(rows, out).await?;
-                match (self.reader.remaining, self.is_revised && !has_more) {
+                match (self.reader.remaining, has_ended && !has_more) {
                     (0, _) => return Ok(None),
                     (_, true) => return Ok(goal),
                     _ => tokio::task::yield_now().await,
                 }
             } else {
                 drop(view);
-                self.is_revised = self.scope.http.service.revise_step(&self.subtree, revision).await?;
+                self.revised = match self.scope.http.service.revise_step(&self.subtree, revision).await {
+                    Ok(true) => Revised::All,
+                    Ok(false) => Revised::Some,
+                    Err(ReviseError::DisksLow) => Revised::DisksLow,
+                    Err(error) => return Err(error.into()),
+                };
             }
             self.beat(out).await?;
         }
@@ -260,7 +283,7 @@ async fn reader_of(scope: &Scope, call: &Call) -> Result<ChangeReader> {
         Direction::Ascending
     };
     let view = match since == Some("now") || direction == Direction::Descending {
-        true => scope.complete_view(Duration::MAX).await?,
+        true => scope.complete_view().await?,
         false => scope.view()?,
     };
     let reader = ChangeReader {

@@ -49,12 +49,13 @@ pub(super) async fn list(http: &Caller) -> Answer {
 }
 
 pub(super) async fn show(scope: Scope, call: Call) -> Answer {
-    let has_digest = call.flag("digest")?;
-    let view = match (has_digest, call.query.flag("revise", true)?) {
-        (true, _) => scope.complete_view(Duration::MAX).await?,
-        (_, true) => scope.complete_view(COUNT_PATIENCE).await?,
-        _ => scope.view()?,
+    let wants_digest = call.flag("digest")?;
+    let is_revised = match (wants_digest, call.query.flag("revise", true)?) {
+        (true, _) => scope.revise_all(Duration::MAX).await?,
+        (_, true) => scope.revise_all(COUNT_PATIENCE).await?,
+        _ => false,
     };
+    let (view, has_digest) = (scope.view()?, wants_digest && is_revised);
     let mut members = vec![
         ("db_name", json!(scope.root.as_str())),
         ("banyan_database", json!(view.database.name.as_str())),

@@ -20,7 +20,11 @@ pub(super) const DESIGN_ID: &str = "_design/banyan";
 /// Selects the documents of a feed.
 pub(super) enum Filter {
     All,
-    Ids(BTreeSet<TopicName>),
+    /// Topics without their first bytes, which are the name of the subtree: it may be far longer than an id.
+    Ids {
+        root_bytes: usize,
+        rests: BTreeSet<Box<[u8]>>,
+    },
     Topics(TopicFilter),
     Selector(Selector),
 }
@@ -51,7 +55,10 @@ impl Filter {
                 let ids = doc_ids
                     .or(call.json_parameter("doc_ids")?)
                     .ok_or_else(|| needs("doc_ids"))?;
-                Self::Ids(ids.iter().filter_map(|id| id::topic_of(&scope.root, id).ok()).collect())
+                let root_bytes = scope.root.len();
+                let rest = |id: &String| Some(id::topic_of(&scope.root, id).ok()?.as_bytes().get(root_bytes..)?.into());
+                let rests = ids.iter().filter_map(rest).collect();
+                Self::Ids { root_bytes, rests }
             }
             Some(_) => return Err(CouchError::not_implemented("_filter")),
         })
@@ -60,7 +67,7 @@ impl Filter {
     /// Whether the document of `topic` may pass.
     pub(super) fn admits(&self, topic: &TopicName) -> bool {
         match self {
-            Self::Ids(topics) => topics.contains(topic),
+            Self::Ids { root_bytes, rests } => rests.contains(topic.as_bytes().get(*root_bytes..).unwrap_or_default()),
             Self::Topics(filter) => filter.matches(topic),
             Self::All | Self::Selector(_) => true,
         }

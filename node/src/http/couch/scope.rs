@@ -16,6 +16,10 @@ use crate::http::access::Caller;
 use crate::http::problem::Failure;
 use crate::security::{Readable, Standing};
 use crate::service::Consistency;
+use crate::service::documents::ReviseError;
+
+/// Ids whose topics are held at a time. Each topic repeats the name of the subtree.
+const REVISED_AT_ONCE: usize = 256;
 
 /// A database or a subtree of one, for one request.
 pub(super) struct Scope {
@@ -78,20 +82,33 @@ impl Scope {
 
     /// As [`view`](Self::view), after the documents with `ids` were revised.
     pub(super) async fn revised_view(&self, ids: &[&str]) -> Result<ScopeView> {
-        let view = self.view()?;
-        let topics: Vec<_> = ids.iter().filter_map(|id| view.topic_of(id)).collect();
-        self.within(self.http.service.revise(view.state, &topics).await?)
+        let mut view = self.view()?;
+        for ids in ids.chunks(REVISED_AT_ONCE) {
+            let topics: Vec<_> = ids.iter().filter_map(|id| view.topic_of(id)).collect();
+            view = self.within(self.http.service.revise(view.state, &topics).await?)?;
+            tokio::task::consume_budget().await;
+        }
+        Ok(view)
     }
 
-    /// As [`view`](Self::view), after all documents were revised or `patience` has passed.
-    pub(super) async fn complete_view(&self, patience: Duration) -> Result<ScopeView> {
-        let (service, begun) = (&self.http.service, Instant::now());
-        let (subtree, revision) = (
-            service.open_subtree(&self.root, &self.filter),
-            service.local_view().revision,
-        );
-        while !service.revise_step(&subtree, revision).await? && begun.elapsed() < patience {}
+    /// As [`view`](Self::view), after all documents were revised, as far as the disks have room.
+    pub(super) async fn complete_view(&self) -> Result<ScopeView> {
+        self.revise_all(Duration::MAX).await?;
         self.view()
+    }
+
+    /// Revises documents until `patience` has passed or disks are low. Returns whether all are revised.
+    pub(super) async fn revise_all(&self, patience: Duration) -> Result<bool> {
+        let (service, begun) = (&self.http.service, Instant::now());
+        let subtree = service.open_subtree(&self.root, &self.filter);
+        let revision = service.local_view().revision;
+        loop {
+            match service.revise_step(&subtree, revision).await {
+                Ok(false) if begun.elapsed() < patience => {}
+                Err(ReviseError::DisksLow) => return Ok(false),
+                step => return Ok(step?),
+            }
+        }
     }
 
     fn within(&self, state: StateView) -> Result<ScopeView> {

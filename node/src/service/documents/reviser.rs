@@ -28,6 +28,9 @@ pub enum ReviseError {
     /// The command was not committed in time.
     #[error("the latest values could not be made revisions in time")]
     Unavailable,
+    /// The cluster refuses writes. Readers can get the documents as they are.
+    #[error("the latest values cannot be made revisions while disks are low")]
+    DisksLow,
 }
 
 /// How far the documents of a subtree are revised.
@@ -53,7 +56,7 @@ enum Source {
 }
 
 impl Service {
-    /// Revises those of `topics` that are behind in `view`, and returns a view that contains the result.
+    /// Revises those of `topics` that are behind in `view`, and returns a view that contains the result. While disks are low, they stay behind.
     ///
     /// # Errors
     /// See [`ReviseError`].
@@ -62,7 +65,10 @@ impl Service {
         for chunk in topics.chunks(STEP_TOPICS) {
             let behind = behind(&view, chunk)?;
             match behind.first().cloned() {
-                Some(first) => has_changed |= self.propose_revisions(first, behind, None).await?,
+                Some(first) => match self.propose_revisions(first, behind, None).await {
+                    Err(ReviseError::DisksLow) => break,
+                    proposed => has_changed |= proposed?,
+                },
                 None => tokio::task::yield_now().await,
             }
         }
@@ -99,7 +105,7 @@ impl Service {
         Ok(progress.through >= revision)
     }
 
-    /// Returns `false` if disks are low or the database is gone: readers then get the documents as they are.
+    /// Returns `false` if the database is gone.
     async fn propose_revisions(
         &self,
         subtree: TopicName,
@@ -115,7 +121,8 @@ impl Service {
             match self.change_sync(&Access::free(), ChangeSync { topic, change }).await {
                 Ok(Outcome::Revised { count }) if count < topics.len() => topics = topics.split_off(count),
                 Ok(Outcome::Revised { .. }) => return Ok(true),
-                Ok(Outcome::SyncRefused(_)) | Err(ProposeError::Full(_)) => return Ok(false),
+                Ok(Outcome::SyncRefused(_)) => return Ok(false),
+                Err(ProposeError::Full(_)) => return Err(ReviseError::DisksLow),
                 _ => return Err(ReviseError::Unavailable),
             }
         }

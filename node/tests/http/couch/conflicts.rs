@@ -75,6 +75,16 @@ fn operator_restores_or_dismisses_an_edit_while_the_device_writes() {
 }
 
 #[test]
+fn cached_record_shows_a_new_conflict() {
+    let (node, record) = (home(), "/v1/topics/home/lamp?view=record");
+    node.put("home/lamp", "device");
+    let tag = format!("\"{}.record\"", node.get(record).json()["revision"]);
+    node.push(&json!([{"_id": "lamp", "_rev": "1-0"}]));
+    let again = node.call("GET", record, &[("If-None-Match", &tag)], b"");
+    assert_eq!(again.ok()["conflicts"], json!(["1-0"]));
+}
+
+#[test]
 fn conflicts_are_listed_in_pages() {
     let node = home();
     for rev in ["1-a", "1-b"] {

@@ -107,6 +107,14 @@ fn filters_select_documents_and_deletions_pass_selectors() {
 }
 
 #[test]
+fn number_of_ids_is_limited() {
+    let node = home();
+    let post = |ids: Vec<&str>| node.couch_call("POST", "home/_changes?filter=_doc_ids", &json!({"doc_ids": ids}));
+    post(vec!["a,\",b"; 100_000]).ok();
+    assert_eq!(post(vec!["a"; 100_001]).status, 413);
+}
+
+#[test]
 fn only_a_reader_that_missed_a_dropped_deletion_is_refused() {
     let node = home();
     node.create("home", &json!({"keep_deletions": 1}));

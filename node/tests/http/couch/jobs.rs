@@ -185,8 +185,9 @@ fn value_from_the_future_waits_for_the_clock() {
     .map(Node::of);
     b.create("home", &json!({}));
     let a = home();
-    a.put("home/lamp", "1");
     a.link(&b, json!({})).ok();
+    a.job_with("/in_sync", true);
+    a.put("home/lamp", "1");
     assert!(text(&a.job_with("/state", "waiting")["error"]).contains("ahead of this clock"));
     assert_eq!(a.job_with("/in_sync", true)["state"], "running");
 }
