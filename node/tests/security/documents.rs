@@ -113,9 +113,9 @@ fn invitation_links_a_cluster_with_a_token_for_one_database() {
         assert_eq!(ran.code, 0, "{ran:?}");
         ran.stdout
     };
-    for (flag, rule, (from, to)) in [
-        ("--read-only", "allow read home/#", (&host, &partner)),
-        ("", "allow read,put,delete home/#", (&partner, &host)),
+    for (flag, consent, rule, (from, to)) in [
+        ("--read-only", "", "allow read home/#", (&host, &partner)),
+        ("", "--database home", "allow read,put,delete home/#", (&partner, &host)),
     ] {
         let invitation = run(
             &host_url,
@@ -126,9 +126,13 @@ fn invitation_links_a_cluster_with_a_token_for_one_database() {
                 .text
                 .contains(&format!(r#"["{rule}"]"#))
         );
+        if !consent.is_empty() {
+            let refused = banyanctl::run_at(&partner_url, &format!("sync job add host --invitation {invitation}"));
+            assert!(refused.code == 2 && refused.stderr.contains(consent), "{refused:?}");
+        }
         // Pausing keeps the secret.
         for command in [
-            &format!("add host --invitation {invitation}"),
+            &format!("add host {consent} --invitation {invitation}"),
             "pause host",
             "resume host",
         ] {

@@ -65,7 +65,10 @@ impl Invite {
         })?;
         let text = format!("{PREFIX}{}", BASE64_URL_SAFE_NO_PAD.encode(encoded));
         report(&json!({"invitation": text, "token_id": id}), &text, output)?;
-        complain(&"on the other cluster, run: banyanctl sync job add NAME --invitation TEXT");
+        complain(&format_args!(
+            "on the other cluster, run: banyanctl sync job add NAME --database {} --invitation TEXT",
+            self.database
+        ));
         match id {
             Some(id) => complain(&format_args!(
                 "keep it secret; `banyanctl token delete {id}` ends the link"

@@ -12,7 +12,7 @@ use super::{path, report, send, status};
 use crate::client::{Call, Client, is_exposed};
 use crate::complain;
 use crate::error::CliError;
-use crate::output::Output;
+use crate::output::{Output, printable};
 
 /// Subcommands of `sync job`.
 #[derive(Debug, Subcommand)]
@@ -146,11 +146,33 @@ impl Add {
             complain(&"warning: the job sends its credentials unencrypted; use https:// if the other side offers it");
         }
         if self.invitation.is_some() {
+            if self.database.is_none() {
+                refuse_existing_topics(client, &settings)?;
+            }
             let path = path("databases", &settings.database);
             send::<Database>(client, Method::PUT, &path, &DatabaseSettings::default())?;
         }
         Ok(settings)
     }
+}
+
+/// The other side has chosen the name in an invitation, and the operator cannot read it there.
+fn refuse_existing_topics(client: &Client, settings: &JobSettings) -> Result<(), CliError> {
+    let JobSettings { database, remote, .. } = settings;
+    let query = vec![
+        ("filter", Some(format!("{database}/#"))),
+        ("limit", Some("1".to_owned())),
+    ];
+    let page: serde_json::Value = client.fetch(&Call {
+        query,
+        ..Call::get("/v1/topics")
+    })?;
+    if page["items"].get(0).is_none() {
+        return Ok(());
+    }
+    Err(CliError::Usage(printable(&format!(
+        "the invitation links the topics beneath {database} with {remote}; add --database {database} to agree"
+    ))))
 }
 
 /// The one line of a file, without the byte order mark that some editors add.
