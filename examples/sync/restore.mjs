@@ -56,4 +56,12 @@ await step('the job of the copy is paused until it is resumed', async () => {
   await copy.ctl('sync job resume partner')
   await equalDigests([copy, partner])
 })
+
+await step('a restore with --roll-back undoes the later deletion', async () => {
+  const [rolledBack] = await startCluster('rolled-back', 1, 'backup --roll-back')
+  await rolledBack.ctl('sync job resume partner')
+  await equalDigests([rolledBack, partner])
+  await partner.get('topics/home/before/1')
+  assert.equal(await partner.get('topics/home/after/0'), '{}')
+})
 process.exit()
