@@ -17,7 +17,8 @@ use super::consistency;
 use super::problem::{Answer, Failure};
 use super::query::Query;
 use super::topics;
-use crate::request::require_upgrade;
+use crate::blocking;
+use crate::request::{cost, require_upgrade};
 use crate::service::lists::{Listing, PAGE_BYTES_MAX};
 
 /// Deletes one topic or many. Without either parameter the request is refused.
@@ -66,13 +67,16 @@ async fn delete(http: &Caller, filter: TopicFilter, query: &Query, headers: &Hea
         unchanged_since,
         publisher: http.publisher(),
     };
-    let operation = Operation::DeleteFilter(delete);
+    let operation = Operation::DeleteFilter(delete.clone());
     if query.flag("dry_run", false)? {
         http.judge(&operation)?;
         return dry_run(http, filter, limit, unchanged_since, query).await;
     }
-    if unchanged_since.is_some() {
+    if let Some(since) = unchanged_since {
         require_upgrade(&http.service, "unchanged_since").await?;
+        http.judge(&operation)?;
+        let view = http.service.local_view();
+        blocking::run(move || cost::check_kept(&delete, since, &view)).await?;
     }
     match http.write(operation).await? {
         Outcome::DeletedMany {

@@ -6,6 +6,7 @@
 //! | `message` | a value or event as an operation |
 //! | `record` | a record as JSON |
 //! | `transaction` | from the text of a transaction to its answer |
+//! | `cost` | the topics that a command may examine |
 //! | `key` | idempotency keys |
 //!
 //! No client input may cause a panic: the lints deny unwrapping and indexing here.
@@ -14,6 +15,7 @@
     deny(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)
 )]
 
+pub(crate) mod cost;
 pub(crate) mod failure;
 pub(crate) mod key;
 pub(crate) mod message;

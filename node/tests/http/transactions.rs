@@ -158,6 +158,23 @@ fn filters_that_would_hold_up_all_nodes_are_refused() {
 }
 
 #[test]
+fn a_bulk_delete_that_would_keep_too_many_topics_is_refused() {
+    let node = Node::start();
+    let since = node.put("t/old", "1");
+    node.put_all((0..=50_000).map(|number| format!("t/{number}")), "1");
+    let delete = |since| {
+        node.call(
+            "DELETE",
+            &format!("/v1/topics?filter=t/%23&unchanged_since={since}"),
+            &[],
+            b"",
+        )
+    };
+    delete(since).is_problem(413, "payload-too-large");
+    assert_eq!(delete(since + 1).json()["kept"], 50_000);
+}
+
+#[test]
 fn a_bulk_delete_keeps_changed_topics_and_can_be_undone() {
     let node = Node::start();
     for topic in ["t/1", "t/2", "t/3", "t/1"] {

@@ -129,7 +129,7 @@ fn delete_topics() -> Description {
     write(description)
         .explained("All at one revision. Needs the rights `read` and `delete` for the whole filter.")
         .returns::<DeleteFilterAnswer>()
-        .fails(&[InvalidFilter])
+        .fails(&[InvalidFilter, PayloadTooLarge])
 }
 
 fn publish_messages() -> Description {

@@ -1,7 +1,6 @@
 //! From the text of a transaction to its answer: [`prepare`], [`commit`], [`Layout::answer`].
 
 mod answer;
-mod cost;
 mod parse;
 
 use std::time::Duration;
@@ -14,7 +13,7 @@ use tokio::time::Instant;
 pub(crate) use self::answer::Layout;
 pub(crate) use self::parse::patch;
 use super::failure::Failure;
-use super::{Requester, require_upgrade};
+use super::{Requester, cost, require_upgrade};
 use crate::blocking;
 use crate::service::{ProposeError, Reply};
 
@@ -36,8 +35,8 @@ pub(crate) async fn prepare(requester: &Requester, body: &Bytes) -> Result<(Tran
     judged.map_err(|refused| Failure::refused(&requester.access, &refused))?;
     let view = requester.service.local_view();
     blocking::run(move || {
-        cost::check(&transaction.then, &view)?;
-        cost::check(&transaction.otherwise, &view)?;
+        cost::check_branch(&transaction.then, &view)?;
+        cost::check_branch(&transaction.otherwise, &view)?;
         Ok((transaction, layout))
     })
     .await
