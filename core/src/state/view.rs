@@ -167,6 +167,12 @@ const OF_SESSIONS: [KeyKind; 11] = [
 ];
 
 impl StateView {
+    /// Whether all deletions after `position` are still stored. One revision can have many.
+    #[must_use]
+    pub fn has_deletions_after(&self, position: MessagePosition) -> bool {
+        self.compacted_revision == 0 || position >= MessagePosition::end_of(self.compacted_revision)
+    }
+
     /// The value of `topic`.
     ///
     /// # Errors

@@ -118,7 +118,7 @@ impl Broker {
                 continue;
             };
             if !outbox.is_persistent() {
-                if after.revision < view.compacted_revision {
+                if !view.has_deletions_after(after) {
                     outbox.close(ReasonCode::QuotaExceeded);
                 }
                 continue;

@@ -231,7 +231,7 @@ impl Replay {
         let rows = self.rows.get_or_insert_with(|| {
             let is_kept = match filter.from {
                 ReplayFrom::Topics { .. } => true,
-                ReplayFrom::Changes { after } => after.revision >= view.compacted_revision,
+                ReplayFrom::Changes { after } => view.has_deletions_after(after),
             };
             if !is_kept {
                 // Deletions after this position may no longer be stored, so replay all topics.

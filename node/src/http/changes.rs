@@ -16,6 +16,7 @@ use axum::response::Response;
 use banyan_api::changes::ChangesPage;
 use banyan_api::list::{LIMIT_DEFAULT, LIMIT_MAX};
 use banyan_api::problem::ProblemKind;
+use banyan_core::keyspace::MessagePosition;
 use banyan_core::state::StateView;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
@@ -135,7 +136,8 @@ impl Position {
 
     /// Whether `view` still contains all changes after this position, including deletions.
     pub(super) fn is_complete_in(&self, view: &StateView) -> bool {
-        self.revision.max(self.base) >= view.compacted_revision
+        let Self { revision, ordinal, .. } = *self;
+        self.base >= view.compacted_revision || view.has_deletions_after(MessagePosition { revision, ordinal })
     }
 
     /// Whether a reader who now has the mark `rules` could read as much before this position. Otherwise it begins again.
@@ -426,10 +428,23 @@ mod tests {
         }
     }
 
+    #[test]
+    fn position_within_the_compacted_revision_has_missed_deletions() {
+        let is_complete = |text| parse(text).unwrap().is_complete_in(&view());
+        assert_eq!(
+            ["0.5.2", "0.5", "0.6.0", "0.5.2.5"].map(is_complete),
+            [false, true, true, true]
+        );
+    }
+
     fn parse(text: &str) -> Result<Position, Failure> {
+        Position::parse(text, &view())
+    }
+
+    fn view() -> StateView {
         let store = std::sync::Arc::new(banyan_core::store::MemoryStore::new());
         let mut view = banyan_core::state::State::open(store).unwrap().view();
         view.compacted_revision = 5;
-        Position::parse(text, &view)
+        view
     }
 }
