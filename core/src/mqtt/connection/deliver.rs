@@ -219,6 +219,18 @@ impl Connection {
         let bytes_max = self.client.packet_bytes_max;
         if bytes_max < u32::MAX && template.packet_len_with(message.subscription_ids, topic_alias) > bytes_max as usize
         {
+            // Version 0.1 sent no `publisher`, so it must not cost a client its message.
+            if let Some(annotations) = annotations.filter(|annotations| !annotations.publisher.is_empty()) {
+                let shorter = OutgoingMessage {
+                    annotations: Some(Annotations {
+                        publisher: b"",
+                        ..annotations
+                    }),
+                    templates: None,
+                    ..*message
+                };
+                return self.publish(&shorter, qos, packet_id, dup, out);
+            }
             self.counters.deliveries_too_large += 1;
             return DeliverResult::TooLarge;
         }

@@ -113,6 +113,26 @@ fn annotations() {
     assert_eq!(publish.unwrap().metadata.user_property("reset"), Some("on"));
 }
 
+#[test]
+fn publisher_is_left_out_if_the_packet_has_no_room() {
+    let message = Message::new("a", &[]);
+    let publisher = &[b'p'; 100];
+    let state = OutgoingMessage {
+        annotations: ANNOTATIONS.map(|annotations| Annotations {
+            publisher,
+            ..annotations
+        }),
+        ..message.outgoing(QoS::AtMostOnce)
+    };
+    for (bytes_max, has_publisher) in [(200, true), (100, false)] {
+        let mut harness = Harness::annotated();
+        harness.connection.client.packet_bytes_max = bytes_max;
+        let metadata = harness.deliver(&state).1.unwrap().metadata;
+        assert_eq!(metadata.user_property("publisher").is_some(), has_publisher);
+        assert_eq!(metadata.user_property("revision"), Some("31"));
+    }
+}
+
 /// [MQTT-3.3.4-9], [MQTT-4.9.0-2]: the client's Receive Maximum bounds QoS 1 and 2, not QoS 0.
 /// Shows [MQTT-4.9.0-1].
 #[test]
