@@ -25,13 +25,13 @@ fn write_merged(value: Option<&Json<'_>>, patch: &Json<'_>, out: &mut String) {
     out.push('{');
     let start = out.len();
     let begin_member = |name, out: &mut String| out.extend([if out.len() > start { "," } else { "" }, name, ":"]);
-    let (changes, mut changed) = (by_name(patched), BTreeSet::new());
+    let (changes, values, mut changed) = (by_name(patched), by_name(former), BTreeSet::new());
     let former = former.iter().map(|(name, value)| (*name, Some(value)));
     for (name, value) in former.chain(patched.iter().map(|(name, _)| (*name, None))) {
         match (changes.get_key_value(&*unescaped(name)), value) {
             (Some((key, change)), _) if change.text != "null" && changed.insert(key) => {
                 begin_member(name, out);
-                write_merged(value, change, out);
+                write_merged(values.get(key).copied(), change, out);
             }
             (None, Some(value)) => {
                 begin_member(name, out);
@@ -96,6 +96,10 @@ mod tests {
         assert_eq!(merged(r#"{"a":1,"a":2,"b":3}"#, r#"{"a":4,"a":5}"#), r#"{"a":5,"b":3}"#);
         assert_eq!(merged(r#"{"a":1,"a":2}"#, r#"{"a":null}"#), "{}");
         assert_eq!(merged("1", r#"{"a":1,"a":null}"#), "{}");
+        assert_eq!(
+            merged(r#"{"a":{"x":1},"a":{"y":2}}"#, r#"{"a":{"z":3}}"#),
+            r#"{"a":{"y":2,"z":3}}"#
+        );
     }
 
     #[test]
