@@ -30,7 +30,8 @@ use crate::simulation;
 const CONNECTIONS_MAX: usize = 10_000;
 
 /// Largest number of open HTTP/2 requests of all connections. Each can hold as much memory as a connection of HTTP/1.1.
-const STREAMS_MAX: usize = CONNECTIONS_MAX;
+/// More than the feeds of a node, so that those cannot lock out all other requests.
+const STREAMS_MAX: usize = CONNECTIONS_MAX + 2_000;
 
 /// Largest number of open requests of one HTTP/2 connection; RFC 9113 §6.5.2 recommends at least 100.
 const STREAMS_PER_CONNECTION_MAX: u32 = 100;
