@@ -121,6 +121,7 @@ pub struct Description {
     pub(super) parameters: Vec<Parameter>,
     pub(super) request: Content,
     pub(super) example: Option<&'static str>,
+    pub(super) is_body_optional: bool,
     pub(super) successes: Vec<Success>,
     pub(super) response_headers: Vec<Parameter>,
     pub(super) problems: Vec<ProblemKind>,
@@ -149,6 +150,12 @@ impl Description {
     /// The request has a JSON body such as `example`.
     pub fn body<T: JsonSchema>(self, example: &'static str) -> Self {
         self.body_as("application/json", schema::<T>, example)
+    }
+
+    /// As [`body`](Self::body), and an empty one means the defaults.
+    pub fn optional_body<T: JsonSchema>(mut self, example: &'static str) -> Self {
+        self.is_body_optional = true;
+        self.body::<T>(example)
     }
 
     pub fn body_as(mut self, media_type: &'static str, make: MakeSchema, example: &'static str) -> Self {

@@ -81,7 +81,7 @@ impl Schemas {
             .iter()
             .map(|parameter| self.parameter(parameter))
             .collect();
-        let body = description.example.map(|example| json!({ "required": true, "content": content(&description.request, Some(example), &mut self.requests) }));
+        let body = description.example.map(|example| json!({ "required": !description.is_body_optional, "content": content(&description.request, Some(example), &mut self.requests) }));
         without_nulls(json!({
             "operationId": description.id,
             "tags": [section],

@@ -40,7 +40,7 @@ fn databases() -> Vec<Route> {
     let put = call("put_database", "Create a database, or change its settings")
         .explained("PouchDB and CouchDB then replicate with `/couch/NAME`, and with every subtree of it.")
         .with(&[NAME])
-        .body::<DatabaseSettings>(r#"{"pace": 120}"#)
+        .optional_body::<DatabaseSettings>(r#"{"pace": 120}"#)
         .returns::<Database>()
         .responds(201, "Created.", &[("application/json", schema::<Database>)])
         .fails(&[DatabasesOverlap, TooManyDatabases, UpgradeIncomplete]);
