@@ -195,7 +195,8 @@ impl ViewFeed {
         let (active, snapshot) = self
             .views
             .snapshot(&self.access, &self.name, self.revision_min.max(self.since.revision()))
-            .await?;
+            .await
+            .map_err(|error| self.unless_replaced(error))?;
         let rights = self.readable(&snapshot)?.mark();
         let cursor = match &self.since {
             Since::Beginning => FeedCursor::default(),
@@ -213,9 +214,11 @@ impl ViewFeed {
             .unwrap_or_else(|| Follower::new(self.followed.clone(), cursor));
         let (mut items, mut more) = (Vec::new(), !follower.skip_to(&snapshot));
         while more && items.is_empty() {
-            let _turn = self.views.feed_turns.acquire().await;
+            let turn = Arc::clone(&self.views.feed_turns).acquire_owned().await;
             let (readable, topics, read) = (self.readable(&snapshot)?, self.topics.clone(), Arc::clone(&snapshot));
             let reading = blocking::run_in_background(move || {
+                // Held by the thread, which continues if the client disconnects.
+                let _turn = turn;
                 let visible =
                     |topic: &_| readable.contains(topic) && topics.as_ref().is_none_or(|topics| topics.contains(topic));
                 follower
@@ -241,6 +244,16 @@ impl ViewFeed {
             name: self.name.clone(),
             rights,
         })
+    }
+
+    /// A node may lack the new index for long after a change-over. Its clients must not keep the former rows meanwhile.
+    fn unless_replaced(&self, error: ViewError) -> ViewError {
+        match (&self.since, self.views.active(&self.name)) {
+            (Since::Cursor(cursor, _), Ok(active)) if error.is_temporary() && cursor.revision < active.since => {
+                ViewError::TooOld
+            }
+            _ => error,
+        }
     }
 
     /// The topics of the view that the client may read at present.

@@ -20,6 +20,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// Interval at which the leader checks the builds of replacements.
 const CHANGE_OVER_INTERVAL: Duration = Duration::from_millis(200);
 
+/// A replacement that is further behind does not become active yet: all queries would wait for it, seconds.
+const CHANGE_OVER_LAG_MAX_S: f64 = 5.0;
+
 /// The indexes of one node, by the revision of their definition.
 type Indexes = BTreeMap<u64, IndexStatus>;
 
@@ -85,7 +88,8 @@ impl Views {
         let is_awaited = |node: &NodeIndex| match node.index.state {
             ViewState::Building => true,
             ViewState::Unknown => self.parts.alarms.vitals_of(node.node_id).is_some(),
-            ViewState::Active | ViewState::Paused | ViewState::Failed => false,
+            ViewState::Active => node.index.lag_s > CHANGE_OVER_LAG_MAX_S,
+            ViewState::Paused | ViewState::Failed => false,
         };
         definition.index.state == ViewState::Active && !definition.nodes.iter().any(is_awaited)
     }

@@ -45,10 +45,10 @@ impl Pace {
     }
 
     /// Waits until an index may work; `None` if it need not hold a turn.
-    pub(super) async fn turn(&self, is_faulty: bool, is_followed: bool) -> Option<Turn> {
+    pub(super) async fn turn(&self, is_faulty: bool, must_keep_up: bool) -> Option<Turn> {
         if is_faulty {
             Arc::clone(&self.faulty).acquire_owned().await.ok().map(Turn::Faulty)
-        } else if is_followed {
+        } else if must_keep_up {
             None
         } else {
             let turn = tokio::time::timeout(TURN_TIMEOUT, Arc::clone(&self.ordinary).acquire_owned());

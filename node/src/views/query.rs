@@ -120,9 +120,13 @@ impl Views {
         query: Query,
         items_max: usize,
     ) -> Result<Chunk, ViewError> {
-        let _turn = self.query_turns.acquire().await;
-        let read = blocking::run(move || query.read(&snapshot, items_max.min(CHUNK_ITEMS))).await;
-        read.map_err(|error| self.on_damage(id.definition, error))
+        let turn = Arc::clone(&self.query_turns).acquire_owned().await;
+        let read = blocking::run(move || {
+            // Held by the thread, which continues if the client disconnects.
+            let _turn = turn;
+            query.read(&snapshot, items_max.min(CHUNK_ITEMS))
+        });
+        read.await.map_err(|error| self.on_damage(id.definition, error))
     }
 }
 

@@ -268,7 +268,7 @@ impl Worker<'_> {
         let turn = tokio::select! {
             biased;
             () = self.handle.until_wanted() => return blocking::run(work).await,
-            turn = self.views.pace.turn(is_faulty, is_built && self.handle.is_followed()) => turn,
+            turn = self.views.pace.turn(is_faulty, is_built && self.must_keep_up()) => turn,
         };
         let applied = || self.views.parts.replica.applied().revision;
         let (begun, revision) = (Instant::now(), applied());
@@ -277,6 +277,15 @@ impl Worker<'_> {
             turn.end(begun.elapsed(), waited, applied().saturating_sub(revision));
         }
         result
+    }
+
+    /// Whether the index has followers, or is a replacement: that becomes active only once it has caught up.
+    fn must_keep_up(&self) -> bool {
+        let catalog = self.views.parts.replica.catalog();
+        let is_replacement = catalog
+            .get(&self.handle.name)
+            .is_some_and(|view| view.active.revision < self.handle.id);
+        is_replacement || self.handle.is_followed()
     }
 
     /// Updates the status of the index, which is built unless it has a `progress`.

@@ -97,10 +97,10 @@ impl Indexer {
         self.index.position.is_scanned
     }
 
-    /// Whether the function has failed for most records of the last chunk.
+    /// Whether the function has failed for most of the last records, and not just for one.
     #[must_use]
     pub const fn meets_mostly_faults(&self) -> bool {
-        self.mapper.meets_mostly_faults
+        self.mapper.fault_streak > 1
     }
 
     /// Whether the store contains everything.

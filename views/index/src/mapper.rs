@@ -22,8 +22,8 @@ pub struct Mapper {
     function: Option<Box<dyn Function>>,
     /// The lines that the function has logged in a trial.
     pub(crate) log: Vec<String>,
-    /// Whether the function has failed for most records of the last call.
-    pub(crate) meets_mostly_faults: bool,
+    /// The failures of the function in the last calls, as long as it has failed for most records of each.
+    pub(crate) fault_streak: usize,
 }
 
 /// Whether the record is a document that meets `condition`.
@@ -55,7 +55,7 @@ impl Mapper {
             definition,
             function,
             log: Vec::new(),
-            meets_mostly_faults: false,
+            fault_streak: 0,
         })
     }
 
@@ -88,7 +88,12 @@ impl Mapper {
             .map(|function| function.map(&inputs))
             .transpose()?
             .unwrap_or_default();
-        self.meets_mostly_faults = 2 * outputs.iter().filter(|output| output.rows.is_err()).count() > outputs.len();
+        let faults = outputs.iter().filter(|output| output.rows.is_err()).count();
+        self.fault_streak = if 2 * faults > outputs.len() {
+            self.fault_streak + faults
+        } else {
+            0
+        };
         let mut outputs = outputs.into_iter().map(|output| {
             self.log.extend(output.log);
             let parse = |json| {

@@ -174,6 +174,11 @@ impl Stream {
                     self.feed.restart();
                     progress_at = Instant::now();
                 }
+                // The next request is refused, after which an `EventSource` stays closed.
+                Err(ViewError::NotFound | ViewError::Failed) if self.format == Format::EventStream => {
+                    self.writer.write(Reset { id: "0".to_owned() }.event()).await?;
+                    return Err(Ended::Done);
+                }
                 Err(error) if error.is_temporary() => self.feed.changed().await,
                 // A new request with the last cursor returns the reason.
                 Err(_) => return Err(Ended::Done),

@@ -222,6 +222,37 @@ fn an_index_survives_a_restart_and_is_built_again_after_damage() {
     }
 }
 
+#[test]
+fn a_build_continues_from_its_checkpoint_after_a_kill() {
+    let cluster = Cluster::start(1, &[]);
+    let node = endpoint(&cluster, 0);
+    node.put_all((0..5_000).map(|number| format!("a/{number:04}")), "1");
+    // The first 40 records fill a checkpoint, and the others take long.
+    let map = "(doc, meta) => { if (meta.levels[1] < 40) for (let n = 0; n < 10; n++) emit(n, 'x'.repeat(60000)); else for (let n = 0; n < 5e5; n++); }";
+    wait::until("the view", PATIENCE, || {
+        (node.put_view("v", &json!({ "filter": "a/+", "map": map })).status == 201).then_some(())
+    });
+    wait::until("progress", PATIENCE, || {
+        node.get(&path("v")).json()["progress"]["done"]
+            .as_u64()
+            .filter(|done| *done > 100)
+    });
+    cluster.kill(0);
+    cluster.start_node(0);
+    let resumed = wait::until("the build", PATIENCE, || {
+        let log = fs::read_to_string(cluster.log_file(0)).unwrap();
+        log.lines()
+            .filter(|line| line.contains("index build started"))
+            .nth(1)
+            .map(str::to_owned)
+    });
+    let done = resumed
+        .split("done")
+        .nth(1)
+        .and_then(|rest| rest.chars().find(char::is_ascii_digit));
+    assert!(done > Some('0'), "{resumed}");
+}
+
 fn entries(directory: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     entries.map(|entry| entry.path()).collect()

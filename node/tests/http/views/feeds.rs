@@ -69,3 +69,12 @@ fn a_replacement_makes_followers_begin_again() {
         );
     }
 }
+
+#[test]
+fn event_stream_ends_with_a_reset_when_its_view_is_deleted() {
+    let node = cities();
+    let response = node.send("GET", &path("cities/changes?feed=eventsource"), &[], b"");
+    node.call("DELETE", &path("cities"), &[], b"");
+    let lines = BufReader::new(response.into_body().into_reader()).lines();
+    assert!(lines.map(Result::unwrap).any(|line| line == "event: reset"));
+}
