@@ -45,6 +45,7 @@ impl State {
             .filter(|last| planted(Bug::P41) && last.is_live);
         let planted_winner = last.map(|last| last.rev.clone());
         draft.add(write, self.log_time_us());
+        let planted_winner = planted_winner.filter(|rev| draft.document.tree.leaf(rev).is_some());
         let winner = planted_winner.or_else(|| draft.live_winner());
         if winner != former {
             let has_arrived = !is_resolution && winner.as_ref().is_some_and(|rev| draft.contents.contains_key(rev));
