@@ -66,6 +66,8 @@ pub struct Summary {
     pub unknown_applied: usize,
     /// Changes received by observers after their retained messages.
     pub observed: usize,
+    /// Values that a lagging observer skipped for a later one of their topic.
+    pub skipped: usize,
     /// Connections of observers.
     pub stays: usize,
     /// Connections of writers.
@@ -77,8 +79,14 @@ impl fmt::Display for Summary {
         write!(
             formatter,
             "{} acknowledged of {} attempted on {} connections, none missing, none twice, order kept; \
-             {} unacknowledged were applied; {} changes observed live on {} subscriptions, no gap",
-            self.acknowledged, self.attempted, self.connections, self.unknown_applied, self.observed, self.stays
+             {} unacknowledged were applied; {} changes observed live on {} subscriptions, {} skipped for later values",
+            self.acknowledged,
+            self.attempted,
+            self.connections,
+            self.unknown_applied,
+            self.observed,
+            self.stays,
+            self.skipped
         )
     }
 }
@@ -113,7 +121,7 @@ impl Evidence<'_> {
     ///
     /// # Panics
     /// If an acknowledged write is missing, a write was applied twice, a writer's order was not kept, or an observer
-    /// missed a change or received one twice.
+    /// missed a change that no later one replaced, or received one twice.
     pub fn check(&self) -> Summary {
         let applied = self.applied();
         self.check_topics(&applied);
@@ -123,9 +131,11 @@ impl Evidence<'_> {
         }
         for stay in self.observers.iter().flatten() {
             check_retained(stay, &applied);
-            check_live(stay, &applied);
         }
-        self.summary(&applied)
+        Summary {
+            skipped: self.observers.iter().map(|stays| check_live(stays, &applied)).sum(),
+            ..self.summary(&applied)
+        }
     }
 
     fn applied(&self) -> Applied<'_> {
@@ -197,6 +207,7 @@ impl Evidence<'_> {
             acknowledged,
             unknown_applied: applied.by_serial.len() - acknowledged,
             observed: self.observers.iter().flatten().map(|stay| stay.live.len()).sum(),
+            skipped: 0,
             stays: self.observers.iter().map(Vec::len).sum(),
             connections: connections.sum(),
         }
@@ -266,17 +277,29 @@ fn check_retained(stay: &Stay, applied: &Applied<'_>) {
     }
 }
 
-/// After R every change was delivered in order, none twice.
-fn check_live(stay: &Stay, applied: &Applied<'_>) {
-    let mut position = stay.revision;
-    for seen in &stay.live {
-        assert!(
-            seen.revision > position,
-            "{} was delivered after {position}",
-            seen.revision
-        );
-        let skipped = applied.by_revision.range(position + 1..seen.revision).next();
-        assert_eq!(skipped, None, "a gap between {position} and {}", seen.revision);
-        position = seen.revision;
+/// After R every change was delivered in order, none twice. An observer that lags, or whose node installs a snapshot, may skip a value
+/// if it receives a later one of that topic. Returns the number of those.
+fn check_live(stays: &[Stay], applied: &Applied<'_>) -> usize {
+    let all = stays.iter().flat_map(|stay| stay.retained.iter().chain(&stay.live));
+    let latest: BTreeMap<&str, u64> = all.map(|seen| (seen.topic.as_str(), seen.revision)).collect();
+    let mut skipped = 0;
+    for stay in stays {
+        let mut position = stay.revision;
+        for seen in &stay.live {
+            assert!(
+                seen.revision > position,
+                "{} was delivered after {position}",
+                seen.revision
+            );
+            for (revision, (topic, serial)) in applied.by_revision.range(position + 1..seen.revision) {
+                assert!(
+                    latest.get(topic) > Some(revision),
+                    "a gap at {revision}: {serial} to {topic}"
+                );
+                skipped += 1;
+            }
+            position = seen.revision;
+        }
     }
+    skipped
 }
