@@ -9,7 +9,7 @@ use banyan_couch::Scanner;
 use serde::{Deserialize, Serialize};
 
 use super::side::Side;
-use super::{Result, excerpt};
+use super::{Result, encode, excerpt};
 use crate::blocking;
 use crate::spool::Spool;
 
@@ -77,7 +77,7 @@ pub(super) async fn copy(source: &Side, target: &Side, offered: &BTreeMap<String
         !one.missing.is_empty()
     });
     while !lacking.is_empty() {
-        let (body, documents) = fetch(source, &lacking).await?;
+        let (body, documents) = fetch(source, target, &lacking).await?;
         store(target, &body, &documents, &mut copied).await?;
         // The target may have lost an attachment that was left out, so refused documents are sent once more, whole.
         lacking.retain(|id, one| {
@@ -87,7 +87,7 @@ pub(super) async fn copy(source: &Side, target: &Side, offered: &BTreeMap<String
     Ok(copied)
 }
 
-async fn fetch(source: &Side, lacking: &BTreeMap<String, Lacking>) -> Result<(Spool, Vec<Fetched>)> {
+async fn fetch(source: &Side, target: &Side, lacking: &BTreeMap<String, Lacking>) -> Result<(Spool, Vec<Fetched>)> {
     let mut docs = Vec::new();
     for (id, one) in lacking {
         let atts_since = one
@@ -96,7 +96,12 @@ async fn fetch(source: &Side, lacking: &BTreeMap<String, Lacking>) -> Result<(Sp
             .unwrap_or(&one.possible_ancestors);
         docs.extend(one.missing.iter().map(|rev| Wanted { id, rev, atts_since }));
     }
-    let shortens = if source.is_banyan { "&short_revs=true" } else { "" };
+    // A target that was restored meanwhile may lack the revision at which a short history ends, and must be able to refuse it.
+    let shortens = if source.is_banyan && target.instance.is_some() {
+        "&short_revs=true"
+    } else {
+        ""
+    };
     let rest = format!("/_bulk_get?revs=true&latest=true&attachments=true{shortens}");
     let body = source
         .send_json(Method::POST, &rest, &BTreeMap::from([("docs", docs)]))
@@ -184,7 +189,11 @@ async fn send(target: &Side, body: &Spool, documents: &[Fetched]) -> Result<Vec<
         Spool::chunks(place.clone()).try_for_each(|range| request.append(&body.read(range)?))?;
     }
     request.append(b"]}")?;
-    target.parse(&target.send(Method::POST, "/_bulk_docs", request).await?)
+    let rest = match &target.instance {
+        Some(instance) => format!("/_bulk_docs?instance_start_time={}", encode(instance)),
+        None => "/_bulk_docs".to_owned(),
+    };
+    target.parse(&target.send(Method::POST, &rest, request).await?)
 }
 
 fn record(target: &Side, sent: &[Fetched], rows: Vec<Row>, copied: &mut Copied) -> Result<()> {

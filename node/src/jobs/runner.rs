@@ -99,9 +99,9 @@ impl Runner {
     }
 
     async fn retry_until_done(&self) {
-        let own = Side::own(&self.parts, &self.name, self.job.database.as_str());
         let mut wait = WAITS.0;
         loop {
+            let own = Side::own(&self.parts, &self.name, &self.job.database);
             let begun = Instant::now();
             let Err(error) = Box::pin(self.attempt(&own)).await else {
                 break;

@@ -9,6 +9,7 @@ use axum::extract::Request;
 use axum::http::Method;
 use axum::http::header::{ACCEPT, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE};
 use axum::response::Response;
+use banyan_core::topic::TopicName;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde::de::DeserializeOwned;
@@ -40,6 +41,8 @@ pub(super) struct Side {
     pub(super) label: String,
     /// Whether it has Banyan's additions to the protocol.
     pub(super) is_banyan: bool,
+    /// Only in Banyan: the `instance_start_time` of the database when the attempt began.
+    pub(super) instance: Option<String>,
 }
 
 enum Server {
@@ -52,6 +55,8 @@ enum Server {
 #[derive(Deserialize)]
 struct Info {
     db_name: String,
+    /// A text in Banyan.
+    instance_start_time: Option<serde_json::Value>,
     /// Only in Banyan: the created database that contains this subtree.
     banyan_database: Option<String>,
     /// Only in Banyan: some values are not documents yet, and will be within so many seconds.
@@ -67,14 +72,20 @@ struct Refusal {
 }
 
 impl Side {
-    pub(super) fn own(parts: &Arc<JobParts>, job: &str, database: &str) -> Self {
+    pub(super) fn own(parts: &Arc<JobParts>, job: &str, database: &TopicName) -> Self {
+        let started_at_us = parts
+            .service
+            .databases()
+            .get(database)
+            .map(|database| database.started_at_us);
         Self {
             parts: Arc::clone(parts),
             // Names of users contain no colon.
             server: Server::Own(format!("sync:{job}")),
-            path: format!("/couch/{}", encode(database)),
+            path: format!("/couch/{}", encode(database.as_str())),
             label: "this cluster".to_owned(),
             is_banyan: true,
+            instance: started_at_us.map(|at_us| at_us.to_string()),
         }
     }
 
@@ -86,9 +97,12 @@ impl Side {
             label: url.authority.clone(),
             server: Server::Other(Remote::new(parts, url, secret)?),
             is_banyan: false,
+            instance: None,
         };
         let info: Info = side.get("?revise=false").await?;
         side.is_banyan = info.banyan_database.is_some();
+        let instance = info.instance_start_time.as_ref().and_then(serde_json::Value::as_str);
+        side.instance = instance.filter(|_| side.is_banyan).map(str::to_owned);
         match info.banyan_database.filter(|database| *database != info.db_name) {
             Some(database) => Err(side.error(format!(
                 "the URL names a part of the database {database}; link that, with a filter"

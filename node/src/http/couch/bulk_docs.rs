@@ -8,6 +8,7 @@ use std::sync::Arc;
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
+use banyan_api::problem::ProblemKind;
 use banyan_core::command::Revision;
 use banyan_core::limits::{BATCH_COMMANDS_MAX, ENDED_BRANCHES_MAX, LIVE_BRANCHES_MAX};
 use banyan_core::topic::TopicName;
@@ -53,6 +54,11 @@ struct Row {
 
 pub(super) async fn post(scope: Scope, call: Call) -> Answer {
     let (scope, body) = (&scope, &call.documents(&scope).await?);
+    let instance = call.query.get("instance_start_time");
+    if instance.is_some_and(|instance| instance != scope.database.started_at_us.to_string()) {
+        let reason = "The database was restored or created again. Compare the revisions again.";
+        return Err(CouchError::new(ProblemKind::RevisionNotCurrent, "conflict", reason));
+    }
     let (documents, makes_edits) = blocking::read(body.has_file(), || outline(body))?;
     let documents = documents.ok_or_else(|| CouchError::bad_request(r#"write {"docs": [DOCUMENT, …]}"#))?;
     let writer = DocumentWriter {

@@ -104,3 +104,23 @@ Content-Type: application/json; error="true"
         expected.replace('\n', "\r\n")
     );
 }
+
+#[test]
+fn revisions_for_a_former_instance_are_refused() {
+    let node = home();
+    let instance = || text(&node.couch("home")["instance_start_time"]).to_owned();
+    let documents = json!({"docs": [{"_id": "lamp", "_rev": "5-a"}], "new_edits": false});
+    let push = |instance| {
+        node.couch_call(
+            "POST",
+            &format!("home/_bulk_docs?instance_start_time={instance}"),
+            &documents,
+        )
+    };
+    let former = instance();
+    node.couch_call("DELETE", "home", &json!({})).ok();
+    node.create("home", &json!({}));
+    push(former).is_error(409, "conflict");
+    assert_eq!(node.payload("home/lamp"), None);
+    assert_eq!(push(instance()).ok(), json!([]));
+}
