@@ -167,7 +167,7 @@ const OF_SESSIONS: [KeyKind; 11] = [
 ];
 
 impl StateView {
-    /// Whether all deletions after `position` are still stored. One revision can have many.
+    /// Whether all deletions after `position` are still stored. A position within a revision may precede some of its deletions.
     #[must_use]
     pub fn has_deletions_after(&self, position: MessagePosition) -> bool {
         self.compacted_revision == 0 || position >= MessagePosition::end_of(self.compacted_revision)

@@ -3,7 +3,8 @@
 //! 1. A value extends the winner, with a time after that of every value in the tree. The deletion of a topic extends all live branches.
 //! 2. A live branch that ends in a value is closed if any value in the tree is newer.
 //! 3. An edit that has lost to a value which its author had not seen is closed by the next value. Otherwise it would win again
-//!    when rule 2 closes the branch that it lost to, and replace a newer value.
+//!    when rule 2 closes the branch that it lost to, and replace a newer value. An edit whose history was cut and has no value left is
+//!    not closed: its author may have seen any of them.
 //!
 //! Closings follow from the tree alone and have the same id everywhere. A tree without values behaves as in CouchDB.
 

@@ -20,7 +20,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// Interval at which the leader checks the builds of replacements.
 const CHANGE_OVER_INTERVAL: Duration = Duration::from_millis(200);
 
-/// A replacement that is further behind does not become active yet: all queries would wait for it, seconds.
+/// Largest lag at which a replacement becomes active, seconds. Queries wait until it has caught up.
 const CHANGE_OVER_LAG_MAX_S: f64 = 5.0;
 
 /// The indexes of one node, by the revision of their definition.

@@ -4,8 +4,8 @@
 //!
 //! The log relies on these guarantees of a disk, and [`MemoryDisk`] can fail in every way that they allow: an unsynced
 //! write may be on disk whole, in part or not at all, in any order among unsynced writes; a sector is written whole or
-//! not at all; a write never changes bytes outside of its range; name changes in one directory become durable in their
-//! order.
+//! not at all; a write never changes bytes outside of its range, except as [`Disk::open_for_appends`] permits; name
+//! changes in one directory become durable in their order.
 
 #[cfg(target_os = "linux")]
 mod direct;
