@@ -4,37 +4,40 @@ import { setTimeout as sleep } from 'node:timers/promises'
 
 const [ENDPOINT] = (process.env.BANYAN_ENDPOINT ?? 'http://127.0.0.1:8080').split(',')
 
-/** @typedef {Record<string, any>} Json */
+/** Small, so that the tests cover cursors too. */
+const PAGE_ITEMS = 7
 
-/** @type {(status: number, message: string) => Error} */
-export const failure = (status, message) => Object.assign(new Error(message), { status })
+/** @typedef {Record<string, any>} Json */
 
 /** @type {(method: string, path: string, parameters?: Json, body?: Json) => Promise<Json>} */
 export async function call(method, path, parameters = {}, body = undefined) {
   const given = Object.entries(parameters).filter(([, value]) => value !== undefined)
   const query = given.map(([name, value]) => `${name}=${encodeURIComponent(value)}`).join('&')
   const request = { method, headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) }
-  const response = await fetch(`${ENDPOINT}/v1/${path}?${query}`, request)
+  const response = await fetch(`${ENDPOINT}${path}?${query}`, request)
   const answer = await response.json()
-  if (!response.ok) throw failure(response.status, answer.detail)
+  if (!response.ok) throw Object.assign(new Error(answer.detail ?? answer.reason), { status: response.status })
   return answer
 }
 
+/** @type {(status: number) => (error: Json) => undefined} */
+export const ignore = (status) => (error) => {
+  if (error.status !== status) throw error
+}
+
 /**
- * The first `limit` items of a list. Pages are small, so that the tests cover cursors too.
+ * All pages of a list, as one.
  *
- * @type {(path: string, parameters: Json, limit?: number) => Promise<Json[]>}
+ * @type {(path: string, parameters?: Json) => Promise<Json>}
  */
-export async function list(path, parameters, limit = Infinity) {
-  /** @type {Json[]} */
-  const items = []
-  while (items.length < limit) {
-    const page = await call('GET', path, { ...parameters, limit: Math.min(7, limit - items.length) })
+export async function list(path, parameters = {}) {
+  let page = await call('GET', path, { ...parameters, limit: PAGE_ITEMS })
+  const { revision, items } = page
+  while (page.next) {
+    page = await call('GET', path, { cursor: page.next, limit: PAGE_ITEMS })
     items.push(...page.items)
-    if (!page.next) break
-    parameters = { cursor: page.next }
   }
-  return items
+  return { revision, items }
 }
 
 /**
@@ -43,10 +46,17 @@ export async function list(path, parameters, limit = Infinity) {
  * @type {(name: string, definition: Json) => Promise<void>}
  */
 export async function define(name, definition) {
-  const { revision } = await call('PUT', `views/${name}`, {}, definition)
+  const { revision } = await call('PUT', `/v1/views/${name}`, {}, definition)
   for (;;) {
-    const view = await call('GET', `views/${name}`)
+    const view = await call('GET', `/v1/views/${name}`)
     if (view.revision === revision && view.state !== 'building') return
     await sleep(20)
+  }
+}
+
+/** @type {(isObsolete: (name: string) => boolean) => Promise<void>} */
+export async function deleteViews(isObsolete) {
+  for (const { name } of (await call('GET', '/v1/views')).items) {
+    if (isObsolete(name)) await call('DELETE', `/v1/views/${name}`)
   }
 }

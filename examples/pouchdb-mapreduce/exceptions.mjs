@@ -4,11 +4,16 @@
 export const DIFFERENT = {
   'a row comes with its own record; a value {_id} does not link to another': ['Test joins', 'should work with a joined doc'],
   'groups have no sum of squares': ['Built in _stats reduce function'],
-  'sums omit values that are not numbers, arrays included': [
-    'Built in _stats reduce function should throw an error with a promise',
+  'arrays are counted, but not added by element': [
+    'Built in _stats reduce function can be used with lists of numbers',
+    'Built in _sum can be used with lists of numbers',
+  ],
+  'values that are not numbers are counted, and are not an error': [
+    'Built in _stats reduce function should throw an error when confronted with strings',
+    'Built in _stats reduce function should throw an error when confronted with a mix of numbers and arrays',
+    'Built in _stats reduce function should throw an error when confronted with arrays of inconsistent length',
     'Built in _sum reduce function should throw an error with a promise',
     'Built in _sum reduce function with num arrays should throw an error',
-    'Built in _sum can be used with lists of numbers',
   ],
   'rows of one topic with equal keys are in the order of emission, not of values': [
     'Testing multiple emissions (issue #14)',
@@ -16,43 +21,48 @@ export const DIFFERENT = {
   ],
   'only the high end of a range can be excluded, also in descending order': ['Test opts.inclusive_end = false'],
   'several keys with group_level=0 are not an error': ['should return error when multi-key fetch & group=false'],
-  'a cluster has at most 16 views with a function': ['many simultaneous persisted views'],
+}
+
+/** These run, and count as different even if they pass. */
+export const DIFFERENT_BY_TIMING = {
+  'a cluster has at most 16 views with a function; passes if 4 of the 20 are deleted in time': ['many simultaneous persisted views'],
+  'a stale row comes with its record, even if that was deleted since; passes if the index keeps up': ['should query correctly when stale'],
 }
 
 /** These do not run. */
 export const NOT_APPLICABLE = {
-  'a topic has one value: no conflicts or trees of revisions': [
+  'a function receives the winning revision, without _conflicts': [
     'Query result should include _conflicts',
     'Views should include _conflicts',
     'Map only documents with _conflicts (#1000)',
-    '#242 conflicts at the root level',
-    '#242 conflicts at the root+1 level',
-    '#238 later non-winning revisions',
-    '#238 later non-winning deleted revisions',
-    '#238 query with conflicts',
   ],
-  'no replication between databases': ['should query correctly after replicating and other ddoc'],
-  'no attachments': [
+  'rows and their records contain no attachments': [
     '#190 Query works with attachments=true',
     '#2858 Query works with attachments=true, binary=true 1',
     '#2858 Query works with attachments=true, binary=true 2',
   ],
-  'no reduce functions in JavaScript': [
+  'there are no reduce functions in JavaScript': [
     'If reduce function returns 0, resulting value should not be null',
     'If reduce function returns 0',
+    'Test view querying with custom reduce function',
     'should handle user errors in reduce functions',
     'should handle reduce returning undefined',
     'should properly query custom reduce functions',
   ],
-  'indexes follow writes without a query': ['should query correctly with stale update_after'],
+  'a view names no reduce function, so there is no name to parse': [
+    '#6364 Recognize built in reduce functions with trailing garbage',
+    'Starts with _ but not a built in reduce function should throw',
+  ],
+  'replicating a design document does not define its views': ['should query correctly after replicating and other ddoc'],
+  'expects an index to stay empty until the first query; indexes follow writes by themselves': [
+    'should query correctly with stale update_after',
+  ],
+  'Banyan has no skip to validate': ['Test view querying with invalid skip option and reduce'],
   'reaches no view, so it would test only the shim': [
-    'should throw a 404 when no funcs found in ddoc (#181)',
     'Returns ok for viewCleanup on empty db',
     'Returns ok for viewCleanup on empty db, callback style',
-    'Query non existing view returns error',
-    'should error with a callback',
-    'should handle user errors in design doc names',
     'Testing skip with allDocs',
   ],
-  "needs PouchDB's own process or files": ['with a closure', '#239 test memdown db', '#239 test prefixed db', 'destroy using prototype'],
+  'a function runs on the server, without the variables of the client': ['with a closure'],
+  "tests PouchDB's storage": ['#239 test memdown db', '#239 test prefixed db'],
 }

@@ -1,6 +1,6 @@
 // Translates the options of CouchDB's queries. Banyan maps, orders, selects and groups.
 
-import { call, failure, list } from './banyan.mjs'
+import { call, list } from './banyan.mjs'
 
 /** @import { Json } from './banyan.mjs' */
 
@@ -30,18 +30,28 @@ function toRow({ topic, key, value, record }) {
   return { id: decodeURIComponent(topic.split('/').at(-1)), key, value, ...(record && { doc: record.json }) }
 }
 
+/**
+ * Banyan has no `skip`. Without it, `limit` is sent as given, so that Banyan validates it.
+ *
+ * @type {(path: string, parameters: Json, options: Json) => Promise<Json>}
+ */
+async function read(path, parameters, { skip = 0, limit }) {
+  const end = skip ? Number(skip) + Number(limit) : limit
+  const { revision, items } = await (limit === undefined ? list(path, parameters) : call('GET', path, { ...parameters, limit: end }))
+  return { revision, items: items.slice(skip) }
+}
+
 /** @type {(view: string, reduce: string | undefined, options: Json) => Promise<Json>} */
 export async function query(view, reduce, options) {
-  const path = `views/${view}/rows`
-  const { skip = 0, limit = Infinity, group_level = options.group ? 'all' : 0 } = options
+  const path = `/v1/views/${view}/rows`
   const consistency = options.stale ? 'local' : undefined
   const parameters = { ...selection(options), consistency }
   if (reduce && options.reduce !== false) {
-    if (!(reduce in REDUCERS)) throw failure(501, 'Banyan has no reduce functions')
-    const groups = await list(path, { ...parameters, group_level }, skip + limit)
-    return { rows: groups.slice(skip).map((group) => ({ key: group.key, value: REDUCERS[reduce](group) })) }
+    const { group_level = options.group ? 'all' : 0 } = options
+    const { items } = await read(path, { ...parameters, group_level }, options)
+    return { rows: items.map((/** @type {Json} */ group) => ({ key: group.key, value: REDUCERS[reduce](group) })) }
   }
-  const rows = await list(path, parameters, skip + limit)
+  const { revision, items } = await read(path, parameters, options)
   const { count } = await call('GET', path, { count: true, consistency })
-  return { total_rows: count, offset: skip, rows: rows.slice(skip).map(toRow) }
+  return { total_rows: count, offset: options.skip ?? 0, rows: items.map(toRow), ...(options.update_seq && { update_seq: revision }) }
 }

@@ -4,12 +4,12 @@ import { basename, resolve } from 'node:path'
 
 import Mocha from 'mocha'
 
-import { DIFFERENT, NOT_APPLICABLE } from './exceptions.mjs'
+import { DIFFERENT, DIFFERENT_BY_TIMING, NOT_APPLICABLE } from './exceptions.mjs'
 import './globals.mjs'
 
 const [checkout] = process.argv.slice(2)
 if (!checkout) {
-  console.error('usage: [BANYAN_ENDPOINT=URL] node run.mjs POUCHDB_FOLDER')
+  console.error('usage: [BANYAN_ENDPOINT=URL] node run.mjs POUCHDB_CHECKOUT')
   process.exit(2)
 }
 
@@ -19,6 +19,8 @@ const reasonIn = (reasons, test) => Object.keys(reasons).find((reason) => reason
 /** @type {(test: Mocha.Test, error?: Error) => [verdict: string, reason?: string]} */
 function judge(test, error) {
   if (test.pending) return ['not applicable', reasonIn(NOT_APPLICABLE, test) ?? 'disabled in PouchDB']
+  const race = reasonIn(DIFFERENT_BY_TIMING, test)
+  if (race) return ['different', `${race} (${error?.message ?? 'passed in this run'})`]
   const difference = reasonIn(DIFFERENT, test)
   if (error) return difference ? ['different', `${difference} (${error.message})`] : ['FAILED', error.stack]
   return difference ? ['FAILED', 'it passes: remove it from exceptions.mjs'] : ['passed']
@@ -44,8 +46,6 @@ const mocha = new Mocha({ timeout: 60_000, reporter: Mocha.reporters.Base })
 for (const name of ['mapreduce', 'persisted', 'views']) mocha.addFile(resolve(checkout, `tests/mapreduce/test.${name}.js`))
 await mocha.loadFilesAsync()
 mocha.suite.eachTest((test) => (test.pending ||= Boolean(reasonIn(NOT_APPLICABLE, test))))
-// The suites named `http` are those for CouchDB. The others repeat them, except for tests that do not apply.
-for (const suite of mocha.suite.suites) suite.tests = suite.tests.filter((test) => suite.title.includes('http') || test.pending)
 
 const runner = mocha.run(() => {
   console.log(Object.entries(results).map(([verdict, tests]) => `${tests.size} ${verdict.toLowerCase()}`).join(', '))
