@@ -13,13 +13,14 @@ import statistics
 import subprocess
 import tempfile
 import time
+import urllib.request
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
-from cluster import HTTP, memory, nodes, playground, spread, write
+from cluster import HTTP, URL, memory, nodes, playground, spread, write
 
 OFFSET = 10
 PARTS = ("writers", "pace", "subtree", "copy")
@@ -77,6 +78,11 @@ def load(programs: Path, prefix: str, count: int) -> float:
     return float(write(programs, f"{arguments} --prefix {prefix}")["seconds"])
 
 
+class Cost(NamedTuple):
+    took_ms: float
+    rows: int
+
+
 class Reader:
     """Pulls as PouchDB does, and stores nothing."""
 
@@ -91,10 +97,10 @@ class Reader:
         self.since = page["last_seq"]
         return len(docs)
 
-    def seconds_for(self, count: int) -> float:
-        started = time.monotonic()
+    def cost_of(self, count: int) -> Cost:
+        rows, started = rows_read(), time.monotonic()
         assert sum(iter(self.batch, 0)) == count
-        return time.monotonic() - started
+        return Cost((time.monotonic() - started) * 1000, rows_read() - rows)
 
 
 def measure_writers(programs: Path, rounds: int) -> None:
@@ -130,23 +136,30 @@ def measure_pace() -> None:
             print(f"  pace {pace}, {thousand} 1,000 values: {revisions} revisions, {reader.bytes:,} B, {took_s:.1f} s")
 
 
+def rows_read() -> int:
+    with urllib.request.urlopen(f"{URL}/metrics") as response:
+        line = next(line for line in response if line.startswith(b"banyan_state_rows_read_total "))
+    return int(float(line.split()[1]))
+
+
 def measure_subtree(programs: Path, rounds: int) -> None:
-    def sync(root: str) -> tuple[float, float]:
+    def sync(root: str) -> tuple[Cost, Cost]:
         load(programs, root, 1_000)
         reader = Reader(root.replace("/", "%2F"))
-        first_s = reader.seconds_for(1_000)
+        first = reader.cost_of(1_000)
         for number in range(10):
             call("PUT", f"/v1/topics/{root}/{number:07}", "changed")
-        return first_s, reader.seconds_for(10)
+        return first, reader.cost_of(10)
 
     pairs = []
     for index in range(rounds):
         call("PUT", f"/couch/small{index}")
         pairs.append((sync(f"home/a{index}"), sync(f"small{index}")))
     for at, name in enumerate(("first sync of 1,000 documents", "10 changes")):
-        took_ms = statistics.median(large[at] for large, _ in pairs) * 1000
-        ratios = [large[at] / small[at] for large, small in pairs]
-        print(f"  {name} of a subtree: {took_ms:.0f} ms, times that of a small database {spread(ratios)}")
+        for measure, unit in enumerate(("ms", "rows read")):
+            median = statistics.median(large[at][measure] for large, _ in pairs)
+            ratios = [large[at][measure] / small[at][measure] for large, small in pairs]
+            print(f"  {name} of a subtree: {median:,.0f} {unit}, times that of a small database {spread(ratios)}")
 
 
 def p99_of_both_ms(programs: Path) -> list[float]:

@@ -39,6 +39,7 @@ use imbl::OrdMap;
 use imbl::ordmap::RangedIter;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::counted::ReadCount;
 use super::{Direction, RangeIter, ReadView, Store, StoreError, WriteBatch};
 
 /// Memory of a layer entry in addition to its key and value, bytes: two handles, its share of a node that is three
@@ -114,6 +115,7 @@ pub struct Layered<N = ()> {
     /// A view of the base, created when it was opened or last thawed: creating one can cost more than the rest of a
     /// view.
     base_view: Arc<dyn ReadView>,
+    read_count: ReadCount,
 }
 
 impl<N> Layered<N> {
@@ -127,6 +129,7 @@ impl<N> Layered<N> {
             frozen: None,
             base,
             base_view,
+            read_count: ReadCount::default(),
         }
     }
 
@@ -135,6 +138,7 @@ impl<N> Layered<N> {
     /// # Errors
     /// The store cannot be read.
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        self.read_count.add(1);
         if let Some(row) = self.hot_row(key, hash_of_key(key)) {
             return Ok(row.value.clone());
         }
@@ -273,6 +277,7 @@ impl<N> Layered<N> {
                 .map(|frozen| frozen.layer.clone())
                 .unwrap_or_default(),
             base: Arc::clone(&self.base_view),
+            read_count: self.read_count.clone(),
         }
     }
 
@@ -374,10 +379,19 @@ pub struct LayeredView {
     /// Empty if no layer was frozen.
     frozen: Layer,
     base: Arc<dyn ReadView>,
+    read_count: ReadCount,
+}
+
+impl LayeredView {
+    /// Lookups, and rows of ranges that have ended, in the map and all its views.
+    pub fn rows_read(&self) -> u64 {
+        self.read_count.get()
+    }
 }
 
 impl ReadView for LayeredView {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        self.read_count.add(1);
         match self.active.get(key).or_else(|| self.frozen.get(key)) {
             Some(entry) => Ok(entry.value().cloned()),
             None => self.base.get(key),
@@ -389,15 +403,15 @@ impl ReadView for LayeredView {
         let active = LayerCursor::new(&self.active, lower, upper, direction);
         let frozen = LayerCursor::new(&self.frozen, lower, upper, direction);
         if active.head.is_none() && frozen.head.is_none() {
-            return base;
+            return Box::new(self.read_count.of(base));
         }
         let layers = Layers::new(active, frozen, direction);
-        Box::new(Merge {
+        Box::new(self.read_count.of(Merge {
             layers,
             base,
             base_head: None,
             base_ended: false,
-        })
+        }))
     }
 
     fn may_block(&self) -> bool {

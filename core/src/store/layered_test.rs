@@ -309,3 +309,19 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn lookups_and_the_rows_taken_from_ranges_are_counted() {
+    let mut layered = layered();
+    (0..9).for_each(|number| layered.put(key(number), value("x")));
+    let in_layer = layered.view();
+    let batch = layered.freeze().to_batch();
+    layered.base().write(batch).unwrap();
+    layered.thaw();
+    for view in [in_layer, layered.view()] {
+        let before = view.rows_read();
+        assert_eq!(view.get(&key(0)), layered.get(&key(0)));
+        assert_eq!(view.range(&[], None, Direction::Ascending).take(5).count(), 5);
+        assert_eq!(view.rows_read() - before, 7);
+    }
+}

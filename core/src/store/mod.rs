@@ -6,6 +6,7 @@
 //!
 //! Every error is final: after a failure the store is not used again, and the node stops.
 
+mod counted;
 mod layered;
 mod memory;
 

@@ -215,6 +215,11 @@ impl Service {
             "Tombstones of deleted topics.",
             view.tombstone_count,
         );
+        families.counter(
+            "banyan_state_rows_read",
+            "Rows of the state that were read from memory or disk, for clients and by the node itself.",
+            view.read_view().rows_read(),
+        );
         families.gauge(
             "banyan_sessions",
             "Sessions of the cluster, connected or not.",

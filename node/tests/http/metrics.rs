@@ -306,3 +306,13 @@ fn dashboard_and_alert_rules_use_existing_metrics() {
 
 /// Used by rules; the dashboard need not show them.
 const NOT_SHOWN: &[&str] = &["banyan_raft_has_leader", "banyan_raft_members"];
+
+impl Node {
+    /// The rows of the state that this node reads during `work`.
+    pub(crate) fn rows_read_by(&self, work: impl FnOnce()) -> f64 {
+        let total = || Scrape::of(self).value("banyan_state_rows_read_total");
+        let before = total();
+        work();
+        total() - before
+    }
+}

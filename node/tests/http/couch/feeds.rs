@@ -129,3 +129,24 @@ fn only_a_reader_that_missed_a_dropped_deletion_is_refused() {
     let new = node.couch("home/_changes?limit=1")["last_seq"].take();
     assert_eq!(ids(&node, &format!("since={}", text(&new))), json!(["b"]));
 }
+
+#[test]
+fn subtree_costs_the_rows_of_its_own_documents() {
+    const DOCUMENTS: usize = 100;
+    let node = home();
+    let write = |root: &str, count, payload| node.put_all((0..count).map(|id| format!("{root}/{id}")), payload);
+    write("home/b", 50 * DOCUMENTS, "1");
+    node.couch("home?digest=true");
+    let mut since = json!("0");
+    for (count, payload) in [(DOCUMENTS, "1"), (10, "2")] {
+        write("home/a", count, payload);
+        write("home/b", 20 * DOCUMENTS, payload);
+        let rows = node.rows_read_by(|| {
+            let mut page = node.couch(&format!("home%2Fa/_changes?since={}", text(&since)));
+            assert_eq!(page["results"].as_array().unwrap().len(), count);
+            since = page["last_seq"].take();
+        });
+        let per_change = rows / count as f64;
+        assert!((1.0..30.0).contains(&per_change), "{rows} rows for {count} changes");
+    }
+}
