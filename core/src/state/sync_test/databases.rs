@@ -77,30 +77,6 @@ fn databases_do_not_overlap() {
 }
 
 #[test]
-fn topics_have_the_same_rows_with_and_without_a_database() {
-    let (mut plain, mut unread, mut read) = (Harness::new(), cluster(), cluster());
-    // The revision that a new database takes.
-    plain.run(event("other"));
-    for operation in [
-        put(LAMP, "1").into(),
-        put("other", "2").into(),
-        delete(LAMP).into(),
-        event(LAMP),
-    ] {
-        [&mut plain, &mut unread, &mut read]
-            .into_iter()
-            .for_each(|cluster| drop(cluster.run(operation.clone())));
-        read.tree();
-    }
-    assert_eq!(unread.sync_row_count(), 1);
-    let expected = plain.state.view().data_digest();
-    assert_eq!(
-        [unread, read].map(|mut cluster| cluster.state.view().data_digest()),
-        [expected; 2]
-    );
-}
-
-#[test]
 fn large_drop_continues_by_itself_and_leaves_no_row() {
     for (deletes_topics, topic_count) in [(false, 1_502), (true, 1)] {
         let mut cluster = cluster();

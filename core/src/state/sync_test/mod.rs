@@ -2,6 +2,7 @@
 
 mod databases;
 mod mesh;
+mod others;
 mod rules;
 
 use std::collections::BTreeMap;

@@ -236,6 +236,7 @@ fn restless(seconds: u64, pace_s: u32) -> (u64, [usize; 2]) {
         }
     }
     let made = cluster.document().tree.winner().unwrap().rev.generation - 1;
+    assert!(cluster.document().tree.revs().len() <= HISTORY_REVISIONS);
     cluster.pass(pace_s.into());
     let winner = cluster.document().tree.winner().unwrap().rev.clone();
     assert_eq!(
@@ -260,4 +261,10 @@ fn client_that_returns_after_a_day_meets_no_conflict() {
 #[test]
 fn without_pace_a_false_conflict_appears_until_the_client_has_pushed() {
     assert_eq!(restless(1_100, 0), (1_100, [2, 1]));
+}
+
+#[test]
+#[ignore = "long; use --release"]
+fn without_pace_a_day_makes_a_revision_of_every_value() {
+    assert_eq!(restless(DAY_S, 0), (DAY_S, [2, 1]));
 }
