@@ -130,6 +130,13 @@ fn build_in(folder: &Path) {
         Some(profile) => profile,
     };
     let mut build = Command::new(env!("CARGO"));
+    // cargo has set these for the test. The build script of ring depends on them, and would rebuild all that uses it.
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            build.env_remove(name);
+        }
+    }
     // With the features of the whole workspace, like its tests: otherwise all dependencies would be compiled again.
     build
         .args(["build", "--quiet", "--workspace", "--bin", "banyanctl"])
