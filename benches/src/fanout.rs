@@ -302,12 +302,7 @@ impl Run {
 
     async fn subscriber(&self, mut client: Client, index: usize) -> Result<(), ClientError> {
         loop {
-            let waited = tokio::time::timeout_at((self.end + self.patience).into(), client.wait());
-            let Ok(waited) = waited.await else {
-                client.disconnect();
-                return Ok(());
-            };
-            waited?;
+            // Before waiting: retained messages may have arrived with the SUBACK, and the broker waits for their PUBACKs.
             while let Some(packet) = client.next_packet()? {
                 match packet {
                     Packet::Publish(publish) => {
@@ -321,6 +316,12 @@ impl Run {
                 }
             }
             client.flush()?;
+            let waited = tokio::time::timeout_at((self.end + self.patience).into(), client.wait());
+            let Ok(waited) = waited.await else {
+                client.disconnect();
+                return Ok(());
+            };
+            waited?;
         }
     }
 

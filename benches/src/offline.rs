@@ -290,8 +290,8 @@ impl Run {
 
     async fn receive(&self, mut client: Client, received: &mut Received) -> Result<(), ClientError> {
         // QoS 2 needs no table of packet identifiers: serial numbers reveal duplicates.
-        while (received.serials.len() as u64) < self.expected {
-            client.wait().await?;
+        loop {
+            // Before waiting: messages may have arrived with the CONNACK.
             while let Some(packet) = client.next_packet()? {
                 match packet {
                     Packet::Publish(publish) => {
@@ -315,6 +315,10 @@ impl Run {
                 }
             }
             client.flush()?;
+            if received.serials.len() as u64 >= self.expected {
+                break;
+            }
+            client.wait().await?;
         }
         received.complete_at = Some(Instant::now());
         client.disconnect();
