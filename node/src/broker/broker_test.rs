@@ -62,8 +62,7 @@ impl Writer {
     }
 
     fn write_to(&mut self, topic: &str) -> Arc<ChangeBatch> {
-        let mut batch = BatchBuilder::new();
-        batch.push(&Command::from(Operation::Put(Put {
+        self.run(Operation::Put(Put {
             topic: TopicName::parse(topic).unwrap(),
             payload: Bytes::copy_from_slice(self.state.revision().to_string().as_bytes()),
             metadata: Metadata::empty(),
@@ -72,7 +71,12 @@ impl Writer {
             expiry_s: None,
             condition: Condition::None,
             qos: 1,
-        })));
+        }))
+    }
+
+    fn run(&mut self, operation: Operation) -> Arc<ChangeBatch> {
+        let mut batch = BatchBuilder::new();
+        batch.push(&Command::from(operation));
         let id = BatchId {
             node_id: NODE,
             incarnation: 1,
@@ -470,6 +474,35 @@ fn skipped_values_are_read_from_storage() {
     broker.dispatch_batches(&[writer.write_anew()]);
     assert_eq!(outbox.close_reason(), None);
     assert_eq!(drain(&outbox), live(1..=4));
+}
+
+#[test]
+fn stored_value_does_not_overtake_an_event_that_is_not_dispatched_yet() {
+    let mut writer = Writer::new();
+    let broker = Broker::new();
+    let outbox = slow_client(&broker, QoS::AtLeastOnce, 1 << 20);
+    let _skipped = writer.write_anew();
+    broker.skip_through(1, false);
+    let later = [writer.run(Operation::Event(event("e", 1))), writer.write_anew()];
+    feed(&broker, &mut writer);
+    assert_eq!(drain(&outbox), live([1]));
+    broker.dispatch_batches(&later);
+    assert_eq!((drain(&outbox), outbox.close_reason()), (live([2, 3]), None));
+}
+
+#[test]
+fn replay_of_a_subscribe_during_a_read_is_not_lost() {
+    let mut writer = Writer::new();
+    let broker = Broker::new();
+    let mut batches = vec![writer.write_anew()];
+    let outbox = persistent(&broker, 0, 1 << 20);
+    let earlier = writer.state.view();
+    batches.push(writer.write_anew());
+    subscribe(&broker, &outbox, 7, "t", &mut writer.state);
+    assert!(broker.feed_lagging(&mut Turns::default(), || earlier.clone()).unwrap());
+    broker.dispatch_batches(&batches);
+    feed(&broker, &mut writer);
+    assert_eq!(drain(&outbox), [Got::Live(1), Got::Live(2), Got::Replay(7)]);
 }
 
 /// A view prevents old data from being reclaimed, so a client that reads nothing must not hold one for long.

@@ -8,6 +8,9 @@
 //! would never get there, and never see the topics that change most often. So a connection that needs only the latest
 //! values reads on in the same view until it has reached its end: a *round*, in which it receives every changed topic
 //! once.
+//!
+//! The state may be ahead of the dispatcher. A session that ends with its connection gets its events from the dispatcher
+//! alone, so it reads only as far as that has got: no value overtakes an event.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -75,10 +78,7 @@ impl Broker {
         self.report_gaps(&index, view);
         let end = feed(&mut index, after, &waiting, &round, turns);
         turns.served(&index, after, end);
-        // If the dispatcher has advanced meanwhile, the next call reads the few missing messages.
-        if waiting.next.is_none() && index.dispatched_revision <= view.revision {
-            self.join(&mut index, end, view.revision);
-        }
+        self.join(&mut index, view.revision);
         turns.end_rounds(&index);
         Ok(true)
     }
@@ -93,14 +93,17 @@ impl Broker {
         wanting.min()
     }
 
-    /// Returns the connections at `end`, the end of `revision`, to the dispatcher, which has not advanced beyond it.
-    fn join(&self, index: &mut Index, end: MessagePosition, revision: u64) {
-        let ready: Vec<Arc<Outbox>> = index
+    /// Returns the connections to the dispatcher that have all they may read of a state at `stored`. If it has advanced
+    /// meanwhile, the next read gets the few missing messages.
+    fn join(&self, index: &mut Index, stored: u64) {
+        let dispatched = index.dispatched_revision;
+        let ready: Vec<(Arc<Outbox>, u64)> = index
             .lagging()
-            .filter(|outbox| outbox.has_caught_up_to(end))
-            .cloned()
+            .map(|outbox| (outbox, readable_revision(outbox, stored, dispatched).max(dispatched)))
+            .filter(|(outbox, revision)| outbox.has_caught_up_to(MessagePosition::end_of(*revision)))
+            .map(|(outbox, revision)| (Arc::clone(outbox), revision))
             .collect();
-        for outbox in ready {
+        for (outbox, revision) in ready {
             let missed_status = outbox.go_live(revision);
             index.set_behind(outbox.id(), false);
             if missed_status {
@@ -193,13 +196,15 @@ fn feed(
     for row in &waiting.rows {
         index.match_behind(Message::of_change(&row.change, view.log_time_us), row.is_latest);
     }
-    let mut shares = std::mem::take(&mut index.shares);
+    let (mut shares, dispatched) = (std::mem::take(&mut index.shares), index.dispatched_revision);
     for (outbox, slot) in index.lagging_slots() {
         if !outbox.needs_messages_in(after, end) {
             continue;
         }
-        let deliveries = shares.take(slot);
-        if outbox.push_backlog(deliveries, end) == Filled::UpToLatest {
+        let limit = MessagePosition::end_of(readable_revision(outbox, view.revision, dispatched));
+        let mut deliveries = shares.take(slot);
+        deliveries.retain(|delivery| delivery.message.position() <= Some(limit));
+        if outbox.push_backlog(deliveries, end.min(limit)) == Filled::UpToLatest {
             turns.rounds.insert(outbox.id(), round.clone());
         }
     }
@@ -207,6 +212,14 @@ fn feed(
     shares.drain(|_, deliveries| drop(deliveries));
     index.shares = shares;
     end
+}
+
+/// The revision up to which `outbox` may read a state at `stored`.
+fn readable_revision(outbox: &Outbox, stored: u64, dispatched: u64) -> u64 {
+    match outbox.is_persistent() {
+        true => stored,
+        false => stored.min(dispatched),
+    }
 }
 
 /// The notice that a session receives in place of messages that were dropped before their delivery.

@@ -452,11 +452,12 @@ impl Outbox {
         self.refill_from().is_some_and(|at| after <= at && at < end)
     }
 
-    /// Whether the outbox is behind and contains everything up to `end`.
+    /// Whether the outbox is behind and contains everything up to `end`, and no replay waits for a later position.
     #[must_use]
     pub fn has_caught_up_to(&self, end: MessagePosition) -> bool {
         let queue = self.queue.lock();
-        queue.behind && queue.through >= end
+        let awaits_replay = queue.pending_replays.back().is_some_and(|(awaited, _)| *awaited > end);
+        queue.behind && queue.through >= end && !awaits_replay
     }
 
     /// Adds stored messages until the outbox is full. `deliveries` are all its messages between
@@ -516,7 +517,7 @@ impl Outbox {
         let through = queue.through.max(MessagePosition::end_of(revision));
         queue.through = through;
         queue.push_replays_up_to(through);
-        debug_assert!(queue.pending_replays.is_empty(), "a view cannot be ahead of the state");
+        debug_assert!(queue.pending_replays.is_empty(), "the outbox has caught up");
         drop(queue);
         self.wake.notify_one();
         missed_status
