@@ -10,7 +10,7 @@ pub const EVENT: u8 = 0x03;
 /// big-endian), subscription identifier (u32, big-endian; 0: none), then as [`EVENT`].
 pub const SHARED_EVENT: u8 = 0x04;
 
-/// Encodes an event for [`EVENT`], judged by `rules`: the revision of the last change that took rights away.
+/// Encodes an event for [`EVENT`], judged by `rules`: the revision of the last change that took rights away, or 0 if none apply.
 #[must_use]
 pub fn encode_event(event: &Event, rules: u64) -> Bytes {
     let mut builder = BatchBuilder::new();

@@ -2,12 +2,20 @@
 
 use std::sync::Arc;
 
-use banyan_core::security::Mode;
+use banyan_core::security::{Directory, Mode};
 use bytes::Bytes;
 
 use crate::broker::Broker;
 use crate::consensus::Replica;
 use crate::origin::message;
+
+/// The number that an event carries: the revision at which rights were last taken away, or 0 unless the rules apply.
+pub(super) fn enforced_rules(directory: &Directory) -> u64 {
+    match directory.mode() {
+        Mode::Enforce => directory.revoked(),
+        Mode::Open | Mode::Observe => 0,
+    }
+}
 
 /// Passes events from other nodes to the broker.
 pub struct PeerEvents {
@@ -25,8 +33,7 @@ impl PeerEvents {
     /// Whether this node and the one that has judged an event have the same rules. Otherwise it is dropped: its publisher, or a
     /// subscriber here, may have lost a right.
     fn has(&self, rules: u64) -> bool {
-        let directory = self.replica.directory();
-        directory.mode() != Mode::Enforce || directory.revoked() == rules
+        enforced_rules(&self.replica.directory()) == rules
     }
 
     /// Handles a message. Returns false if it is not an event.

@@ -342,7 +342,7 @@ impl Service {
     /// # Errors
     /// The client may not publish it.
     pub fn publish_event(&self, access: &Access, event: Event) -> Result<(), Refused> {
-        let rules = self.0.replica.directory().revoked();
+        let rules = events::enforced_rules(&self.0.replica.directory());
         let operation = Operation::Event(event);
         access.judge(&operation)?;
         if let Operation::Event(event) = operation {
