@@ -31,7 +31,12 @@ impl Invariant for Canary {
         let Some(replay) = finished.replay else {
             return Ok(());
         };
-        let range = |node, since: Time, at| (self.applied.least(node, since, since), self.applied.greatest(at));
+        let range = |node, since: Time, at| {
+            (
+                self.applied.least(node, since, since),
+                self.applied.greatest(replay, at),
+            )
+        };
         let written = writes(finished);
         for seen in &finished.history.sightings {
             let topic = match seen.mark.starts_with(NAME_MARK) {

@@ -92,7 +92,7 @@ impl RulesApplied {
         at: Time,
     ) -> Result<(), Violation> {
         let Reception { who, client_id, .. } = reception;
-        let range = (floor, self.applied.greatest(at));
+        let range = (floor, self.applied.greatest(replay, at));
         match might_read(replay, who, client_id, topic, range) || topic.starts_with("$SYS/") {
             true => Ok(()),
             false => Err(violation(who, reception.node, topic, floor, at)),
@@ -108,7 +108,7 @@ impl RulesApplied {
         floor: u64,
         at: Time,
     ) -> Result<(), Violation> {
-        match might_read(replay, who, "", topic, (floor, self.applied.greatest(at))) {
+        match might_read(replay, who, "", topic, (floor, self.applied.greatest(replay, at))) {
             true => Ok(()),
             false => Err(violation(who, node, topic, floor, at)),
         }
@@ -166,6 +166,24 @@ mod tests {
             run.finish(&mut RulesApplied::default()).is_err(),
             "an event of revision 9"
         );
+    }
+
+    #[test]
+    fn a_node_that_stops_may_have_applied_what_is_in_the_logs() {
+        for (running, ok) in [(&[1, 2][..], false), (&[2], true)] {
+            let mut invariant = RulesApplied::default();
+            let mut run = run();
+            let behind = |id: &u64| NodeObservation {
+                revision: 6,
+                ..node(*id, 1, 100)
+            };
+            for (at, ids) in [(0, &[1, 2][..]), (Time::MAX, running)] {
+                let nodes: Vec<_> = ids.iter().map(behind).collect();
+                invariant.observe(&moment(at, &nodes, &[])).unwrap();
+            }
+            run.history.receptions = vec![reception(&[("b", 2, 6)])];
+            assert_eq!(run.finish(&mut invariant).is_ok(), ok, "readable from revision 7 on");
+        }
     }
 
     #[test]

@@ -55,7 +55,7 @@ impl ReadableArrives {
         // The rules may have changed while the list was read.
         let floor = self.applied.least(list.node, list.asked_at, list.asked_at);
         let mut missing = None;
-        for rules in replay.rules_within(floor, self.applied.greatest(list.at)) {
+        for rules in replay.rules_within(floor, self.applied.greatest(replay, list.at)) {
             let is_readable = |topic: &str| may_read(rules, &list.who, "", topic);
             let lacks = held().find(|(topic, change)| {
                 !change.expires() && is_readable(topic) && rows.get(*topic) != Some(&change.revision)
@@ -85,7 +85,7 @@ impl ReadableArrives {
         }
         let revision = self.applied.least(reception.node, reception.began_at, at - ARRIVAL_US);
         let rules = replay.rules_within(revision, revision).last().flatten();
-        let changed_since = replay.rules_within(revision, self.applied.greatest(at)).count() > 1;
+        let changed_since = replay.rules_within(revision, self.applied.greatest(replay, at)).count() > 1;
         let state = replay.latest_changes(0, revision, "#");
         let missing = state.iter().find(|(topic, change)| {
             let is_held = crate::model::seen(change).is_some() && !change.expires();

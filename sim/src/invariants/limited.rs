@@ -10,11 +10,22 @@ use crate::model::{Principal, Replay};
 pub(super) struct AppliedRevisions {
     /// By node: time, number of restarts, and revision.
     by_node: BTreeMap<u64, Vec<(Time, u32, u64)>>,
+    /// The time of the last observation, and its nodes with their number of restarts.
+    previous: (Time, Vec<(u64, u32)>),
+    /// When a node was last seen before it stopped, and the longest log afterwards: it may have applied that much unobserved.
+    stops: Vec<(Time, u64)>,
 }
 
 impl AppliedRevisions {
     /// Adds the revisions of a moment.
     pub(super) fn add(&mut self, observation: &Observation<'_>) {
+        let running: Vec<_> = observation.nodes.iter().map(|node| (node.node, node.life)).collect();
+        let (seen_at, former) = &self.previous;
+        if former.iter().any(|node| !running.contains(node)) {
+            let longest = observation.nodes.iter().map(|node| node.last_log.index).max();
+            self.stops.extend(longest.map(|index| (*seen_at, index)));
+        }
+        self.previous = (observation.at, running);
         for node in observation.nodes {
             let seen = self.by_node.entry(node.node).or_default();
             if seen
@@ -38,13 +49,15 @@ impl AppliedRevisions {
     }
 
     /// The greatest revision that any node can have had at `at`.
-    pub(super) fn greatest(&self, at: Time) -> u64 {
+    pub(super) fn greatest(&self, replay: &Replay, at: Time) -> u64 {
         let of_node = |seen: &Vec<(Time, u32, u64)>| {
             let next = seen.partition_point(|(time, ..)| *time < at);
             // A revision that was reached before `at` may have been observed only later.
             seen.get(next).or(seen.last()).map_or(0, |(_, _, revision)| *revision)
         };
-        self.by_node.values().map(of_node).max().unwrap_or(0)
+        let stops = self.stops.iter().take_while(|(seen_at, _)| *seen_at < at);
+        let unobserved = stops.map(|(_, index)| replay.revision_at_index(*index).unwrap_or(replay.last_revision()));
+        self.by_node.values().map(of_node).chain(unobserved).max().unwrap_or(0)
     }
 }
 
