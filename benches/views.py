@@ -14,6 +14,7 @@ import statistics
 import subprocess
 import tempfile
 import time
+from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
@@ -47,7 +48,7 @@ def main() -> None:
     parser.add_argument("--bin", type=Path, default="target/dist", help="where the programs are")
     parser.add_argument("--parts", nargs="+", choices=PARTS, default=PARTS)
     parser.add_argument("--pairs", type=int, default=6, help="of runs with and without views")
-    parser.add_argument("--builds", type=int, default=3, help="of each kind")
+    parser.add_argument("--rounds", type=int, default=3, help="of builds and of queries")
     options = parser.parse_args()
 
     def documents(count: int, offset: int = 0) -> Load:
@@ -79,9 +80,9 @@ def main() -> None:
         if {"builds", "queries", "many"} & set(options.parts):
             load = documents(1_000_000)
         if "builds" in options.parts:
-            measure_builds(options.builds)
+            measure_builds(options.rounds)
         if "queries" in options.parts:
-            measure_queries(load)
+            measure_queries(load, options.rounds)
         if "many" in options.parts:
             compare_writers(1_000_000)
 
@@ -151,15 +152,18 @@ def measure_builds(count: int) -> None:
         print(f"  {name}: built in {spread(times_s)} s; {index['bytes'] / index['rows']:.0f} bytes a row; {used}")
 
 
-def measure_queries(load: Load) -> None:
+def measure_queries(load: Load, rounds: int) -> None:
+    queries = ("prefix=[SITE]&limit=20", "group_level=0", "group_level=1")
+    paths = ["/v1/topics/bench/0000000", *(f"/v1/views/declared/rows?{query}" for query in queries)]
+    times_ms: dict[str, list[tuple[float, float]]] = defaultdict(list)
     with defined({"declared": VIEWS["declared"]}):
-        settle()
-        queries = ("prefix=[SITE]&limit=20", "group_level=0", "group_level=1")
-        for path in ["/v1/topics/bench/0000000", *(f"/v1/views/declared/rows?{query}" for query in queries)]:
-            p50, p99 = latency_ms(path, 4)
-            print(f"  {path}: p50 {p50:.2f} ms, p99 {p99:.2f} ms")
-        p50, p99, _ = rows_beside_writes(load, 25)
-        print(f"  20 rows beside 1,000 writes/s: p50 {p50:.2f} ms, p99 {p99:.2f} ms")
+        for _ in range(rounds):
+            settle()
+            for path in paths:
+                times_ms[path].append(latency_ms(path, 4))
+            times_ms["20 rows beside 1,000 writes/s"].append(rows_beside_writes(load, 25)[:2])
+    for name, pairs in times_ms.items():
+        print(f"  {name}: p50 {spread([p50 for p50, _ in pairs])} ms, p99 {spread([p99 for _, p99 in pairs])} ms")
 
 
 @contextmanager
