@@ -48,9 +48,12 @@ def is_ready(port: int) -> bool:
     return True
 
 
+def addresses(offset: int = 0) -> str:
+    return ",".join(f"127.0.0.1:{MQTT + offset + index}" for index in range(3))
+
+
 def write(programs: Path, arguments: str, offset: int = 0) -> Any:
-    addresses = ",".join(f"127.0.0.1:{MQTT + offset + index}" for index in range(3))
-    command = [str(programs / "banyan-bench"), "write", "--json", "--addresses", addresses, *arguments.split()]
+    command = [str(programs / "banyan-bench"), "write", "--json", "--addresses", addresses(offset), *arguments.split()]
     return json.loads(subprocess.check_output(command))
 
 
