@@ -17,8 +17,9 @@ import tempfile
 from pathlib import Path
 
 import sync
-import views
 from cluster import HTTP, addresses, nodes, playground, write
+
+import views
 
 ROOT = Path(__file__).resolve().parent.parent
 TARGET = ROOT / "target"
