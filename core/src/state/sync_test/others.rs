@@ -52,7 +52,6 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 /// Returns the digest of topics, and all rows but those of sync.
 fn run(setup: Setup, steps: &[Step]) -> (Digest, Vec<(Bytes, Bytes)>) {
     let mut cluster = Harness::new();
-    cluster.verifies = false;
     match setup {
         // The revision that a new database takes.
         Setup::NoDatabase => cluster.run(event("other")),
@@ -64,7 +63,8 @@ fn run(setup: Setup, steps: &[Step]) -> (Digest, Vec<(Bytes, Bytes)>) {
             Step::Write(operation) => drop(cluster.batch(std::slice::from_ref(operation))),
             Step::Pass(seconds) => cluster.pass(*seconds),
             Step::Checkpoint => cluster.checkpoint(),
-            Step::Read => drop((setup == Setup::Read).then(|| cluster.revise(&INSIDE))),
+            Step::Read if setup == Setup::Read => drop(cluster.revise(&INSIDE)),
+            Step::Read => {}
         }
     }
     let (of_sync, mut others): (Vec<_>, Vec<_>) = rows(&mut cluster.state)
@@ -74,7 +74,7 @@ fn run(setup: Setup, steps: &[Step]) -> (Digest, Vec<(Bytes, Bytes)>) {
         let database_rows = usize::from(setup != Setup::NoDatabase);
         assert_eq!(of_sync.len(), database_rows, "unread topics cost no rows");
     }
-    // It counts the commands, those of the reader too.
+    // The row of an origin counts its batches, and the reader adds some.
     others.retain(|(key, _)| KeyKind::of_key(key) != Some(KeyKind::Origin));
     (cluster.state.view().data_digest(), others)
 }
