@@ -22,6 +22,7 @@ pub(crate) struct Load {
     /// Writes in flight per connection.
     pub(crate) inflight: u16,
     pub(crate) topics: u32,
+    pub(crate) order: TopicOrder,
     /// Writes per second over all connections; `None`: as fast as they are acknowledged.
     pub(crate) rate: Option<u32>,
     /// End of the warm-up, start of the measurement.
@@ -29,6 +30,33 @@ pub(crate) struct Load {
     pub(crate) end: End,
     /// A connection without an acknowledgement for this long is closed.
     pub(crate) stall_timeout: Duration,
+}
+
+/// The order in which topics are written. Each is written once before any is written again.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct TopicOrder {
+    /// Number of writes that earlier loads have made in this order.
+    pub(crate) done: u64,
+    /// Whether consecutive writes go to distant topics, instead of neighbours. The number of topics must be a power of ten.
+    pub(crate) is_scattered: bool,
+}
+
+impl TopicOrder {
+    /// By name, from the first.
+    pub(crate) const ASCENDING: Self = Self {
+        done: 0,
+        is_scattered: false,
+    };
+
+    /// Takes the number of the next of `topics`.
+    pub(crate) fn take(&mut self, topics: u32) -> u32 {
+        /// Has no factor in common with ten.
+        const SCATTERING_STEP: u64 = 6_183_737;
+        let step = if self.is_scattered { SCATTERING_STEP } else { 1 };
+        let topic = self.done % u64::from(topics) * step % u64::from(topics);
+        self.done += 1;
+        topic as u32
+    }
 }
 
 /// When a load ends.
@@ -56,7 +84,7 @@ pub(crate) async fn run<T: Target>(target: T, load: &Load, stopped: impl Future<
         addresses: load.addresses.clone(),
         connections: load.connections,
         topics: load.topics,
-        next_topic: Cell::new(0),
+        order: RefCell::new(load.order),
         inflight: load.inflight,
         interval: load
             .rate
@@ -102,4 +130,21 @@ pub(crate) async fn run<T: Target>(target: T, load: &Load, stopped: impl Future<
 
 async fn all_ended(publishers: &mut JoinSet<()>) {
     while publishers.join_next().await.is_some() {}
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn scattered_writes_reach_every_topic_from_any_start() {
+        let mut order = TopicOrder {
+            done: 12_345,
+            is_scattered: true,
+        };
+        let mut topics: Vec<u32> = (0..10_000).map(|_| order.take(10_000)).collect();
+        assert!(topics.windows(2).all(|pair| pair[0].abs_diff(pair[1]) > 1000));
+        topics.sort_unstable();
+        assert!(topics.into_iter().eq(0..10_000));
+    }
 }

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use crate::client::ClientError;
+use crate::load::TopicOrder;
 use crate::record::Record;
 use crate::target::{Target, Writer};
 
@@ -21,8 +22,8 @@ pub(crate) struct Shared<T> {
     pub(crate) addresses: Vec<String>,
     pub(crate) connections: u32,
     pub(crate) topics: u32,
-    /// Number of the next topic: all connections together write each one before any is written again.
-    pub(crate) next_topic: Cell<u32>,
+    /// Of all connections together.
+    pub(crate) order: RefCell<TopicOrder>,
     pub(crate) inflight: u16,
     /// Time between two messages of a connection; `None`: as fast as they are acknowledged.
     pub(crate) interval: Option<Duration>,
@@ -161,8 +162,7 @@ impl<T: Target> Publisher<T> {
                 return;
             };
             self.due += shared.interval.unwrap_or_default();
-            let topic = shared.next_topic.get();
-            shared.next_topic.set((topic + 1) % shared.topics);
+            let topic = shared.order.borrow_mut().take(shared.topics);
             let serial = u64::from(self.index) * 1_000_000_000_000 + self.sent;
             writer.write(topic, packet_id, serial);
             self.sent += 1;

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use banyan_core::mqtt::packet::ProtocolVersion;
 
-use crate::load::{self, End, Load};
+use crate::load::{self, End, Load, TopicOrder};
 use crate::message::{DOCUMENT_BYTES_MIN, TOPICS_MAX};
 use crate::report::Report;
 use crate::target::Mqtt;
@@ -89,6 +89,7 @@ pub(crate) async fn run(options: Options) -> Result<Report, String> {
         connections: options.connections,
         inflight: options.inflight,
         topics: options.topics,
+        order: TopicOrder::ASCENDING,
         rate: options.rate,
         begin: Instant::now() + warmup,
         end: options.count.map_or(End::After(duration), End::Count),

@@ -9,7 +9,7 @@ use tokio::time::sleep_until;
 use super::cpu::{CpuMeter, MachineTime};
 use super::options::Common;
 use super::system::System;
-use crate::load::{End, Load};
+use crate::load::{End, Load, TopicOrder};
 use crate::report::rounded;
 
 /// The payload of each write, unless a work measures something else.
@@ -34,6 +34,8 @@ pub(super) struct Shape {
     /// Writes in flight per connection.
     pub(super) inflight: u16,
     pub(super) topics: u32,
+    #[serde(skip)]
+    pub(super) order: TopicOrder,
     /// Writes per second; `None`: as many as are acknowledged.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) rate: Option<u32>,
@@ -45,6 +47,7 @@ impl Shape {
         connections: 8,
         inflight: 16,
         topics: 10_000,
+        order: TopicOrder::ASCENDING,
         rate: None,
     };
 
@@ -55,6 +58,7 @@ impl Shape {
             connections: self.connections,
             inflight: self.inflight,
             topics: self.topics,
+            order: self.order,
             rate: self.rate,
             begin,
             end,

@@ -14,7 +14,7 @@ use super::spread::{Spread, median};
 use super::system::System;
 use super::text::{readable, table};
 use crate::connect::resident_kib;
-use crate::load::End;
+use crate::load::{End, TopicOrder};
 use crate::report::rounded;
 
 /// Numbers of topics; the results of the others refer to the first.
@@ -29,6 +29,9 @@ pub(super) struct TopicOptions {
     /// Highest number of topics: of 10000, 100000, 1000000 and 10000000, those up to this are measured.
     #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(10_000..=10_000_000))]
     most: u32,
+    /// Write the topics in no particular order, as devices do, instead of by name.
+    #[arg(long)]
+    scattered: bool,
 }
 
 /// A system with one number of topics.
@@ -73,6 +76,8 @@ pub(super) async fn run(options: &Common, candidates: &[Candidate], topics: &Top
             () = interruption.wait() => return Err("interrupted".to_owned()),
         }
     }
+    // A round continues where the last one has ended: short rounds would otherwise all write the same few topics.
+    let mut done = vec![0; copies.len()];
     let rounds = alternate(
         copies.len(),
         options.rounds(),
@@ -81,9 +86,15 @@ pub(super) async fn run(options: &Common, candidates: &[Candidate], topics: &Top
             let system = &session.systems[index];
             let shape = Shape {
                 topics: size(index),
+                order: TopicOrder {
+                    done: done[index],
+                    is_scattered: topics.scattered,
+                },
                 ..Shape::FULL
             };
-            measure(system, system.addresses(), &shape, options).await
+            let measured = measure(system, system.addresses(), &shape, options).await?;
+            done[index] += (measured.writes_per_s * (options.warmup + options.seconds).as_secs_f64()) as u64;
+            Ok(measured)
         },
         |index, measured| format!("{} {}/s", copies[index].label, readable(measured.writes_per_s)),
     )
