@@ -9,6 +9,7 @@
 //! of `current`. The former contents are removed when their last view is dropped, or by the first write after a
 //! restart.
 
+mod cache;
 mod creation;
 mod error;
 mod indexes;
@@ -133,8 +134,7 @@ impl Stores for LsmStores {
 
 fn open_database(directory: &Path, cache_bytes: u64) -> fjall::Result<Database> {
     blocking::run_where_workers_yield(|| {
-        Database::builder(directory)
-            .cache_size(cache_bytes)
+        cache::with_large_shards(|| Database::builder(directory).cache_size(cache_bytes))
             .worker_threads(1)
             .manual_journal_persist(true)
             .open()
