@@ -1,5 +1,6 @@
 //! The store in memory, for tests and simulation.
 
+use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -63,6 +64,8 @@ impl Store for MemoryStore {
     }
 
     fn write(&self, batch: WriteBatch) -> Result<(), StoreError> {
+        let keys = || batch.iter().map(|(key, _)| key).collect::<BTreeSet<_>>();
+        debug_assert_eq!(keys().len(), batch.len(), "each key occurs once");
         self.with(|contents| {
             for (key, value) in batch {
                 match value {

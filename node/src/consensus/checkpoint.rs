@@ -1,7 +1,7 @@
 //! Checkpoints: writes the state to the store in the background, and purges the log up to them.
 //!
 //! A checkpoint freezes the layer of changes at an applied index, waits until the local log is fsynced up to it, and
-//! writes the layer as one atomic, synced batch. Only then may the log entries that it covers be purged. The store
+//! writes the layer in one atomic, synced step. Only then may the log entries that it covers be purged. The store
 //! after a checkpoint also serves as the snapshot for nodes that need purged entries, at no additional cost.
 //!
 //! Purging waits, within a limit, for a reachable follower that lags behind. Otherwise, if writes fill the kept log

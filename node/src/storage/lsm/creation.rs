@@ -15,7 +15,7 @@ use crate::storage::StoreOpenError;
 
 const VERSION: &str = "version";
 const LOCK: &str = "lock";
-const KEYSPACES: &str = "keyspaces";
+pub(super) const KEYSPACES: &str = "keyspaces";
 const FIRST_JOURNAL: &str = "0.jnl";
 
 /// Length of a complete `version`, bytes.

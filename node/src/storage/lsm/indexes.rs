@@ -14,7 +14,7 @@ use fjall::{Database, Keyspace, KeyspaceCreateOptions};
 use parking_lot::Mutex;
 
 use super::error::{opening_error, store_error};
-use super::{LsmView, open_database};
+use super::{LsmView, ingest, open_database};
 use crate::components::IndexStores;
 use crate::storage::StoreOpenError;
 
@@ -49,20 +49,6 @@ impl OpenIndex {
             lsm: database.keyspace("index", options)?,
             database,
         })
-    }
-
-    fn ingest(&self, sorted: WriteBatch) -> fjall::Result<()> {
-        if self.lsm.l0_table_count() >= UNCOMPACTED_TABLES_MAX {
-            self.lsm.major_compact()?;
-        }
-        let mut table = self.lsm.start_ingestion()?;
-        for (key, value) in sorted {
-            match value {
-                Some(value) => table.write(key, value)?,
-                None => table.write_tombstone(key)?,
-            }
-        }
-        table.finish()
     }
 }
 
@@ -131,9 +117,12 @@ impl Store for IndexStore {
         })
     }
 
-    fn write(&self, mut batch: WriteBatch) -> Result<(), StoreError> {
-        batch.sort_unstable();
-        self.0.ingest(batch).map_err(store_error)
+    fn write(&self, batch: WriteBatch) -> Result<(), StoreError> {
+        let lsm = &self.0.lsm;
+        if lsm.l0_table_count() >= UNCOMPACTED_TABLES_MAX {
+            lsm.major_compact().map_err(store_error)?;
+        }
+        ingest::write(lsm, batch)
     }
 
     fn begin_replacement(&self) -> Result<Box<dyn Replacement>, StoreError> {

@@ -7,7 +7,7 @@
 use std::io;
 use std::path::Path;
 
-use super::creation::is_zero;
+use super::creation::{KEYSPACES, is_zero};
 use crate::storage::StoreOpenError;
 use crate::storage::disk::Disk;
 
@@ -16,7 +16,8 @@ const PIECE_BYTES: u64 = 1024 * 1024;
 
 /// Rewrites and syncs the journals of the store in `directory`. The store must not be open.
 ///
-/// Tables and manifests do not need this: fjall uses them only after a successful sync.
+/// Tables and their lists do not need this: fjall switches to them only after a successful sync. The switch itself is a rename, so
+/// their directories are synced.
 ///
 /// # Errors
 /// I/O errors.
@@ -29,6 +30,12 @@ pub fn rewrite_journals(disk: &dyn Disk, directory: &Path) -> Result<(), StoreOp
 
 fn rewrite(disk: &dyn Disk, directory: &Path) -> io::Result<()> {
     for name in disk.list(directory)? {
+        if name == KEYSPACES {
+            let keyspaces = directory.join(KEYSPACES);
+            for keyspace in disk.list(&keyspaces)? {
+                disk.sync_dir(&keyspaces.join(keyspace))?;
+            }
+        }
         if !name.ends_with(".jnl") {
             continue;
         }

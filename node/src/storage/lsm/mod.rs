@@ -1,8 +1,8 @@
 //! The checkpointed state, stored in fjall.
 //!
-//! The store is written only by whole checkpoints: one fjall batch each, followed by a sync of everything. The Raft log
-//! is the only write-ahead log. Data that the store loses in a crash is rebuilt from it, because the log is purged only
-//! up to a checkpoint whose sync has returned.
+//! The store is written only by whole checkpoints: each is one synced fjall batch or, if it is large, one ingestion. The
+//! Raft log is the only write-ahead log. Data that the store loses in a crash is rebuilt from it, because the log is
+//! purged only up to a checkpoint whose sync has returned.
 //!
 //! The contents are in the fjall keyspace (here: *lsm*) `state-N`. The lsm `store` contains the current N under the key
 //! `current`. A replacement (an installed snapshot) is loaded into `state-N+1` and becomes current by one synced write
@@ -13,6 +13,7 @@ mod cache;
 mod creation;
 mod error;
 mod indexes;
+mod ingest;
 mod journals;
 mod torn;
 mod workers;
@@ -163,6 +164,9 @@ impl Store for LsmStore {
     fn write(&self, batch: WriteBatch) -> Result<(), StoreError> {
         self.remove_abandoned()?;
         let lsm = self.lsm();
+        if ingest::is_worthwhile(&lsm, &batch) {
+            return ingest::write(&lsm, batch);
+        }
         let mut lsm_batch = self.database.batch().durability(Some(PersistMode::SyncAll));
         for (key, value) in batch {
             match value {

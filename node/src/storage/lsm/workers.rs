@@ -86,10 +86,13 @@ mod tests {
             let next = keyspace.expect("an entry").path().join("v1");
             let _exists = symlink("/dev/full", next);
         }
-        // More than fjall keeps in memory.
-        let value = Bytes::from(vec![7; 1024 * 1024]);
-        let rows = (0_u8..80).map(|n| (Bytes::copy_from_slice(&[n]), Some(value.clone())));
-        store.write(rows.collect()).expect("writes");
+        // More than fjall keeps in memory, in batches that are too small to be ingested.
+        let value = Bytes::from(vec![7; 11 * 1024 * 1024]);
+        for key in 0_u8..6 {
+            store
+                .write(vec![(vec![key].into(), Some(value.clone()))])
+                .expect("writes");
+        }
         let deadline = Instant::now() + Duration::from_secs(60);
         let failure = loop {
             match store.failure() {

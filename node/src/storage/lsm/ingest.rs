@@ -1,0 +1,182 @@
+//! Writes a batch directly as tables.
+//!
+//! A batch in the journal is written twice, and each row is inserted into the memtable first. Sorted and ingested, it costs a third of the
+//! processor time. But every few tables start a compaction, however small they are, so small batches are better collected in the memtable.
+//!
+//! A start replays only the part of the journal that is newer than every row in the tables. So where the journal is used too, an ingestion must
+//! not consist of removals alone, which compaction drops. Every checkpoint contains its position.
+
+use banyan_core::store::{StoreError, WriteBatch};
+use bytes::Bytes;
+use fjall::Keyspace;
+
+use super::error::store_error;
+
+/// Smallest batch that is ingested, bytes of its keys and values.
+pub(super) const BATCH_BYTES_MIN: usize = 16 * 1024 * 1024;
+/// Ingestion does not wait for compaction. From this many uncompacted tables on, batches go through the journal, which waits when
+/// compaction is too far behind.
+const UNCOMPACTED_TABLES_MAX: usize = 20;
+
+/// Whether `batch` should be ingested into `lsm`.
+pub(super) fn is_worthwhile(lsm: &Keyspace, batch: &WriteBatch) -> bool {
+    let bytes_of = |(key, value): &(Bytes, Option<Bytes>)| key.len() + value.as_ref().map_or(0, Bytes::len);
+    let bytes: usize = batch.iter().map(bytes_of).sum();
+    bytes >= BATCH_BYTES_MIN && lsm.l0_table_count() < UNCOMPACTED_TABLES_MAX
+}
+
+/// Writes `batch` to synced tables, and adds them to `lsm` in one step.
+pub(super) fn write(lsm: &Keyspace, mut batch: WriteBatch) -> Result<(), StoreError> {
+    // This sort merges the parts that are in order already.
+    batch.sort_by(|(one, _), (other, _)| one.cmp(other));
+    // fjall would panic. A backup can cause this, by two topics with one position.
+    if batch.windows(2).any(|pair| pair[0].0 == pair[1].0) {
+        return Err(StoreError("a batch contains a key twice".to_owned()));
+    }
+    write_sorted(lsm, batch).map_err(store_error)
+}
+
+fn write_sorted(lsm: &Keyspace, batch: WriteBatch) -> fjall::Result<()> {
+    // Ingestion flushes the memtable by itself, but then fjall would never start a new journal.
+    lsm.rotate_memtable()?;
+    let mut tables = lsm.start_ingestion()?;
+    for (key, value) in batch {
+        match value {
+            Some(value) => tables.write(key, value)?,
+            None => tables.write_tombstone(key)?,
+        }
+    }
+    tables.finish()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::path::Path;
+    use std::time::Duration;
+
+    use banyan_core::store::{Direction, ReadView, Store};
+    use tokio::time::Instant;
+
+    use super::*;
+    use crate::storage::lsm::LsmStore;
+
+    fn open(directory: &Path) -> LsmStore {
+        LsmStore::open(directory, 1 << 20).expect("opens")
+    }
+
+    /// Rows with keys of one letter, in the given order; `-` removes.
+    fn batch(rows: &str) -> WriteBatch {
+        let row = |row: &str| {
+            let (key, value) = row.split_at(1);
+            (key.to_owned().into(), (value != "-").then(|| value.to_owned().into()))
+        };
+        rows.split(' ').map(row).collect()
+    }
+
+    /// Adds rows of `bytes` that cannot be compressed.
+    fn padded(mut batch: WriteBatch, bytes: usize) -> WriteBatch {
+        let noise: Bytes = (0..1024 * 1024_u32)
+            .map(|at| {
+                crc32c::crc32c(&at.to_be_bytes())
+                    .wrapping_mul(0x9E37_79B9)
+                    .to_be_bytes()[0]
+            })
+            .collect();
+        let padding = (0..bytes / noise.len()).map(|number| (format!("~{number}").into(), Some(noise.clone())));
+        batch.extend(padding);
+        batch
+    }
+
+    /// The rows of [`batch`], which ranges and lookups must agree on.
+    fn rows(view: &dyn ReadView) -> WriteBatch {
+        let in_order = view.range(b"", Some(b"~"), Direction::Ascending).map(Result::unwrap);
+        let in_order: WriteBatch = in_order.map(|(key, value)| (key, Some(value))).collect();
+        let by_key = (b'a'..=b'z').map(|key| (Bytes::from(vec![key]), view.get(&[key]).unwrap()));
+        assert_eq!(
+            by_key.filter(|(_, value)| value.is_some()).collect::<Vec<_>>(),
+            in_order
+        );
+        in_order
+    }
+
+    #[test]
+    fn large_and_small_batches_take_effect_in_their_order_also_after_reopening() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let mut store = open(directory.path());
+        for (written, padding, expected) in [
+            ("a1 b1 c1", 0, "a1 b1 c1"),
+            ("d2 b- a2", BATCH_BYTES_MIN, "a2 c1 d2"),
+            ("b3 d-", 0, "a2 b3 c1"),
+            ("c- d4", BATCH_BYTES_MIN, "a2 b3 d4"),
+            ("a- d5", BATCH_BYTES_MIN, "b3 d5"),
+        ] {
+            let before = store.view();
+            let rows_before = rows(&*before);
+            store.write(padded(batch(written), padding)).expect("writes");
+            assert_eq!(rows(&*store.view()), batch(expected), "after {written}");
+            assert_eq!(rows(&*before), rows_before, "an earlier view");
+            drop((before, store));
+            store = open(directory.path());
+            assert_eq!(rows(&*store.view()), batch(expected), "reopened after {written}");
+        }
+        // Compaction drops the removals, while the journal still contains the rows that they removed.
+        store.lsm().major_compact().expect("compacts");
+        drop(store);
+        assert_eq!(rows(&*open(directory.path()).view()), batch("b3 d5"));
+    }
+
+    #[test]
+    fn a_large_batch_bypasses_the_journal() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let store = open(directory.path());
+        store.write(batch("ain-the-journal")).expect("writes");
+        store
+            .write(padded(batch("bin-a-table"), BATCH_BYTES_MIN))
+            .expect("writes");
+        let journal = fs::read(directory.path().join("0.jnl")).expect("the journal");
+        let contains = |text: &str| String::from_utf8_lossy(&journal[..64 * 1024]).contains(text);
+        assert!(contains("in-the-journal") && !contains("in-a-table"));
+    }
+
+    #[test]
+    fn a_large_batch_that_meets_a_full_disk_changes_nothing() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let store = open(directory.path());
+        store.write(padded(batch("a1"), BATCH_BYTES_MIN)).expect("writes");
+        drop(store);
+        let store = open(directory.path());
+        // The last step writes the next list of tables.
+        for list in (0..10).map(|version| store.lsm().path().join(format!("v{version}"))) {
+            let _exists = std::os::unix::fs::symlink("/dev/full", list);
+        }
+        let error = store.write(padded(batch("a2 b2"), BATCH_BYTES_MIN)).expect_err("fails");
+        assert!(error.0.contains("No space left"), "{error}");
+        assert_eq!(rows(&*store.view()), batch("a1"));
+        drop(store);
+        assert_eq!(rows(&*open(directory.path()).view()), batch("a1"));
+    }
+
+    #[test]
+    fn a_repeated_key_is_an_error() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let error = write(&open(directory.path()).lsm(), batch("a1 b1 a2")).expect_err("fails");
+        assert!(error.0.contains("twice"), "{error}");
+    }
+
+    #[test]
+    fn the_journal_is_renewed_although_no_memtable_gets_full() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let store = open(directory.path());
+        // fjall begins a journal after 64 MB.
+        for _ in 0..5 {
+            store.write(padded(batch("a1"), BATCH_BYTES_MIN - 1)).expect("writes");
+            write(&store.lsm(), batch("a2")).expect("ingests");
+        }
+        let deadline = Instant::now() + Duration::from_secs(60);
+        while directory.path().join("0.jnl").exists() {
+            assert!(Instant::now() < deadline, "the first journal is still there");
+            std::thread::yield_now();
+        }
+    }
+}
