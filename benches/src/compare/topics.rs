@@ -52,6 +52,7 @@ struct Series {
 #[derive(Debug, Serialize)]
 pub(super) struct Report {
     seconds: f64,
+    scattered: bool,
     systems: Vec<Series>,
 }
 
@@ -124,6 +125,7 @@ pub(super) async fn run(options: &Common, candidates: &[Candidate], topics: &Top
     });
     Ok(Report {
         seconds: options.seconds.as_secs_f64(),
+        scattered: topics.scattered,
         systems: series.collect(),
     })
 }
@@ -161,7 +163,8 @@ impl std::fmt::Display for Report {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         writeln!(
             out,
-            "the load of `compare write` on more topics; medians of {} rounds of {} s\n",
+            "the load of `compare write` on more topics{}; medians of {} rounds of {} s\n",
+            if self.scattered { ", scattered" } else { "" },
             self.systems.first().map_or(0, |series| series.rounds.len()),
             self.seconds
         )?;
