@@ -34,10 +34,15 @@ impl BatchBuilder {
     /// An empty batch.
     #[must_use]
     pub fn new() -> Self {
-        Self {
-            bytes: vec![0; HEADER_BYTES],
-            count: 0,
-        }
+        Self::with_capacity(0)
+    }
+
+    /// An empty batch with room for commands of `bytes`.
+    #[must_use]
+    pub fn with_capacity(bytes: usize) -> Self {
+        let mut bytes = Vec::with_capacity(HEADER_BYTES + bytes);
+        bytes.resize(HEADER_BYTES, 0);
+        Self { bytes, count: 0 }
     }
 
     /// Appends a command.
@@ -174,11 +179,18 @@ impl Batch {
     /// Whether a command is a delete by filter or a transaction.
     #[must_use]
     pub fn may_take_long(&self) -> bool {
+        self.encoded_commands().any(Command::may_take_long)
+    }
+
+    /// The topics of its puts, unchecked. Much cheaper than [`commands`](Self::commands).
+    pub fn peek_put_topics(&self) -> impl Iterator<Item = &[u8]> {
+        self.encoded_commands().filter_map(Command::peek_put_topic)
+    }
+
+    /// A reader of each command, up to the first that is truncated.
+    fn encoded_commands(&self) -> impl Iterator<Item = FieldReader<'_>> {
         let mut reader = self.reader();
-        (0..self.count).any(|_| {
-            let command = reader.block().map(|range| reader.within(range));
-            command.is_ok_and(Command::may_take_long)
-        })
+        (0..self.count).map_while(move |_| reader.block().ok().map(|range| reader.within(range)))
     }
 
     /// Identifier of the batch.

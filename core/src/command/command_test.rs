@@ -452,6 +452,17 @@ fn commands_round_trip() {
     assert_eq!(decoded(&bytes), Ok(commands()));
 }
 
+#[test]
+fn the_topics_of_puts_are_found_without_decoding() {
+    let topic_of = |command: Command| match command.operation {
+        Operation::Put(put) => Some(put.topic.as_bytes().clone()),
+        _ => None,
+    };
+    let expected: Vec<_> = commands().into_iter().filter_map(topic_of).collect();
+    let batch = Batch::parse(batch_of(&commands())).unwrap();
+    assert_eq!(batch.peek_put_topics().collect::<Vec<_>>(), expected);
+}
+
 /// Nodes of a lower level can decode the result, and nothing else is removed.
 #[test]
 fn operations_are_lowered_to_a_level() {
@@ -731,6 +742,7 @@ proptest! {
         let bytes = Bytes::from(bytes);
         let _ = decoded(&bytes);
         let _ = decoded(&raw_batch(&bytes));
+        let _ = Batch::parse(raw_batch(&bytes)).unwrap().peek_put_topics().count();
         if let Ok(entry) = Entry::parse(bytes) {
             let _ = entry.items().count();
         }

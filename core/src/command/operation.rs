@@ -155,6 +155,11 @@ impl Operation {
         matches!(kind, Ok(DELETE_FILTER | DELETE_UNCHANGED | TRANSACTION | SYNC))
     }
 
+    /// The topic of the encoded operation of `kind`, unchecked, if it is a put.
+    pub(super) fn peek_put_topic(kind: u8, reader: FieldReader<'_>) -> Option<&[u8]> {
+        (kind == PUT).then(|| Put::peek_topic(reader))?
+    }
+
     /// Appends the encoding.
     ///
     /// # Panics

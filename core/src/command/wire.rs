@@ -93,6 +93,12 @@ impl<'a> FieldReader<'a> {
         Ok(self.slice(range))
     }
 
+    /// As [`field`](Self::field), without a reference count.
+    pub(crate) fn borrowed_field(&mut self) -> Result<&'a [u8], DecodeError> {
+        let length = self.u16()?;
+        Ok(&self.source[self.range(usize::from(length))?])
+    }
+
     /// Reads a length of four bytes, and that many bytes.
     pub(crate) fn long_field(&mut self) -> Result<Bytes, DecodeError> {
         self.block().map(|range| self.slice(range))

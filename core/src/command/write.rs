@@ -53,6 +53,12 @@ impl Put {
         out.extend_from_slice(&self.payload);
     }
 
+    /// The topic of an encoded put, unchecked.
+    pub(super) fn peek_topic(mut reader: FieldReader<'_>) -> Option<&[u8]> {
+        Header::decode(&mut reader, PUT_FLAGS).ok()?;
+        reader.borrowed_field().ok()
+    }
+
     pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let Header {
             timestamp_us,

@@ -63,12 +63,23 @@ pub fn topic_key(topic: &TopicName) -> Bytes {
     key_of_kind(KeyKind::Topic, topic)
 }
 
+/// Appends the [key](topic_key) of the topic with the name `text`.
+pub fn put_topic_key(text: &[u8], out: &mut Vec<u8>) {
+    out.push(KeyKind::Topic as u8);
+    out.extend(text.iter().copied().map(stored_byte));
+}
+
+const fn stored_byte(of_name: u8) -> u8 {
+    if of_name == b'/' { STORED_SEPARATOR } else { of_name }
+}
+
 /// `kind` and the stored form of `topic`.
 pub(super) fn key_of_kind(kind: KeyKind, topic: &TopicName) -> Bytes {
-    shared_buffer(1 + topic.len(), |mut key| {
-        key.put_u8(kind as u8);
-        put_stored_topic(topic, &mut key);
-        debug_assert!(key.is_empty());
+    shared_buffer(1 + topic.len(), |key| {
+        key[0] = kind as u8;
+        for (stored, byte) in key[1..].iter_mut().zip(topic.as_bytes().iter()) {
+            *stored = stored_byte(*byte);
+        }
     })
 }
 

@@ -146,6 +146,7 @@ impl State {
                 Disposition::Taken(vec![Outcome::Rejudge; batch.count()])
             }
             Ok(()) => {
+                self.preload(batch);
                 let mut outcomes = Vec::with_capacity(batch.count());
                 applied.changes.reserve(batch.count());
                 for command in batch.commands() {

@@ -19,6 +19,7 @@ use crate::feature::{FeatureLevel, UnknownLevel};
 use crate::keyspace::meta::{MEMBERSHIP_KEY, POSITION_KEY, Position};
 use crate::keyspace::origin::{origin_key, origin_of_key};
 use crate::keyspace::{FormatError, KeyKind, OriginRow};
+use crate::limits::TOPIC_CACHE_BYTES_DEFAULT;
 use crate::store::{Direction, FrozenLayer, Layered, Store, StoreError, WriteBatch};
 
 /// The store does not contain a valid state. The node must not start.
@@ -122,6 +123,7 @@ impl State {
             interest: Interest::default(),
             tombstone_bounds,
         };
+        state.set_topic_cache_bytes(TOPIC_CACHE_BYTES_DEFAULT);
         state.open_members()?;
         state.open_security()?;
         state.open_sessions(&*view)?;

@@ -12,8 +12,10 @@ use bytes::Bytes;
 
 use super::digest::{RowSum, row_hash};
 use super::{ApplyError, State};
+use crate::command::Batch;
 use crate::keyspace::expiry::expiry_key;
 use crate::keyspace::tombstone::tombstone_key;
+use crate::keyspace::topic::put_topic_key;
 use crate::keyspace::{FormatError, RecordHead, Tombstone, TopicRecord, topic_key};
 use crate::store::hash_of_key;
 use crate::topic::TopicName;
@@ -103,7 +105,18 @@ impl Current {
 }
 
 impl State {
-    /// The current state of the topic with `key`: one read if it holds a value, none if that was written recently.
+    /// Limits the memory for what writes need to know of the topics that they replace. Affects only their speed.
+    pub fn set_topic_cache_bytes(&mut self, bytes_max: usize) {
+        self.layer.cache_notes(bytes_max);
+    }
+
+    /// The limit from [`set_topic_cache_bytes`](Self::set_topic_cache_bytes).
+    #[must_use]
+    pub fn topic_cache_bytes(&self) -> usize {
+        self.layer.notes_bytes_max()
+    }
+
+    /// The current state of the topic with `key`: one read if it holds a value, none if its note is cached.
     pub(super) fn current(&self, key: &TopicKey) -> Result<Current, ApplyError> {
         if let Some(record) = self.layer.note(&key.bytes, key.hash) {
             return Ok(Current::Record(*record));
@@ -112,10 +125,29 @@ impl State {
             let record = TopicRecord::parse(value)?;
             return Ok(Current::Record(StoredRecord::of(key, &record)));
         }
+        // Saves a lookup for each topic of a first import.
+        if self.position.tombstone_count == 0 {
+            return Ok(Current::Missing);
+        }
         match self.layer.get(&tombstone_key(key.stored()))? {
             Some(value) => Ok(Current::Tombstone(Tombstone::parse(&value)?)),
             None => Ok(Current::Missing),
         }
+    }
+
+    /// Prepares the writes of `batch`, so that they do not wait for memory one after another. Changes nothing.
+    pub(super) fn preload(&self, batch: &Batch) {
+        if batch.count() == 1 {
+            return;
+        }
+        let mut key = Vec::with_capacity(128);
+        let mut hashes = Vec::with_capacity(batch.count());
+        hashes.extend(batch.peek_put_topics().map(|topic| {
+            key.clear();
+            put_topic_key(topic, &mut key);
+            hash_of_key(&key)
+        }));
+        self.layer.preload(hashes);
     }
 
     /// The record of the topic with `key`, which has one.

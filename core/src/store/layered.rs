@@ -24,12 +24,14 @@
 //! Rows that are read and written individually far more often than in order go to a hash table first
 //! ([`Layered::put_hot`]). They are moved to the map when a view needs them in order, or when there are too many. A
 //! topic that is written repeatedly therefore costs one hash per write and only one insertion into the map. Each such
-//! row has a note with the data that the writer needs, so it does not have to fetch the value.
+//! row has a note with the data that the writer needs, so it does not have to fetch the value. Notes stay in a
+//! cache when their rows move on ([`Layered::cache_notes`]).
 //!
 //! Rows that are known to be new ([`Layered::put_new`]) and are deleted before the next checkpoint never reach the
 //! store.
 
 use std::cmp::Ordering;
+use std::hint::black_box;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -40,6 +42,7 @@ use imbl::ordmap::RangedIter;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::counted::ReadCount;
+use super::notes::Notes;
 use super::{Direction, RangeIter, ReadView, Store, StoreError, WriteBatch};
 
 /// Memory of a layer entry in addition to its key and value, bytes: two handles, its share of a node that is three
@@ -84,6 +87,8 @@ struct HotRow<N> {
     value: Option<Bytes>,
     /// The note stored with the value; `None` if the value was set without one, or removed.
     note: Option<N>,
+    /// Whether the row has changed since its note was put in the cache.
+    is_rewritten: bool,
 }
 
 impl<N> HotRow<N> {
@@ -107,6 +112,8 @@ type LayerIter<'a> = RangedIter<'a, Bytes, LayerEntry, imbl::shared_ptr::Default
 pub struct Layered<N = ()> {
     /// Rows that override those of `active`, by [`hash_of_key`].
     hot: HashTable<HotRow<N>>,
+    /// Notes of rows that are or were hot; outdated for those that are rewritten.
+    notes: Notes<N>,
     active: Layer,
     /// Memory of the hot rows and the active layer.
     active_bytes: usize,
@@ -124,6 +131,7 @@ impl<N> Layered<N> {
         let base_view = base.view();
         Self {
             hot: HashTable::new(),
+            notes: Notes::new(0),
             active: Layer::new(),
             active_bytes: 0,
             frozen: None,
@@ -131,6 +139,16 @@ impl<N> Layered<N> {
             base_view,
             read_count: ReadCount::default(),
         }
+    }
+
+    /// From now on, keeps the notes of rows that are no longer hot, in about `bytes_max` of memory.
+    pub fn cache_notes(&mut self, bytes_max: usize) {
+        self.notes = Notes::new(bytes_max);
+    }
+
+    /// The limit from [`cache_notes`](Self::cache_notes).
+    pub fn notes_bytes_max(&self) -> usize {
+        self.notes.bytes_max()
     }
 
     /// The current value of `key`.
@@ -152,9 +170,28 @@ impl<N> Layered<N> {
     }
 
     /// The note stored with the value of `key`. `None` if the value was not last set by [`put_hot`](Self::put_hot), or
-    /// is no longer in the hash table.
+    /// its note was not kept.
     pub fn note(&self, key: &[u8], hash: u64) -> Option<&N> {
-        self.hot_row(key, hash)?.note.as_ref()
+        match self.hot_row(key, hash) {
+            Some(row) => row.note.as_ref(),
+            None => self.notes.get(key, hash),
+        }
+    }
+
+    /// Loads the notes and hot rows with these [hashes](hash_of_key) into the processor's cache. A write waits for memory three times in a
+    /// row: for table, row and value. Here the loads of many rows overlap.
+    pub fn preload(&self, mut hashes: Vec<u64>) {
+        let mut rows = Vec::with_capacity(hashes.len());
+        hashes.retain(|hash| {
+            let row = self.hot.find(*hash, |_| true);
+            rows.extend(row);
+            row.is_none()
+        });
+        for row in rows {
+            let value = row.value.as_ref().and_then(|value| value.first());
+            black_box((row.key.first().copied(), value.copied(), row.note.is_some()));
+        }
+        self.notes.preload(&hashes);
     }
 
     fn hot_row(&self, key: &[u8], hash: u64) -> Option<&HotRow<N>> {
@@ -189,22 +226,29 @@ impl<N> Layered<N> {
 
     /// As [`put`](Self::put), for rows that are written repeatedly and rarely read in order. `hash` is [`hash_of_key`]
     /// of `key`. Returns the stored key; callers that also store the key should share this one.
-    pub fn put_hot(&mut self, key: Bytes, hash: u64, value: Bytes, note: N) -> Bytes {
+    pub fn put_hot(&mut self, key: Bytes, hash: u64, value: Bytes, note: N) -> Bytes
+    where
+        N: Clone,
+    {
         debug_assert_eq!(hash, hash_of_key(&key));
         if let Some(row) = self.hot.find_mut(hash, |row| row.key == key) {
             self.active_bytes -= row.bytes();
             row.value = Some(value);
             row.note = Some(note);
+            row.is_rewritten = true;
             self.active_bytes += row.bytes();
             return row.key.clone();
         }
         if self.hot.len() == HOT_ROWS_MAX {
             self.fold();
         }
+        // The writer has just looked for the former note, so its place is in the processor's cache.
+        self.notes.set(&key, hash, Some(note.clone()));
         let row = HotRow {
             key: key.clone(),
             value: Some(value),
             note: Some(note),
+            is_rewritten: false,
         };
         self.active_bytes += row.bytes();
         self.hot.insert_unique(hash, row, |row| hash_of_key(&row.key));
@@ -224,13 +268,16 @@ impl<N> Layered<N> {
     }
 
     fn set(&mut self, key: Bytes, entry: LayerEntry) {
-        if let Some(row) = self.hot.find_mut(hash_of_key(&key), |row| row.key == key) {
+        let hash = hash_of_key(&key);
+        if let Some(row) = self.hot.find_mut(hash, |row| row.key == key) {
             self.active_bytes -= row.bytes();
             // A hot row is never new: this layer already contains its key.
             row.value = entry.into_value();
             row.note = None;
+            row.is_rewritten = true;
             self.active_bytes += row.bytes();
         } else {
+            self.notes.set(&key, hash, None);
             self.set_ordered(key, entry);
         }
     }
@@ -253,6 +300,9 @@ impl<N> Layered<N> {
         let mut hot = std::mem::take(&mut self.hot);
         for row in hot.drain() {
             self.active_bytes -= row.bytes();
+            if row.is_rewritten {
+                self.notes.set(&row.key, hash_of_key(&row.key), row.note);
+            }
             self.set_ordered(row.key, row.value.map_or(LayerEntry::Removed, LayerEntry::Value));
         }
         // Reuse the empty table and its memory.

@@ -51,7 +51,9 @@ fn counted_bytes<N>(layered: &Layered<N>) -> usize {
 
 /// The note of a row is its value, so that tests can compare it.
 fn layered() -> Layered<Bytes> {
-    Layered::new(Arc::new(MemoryStore::new()))
+    let mut layered = Layered::new(Arc::new(MemoryStore::new()));
+    layered.cache_notes(1 << 20);
+    layered
 }
 
 fn put_hot(layered: &mut Layered<Bytes>, key: Bytes, value: Bytes) -> Bytes {
@@ -113,6 +115,26 @@ fn hot_rows_are_above_the_ordered_ones_until_a_view_folds_them() {
         rows(&layered.view(), &[], None, Direction::Ascending),
         [(key(0), value("put"))]
     );
+}
+
+#[test]
+fn a_note_outlasts_views_and_checkpoints_but_not_its_value() {
+    let mut layered = layered();
+    for number in 0..4 {
+        put_hot(&mut layered, key(number), value("old"));
+    }
+    let batch = layered.freeze().to_batch();
+    layered.base().write(batch).unwrap();
+    layered.thaw();
+    layered.delete(key(1));
+    put_hot(&mut layered, key(2), value("between"));
+    put_hot(&mut layered, key(2), value("new"));
+    put_hot(&mut layered, key(3), value("new"));
+    layered.delete(key(3));
+    let expected = [Some(value("old")), None, Some(value("new")), None];
+    assert_eq!([0, 1, 2, 3].map(|number| note(&layered, &key(number))), expected);
+    layered.view();
+    assert_eq!([0, 1, 2, 3].map(|number| note(&layered, &key(number))), expected);
 }
 
 #[test]
@@ -235,9 +257,11 @@ proptest! {
     fn behaves_as_one_map(
         steps in steps(),
         bounds in prop::collection::vec((0..44_u8, prop::option::of(0..44_u8)), 1..6),
+        notes_bytes_max in 0..2000_usize,
     ) {
         let store = MemoryStore::new();
         let mut layered = Layered::<Bytes>::new(Arc::new(store.clone()));
+        layered.cache_notes(notes_bytes_max);
         let mut model = Model::new();
         let mut frozen: Option<(FrozenLayer, Model)> = None;
         let mut written = false;

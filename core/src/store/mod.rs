@@ -9,6 +9,7 @@
 mod counted;
 mod layered;
 mod memory;
+mod notes;
 
 use bytes::Bytes;
 

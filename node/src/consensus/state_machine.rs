@@ -455,7 +455,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         // before the snapshot.
         self.log.barrier().await.map_err(|error| self.shared.fail(&error))?;
         let shared = Arc::clone(&self.shared);
-        let tombstone_bounds = shared.state.lock().await.tombstone_bounds();
+        let (tombstone_bounds, topic_cache_bytes) = {
+            let state = shared.state.lock().await;
+            (state.tombstone_bounds(), state.topic_cache_bytes())
+        };
         let installed = crate::blocking::run(move || {
             replacement.install().map_err(|error| shared.fail(&error))?;
             let state =
@@ -468,6 +471,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             Ok::<_, io::Error>(state)
         });
         let mut state = installed.await?;
+        state.set_topic_cache_bytes(topic_cache_bytes);
         self.shared.follow_level(state.feature_level())?;
         self.shared.publish_definitions(&state);
         if state.applied().map(log_id_of) != meta.last_log_id {

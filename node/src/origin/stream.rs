@@ -205,7 +205,9 @@ impl Stream {
             self.queue.extend(later);
         }
         let deadline = self.queue.front()?.deadline;
-        let mut builder = BatchBuilder::new();
+        let waiting = self.queue.iter().take(BATCH_COMMANDS_MAX);
+        let waiting_bytes: usize = waiting.map(|queued| queued.reserved.bytes).sum();
+        let mut builder = BatchBuilder::with_capacity(waiting_bytes.min(BATCH_BYTES_TARGET));
         let mut waiters = Vec::with_capacity(self.queue.len().min(BATCH_COMMANDS_MAX));
         let commands_max = match simulation::is_triggered(FaultPoint::SmallBatch) {
             true => 1,

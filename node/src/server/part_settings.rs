@@ -122,6 +122,7 @@ pub(super) fn replica_settings(settings: &Settings, random: u64) -> ReplicaSetti
         },
         log_keep_bytes: settings.log_keep_bytes,
         checkpoint_bytes: settings.checkpoint_bytes,
+        topic_cache_bytes: settings.topic_cache_bytes,
         change_ring_bytes: settings.change_ring_bytes,
         cache_bytes: CACHE_BYTES,
         timings: Timings {

@@ -251,6 +251,9 @@ settings! {
              half of this";
         CHECKPOINT_BYTES = checkpoint_bytes: usize, bytes(64 * MIB, MIB..=GIB), example "64 MiB",
             "Amount of changed data in memory that starts a checkpoint";
+        TOPIC_CACHE_BYTES = topic_cache_bytes: usize,
+            bytes(limits::TOPIC_CACHE_BYTES_DEFAULT as u64, 0..=64 * GIB), example "128 MiB",
+            "Memory that lets writes replace values without reading them from storage; a topic takes 80 bytes and its name";
         CHANGE_RING_BYTES = change_ring_bytes: usize, bytes(64 * MIB, MIB..=64 * GIB), example "64 MiB",
             "Memory for applied changes that are not yet dispatched to subscribers; if it overflows, clean sessions \
              are disconnected";

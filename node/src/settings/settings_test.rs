@@ -120,6 +120,7 @@ fn numbers_fit_the_types_they_are_cast_to() {
     for key in [
         &keys::OUTBOUND_BYTES_MAX,
         &keys::CHECKPOINT_BYTES,
+        &keys::TOPIC_CACHE_BYTES,
         &keys::CHANGE_RING_BYTES,
     ] {
         assert!(usize::try_from(most(key)).is_ok(), "{}", key.name);

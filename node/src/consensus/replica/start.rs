@@ -47,6 +47,8 @@ pub struct ReplicaSettings {
     pub log_keep_bytes: u64,
     /// Bytes of changes between two checkpoints.
     pub checkpoint_bytes: usize,
+    /// Memory for what writes need to know of their topics, bytes.
+    pub topic_cache_bytes: usize,
     /// Bytes of recent changes kept in memory.
     pub change_ring_bytes: usize,
     /// Bytes of the store's block cache.
@@ -106,6 +108,7 @@ impl Replica {
         let log = log_store.handle();
         let (mut state, mark) = open_state(directory, components, settings.cache_bytes, &log)?;
         state.feature_level().check(settings.feature_level_max)?;
+        state.set_topic_cache_bytes(settings.topic_cache_bytes);
         tokio::spawn(verify_digest(state.view(), fatal.clone()));
         let opened_revision = state.revision();
         let ring = Arc::new(ChangeRing::new(settings.change_ring_bytes));
