@@ -131,6 +131,11 @@ impl State {
         Ok(state)
     }
 
+    /// Does about a millisecond of the work of the next [`freeze`](Self::freeze). Returns whether more remains.
+    pub fn prepare_freeze(&mut self) -> bool {
+        self.layer.fold_oldest(1024)
+    }
+
     /// Begins a checkpoint of the current state. The caller writes [`FrozenState::to_batch`] to the store, on any
     /// thread, then calls [`thaw`](Self::thaw). Applying continues meanwhile.
     ///

@@ -84,6 +84,8 @@ pub(super) struct RecentPositions {
 pub(super) struct StalePositions {
     changes: Vec<(u64, u32)>,
     tombstones: Vec<(u64, u32)>,
+    /// Kept so that they are freed with the checkpoint, on its thread, and not by [`RecentPositions::thaw`].
+    _frozen_rows: [Rows; 2],
 }
 
 impl RecentPositions {
@@ -152,6 +154,7 @@ impl RecentPositions {
         StalePositions {
             changes: self.changes.freeze(),
             tombstones: self.tombstones.freeze(),
+            _frozen_rows: [self.changes.frozen.clone(), self.tombstones.frozen.clone()],
         }
     }
 

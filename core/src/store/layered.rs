@@ -22,7 +22,7 @@
 //! comparisons in a layer of some ten thousand keys, but would require a merge for every range over several kinds.
 //!
 //! Rows that are read and written individually far more often than in order go to a hash table first
-//! ([`Layered::put_hot`]). They are moved to the map when a view needs them in order, or when there are too many. A
+//! ([`Layered::put_hot`]). They are moved to the map when a view needs them in order, or one by one when there are too many. A
 //! topic that is written repeatedly therefore costs one hash per write and only one insertion into the map. Each such
 //! row has a note with the data that the writer needs, so it does not have to fetch the value. Notes stay in a
 //! cache when their rows move on ([`Layered::cache_notes`]).
@@ -31,6 +31,7 @@
 //! store.
 
 use std::cmp::Ordering;
+use std::collections::VecDeque;
 use std::hint::black_box;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -49,8 +50,8 @@ use super::{Direction, RangeIter, ReadView, Store, StoreError, WriteBatch};
 /// quarters full on average, and the allocator's overhead for two allocations.
 const ENTRY_OVERHEAD_BYTES: usize = 160;
 
-/// Maximum number of hot rows before they are moved to the ordered layer. Limits the time that creating a view can take
-/// to some milliseconds.
+/// Maximum number of hot rows: beyond it, the oldest is moved to the ordered layer. Limits the time that creating a view
+/// can take to some milliseconds.
 const HOT_ROWS_MAX: usize = 16 * 1024;
 
 /// The state of a key in a layer.
@@ -112,6 +113,8 @@ type LayerIter<'a> = RangedIter<'a, Bytes, LayerEntry, imbl::shared_ptr::Default
 pub struct Layered<N = ()> {
     /// Rows that override those of `active`, by [`hash_of_key`].
     hot: HashTable<HotRow<N>>,
+    /// The hash of each hot row, the oldest first.
+    hot_order: VecDeque<u64>,
     /// Notes of rows that are or were hot; outdated for those that are rewritten.
     notes: Notes<N>,
     active: Layer,
@@ -131,6 +134,7 @@ impl<N> Layered<N> {
         let base_view = base.view();
         Self {
             hot: HashTable::new(),
+            hot_order: VecDeque::new(),
             notes: Notes::new(0),
             active: Layer::new(),
             active_bytes: 0,
@@ -240,7 +244,7 @@ impl<N> Layered<N> {
             return row.key.clone();
         }
         if self.hot.len() == HOT_ROWS_MAX {
-            self.fold();
+            self.fold_oldest(1);
         }
         // The writer has just looked for the former note, so its place is in the processor's cache.
         self.notes.set(&key, hash, Some(note.clone()));
@@ -252,6 +256,7 @@ impl<N> Layered<N> {
         };
         self.active_bytes += row.bytes();
         self.hot.insert_unique(hash, row, |row| hash_of_key(&row.key));
+        self.hot_order.push_back(hash);
         key
     }
 
@@ -296,17 +301,26 @@ impl<N> Layered<N> {
 
     /// Moves the hot rows into the ordered layer.
     fn fold(&mut self) {
-        // The order of the table does not matter: the resulting map is the same.
-        let mut hot = std::mem::take(&mut self.hot);
-        for row in hot.drain() {
+        self.fold_oldest(HOT_ROWS_MAX);
+    }
+
+    /// Moves up to `count` hot rows into the ordered layer, which the next view or freeze then need not do. Returns whether more remain.
+    pub fn fold_oldest(&mut self, count: usize) -> bool {
+        for _ in 0..count {
+            let Some(hash) = self.hot_order.pop_front() else {
+                return false;
+            };
+            let Ok(entry) = self.hot.find_entry(hash, |row| hash_of_key(&row.key) == hash) else {
+                unreachable!("each hash in the order has a row");
+            };
+            let (row, _) = entry.remove();
             self.active_bytes -= row.bytes();
             if row.is_rewritten {
-                self.notes.set(&row.key, hash_of_key(&row.key), row.note);
+                self.notes.set(&row.key, hash, row.note);
             }
             self.set_ordered(row.key, row.value.map_or(LayerEntry::Removed, LayerEntry::Value));
         }
-        // Reuse the empty table and its memory.
-        self.hot = hot;
+        !self.hot_order.is_empty()
     }
 
     /// A view of the current state; later changes do not affect it. O(1), plus the hot rows changed since the last

@@ -146,13 +146,16 @@ fn a_hot_key_is_kept_once() {
 }
 
 #[test]
-fn hot_rows_are_folded_when_they_are_many() {
+fn the_oldest_hot_rows_are_folded_when_they_are_many() {
     let mut layered = layered();
     let key = |number: usize| Bytes::copy_from_slice(&number.to_be_bytes());
     for number in 0..=HOT_ROWS_MAX {
         put_hot(&mut layered, key(number), value("x"));
     }
-    assert_eq!((layered.hot.len(), layered.active.len()), (1, HOT_ROWS_MAX));
+    assert_eq!((layered.hot.len(), layered.active.len()), (HOT_ROWS_MAX, 1));
+    assert!(layered.active.contains_key(&key(0)));
+    assert!(layered.fold_oldest(10));
+    assert_eq!(layered.active.len(), 11);
     assert_eq!(layered.get(&key(0)).unwrap(), Some(value("x")));
     assert_eq!(layered.freeze().len(), HOT_ROWS_MAX + 1);
 }
@@ -232,6 +235,7 @@ enum Step {
     /// Puts a value if the key has none.
     PutNew(u8, u8),
     Delete(u8),
+    FoldOldest(usize),
     Freeze,
     Write,
     Thaw,
@@ -244,6 +248,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         8 => (0..40_u8, any::<u8>()).prop_map(|(key, value)| Step::PutHot(key, value)),
         8 => (0..40_u8, any::<u8>()).prop_map(|(key, value)| Step::PutNew(key, value)),
         8 => (0..40_u8).prop_map(Step::Delete),
+        2 => (0..4_usize).prop_map(Step::FoldOldest),
         1 => Just(Step::Freeze),
         1 => Just(Step::Write),
         1 => Just(Step::Thaw),
@@ -284,6 +289,7 @@ proptest! {
                     layered.delete(key(number));
                     model.remove(&key(number));
                 }
+                Step::FoldOldest(count) => prop_assert_eq!(layered.fold_oldest(count), !layered.hot.is_empty()),
                 Step::Freeze if !layered.is_frozen() => {
                     frozen = Some((layered.freeze(), model.clone()));
                     written = false;
