@@ -60,6 +60,27 @@ fn writes_resume_after_leader_is_killed() {
     println!("p50 {} ms, longest {} ms", gaps[gaps.len() / 2], gaps[gaps.len() - 1]);
 }
 
+/// The lease takes 4 s here, and the followers wait for at least 7 s.
+#[test]
+fn a_leader_that_stood_still_beyond_its_lease_stays_while_the_followers_wait() {
+    let cluster = Cluster::start(
+        3,
+        &[("election_timeout_min_ms", "3000"), ("election_timeout_max_ms", "4000")],
+    );
+    let leader = cluster.wait_for_leader();
+    cluster.wait_until_equal();
+    let term = || cluster.status(leader).expect("a status").term;
+    let before = term();
+    cluster.pause(leader);
+    // The fault itself.
+    thread::sleep(Duration::from_millis(4_200));
+    cluster.resume(leader);
+    Load::run(&cluster, LoadOptions::default(), |load| {
+        load.wait_until_acknowledged(1, FAILOVER_TIMEOUT);
+    });
+    assert_eq!(term(), before);
+}
+
 /// Another leader is elected before the lease of the former one and a timeout have passed, which takes 12 s here.
 #[test]
 fn a_leader_whose_process_has_ended_is_replaced_at_once() {

@@ -23,6 +23,7 @@
 //! | [`runtime`], [`clock`] | the tasks, time and randomness that openraft uses |
 //! | [`timings`] | timings that fit the distance between the members |
 //! | `lost_leader` | the election after the end of the leader's process |
+//! | `paused_leader` | no election after a short pause of the leader's process |
 //! | [`wire`] | the only module that uses bincode |
 
 pub mod checkpoint;
@@ -39,6 +40,7 @@ pub mod members;
 pub mod network;
 pub mod observe;
 mod opening;
+mod paused_leader;
 pub mod peer_requests;
 pub mod read_index;
 pub mod replica;

@@ -51,6 +51,13 @@ impl Timings {
         by_lease.min(by_votes)
     }
 
+    /// How long a leader whose lease has ended sends no heartbeats: otherwise followers that still receive them would prevent the election of
+    /// another leader. openraft requires at least the lease and the longest timeout.
+    #[must_use]
+    pub fn silence(&self) -> Duration {
+        2 * self.election_max
+    }
+
     /// The stretch that a round trip of `round_trip` to a quorum requires.
     #[must_use]
     pub fn stretch_for(&self, round_trip: Duration) -> Stretch {

@@ -26,6 +26,7 @@ use crate::consensus::log_store::LogStore;
 use crate::consensus::lost_leader::LostLeader;
 use crate::consensus::network::NetworkFactory;
 use crate::consensus::opening::open_state;
+use crate::consensus::paused_leader::PausedLeader;
 use crate::consensus::read_index::ReadIndex;
 use crate::consensus::state_machine::{ApplyObserver, SharedState, StateMachine};
 use crate::consensus::submissions;
@@ -196,6 +197,12 @@ impl Replica {
             members: members.clone(),
         };
         tokio::spawn(lost_leader.run());
+        let paused_leader = PausedLeader {
+            timings: settings.timings,
+            raft: raft.clone(),
+            clock: Arc::clone(&clock),
+        };
+        tokio::spawn(paused_leader.run());
         let read_index = ReadIndex::new(read_index_round(settings.node_id, raft.clone(), peers.clone()));
         let node_id = settings.node_id;
         Ok(Arc::new(Self {
@@ -263,9 +270,7 @@ fn raft_config(timings: &Timings) -> Result<openraft::Config, openraft::ConfigEr
         election_timeout_min: ms(timings.election_min),
         election_timeout_max: ms(timings.election_max),
         heartbeat_interval: ms(timings.heartbeat),
-        // A leader that has lost its quorum stops its heartbeats for this long. Otherwise followers that still receive
-        // them would prevent the election of another leader. openraft requires at least twice the timeout.
-        quorum_loss_probe_interval: Some(2 * ms(timings.election_max)),
+        quorum_loss_probe_interval: Some(ms(timings.silence())),
         install_snapshot_timeout: 60_000,
         // Entries are large batches: the log reader limits the bytes of a message.
         max_payload_entries: 64,
