@@ -60,12 +60,12 @@ fn writes_resume_after_leader_is_killed() {
     println!("p50 {} ms, longest {} ms", gaps[gaps.len() / 2], gaps[gaps.len() - 1]);
 }
 
-/// The lease takes 4 s here, and the followers wait for at least 7 s.
+/// The lease takes 1.8 s here, and the followers wait for at least 3.5 s. A longer pause would close connections, and new ones renew the lease.
 #[test]
 fn a_leader_that_stood_still_beyond_its_lease_stays_while_the_followers_wait() {
     let cluster = Cluster::start(
         3,
-        &[("election_timeout_min_ms", "3000"), ("election_timeout_max_ms", "4000")],
+        &[("election_timeout_min_ms", "1700"), ("election_timeout_max_ms", "1800")],
     );
     let leader = cluster.wait_for_leader();
     cluster.wait_until_equal();
@@ -73,7 +73,7 @@ fn a_leader_that_stood_still_beyond_its_lease_stays_while_the_followers_wait() {
     let before = term();
     cluster.pause(leader);
     // The fault itself.
-    thread::sleep(Duration::from_millis(4_200));
+    thread::sleep(Duration::from_millis(1_900));
     cluster.resume(leader);
     Load::run(&cluster, LoadOptions::default(), |load| {
         load.wait_until_acknowledged(1, FAILOVER_TIMEOUT);
