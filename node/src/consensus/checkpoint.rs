@@ -44,6 +44,12 @@ const CONTACT_TIMEOUT: Duration = Duration::from_secs(5);
 const HOLD_FACTOR: u64 = 8;
 const HOLD_BYTES_MIN: u64 = 256 * 1024 * 1024;
 
+/// Growth of the log that starts a checkpoint, bytes. Under steady load, each checkpoint purges about as much.
+#[must_use]
+pub fn log_bytes_between(log_keep_bytes: u64) -> u64 {
+    (log_keep_bytes / 2).max(LOG_BYTES_MIN)
+}
+
 /// Writes checkpoints until the node stops.
 ///
 /// `log_keep_bytes` is the size of the log that is kept for followers that lag behind.
@@ -68,7 +74,7 @@ pub async fn run(
                 }
                 // Repeated writes to a few topics fill the log but not the layer. This condition also limits the log
                 // that a restart replays.
-                let grown = log.counters().bytes - written_bytes >= (log_keep_bytes / 2).max(LOG_BYTES_MIN);
+                let grown = log.counters().bytes - written_bytes >= log_bytes_between(log_keep_bytes);
                 if !grown && written_at.elapsed() < INTERVAL_MAX && !shared.fatal.is_stopping() {
                     continue;
                 }

@@ -8,8 +8,8 @@ use banyan_core::state::Retention;
 use super::listeners::{Addresses, ClientListeners};
 use crate::alarms::AlarmSettings;
 use crate::alarms::space::SpaceSettings;
-use crate::consensus::ReplicaSettings;
 use crate::consensus::timings::Timings;
+use crate::consensus::{ReplicaSettings, checkpoint};
 use crate::security::GuardSettings;
 use crate::service::{Identity, ServiceSettings};
 use crate::settings::{Address, Settings};
@@ -112,11 +112,22 @@ pub(super) fn telemetry_settings(settings: &Settings) -> TelemetrySettings {
     }
 }
 
+/// How many purged segments the log keeps for reuse: all that a checkpoint frees. It needs as many until the next one, and would
+/// otherwise fill new files with zeros, on the disk that every write waits for.
+fn spare_segments(settings: &Settings) -> usize {
+    /// The log grows on until the checkpoint begins, and a purge ends within a segment.
+    const MARGIN: u64 = 2;
+    let freed = checkpoint::log_bytes_between(settings.log_keep_bytes).div_ceil(settings.log_segment_bytes);
+    let count = usize::try_from(freed + MARGIN).unwrap_or(usize::MAX);
+    count.max(LogSettings::default().spare_count_max)
+}
+
 pub(super) fn replica_settings(settings: &Settings, random: u64) -> ReplicaSettings {
     ReplicaSettings {
         node_id: settings.node_id,
         log: LogSettings {
             segment_bytes: settings.log_segment_bytes,
+            spare_count_max: spare_segments(settings),
             salt: random as u32,
             ..LogSettings::default()
         },
