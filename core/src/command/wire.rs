@@ -86,17 +86,20 @@ impl<'a> FieldReader<'a> {
         self.range(usize::try_from(length).map_err(|_| DecodeError::Truncated)?)
     }
 
+    /// Reads a length of two bytes, and returns the range of that many bytes.
+    fn short_block(&mut self) -> Result<Range<usize>, DecodeError> {
+        let length = self.u16()?;
+        self.range(usize::from(length))
+    }
+
     /// Reads a length of two bytes, and that many bytes.
     pub(crate) fn field(&mut self) -> Result<Bytes, DecodeError> {
-        let length = self.u16()?;
-        let range = self.range(usize::from(length))?;
-        Ok(self.slice(range))
+        self.short_block().map(|range| self.slice(range))
     }
 
     /// As [`field`](Self::field), without a reference count.
     pub(crate) fn borrowed_field(&mut self) -> Result<&'a [u8], DecodeError> {
-        let length = self.u16()?;
-        Ok(&self.source[self.range(usize::from(length))?])
+        self.short_block().map(|range| &self.source[range])
     }
 
     /// Reads a length of four bytes, and that many bytes.
@@ -118,7 +121,9 @@ impl<'a> FieldReader<'a> {
 
     pub(crate) fn publisher(&mut self) -> Result<Bytes, DecodeError> {
         let bytes = self.field()?;
-        std::str::from_utf8(&bytes).map_err(|_| DecodeError::Publisher)?;
+        if !bytes.is_ascii() {
+            std::str::from_utf8(&bytes).map_err(|_| DecodeError::Publisher)?;
+        }
         Ok(bytes)
     }
 

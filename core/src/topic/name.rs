@@ -67,7 +67,9 @@ impl TopicName {
         if bytes.len() > TOPIC_BYTES_MAX {
             return Err(TopicNameError::TooLong { bytes: bytes.len() });
         }
-        check(std::str::from_utf8(&bytes).map_err(|_| TopicNameError::Utf8)?)?;
+        if !is_plain(&bytes) {
+            check(std::str::from_utf8(&bytes).map_err(|_| TopicNameError::Utf8)?)?;
+        }
         Ok(Self(bytes))
     }
 
@@ -147,6 +149,17 @@ impl std::str::FromStr for TopicName {
     fn from_str(text: &str) -> Result<Self, TopicNameError> {
         Self::parse(text)
     }
+}
+
+/// Whether `bytes` are printable ASCII without wildcards, in few enough levels. Most names are, and each is checked once by its node, once
+/// by the leader and again by every member: this takes one pass without branches.
+fn is_plain(bytes: &[u8]) -> bool {
+    let (mut is_plain, mut separators) = (!bytes.is_empty(), 0_usize);
+    for byte in bytes {
+        is_plain &= matches!(byte, b' '..=b'~') & !matches!(byte, b'+' | b'#');
+        separators = separators.wrapping_add(usize::from(*byte == b'/'));
+    }
+    is_plain && separators < TOPIC_LEVELS_MAX
 }
 
 fn check(text: &str) -> Result<(), TopicNameError> {
@@ -250,6 +263,16 @@ mod tests {
             levels: TOPIC_LEVELS_MAX + 1,
         };
         assert_eq!(TopicName::parse(&format!("{deepest}/")), Err(error));
+    }
+
+    #[test]
+    fn bytes_are_judged_like_their_text() {
+        let each_byte = (0..=u8::MAX).flat_map(|byte| [vec![byte], vec![b'a', byte, b'b']]);
+        let deep = [TOPIC_LEVELS_MAX - 1, TOPIC_LEVELS_MAX].map(|count| vec![b'/'; count]);
+        for bytes in each_byte.chain(deep) {
+            let expected = std::str::from_utf8(&bytes).map_or(Err(TopicNameError::Utf8), TopicName::parse);
+            assert_eq!(TopicName::from_utf8(bytes.clone().into()), expected, "{bytes:?}");
+        }
     }
 
     #[test]
