@@ -30,12 +30,7 @@ pub fn put_stored_topic(topic: &TopicName, out: &mut impl BufMut) {
 
 /// Appends `text`, part of a topic name, in stored form.
 pub(super) fn put_stored(text: &[u8], out: &mut impl BufMut) {
-    for (index, level) in text.split(|byte| *byte == b'/').enumerate() {
-        if index > 0 {
-            out.put_u8(STORED_SEPARATOR);
-        }
-        out.put_slice(level);
-    }
+    text.iter().for_each(|byte| out.put_u8(stored_byte(*byte)));
 }
 
 /// The stored form of `topic`, as contained in the values of indexes.
