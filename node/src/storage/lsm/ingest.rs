@@ -31,7 +31,9 @@ pub(super) fn write(lsm: &Keyspace, mut batch: WriteBatch) -> Result<(), StoreEr
     batch.sort_by(|(one, _), (other, _)| one.cmp(other));
     // fjall would panic. A backup can cause this, by two topics with one position.
     if batch.windows(2).any(|pair| pair[0].0 == pair[1].0) {
-        return Err(StoreError("a batch contains a key twice".to_owned()));
+        return Err(StoreError(
+            "a row occurs twice; if this is a restore, the backup is inconsistent: restore another one".to_owned(),
+        ));
     }
     write_sorted(lsm, batch).map_err(store_error)
 }
