@@ -19,7 +19,10 @@ pub(super) fn table<R: Into<Row>>(header: impl Into<Row>, rows: impl IntoIterato
 
 /// With separators between thousands if it is large, and else with three significant digits: `31,204`, `5.21`, `0.054`.
 pub(super) fn readable(number: f64) -> String {
-    let decimals = match number.abs() {
+    if number < 0.0 {
+        return format!("-{}", readable(-number));
+    }
+    let decimals = match number {
         0.0 | 100.0.. => 0,
         10.0.. => 1,
         1.0.. => 2,
@@ -50,5 +53,6 @@ mod tests {
             texts,
             ["1,234,567", "31,204", "1,000", "123", "52.1", "5.21", "0.054", "0"]
         );
+        assert_eq!([-189.0, -1_890.0, -5.214].map(readable), ["-189", "-1,890", "-5.21"]);
     }
 }
