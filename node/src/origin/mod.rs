@@ -174,7 +174,7 @@ impl Origin {
         let mut queue = self.shared.queue.lock();
         let refusal = match Reserved::try_new(bytes, &self.shared.waiting_bytes, QUEUE_BYTES_MAX) {
             _ if queue.closed => "the node is stopping",
-            _ if !queue.admits(&command) => "an earlier command of this connection was dropped",
+            _ if !queue.admits(&command) => stream::FOLLOWS_DROPPED,
             None => {
                 queue.cut_off.extend(stream::ordered_sender(&command));
                 "too many commands are waiting on this node"

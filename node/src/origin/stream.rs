@@ -31,6 +31,9 @@ const USUAL_BYTES: usize = IN_FLIGHT_MAX * 2 * BATCH_BYTES_TARGET;
 /// while they are in flight, and delay the following ones.
 const SLOW_LINK_BYTES_PER_MS: usize = 1024;
 
+/// Why a command is refused that would otherwise overtake an earlier one.
+pub const FOLLOWS_DROPPED: &str = "an earlier command of this connection was dropped";
+
 /// A command that waits to be packed.
 #[derive(Debug)]
 pub struct Queued {
@@ -47,6 +50,11 @@ pub struct Queued {
 }
 
 impl Queued {
+    /// Whether it must not take effect without the earlier commands of one of these connections.
+    fn is_of_any(&self, fences: &BTreeSet<u64>) -> bool {
+        ordered_sender(&self.command).is_some_and(|fence| fences.contains(&fence))
+    }
+
     fn give_up(self, reason: &str, counts: &WriteCounts) {
         let waiter = Waiter::new(&self.command.operation, self.completion, self.received);
         waiter.give_up(ProposeError::Unavailable(reason.to_owned()), counts);
@@ -107,6 +115,8 @@ struct InFlight {
     deadline: Instant,
     /// The rules by which the commands were judged.
     rules: u64,
+    /// Connections that have lost a command since it was sealed. If it comes back, their commands in it are dropped too.
+    cut_off: BTreeSet<u64>,
 }
 
 impl InFlight {
@@ -200,7 +210,11 @@ impl Stream {
         if self.in_flight.front().is_some_and(|oldest| oldest.rules != rules) {
             return None;
         }
-        if !self.returned.is_empty() {
+        if let Some(first) = self.returned.front() {
+            // `expire` must drop it first, and with it the later commands of its connection.
+            if first.deadline <= now {
+                return None;
+            }
             let later = std::mem::replace(&mut self.queue, std::mem::take(&mut self.returned));
             self.queue.extend(later);
         }
@@ -274,6 +288,7 @@ impl Stream {
             waiters,
             deadline,
             rules,
+            cut_off: BTreeSet::new(),
         });
         Some(batch)
     }
@@ -294,14 +309,19 @@ impl Stream {
                 Some(waiter) => waiter.into_parts(),
                 None => (Completion::oneshot().0, Some(Access::nobody())),
             };
-            self.returned.push_back(Queued {
+            let queued = Queued {
                 command,
                 access,
                 completion,
                 reserved: Reserved::none(),
                 received,
                 deadline: returned.deadline,
-            });
+            };
+            if queued.is_of_any(&returned.cut_off) {
+                queued.give_up(FOLLOWS_DROPPED, &self.counts);
+            } else {
+                self.returned.push_back(queued);
+            }
         }
     }
 
@@ -521,15 +541,18 @@ impl Stream {
         cut_off
     }
 
-    /// Drops all waiting commands of these connections, except the end of the connection.
+    /// Drops all commands of these connections that wait or will come back, except the end of the connection.
     pub fn give_up_all_of(&mut self, fences: &BTreeSet<u64>) {
+        for in_flight in &mut self.in_flight {
+            in_flight.cut_off.extend(fences);
+        }
         for queue in [&mut self.returned, &mut self.queue] {
             let (given_up, kept) = std::mem::take(queue)
                 .into_iter()
-                .partition(|queued| ordered_sender(&queued.command).is_some_and(|fence| fences.contains(&fence)));
+                .partition(|queued| queued.is_of_any(fences));
             *queue = kept;
             for queued in Vec::from(given_up) {
-                queued.give_up("an earlier command of this connection was dropped", &self.counts);
+                queued.give_up(FOLLOWS_DROPPED, &self.counts);
             }
         }
     }

@@ -420,6 +420,43 @@ async fn batches_judged_by_older_rules_come_back_in_order() {
     }
 }
 
+/// Sends two batches with a command of connection 5 in each. The first has timed out at the returned time, the second not.
+fn send_timed_out_and_later(stream: &mut Stream) -> (Instant, oneshot::Receiver<Reply>) {
+    let timeout = Instant::now() + Duration::from_secs(1);
+    let [_, reply] = [timeout, later()].map(|deadline| {
+        let (mut queued, reply) = command(deadline);
+        queued.command.sender = Some(Sender {
+            fence: 5,
+            packet_id: None,
+        });
+        stream.enqueue(vec![queued]);
+        assert!(stream.next_batch(Instant::now(), 0, 5).is_some());
+        stream.mark_newest_handed();
+        reply
+    });
+    assert!(stream.expire(timeout).is_empty(), "it may still be applied");
+    (timeout, reply)
+}
+
+#[test]
+fn a_command_that_comes_back_too_late_is_not_overtaken() {
+    for back_before_expiry in [2, 1] {
+        let mut stream = open_stream();
+        let (now, mut reply) = send_timed_out_and_later(&mut stream);
+        for sequence in 1..=2 {
+            stream.on_outcome(taken(sequence, vec![Outcome::Rejudge]));
+            assert!(stream.next_batch(now, 0, 6).is_none(), "{back_before_expiry}");
+            if sequence == back_before_expiry {
+                let cut_off = stream.expire(now);
+                assert_eq!(cut_off, BTreeSet::from([5]));
+                stream.give_up_all_of(&cut_off);
+            }
+        }
+        assert!(matches!(reply.try_recv(), Ok(Err(ProposeError::Unavailable(_)))));
+        assert_eq!(stream.waiting(), 0);
+    }
+}
+
 /// They are judged by the rules that the change has made.
 #[test]
 fn nothing_follows_a_change_of_rules_in_its_batch() {
