@@ -32,10 +32,9 @@ impl Invariant for Canary {
             return Ok(());
         };
         let range = |node, since: Time, at| {
-            (
-                self.applied.least(node, since, since),
-                self.applied.greatest(replay, at),
-            )
+            // An HTTP client outlasts a restart of its node, which may then have older rules.
+            let least = |time| self.applied.least(node, since, time);
+            (least(since).min(least(at)), self.applied.greatest(replay, at))
         };
         let written = writes(finished);
         for seen in &finished.history.sightings {
@@ -91,9 +90,14 @@ mod tests {
     use super::super::limited::testing::*;
     use super::super::testing::*;
     use super::*;
-    use crate::history::Sighting;
+    use crate::history::{NodeObservation, Sighting};
 
     fn accepts(rules: &[&str], mark: &str) -> bool {
+        accepts_from(node(1, 1, ENFORCED), rules, mark)
+    }
+
+    /// `shower` is the node when it shows the mark.
+    fn accepts_from(shower: NodeObservation, rules: &[&str], mark: &str) -> bool {
         let mut run = secured(rules);
         run.operation(put_call("whisper/1", 1), 0, 1, unknown());
         run.history.sightings = vec![Sighting {
@@ -107,7 +111,17 @@ mod tests {
         // All nodes have applied the rules.
         let mut invariant = Canary::default();
         invariant.observe(&moment(1, &[node(1, 1, ENFORCED)], &[])).unwrap();
+        invariant.observe(&moment(2, &[shower], &[])).unwrap();
         run.finish(&mut invariant).is_ok()
+    }
+
+    #[test]
+    fn a_restarted_node_may_have_older_rules() {
+        let restarted = NodeObservation {
+            life: 1,
+            ..node(1, 1, ENFORCED - 1)
+        };
+        assert!(accepts_from(restarted, &["allow read a"], "zqxabcdefgh"));
     }
 
     #[test]
