@@ -7,6 +7,10 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::wait;
+
+/// Time for the port to become free.
+const BIND_TIMEOUT: Duration = Duration::from_secs(10);
 /// Largest read.
 const CHUNK_BYTES: usize = 64 * 1024;
 
@@ -20,9 +24,10 @@ impl SlowLink {
     /// Forwards connections from `listen` to `target`, each byte `delay` later, in both directions.
     ///
     /// # Panics
-    /// If `listen` is in use.
+    /// If `listen` stays in use.
     pub fn start(listen: SocketAddr, target: SocketAddr, delay: Duration) -> Self {
-        let listener = TcpListener::bind(listen).expect("a free port");
+        // A process that another test is starting holds a copy of the socket that probed this port, until it runs its program.
+        let listener = wait::until("free port", BIND_TIMEOUT, || TcpListener::bind(listen).ok());
         let link = Self {
             delay_us: Arc::default(),
         };
