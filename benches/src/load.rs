@@ -37,7 +37,7 @@ pub(crate) struct Load {
 pub(crate) struct TopicOrder {
     /// Number of writes that earlier loads have made in this order.
     pub(crate) done: u64,
-    /// Whether consecutive writes go to distant topics, instead of neighbours. The number of topics must be a power of ten.
+    /// Whether consecutive writes go to distant topics, instead of neighbours.
     pub(crate) is_scattered: bool,
 }
 
@@ -50,8 +50,8 @@ impl TopicOrder {
 
     /// Takes the number of the next of `topics`.
     pub(crate) fn take(&mut self, topics: u32) -> u32 {
-        /// Has no factor in common with ten.
-        const SCATTERING_STEP: u64 = 6_183_737;
+        /// A prime above every number of topics.
+        const SCATTERING_STEP: u64 = 36_183_737;
         let step = if self.is_scattered { SCATTERING_STEP } else { 1 };
         let topic = self.done % u64::from(topics) * step % u64::from(topics);
         self.done += 1;
@@ -138,13 +138,15 @@ mod tests {
 
     #[test]
     fn scattered_writes_reach_every_topic_from_any_start() {
-        let mut order = TopicOrder {
-            done: 12_345,
-            is_scattered: true,
-        };
-        let mut topics: Vec<u32> = (0..10_000).map(|_| order.take(10_000)).collect();
-        assert!(topics.windows(2).all(|pair| pair[0].abs_diff(pair[1]) > 1000));
-        topics.sort_unstable();
-        assert!(topics.into_iter().eq(0..10_000));
+        for count in [10_000, 7_000] {
+            let mut order = TopicOrder {
+                done: 12_345,
+                is_scattered: true,
+            };
+            let mut topics: Vec<u32> = (0..count).map(|_| order.take(count)).collect();
+            assert!(topics.windows(2).all(|pair| pair[0].abs_diff(pair[1]) > 500));
+            topics.sort_unstable();
+            assert!(topics.into_iter().eq(0..count));
+        }
     }
 }

@@ -18,6 +18,9 @@ pub(crate) struct Options {
     /// Number of topics, below --prefix.
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..=i64::from(TOPICS_MAX)))]
     pub(crate) topics: u32,
+    /// Write the topics in no particular order, as devices do, instead of by name.
+    #[arg(long)]
+    pub(crate) scattered: bool,
     /// Number of connections.
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) connections: u32,
@@ -89,7 +92,10 @@ pub(crate) async fn run(options: Options) -> Result<Report, String> {
         connections: options.connections,
         inflight: options.inflight,
         topics: options.topics,
-        order: TopicOrder::ASCENDING,
+        order: TopicOrder {
+            is_scattered: options.scattered,
+            ..TopicOrder::ASCENDING
+        },
         rate: options.rate,
         begin: Instant::now() + warmup,
         end: options.count.map_or(End::After(duration), End::Count),
