@@ -56,6 +56,7 @@ fn observe(node: &SimNode, at: Time) -> Option<NodeObservation> {
         snapshot: ids.snapshot.map(seen),
         purged: ids.purged.map(seen),
         revision: view.revision,
+        opened_revision: replica.opened_revision(),
         digest: view.digest.as_u128(),
         topics_digest: Some(view.topics_digest.as_u128()),
         membership: members::seen(&replica.raft().server_metrics().borrow_watched().membership_config),

@@ -58,6 +58,8 @@ pub struct NodeObservation {
     pub purged: Option<LogIdSeen>,
     /// Revision of its state.
     pub revision: u64,
+    /// Revision of its state when it started; 0 if it is not available.
+    pub opened_revision: u64,
     /// Digest of its state at `applied`.
     pub digest: u128,
     /// Digest of topics, tombstones and origins alone; `None` if it is not available.

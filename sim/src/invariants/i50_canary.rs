@@ -32,9 +32,8 @@ impl Invariant for Canary {
             return Ok(());
         };
         let range = |node, since: Time, at| {
-            // An HTTP client outlasts a restart of its node, which may then have older rules.
-            let least = |time| self.applied.least(node, since, time);
-            (least(since).min(least(at)), self.applied.greatest(replay, at))
+            let floor = self.applied.least_between(node, since, at);
+            (floor, self.applied.greatest(replay, at))
         };
         let written = writes(finished);
         for seen in &finished.history.sightings {
@@ -117,11 +116,14 @@ mod tests {
 
     #[test]
     fn a_restarted_node_may_have_older_rules() {
-        let restarted = NodeObservation {
-            life: 1,
-            ..node(1, 1, ENFORCED - 1)
-        };
-        assert!(accepts_from(restarted, &["allow read a"], "zqxabcdefgh"));
+        for (revision, is_accepted) in [(ENFORCED - 1, true), (ENFORCED, false)] {
+            let restarted = NodeObservation {
+                life: 1,
+                opened_revision: revision,
+                ..node(1, 1, ENFORCED)
+            };
+            assert_eq!(accepts_from(restarted, &["allow read a"], "zqxabcdefgh"), is_accepted);
+        }
     }
 
     #[test]

@@ -48,7 +48,7 @@ impl Invariant for RulesApplied {
                     .and_then(|serial| match message.topic.starts_with(WHISPER_TOPICS) {
                         true => written
                             .get(&serial.to_string())
-                            .map(|(_, node, at)| self.applied.least(*node, *at, *at)),
+                            .map(|(_, node, at)| self.applied.least_between(*node, *at, message.at)),
                         false => published.get(&serial).copied(),
                     });
                 let judged = judged.unwrap_or(0);
@@ -59,7 +59,7 @@ impl Invariant for RulesApplied {
             }
         }
         for list in &finished.history.limited_lists {
-            let floor = self.applied.least(list.node, list.asked_at, list.asked_at);
+            let floor = self.applied.least_between(list.node, list.asked_at, list.at);
             let (who, node) = (&list.who, list.node);
             for (topic, seen) in list.rows.iter().filter(|(_, seen)| seen.serial.is_some()) {
                 let floor = floor.max(seen.revision);
@@ -71,9 +71,7 @@ impl Invariant for RulesApplied {
             if let (Call::Get { topic, .. }, Some(Answer::Value(value)), Some(at)) =
                 (&operation.call, &operation.answer, operation.returned_at)
             {
-                let floor = self
-                    .applied
-                    .least(operation.node, operation.invoked_at, operation.invoked_at);
+                let floor = self.applied.least_between(operation.node, operation.invoked_at, at);
                 let floor = floor.max(value.map_or(0, |seen| seen.revision));
                 self.check_read(replay, who, operation.node, topic, floor, at)?;
             }

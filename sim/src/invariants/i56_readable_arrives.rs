@@ -53,7 +53,7 @@ impl ReadableArrives {
         let state = replay.latest_changes(0, list.revision, &list.filter);
         let held = || state.iter().filter(|(_, change)| crate::model::seen(change).is_some());
         // The rules may have changed while the list was read.
-        let floor = self.applied.least(list.node, list.asked_at, list.asked_at);
+        let floor = self.applied.least_between(list.node, list.asked_at, list.at);
         let mut missing = None;
         for rules in replay.rules_within(floor, self.applied.greatest(replay, list.at)) {
             let is_readable = |topic: &str| may_read(rules, &list.who, "", topic);

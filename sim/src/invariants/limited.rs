@@ -14,6 +14,16 @@ pub(super) struct AppliedRevisions {
     previous: (Time, Vec<(u64, u32)>),
     /// When a node was last seen before it stopped, and the longest log afterwards: it may have applied that much unobserved.
     stops: Vec<(Time, u64)>,
+    starts: Vec<Start>,
+}
+
+/// A start of a node.
+#[derive(Debug)]
+struct Start {
+    node: u64,
+    /// The observations before and after it.
+    between: (Time, Time),
+    revision: u64,
 }
 
 impl AppliedRevisions {
@@ -25,6 +35,15 @@ impl AppliedRevisions {
             let longest = observation.nodes.iter().map(|node| node.last_log.index).max();
             self.stops.extend(longest.map(|index| (*seen_at, index)));
         }
+        let started = observation
+            .nodes
+            .iter()
+            .filter(|node| !former.contains(&(node.node, node.life)));
+        self.starts.extend(started.map(|node| Start {
+            node: node.node,
+            between: (*seen_at, observation.at),
+            revision: node.opened_revision,
+        }));
         self.previous = (observation.at, running);
         for node in observation.nodes {
             let seen = self.by_node.entry(node.node).or_default();
@@ -46,6 +65,13 @@ impl AppliedRevisions {
             (Some((_, life, revision)), Some((_, former, _))) if life == former => *revision,
             _ => 0,
         }
+    }
+
+    /// The least revision that `node` had between `from` and `to`. A client of HTTP outlasts restarts of its node.
+    pub(super) fn least_between(&self, node: u64, from: Time, to: Time) -> u64 {
+        let is_within = |start: &&Start| start.node == node && from < start.between.1 && start.between.0 < to;
+        let revisions = self.starts.iter().filter(is_within).map(|start| start.revision);
+        revisions.fold(self.least(node, from, from), u64::min)
     }
 
     /// The greatest revision that any node can have had at `at`.

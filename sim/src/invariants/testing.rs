@@ -34,6 +34,7 @@ pub(super) fn node(node: u64, term: u64, index: u64) -> NodeObservation {
         snapshot: None,
         purged: None,
         revision: index,
+        opened_revision: 0,
         digest: u128::from(index),
         topics_digest: Some(u128::from(index)),
         membership: None,

@@ -96,6 +96,7 @@ fn observation(at: u64, node: u64, life: u32, status: &ClusterStatus, member: &M
         snapshot: some(member.snapshot_index),
         purged: some(member.purged_index),
         revision: member.revision.unwrap_or(0),
+        opened_revision: 0,
         digest: digest(member.digest.as_deref()),
         topics_digest: None,
         membership: None,
