@@ -86,10 +86,7 @@ impl Writer {
     fn checkpoint_if_due(&mut self) {
         if self.state.active_bytes() >= CHECKPOINT_BYTES {
             let frozen = self.state.freeze();
-            self.state
-                .base()
-                .write(frozen.to_batch())
-                .expect("memory does not fail");
+            self.state.base().write_sorted(&frozen).expect("memory does not fail");
             self.state.thaw();
         }
     }

@@ -30,11 +30,16 @@ pub fn change_of_key(key: &[u8]) -> Result<(u64, u32), FormatError> {
 
 /// `kind`, revision and ordinal.
 pub(super) fn position_key(kind: KeyKind, revision: u64, ordinal: u32) -> Bytes {
+    Bytes::copy_from_slice(&position_bytes(kind, revision, ordinal))
+}
+
+/// As [`position_key`], without an allocation.
+pub(crate) fn position_bytes(kind: KeyKind, revision: u64, ordinal: u32) -> [u8; POSITION_BYTES] {
     let mut key = [0; POSITION_BYTES];
     key[0] = kind as u8;
     key[1..9].copy_from_slice(&revision.to_be_bytes());
     key[9..].copy_from_slice(&ordinal.to_be_bytes());
-    Bytes::copy_from_slice(&key)
+    key
 }
 
 pub(super) fn position_of_key(kind: KeyKind, key: &[u8]) -> Result<(u64, u32), FormatError> {

@@ -20,7 +20,7 @@ use crate::keyspace::meta::{MEMBERSHIP_KEY, POSITION_KEY, Position};
 use crate::keyspace::origin::{origin_key, origin_of_key};
 use crate::keyspace::{FormatError, KeyKind, OriginRow};
 use crate::limits::TOPIC_CACHE_BYTES_DEFAULT;
-use crate::store::{Direction, FrozenLayer, Layered, Store, StoreError, WriteBatch};
+use crate::store::{Direction, FrozenLayer, Layered, SortedChanges, Store, StoreError, TakeRow, WriteBatch, batch_of};
 
 /// The store does not contain a valid state. The node must not start.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -56,16 +56,24 @@ pub struct FrozenState {
 }
 
 impl FrozenState {
-    /// The batch that updates the store to [`applied`](Self::applied), including the position.
+    /// A copy of the changes.
     ///
     /// # Panics
     /// Never: the changes have the encoding of [`State::apply`].
     #[must_use]
     pub fn to_batch(&self) -> WriteBatch {
-        let mut batch = self.layer.to_batch();
-        let index_changes = self.stale.index_changes(&self.layer);
-        batch.extend(index_changes.expect("changes are as they were encoded"));
-        batch
+        batch_of(self).expect("changes are as they were encoded")
+    }
+}
+
+/// The changes that update the store to [`applied`](FrozenState::applied), including the position.
+impl SortedChanges for FrozenState {
+    fn bytes(&self) -> usize {
+        self.layer.bytes()
+    }
+
+    fn for_each(&self, take: &mut TakeRow<'_>) -> Result<(), StoreError> {
+        self.stale.for_each_with(&self.layer, take)
     }
 }
 
@@ -131,12 +139,7 @@ impl State {
         Ok(state)
     }
 
-    /// Does about a millisecond of the work of the next [`freeze`](Self::freeze). Returns whether more remains.
-    pub fn prepare_freeze(&mut self) -> bool {
-        self.layer.fold_oldest(1024)
-    }
-
-    /// Begins a checkpoint of the current state. The caller writes [`FrozenState::to_batch`] to the store, on any
+    /// Begins a checkpoint of the current state. The caller writes it with [`Store::write_sorted`], on any
     /// thread, then calls [`thaw`](Self::thaw). Applying continues meanwhile.
     ///
     /// # Panics

@@ -277,6 +277,12 @@ impl State {
     pub fn active_bytes(&self) -> usize {
         self.layer.active_bytes() + self.recent.bytes()
     }
+
+    /// Whether the changes since the last freeze take `bytes` of memory, or are in so many layers that they slow down reads.
+    #[must_use]
+    pub fn is_checkpoint_due(&self, bytes: usize) -> bool {
+        self.active_bytes() >= bytes || self.layer.has_many_layers()
+    }
 }
 
 impl std::fmt::Debug for State {

@@ -16,10 +16,10 @@
 use bytes::Bytes;
 use imbl::Vector;
 
-use crate::keyspace::change::change_key;
-use crate::keyspace::tombstone::tombstone_age_key;
-use crate::keyspace::{FormatError, KeyKind, RecordHead, Tombstone, TopicRecord};
-use crate::store::{FrozenLayer, WriteBatch};
+use super::waiting::damaged;
+use crate::keyspace::change::position_bytes;
+use crate::keyspace::{KeyKind, RecordHead, Tombstone, TopicRecord};
+use crate::store::{FrozenLayer, StoreError, TakeRow, preloaded};
 
 /// The position of a topic's change.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -190,36 +190,47 @@ impl RecentRows {
 }
 
 impl StalePositions {
-    /// The changes of both indexes that belong to the changes in `layer`.
+    /// Passes the changes in `layer` to `take` together with those of both indexes that belong to them, all in key order.
     ///
     /// # Errors
-    /// The layer contains a malformed record or tombstone.
-    pub(super) fn index_changes(&self, layer: &FrozenLayer) -> Result<WriteBatch, FormatError> {
-        let mut batch = WriteBatch::new();
-        for (revision, ordinal) in &self.changes {
-            batch.push((change_key(*revision, *ordinal), None));
-        }
-        for (revision, ordinal) in &self.tombstones {
-            batch.push((tombstone_age_key(*revision, *ordinal), None));
-        }
-        for (key, value) in layer.changes() {
-            let Some(value) = value else {
-                continue;
-            };
-            let stored = || Some(key.slice(1..));
-            match KeyKind::of_key(key) {
-                Some(KeyKind::Topic) => {
-                    let record = TopicRecord::parse(value.clone())?;
-                    batch.push((change_key(record.revision(), record.ordinal()), stored()));
+    /// That of `take`, or the layer contains a malformed record or tombstone.
+    pub(super) fn for_each_with(&self, layer: &FrozenLayer, take: &mut TakeRow<'_>) -> Result<(), StoreError> {
+        let removals = |stale: &[(u64, u32)]| stale.iter().map(|position| (*position, None)).collect::<Vec<_>>();
+        let (mut changes, mut tombstones) = (removals(&self.changes), removals(&self.tombstones));
+        let mut rows = layer.changes().peekable();
+        let is_before = |index: KeyKind, key: &Bytes| key.first() < Some(&(index as u8));
+        // Topics and tombstones come before their indexes.
+        while let Some((key, value)) = rows.next_if(|(key, _)| is_before(KeyKind::Change, key)) {
+            match (KeyKind::of_key(key), value) {
+                (Some(KeyKind::Topic), Some(value)) => {
+                    let record = TopicRecord::parse(value.clone()).map_err(damaged)?;
+                    changes.push(((record.revision(), record.ordinal()), Some(key)));
                 }
-                Some(KeyKind::Tombstone) => {
-                    let Tombstone { revision, ordinal, .. } = Tombstone::parse(value)?;
-                    batch.push((change_key(revision, ordinal), stored()));
-                    batch.push((tombstone_age_key(revision, ordinal), stored()));
+                (Some(KeyKind::Tombstone), Some(value)) => {
+                    let Tombstone { revision, ordinal, .. } = Tombstone::parse(value).map_err(damaged)?;
+                    changes.push(((revision, ordinal), Some(key)));
+                    tombstones.push(((revision, ordinal), Some(key)));
                 }
                 _ => {}
             }
+            take(key, value.map(Bytes::as_ref))?;
         }
-        Ok(batch)
+        take_index(KeyKind::Change, changes, take)?;
+        while let Some((key, value)) = rows.next_if(|(key, _)| is_before(KeyKind::TombstoneAge, key)) {
+            take(key, value.map(Bytes::as_ref))?;
+        }
+        take_index(KeyKind::TombstoneAge, tombstones, take)?;
+        rows.try_for_each(|(key, value)| take(key, value.map(Bytes::as_ref)))
     }
+}
+
+/// A position, and the key of the topic or tombstone that has it; `None` if it is stale.
+type IndexChange<'a> = ((u64, u32), Option<&'a Bytes>);
+
+/// Passes `changes` to `take` as rows of the index `kind`, in key order.
+fn take_index(kind: KeyKind, mut changes: Vec<IndexChange<'_>>, take: &mut TakeRow<'_>) -> Result<(), StoreError> {
+    changes.sort_unstable_by_key(|(position, _)| *position);
+    preloaded(changes.into_iter(), |(_, key)| [*key]).try_for_each(|((revision, ordinal), key)| {
+        take(&position_bytes(kind, revision, ordinal), key.map(|key| &key[1..]))
+    })
 }

@@ -248,7 +248,7 @@ impl State {
 
     fn list(&mut self, list: &ListStep, budget: &mut ReadBudget) -> Result<StepResult, ApplyError> {
         let limit = list.limit as usize;
-        let mut scan = list.scan(self.layer.view());
+        let mut scan = list.scan(self.layer.sorted_view());
         let (mut found, mut bytes, mut rows_left) = (Vec::new(), 0, true);
         while rows_left && found.len() < limit && bytes < budget.0 {
             let count = found.len();

@@ -41,10 +41,16 @@ fn expected(model: &Model, lower: &[u8], upper: Option<&[u8]>, direction: Direct
 
 /// The value of `active_bytes`, computed from scratch.
 fn counted_bytes<N>(layered: &Layered<N>) -> usize {
-    let hot = layered.hot.iter().map(|row| (&row.key, row.value.as_ref()));
-    let ordered = layered.active.iter().map(|(key, slot)| (key, slot.value()));
-    ordered
-        .chain(hot)
+    let keys: Vec<_> = (0..40).map(key).collect();
+    let hot = layered.hot.rows().iter();
+    let ordered = Layer::Ordered(layered.ordered.clone());
+    let sealed = &layered.below[..layered.below.len() - layered.frozen_count.unwrap_or(0)];
+    // By key, because a range would sort.
+    let in_layers = sealed.iter().chain([&ordered]).flat_map(|layer| {
+        let entries = keys.iter().map(|key| (key, layer.get(key, hash_of_key(key))));
+        entries.filter_map(|(key, entry)| Some((key, entry?)))
+    });
+    (in_layers.chain(hot.map(|row| (&row.key, row.value.as_ref()))))
         .map(|(key, value)| entry_bytes(key.len(), value))
         .sum()
 }
@@ -105,7 +111,7 @@ fn hot_rows_are_above_the_ordered_ones_until_a_view_folds_them() {
     );
     let expected = [(key(0), value("hot")), (key(3), value("hot"))];
     assert_eq!(rows(&layered.view(), &[], None, Direction::Ascending), expected);
-    assert!(layered.hot.is_empty());
+    assert!(layered.hot.rows().is_empty());
     put_hot(&mut layered, key(0), value("hotter"));
     layered.put(key(0), value("put"));
     assert_eq!(note(&layered, &key(0)), None, "a row written by `put` has no note");
@@ -146,18 +152,48 @@ fn a_hot_key_is_kept_once() {
 }
 
 #[test]
-fn the_oldest_hot_rows_are_folded_when_they_are_many() {
+fn many_hot_rows_are_sorted_only_by_a_range_that_may_contain_them() {
     let mut layered = layered();
-    let key = |number: usize| Bytes::copy_from_slice(&number.to_be_bytes());
-    for number in 0..=HOT_ROWS_MAX {
+    let key = |number: usize| Bytes::from([&[5][..], &number.to_be_bytes()].concat());
+    let count = HOT_LIMITS.folded + 1;
+    for number in (0..count).rev() {
         put_hot(&mut layered, key(number), value("x"));
     }
-    assert_eq!((layered.hot.len(), layered.active.len()), (HOT_ROWS_MAX, 1));
-    assert!(layered.active.contains_key(&key(0)));
-    assert!(layered.fold_oldest(10));
-    assert_eq!(layered.active.len(), 11);
-    assert_eq!(layered.get(&key(0)).unwrap(), Some(value("x")));
-    assert_eq!(layered.freeze().len(), HOT_ROWS_MAX + 1);
+    let (view, other) = (layered.view(), layered.view());
+    assert_eq!(view.get(&key(7)).unwrap(), Some(value("x")));
+    assert_eq!(rows(&view, &[4], Some(&key(0)), Direction::Ascending), []);
+    assert_eq!(rows(&view, &key(count), None, Direction::Ascending), []);
+    assert!(view.may_block(), "nothing is sorted yet");
+    let keys = rows(&view, &[5], None, Direction::Ascending).into_iter();
+    assert!(keys.map(|(key, _)| key).eq((0..count).map(key)));
+    assert!(!other.may_block(), "all views share the order");
+    (0..count).for_each(|number| drop(put_hot(&mut layered, key(number), value("y"))));
+    assert!(!layered.sorted_view().may_block());
+}
+
+#[test]
+fn many_sealed_layers_call_for_a_checkpoint() {
+    let mut layered = layered();
+    layered.limits.folded = 0;
+    for _ in 0..SEALED_LAYERS_MANY {
+        assert!(!layered.has_many_layers());
+        put_hot(&mut layered, key(0), value("x"));
+        layered.view();
+    }
+    assert!(layered.has_many_layers());
+    layered.freeze();
+    assert!(!layered.has_many_layers());
+}
+
+#[test]
+fn a_full_table_of_hot_rows_is_sealed() {
+    let mut layered = layered();
+    layered.limits.rows = 2;
+    for number in [0, 1, 0, 2] {
+        put_hot(&mut layered, key(number), value("x"));
+    }
+    assert_eq!((layered.hot.rows().len(), layered.below.len()), (1, 1));
+    assert_eq!(layered.freeze().to_batch().len(), 3);
 }
 
 #[test]
@@ -235,7 +271,6 @@ enum Step {
     /// Puts a value if the key has none.
     PutNew(u8, u8),
     Delete(u8),
-    FoldOldest(usize),
     Freeze,
     Write,
     Thaw,
@@ -248,11 +283,10 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         8 => (0..40_u8, any::<u8>()).prop_map(|(key, value)| Step::PutHot(key, value)),
         8 => (0..40_u8, any::<u8>()).prop_map(|(key, value)| Step::PutNew(key, value)),
         8 => (0..40_u8).prop_map(Step::Delete),
-        2 => (0..4_usize).prop_map(Step::FoldOldest),
         1 => Just(Step::Freeze),
         1 => Just(Step::Write),
         1 => Just(Step::Thaw),
-        1 => Just(Step::View),
+        2 => Just(Step::View),
     ];
     prop::collection::vec(step, 0..120)
 }
@@ -263,10 +297,12 @@ proptest! {
         steps in steps(),
         bounds in prop::collection::vec((0..44_u8, prop::option::of(0..44_u8)), 1..6),
         notes_bytes_max in 0..2000_usize,
+        (folded, hot_rows) in (0..8_usize, 1..12_usize),
     ) {
         let store = MemoryStore::new();
         let mut layered = Layered::<Bytes>::new(Arc::new(store.clone()));
         layered.cache_notes(notes_bytes_max);
+        layered.limits = HotLimits { folded, rows: hot_rows };
         let mut model = Model::new();
         let mut frozen: Option<(FrozenLayer, Model)> = None;
         let mut written = false;
@@ -289,7 +325,6 @@ proptest! {
                     layered.delete(key(number));
                     model.remove(&key(number));
                 }
-                Step::FoldOldest(count) => prop_assert_eq!(layered.fold_oldest(count), !layered.hot.is_empty()),
                 Step::Freeze if !layered.is_frozen() => {
                     frozen = Some((layered.freeze(), model.clone()));
                     written = false;
@@ -315,6 +350,7 @@ proptest! {
             prop_assert_eq!(layered.active_bytes(), counted_bytes(&layered));
             for number in 0..40 {
                 let noted = note(&layered, &key(number));
+                prop_assert_eq!(layered.get(&key(number)).unwrap(), model.get(&key(number)).cloned());
                 prop_assert!(noted.is_none() || noted.as_ref() == model.get(&key(number)));
             }
         }
@@ -333,9 +369,6 @@ proptest! {
                 }
                 prop_assert_eq!(rows(view, &[], None, direction), expected(model, &[], None, direction));
             }
-        }
-        for number in 0..44 {
-            prop_assert_eq!(layered.get(&key(number)).unwrap(), model.get(&key(number)).cloned());
         }
     }
 }

@@ -7,14 +7,21 @@
 //! Every error is final: after a failure the store is not used again, and the node stops.
 
 mod counted;
+mod hot;
+mod layer;
 mod layered;
 mod memory;
+mod merge;
 mod notes;
+mod sorted;
 
 use bytes::Bytes;
 
-pub use layered::{FrozenLayer, Layered, LayeredView, hash_of_key};
+pub use hot::hash_of_key;
+pub use layered::{FrozenLayer, Layered, LayeredView};
 pub use memory::MemoryStore;
+pub(crate) use sorted::preloaded;
+pub use sorted::{SortedBatch, SortedChanges, TakeRow, batch_of};
 
 /// The result of reading a range: keys and values in key order, or the error that ends the iteration.
 pub type RangeIter<'a> = Box<dyn Iterator<Item = Result<(Bytes, Bytes), StoreError>> + 'a>;
@@ -48,7 +55,7 @@ pub trait ReadView: Send + Sync {
     /// map.
     fn range<'a>(&'a self, lower: &[u8], upper: Option<&[u8]>, direction: Direction) -> RangeIter<'a>;
 
-    /// Whether reads can block on a disk. `false` if all data is in memory, at least after the first read.
+    /// Whether reads can block, on a disk or to sort many rows. `false` if all data is in memory, at least after the first read.
     fn may_block(&self) -> bool {
         false
     }
@@ -70,6 +77,14 @@ pub trait Store: Send + Sync {
     /// # Errors
     /// Any failure is final for the store.
     fn write(&self, batch: WriteBatch) -> Result<(), StoreError>;
+
+    /// As [`write`](Self::write), for changes that may be too many to be copied.
+    ///
+    /// # Errors
+    /// As `write`.
+    fn write_sorted(&self, changes: &dyn SortedChanges) -> Result<(), StoreError> {
+        self.write(batch_of(changes)?)
+    }
 
     /// Starts to build a complete replacement of the contents; the current contents stay in use.
     ///

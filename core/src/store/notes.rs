@@ -1,4 +1,4 @@
-//! A cache for the notes of rows that are no longer hot.
+//! A cache for the notes of rows.
 //!
 //! With a note, a write need not read the row that it replaces, which in a large store costs more than the rest of the write. The cache
 //! contains no values, so it holds many more rows than the store's block cache does in the same memory.

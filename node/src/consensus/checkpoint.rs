@@ -31,9 +31,6 @@ const LOG_BYTES_MIN: u64 = 1024 * 1024;
 /// Interval at which the growth of the log is checked.
 const LOG_INTERVAL: Duration = Duration::from_millis(200);
 
-/// A freeze is prepared in steps, between which writes and heartbeats go on. The number is limited because those writes add to the work.
-const PREPARING_STEPS_MAX: usize = 32;
-
 /// A checkpoint write that takes longer is treated as failed.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -143,12 +140,6 @@ fn slowest_follower(raft: &Raft<TypeConfig, StateMachine>) -> Option<u64> {
 /// The store failed, and the node must stop.
 pub async fn write(shared: &Arc<SharedState>, log: &LogHandle) -> Result<Option<u64>, String> {
     let _writer = shared.store_writer.lock().await;
-    for _ in 0..PREPARING_STEPS_MAX {
-        if !shared.state.lock().await.prepare_freeze() {
-            break;
-        }
-        tokio::task::yield_now().await;
-    }
     let (frozen, membership) = {
         let mut state = shared.state.lock().await;
         // If the layer is still frozen, its checkpoint has failed and the node is stopping.
@@ -169,7 +160,7 @@ pub async fn write(shared: &Arc<SharedState>, log: &LogHandle) -> Result<Option<
     let watched = Arc::clone(&store);
     let mark = shared.mark.clone();
     let written = crate::blocking::run_in_background(move || {
-        store.write(frozen.to_batch()).map_err(|error| error.to_string())?;
+        store.write_sorted(&frozen).map_err(|error| error.to_string())?;
         mark.write(applied.index).map_err(|error| error.to_string())?;
         Ok::<_, String>(frozen)
     });

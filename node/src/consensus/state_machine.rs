@@ -281,7 +281,7 @@ impl SharedState {
         self.record_digest(state, id);
         self.counts.apply.record(begun.elapsed());
         self.has_groups.store(state.has_groups(), Ordering::Relaxed);
-        if state.active_bytes() >= self.checkpoint_bytes || simulation::is_triggered(FaultPoint::EarlyCheckpoint) {
+        if state.is_checkpoint_due(self.checkpoint_bytes) || simulation::is_triggered(FaultPoint::EarlyCheckpoint) {
             self.checkpoint_due.notify_one();
         }
         AppliedCommands {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
-use banyan_core::store::{Direction, RangeIter, ReadView, Replacement, Store, StoreError, WriteBatch};
+use banyan_core::store::{Direction, RangeIter, ReadView, Replacement, SortedBatch, Store, StoreError, WriteBatch};
 use bytes::Bytes;
 use fjall::config::PinningPolicy;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions};
@@ -102,7 +102,7 @@ struct IndexStore(Arc<OpenIndex>);
 
 impl Store for IndexStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        Ok(self.0.lsm.get(key).map_err(store_error)?.map(Bytes::from))
+        Ok(self.0.lsm.get(key).map_err(store_error)?.map(Bytes::from_owner))
     }
 
     fn view(&self) -> Arc<dyn ReadView> {
@@ -122,7 +122,7 @@ impl Store for IndexStore {
         if lsm.l0_table_count() >= UNCOMPACTED_TABLES_MAX {
             lsm.major_compact().map_err(store_error)?;
         }
-        ingest::write(lsm, batch)
+        ingest::write(lsm, &SortedBatch::from(batch))
     }
 
     fn begin_replacement(&self) -> Result<Box<dyn Replacement>, StoreError> {

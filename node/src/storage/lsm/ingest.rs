@@ -6,58 +6,56 @@
 //! A start replays only the part of the journal that is newer than every row in the tables. So where the journal is used too, an ingestion must
 //! not consist of removals alone, which compaction drops. Every checkpoint contains its position.
 
-use banyan_core::store::{StoreError, WriteBatch};
-use bytes::Bytes;
+use banyan_core::store::{SortedChanges, StoreError};
 use fjall::Keyspace;
 
 use super::error::store_error;
 
-/// Smallest batch that is ingested, bytes of its keys and values.
+/// Smallest [size](SortedChanges::bytes) of a batch that is ingested.
 pub(super) const BATCH_BYTES_MIN: usize = 16 * 1024 * 1024;
 /// Ingestion does not wait for compaction. From this many uncompacted tables on, batches go through the journal, which waits when
 /// compaction is too far behind.
 const UNCOMPACTED_TABLES_MAX: usize = 20;
 
-/// Whether `batch` should be ingested into `lsm`.
-pub(super) fn is_worthwhile(lsm: &Keyspace, batch: &WriteBatch) -> bool {
-    let bytes_of = |(key, value): &(Bytes, Option<Bytes>)| key.len() + value.as_ref().map_or(0, Bytes::len);
-    let bytes: usize = batch.iter().map(bytes_of).sum();
-    bytes >= BATCH_BYTES_MIN && lsm.l0_table_count() < UNCOMPACTED_TABLES_MAX
+/// Whether `changes` should be ingested into `lsm`.
+pub(super) fn is_worthwhile(lsm: &Keyspace, changes: &dyn SortedChanges) -> bool {
+    changes.bytes() >= BATCH_BYTES_MIN && lsm.l0_table_count() < UNCOMPACTED_TABLES_MAX
 }
 
-/// Writes `batch` to synced tables, and adds them to `lsm` in one step.
-pub(super) fn write(lsm: &Keyspace, mut batch: WriteBatch) -> Result<(), StoreError> {
-    // This sort merges the parts that are in order already.
-    batch.sort_by(|(one, _), (other, _)| one.cmp(other));
-    // fjall would panic. A backup can cause this, by two topics with one position.
-    if batch.windows(2).any(|pair| pair[0].0 == pair[1].0) {
-        return Err(StoreError(
-            "a row occurs twice; if this is a restore, the backup is inconsistent: restore another one".to_owned(),
-        ));
-    }
-    write_sorted(lsm, batch).map_err(store_error)
-}
-
-fn write_sorted(lsm: &Keyspace, batch: WriteBatch) -> fjall::Result<()> {
+/// Writes `changes` to synced tables, and adds them to `lsm` in one step.
+pub(super) fn write(lsm: &Keyspace, changes: &dyn SortedChanges) -> Result<(), StoreError> {
     // Ingestion flushes the memtable by itself, but then fjall would never start a new journal.
-    lsm.rotate_memtable()?;
-    let mut tables = lsm.start_ingestion()?;
-    for (key, value) in batch {
-        match value {
-            Some(value) => tables.write(key, value)?,
-            None => tables.write_tombstone(key)?,
+    lsm.rotate_memtable().map_err(store_error)?;
+    let mut tables = lsm.start_ingestion().map_err(store_error)?;
+    let mut previous = Vec::new();
+    changes.for_each(&mut |key, value| {
+        // fjall would panic. A backup can cause this, by two topics with one position.
+        if key <= &previous[..] {
+            return Err(StoreError(
+                "a row occurs twice; if this is a restore, the backup is inconsistent: restore another one".to_owned(),
+            ));
         }
-    }
-    tables.finish()
+        key.clone_into(&mut previous);
+        let written = match value {
+            Some(value) => tables.write(key, value),
+            None => tables.write_tombstone(key),
+        };
+        written.map_err(store_error)
+    })?;
+    tables.finish().map_err(store_error)
 }
 
 #[cfg(test)]
 mod tests {
     use std::fs;
     use std::path::Path;
+    use std::sync::Arc;
     use std::time::Duration;
 
-    use banyan_core::store::{Direction, ReadView, Store};
+    use banyan_core::store::{Direction, ReadView, SortedBatch, Store, WriteBatch};
+    use bytes::Bytes;
+    use fjall::compaction::Leveled;
+    use fjall::{Database, KeyspaceCreateOptions};
     use tokio::time::Instant;
 
     use super::*;
@@ -160,9 +158,26 @@ mod tests {
     }
 
     #[test]
+    fn nothing_is_ingested_while_compaction_is_far_behind() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let database = Database::builder(directory.path()).open().expect("opens");
+        let never = Arc::new(Leveled::default().with_l0_threshold(u8::MAX));
+        let options = || KeyspaceCreateOptions::default().compaction_strategy(never);
+        let lsm = database.keyspace("state", options).expect("opens");
+        let large = SortedBatch::from(padded(batch("a1"), BATCH_BYTES_MIN));
+        let mut ingested = 0;
+        while is_worthwhile(&lsm, &large) {
+            write(&lsm, &SortedBatch::from(batch("a1 z1"))).expect("ingests");
+            ingested += 1;
+            assert!(ingested < 2 * UNCOMPACTED_TABLES_MAX, "no limit");
+        }
+        assert!(ingested >= UNCOMPACTED_TABLES_MAX);
+    }
+
+    #[test]
     fn a_repeated_key_is_an_error() {
         let directory = tempfile::tempdir().expect("a directory");
-        let error = write(&open(directory.path()).lsm(), batch("a1 b1 a2")).expect_err("fails");
+        let error = write(&open(directory.path()).lsm(), &SortedBatch::from(batch("a1 b1 a2"))).expect_err("fails");
         assert!(error.0.contains("twice"), "{error}");
     }
 
@@ -173,7 +188,7 @@ mod tests {
         // fjall begins a journal after 64 MB.
         for _ in 0..5 {
             store.write(padded(batch("a1"), BATCH_BYTES_MIN - 1)).expect("writes");
-            write(&store.lsm(), batch("a2")).expect("ingests");
+            write(&store.lsm(), &SortedBatch::from(batch("a2"))).expect("ingests");
         }
         let deadline = Instant::now() + Duration::from_secs(60);
         while directory.path().join("0.jnl").exists() {

@@ -21,7 +21,9 @@ mod workers;
 use std::path::Path;
 use std::sync::Arc;
 
-use banyan_core::store::{Direction, RangeIter, ReadView, Replacement, Store, StoreError, WriteBatch};
+use banyan_core::store::{
+    Direction, RangeIter, ReadView, Replacement, SortedBatch, SortedChanges, Store, StoreError, WriteBatch,
+};
 use bytes::Bytes;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode, Readable, Snapshot};
 use parking_lot::{Mutex, RwLock};
@@ -98,9 +100,7 @@ impl LsmStore {
             .map(|name| database.keyspace(name, KeyspaceCreateOptions::default))
             .collect::<Result<_, _>>()
             .map_err(open_error)?;
-        let lsm = database
-            .keyspace(&current, KeyspaceCreateOptions::default)
-            .map_err(open_error)?;
+        let lsm = database.keyspace(&current, KeyspaceCreateOptions::default).map_err(open_error)?;
         Ok(Self {
             database,
             store,
@@ -149,7 +149,7 @@ fn state_name(generation: u64) -> String {
 impl Store for LsmStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let value = self.current.read().lsm.get(key).map_err(store_error)?;
-        Ok(value.map(Bytes::from))
+        Ok(value.map(Bytes::from_owner))
     }
 
     fn view(&self) -> Arc<dyn ReadView> {
@@ -162,18 +162,23 @@ impl Store for LsmStore {
     }
 
     fn write(&self, batch: WriteBatch) -> Result<(), StoreError> {
+        self.write_sorted(&SortedBatch::from(batch))
+    }
+
+    fn write_sorted(&self, changes: &dyn SortedChanges) -> Result<(), StoreError> {
         self.remove_abandoned()?;
         let lsm = self.lsm();
-        if ingest::is_worthwhile(&lsm, &batch) {
-            return ingest::write(&lsm, batch);
+        if ingest::is_worthwhile(&lsm, changes) {
+            return ingest::write(&lsm, changes);
         }
         let mut lsm_batch = self.database.batch().durability(Some(PersistMode::SyncAll));
-        for (key, value) in batch {
+        changes.for_each(&mut |key, value| {
             match value {
                 Some(value) => lsm_batch.insert(&lsm, key, value),
                 None => lsm_batch.remove(&lsm, key),
             }
-        }
+            Ok(())
+        })?;
         lsm_batch.commit().map_err(store_error)
     }
 
@@ -189,10 +194,7 @@ impl Store for LsmStore {
                 .map_err(store_error)?;
             self.database.delete_keyspace(abandoned).map_err(store_error)?;
         }
-        let lsm = self
-            .database
-            .keyspace(&name, KeyspaceCreateOptions::default)
-            .map_err(store_error)?;
+        let lsm = self.database.keyspace(&name, KeyspaceCreateOptions::default).map_err(store_error)?;
         Ok(Box::new(LsmReplacement {
             database: self.database.clone(),
             store: self.store.clone(),
@@ -226,7 +228,7 @@ struct LsmView {
 impl ReadView for LsmView {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let value = self.snapshot.get(&self.lsm, key).map_err(store_error)?;
-        Ok(value.map(Bytes::from))
+        Ok(value.map(Bytes::from_owner))
     }
 
     fn range<'a>(&'a self, lower: &[u8], upper: Option<&[u8]>, direction: Direction) -> RangeIter<'a> {
@@ -236,7 +238,7 @@ impl ReadView for LsmView {
             None => self.snapshot.range(&self.lsm, lower..),
         };
         let read = |guard: fjall::Guard| match guard.into_inner() {
-            Ok((key, value)) => Ok((Bytes::from(key), Bytes::from(value))),
+            Ok((key, value)) => Ok((Bytes::from_owner(key), Bytes::from_owner(value))),
             Err(error) => Err(store_error(error)),
         };
         match direction {
@@ -268,7 +270,7 @@ impl LsmReplacement {
         let load = |pending: &mut Vec<(Bytes, Bytes)>| {
             let mut ingestion = self.next.lsm.start_ingestion()?;
             for (key, value) in pending.drain(..) {
-                ingestion.write(key, value)?;
+                ingestion.write(&key[..], &value[..])?;
             }
             ingestion.finish()
         };
