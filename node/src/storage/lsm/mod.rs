@@ -25,6 +25,7 @@ use banyan_core::store::{
     Direction, RangeIter, ReadView, Replacement, SortedBatch, SortedChanges, Store, StoreError, WriteBatch,
 };
 use bytes::Bytes;
+use fjall::compaction::Leveled;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode, Readable, Snapshot};
 use parking_lot::{Mutex, RwLock};
 
@@ -43,6 +44,9 @@ const STORE_LSM: &str = "store";
 const LOAD_FILE_BYTES: (usize, usize) = (4 * 1024 * 1024, 64 * 1024 * 1024);
 /// The next file has this fraction of the size loaded so far, within [`LOAD_FILE_BYTES`].
 const LOAD_FILE_SHARE: usize = 64;
+/// Number of new tables that start a compaction. Each has keys from all over the state, so a compaction rewrites the whole level below;
+/// on the other hand, a range reads all new tables. The sizes of the levels are multiples of it.
+const TABLES_PER_COMPACTION: u8 = 8;
 
 /// A [`Store`] in a directory.
 pub struct LsmStore {
@@ -100,7 +104,7 @@ impl LsmStore {
             .map(|name| database.keyspace(name, KeyspaceCreateOptions::default))
             .collect::<Result<_, _>>()
             .map_err(open_error)?;
-        let lsm = database.keyspace(&current, KeyspaceCreateOptions::default).map_err(open_error)?;
+        let lsm = database.keyspace(&current, state_options).map_err(open_error)?;
         Ok(Self {
             database,
             store,
@@ -140,6 +144,12 @@ fn open_database(directory: &Path, cache_bytes: u64) -> fjall::Result<Database> 
             .manual_journal_persist(true)
             .open()
     })?
+}
+
+/// fjall stores these with the contents: earlier ones keep theirs.
+fn state_options() -> KeyspaceCreateOptions {
+    let leveled = Leveled::default().with_l0_threshold(TABLES_PER_COMPACTION);
+    KeyspaceCreateOptions::default().compaction_strategy(Arc::new(leveled))
 }
 
 fn state_name(generation: u64) -> String {
@@ -194,7 +204,7 @@ impl Store for LsmStore {
                 .map_err(store_error)?;
             self.database.delete_keyspace(abandoned).map_err(store_error)?;
         }
-        let lsm = self.database.keyspace(&name, KeyspaceCreateOptions::default).map_err(store_error)?;
+        let lsm = self.database.keyspace(&name, state_options).map_err(store_error)?;
         Ok(Box::new(LsmReplacement {
             database: self.database.clone(),
             store: self.store.clone(),
