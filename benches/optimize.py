@@ -72,7 +72,6 @@ def build_node(flag: str) -> Path:
 def train(programs: Path) -> None:
     for load in LOADS:
         subprocess.check_call([str(programs / "banyan-bench"), *load.split(), "--addresses", addresses()])
-    # Enough for checkpoints and compactions.
     write(programs, "--documents --payload 200 --topics 300000 --count 300000 --inflight 128 --warmup 0")
     views.latency_ms("/v1/topics/bench/0000000", 2)
     views.latency_ms("/v1/topics?filter=bench/%2B", 2)
@@ -83,6 +82,8 @@ def train(programs: Path) -> None:
     sync.call("PUT", "/couch/home")
     sync.load(programs, "home", 10_000)
     sync.Reader("home").cost_of(10_000)
+    # Enough for a compaction.
+    write(programs, "--prefix many --topics 1000000 --scattered --count 1600000 --inflight 128 --warmup 0")
 
 
 if __name__ == "__main__":
