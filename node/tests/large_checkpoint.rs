@@ -1,0 +1,64 @@
+//! Checkpoints that are written directly as tables. Those of the other tests are small, and go through the store's journal.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::Duration;
+
+use banyan_core::mqtt::QoS;
+use banyan_testing::client::{Client, ConnectOptions, message};
+use banyan_testing::cluster::Cluster;
+use banyan_testing::wait;
+
+const PATIENCE: Duration = Duration::from_secs(60);
+const VALUE_BYTES: usize = 64 * 1024;
+
+fn topic(number: usize) -> String {
+    format!("large/{number}")
+}
+
+fn value(number: usize) -> String {
+    format!("{number:08}").repeat(VALUE_BYTES / 8)
+}
+
+fn tables(data_dir: &Path) -> BTreeSet<PathBuf> {
+    let list = |directory: PathBuf| fs::read_dir(directory).into_iter().flatten().flatten();
+    let keyspaces = list(data_dir.join("state/keyspaces"));
+    let files = keyspaces.flat_map(|keyspace| list(keyspace.path().join("tables")));
+    let large = files.filter(|file| file.metadata().is_ok_and(|file| file.len() > VALUE_BYTES as u64));
+    large.map(|file| file.path()).collect()
+}
+
+#[test]
+fn acknowledged_writes_survive_kills_while_tables_are_written() {
+    let cluster = Cluster::start(1, &[("checkpoint_bytes", "16 MiB")]);
+    let mut acknowledged = 0;
+    // A kill during the first table of a start, then during the second.
+    for new_tables in [1, 2] {
+        let before = tables(&cluster.data_dir(0));
+        let mut writer = Client::connect_soon(cluster.mqtt(0), &ConnectOptions::v5("writer"));
+        thread::scope(|scope| {
+            scope.spawn(|| {
+                let write = |number| message(&topic(number), value(number), QoS::AtLeastOnce, true);
+                while let Ok(ack) = writer.publish(write(acknowledged)) {
+                    assert!(!ack.reason.is_failure(), "{}", ack.reason);
+                    acknowledged += 1;
+                    assert!(acknowledged < 2000, "no table was written");
+                }
+            });
+            wait::until("new table", PATIENCE, || {
+                (tables(&cluster.data_dir(0)).difference(&before).count() >= new_tables).then_some(())
+            });
+            cluster.kill(0);
+        });
+        cluster.start_node(0);
+    }
+    assert!(acknowledged * VALUE_BYTES > 16 << 20, "only {acknowledged} writes");
+    for number in 0..acknowledged {
+        let (status, body) = cluster
+            .get(0, &format!("/v1/topics/{}", topic(number)))
+            .expect("an answer");
+        assert!(status == 200 && body.contains(&value(number)), "{number}: {status}");
+    }
+}
