@@ -224,8 +224,8 @@ pub const BUGS: &[PlantedBug] = &[
         what: "tombstones are dropped while older writes may still arrive",
         // Without a required tombstone the state differs from the log's, even before an older write arrives that the
         // tombstone would have stopped. With one extra revision, the messages in flight according to the log differ
-        // from those of the nodes.
-        invariants: &["I-19", "I-7", "I-25"],
+        // from those of the nodes, and so do the rules that decide on wills.
+        invariants: &["I-19", "I-7", "I-25", "I-26"],
         budget: 200,
         needs: &[],
     },
