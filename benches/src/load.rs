@@ -144,7 +144,7 @@ mod tests {
                 is_scattered: true,
             };
             let mut topics: Vec<u32> = (0..count).map(|_| order.take(count)).collect();
-            assert!(topics.windows(2).all(|pair| pair[0].abs_diff(pair[1]) > 500));
+            assert!(topics.windows(2).all(|pair| pair[0].abs_diff(pair[1]) > count / 10));
             topics.sort_unstable();
             assert!(topics.into_iter().eq(0..count));
         }
