@@ -273,8 +273,8 @@ impl<N> Layered<N> {
         self.below = layers.collect();
     }
 
-    /// A view of the current state; later changes do not affect it. O(1), plus the hot rows changed since the last
-    /// view if they are few.
+    /// A view of the current state; later changes do not affect it. Takes time for the hot rows since the last view,
+    /// but only for a limited number of them.
     pub fn view(&mut self) -> LayeredView {
         match self.hot.rows().len() <= self.limits.folded {
             true => self.fold(),
@@ -312,7 +312,7 @@ impl<N> Layered<N> {
         self.below.len() - self.frozen_count.unwrap_or(0) >= SEALED_LAYERS_MANY
     }
 
-    /// Freezes all changes since the last freeze. O(1).
+    /// Freezes all changes since the last freeze. Sorts nothing, but moves the notes of the first hot rows to the cache.
     ///
     /// # Panics
     /// If a layer is already frozen.

@@ -146,7 +146,7 @@ fn open_database(directory: &Path, cache_bytes: u64) -> fjall::Result<Database> 
     })?
 }
 
-/// fjall stores these with the contents: earlier ones keep theirs.
+/// Options for new contents. Existing contents keep the options that fjall has stored with them.
 fn state_options() -> KeyspaceCreateOptions {
     let leveled = Leveled::default().with_l0_threshold(TABLES_PER_COMPACTION);
     KeyspaceCreateOptions::default().compaction_strategy(Arc::new(leveled))
