@@ -85,6 +85,8 @@ where
     };
     match task.await {
         Ok(result) => result,
+        // The runtime is shutting down, and drops the caller too.
+        Err(error) if error.is_cancelled() => std::future::pending().await,
         Err(error) => std::panic::resume_unwind(error.into_panic()),
     }
 }
@@ -133,6 +135,8 @@ fn yield_to_others() {
 mod tests {
     use std::time::Duration;
 
+    use futures_util::FutureExt;
+
     use super::*;
 
     #[test]
@@ -155,6 +159,15 @@ mod tests {
             assert_eq!(reading.await.expect("no panic"), Ok(()), "the other task did not run");
             other.await.expect("no panic").expect("it is read");
         });
+    }
+
+    #[test]
+    fn work_that_comes_too_late_for_its_runtime_does_not_panic() {
+        let runtime = Builder::new_current_thread().build().expect("a runtime");
+        let handle = runtime.handle().clone();
+        drop(runtime);
+        let _entered = handle.enter();
+        assert_eq!(run(|| 1).now_or_never(), None);
     }
 
     #[tokio::test]
