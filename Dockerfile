@@ -4,7 +4,7 @@
 #   docker build -t banyan .
 #   docker compose up        # three nodes, compose.yaml
 
-FROM rust:1.93-alpine AS build
+FROM rust:1.95-alpine AS build
 # For the C and assembler parts of the allocator, of TLS and of QuickJS. On Alpine programs are linked with musl, statically.
 RUN apk add --no-cache build-base
 WORKDIR /src

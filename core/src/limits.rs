@@ -239,7 +239,7 @@ pub const BATCH_COMMANDS_MAX: usize = 256;
 /// A batch accepts no further command once it has this many bytes.
 pub const BATCH_BYTES_TARGET: usize = 128 * 1024;
 
-/// Default memory for what writes need to know of their topics, bytes: enough for a million with names of 50 bytes.
+/// Size of the topic cache where that of the memory is unknown, bytes: enough for a million topics with names of 50 bytes.
 pub const TOPIC_CACHE_BYTES_DEFAULT: usize = 128 * 1024 * 1024;
 
 /// A log entry accepts no further batch once it has this many bytes.

@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::Path;
 
+use sysinfo::{ProcessRefreshKind, ProcessesToUpdate, System};
+
 use super::Families;
 use super::families::Unit;
 
@@ -37,6 +39,18 @@ pub fn resident_bytes() -> Option<u64> {
     let statm = fs::read_to_string("/proc/self/statm").ok()?;
     let pages: u64 = statm.split(' ').nth(1)?.parse().ok()?;
     Some(pages * rustix::param::page_size() as u64)
+}
+
+/// The memory that this process may use, bytes: the limit of its container or service, or else all of the machine.
+#[must_use]
+pub fn memory_bytes_max() -> Option<u64> {
+    let (mut system, pid) = (System::new().ok()?, sysinfo::get_current_pid().ok()?);
+    system.refresh_memory();
+    system.refresh_processes_specifics(ProcessesToUpdate::Some(&[pid]), false, ProcessRefreshKind::nothing());
+    let of_process = system.process(pid).and_then(sysinfo::Process::cgroup_limits);
+    let limits = of_process.or_else(|| system.cgroup_limits());
+    let bytes = limits.map_or(system.total_memory(), |limits| limits.total_memory);
+    (bytes > 0).then_some(bytes)
 }
 
 /// CPU time of this process, seconds, and its start time, seconds since the Unix epoch.

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use banyan_core::limits::TOPIC_CACHE_BYTES_DEFAULT;
 use banyan_core::state::Retention;
 
 use super::listeners::{Addresses, ClientListeners};
@@ -10,6 +11,7 @@ use crate::alarms::AlarmSettings;
 use crate::alarms::space::SpaceSettings;
 use crate::consensus::timings::Timings;
 use crate::consensus::{ReplicaSettings, checkpoint};
+use crate::metrics::process;
 use crate::security::GuardSettings;
 use crate::service::{Identity, ServiceSettings};
 use crate::settings::{Address, Settings};
@@ -18,6 +20,8 @@ use crate::trace::TelemetrySettings;
 
 /// Block cache of the state store.
 const CACHE_BYTES: u64 = 64 * 1024 * 1024;
+/// By default the topic cache may grow to this fraction of the memory.
+const TOPIC_CACHE_SHARE: u64 = 8;
 /// Longest time that a linearizable read waits.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -122,6 +126,11 @@ fn spare_segments(settings: &Settings) -> usize {
     count.max(LogSettings::default().spare_count_max)
 }
 
+fn default_topic_cache_bytes() -> usize {
+    let share = process::memory_bytes_max().and_then(|bytes| usize::try_from(bytes / TOPIC_CACHE_SHARE).ok());
+    share.unwrap_or(TOPIC_CACHE_BYTES_DEFAULT)
+}
+
 pub(super) fn replica_settings(settings: &Settings, random: u64) -> ReplicaSettings {
     ReplicaSettings {
         node_id: settings.node_id,
@@ -133,7 +142,7 @@ pub(super) fn replica_settings(settings: &Settings, random: u64) -> ReplicaSetti
         },
         log_keep_bytes: settings.log_keep_bytes,
         checkpoint_bytes: settings.checkpoint_bytes,
-        topic_cache_bytes: settings.topic_cache_bytes,
+        topic_cache_bytes: settings.topic_cache_bytes.unwrap_or_else(default_topic_cache_bytes),
         change_ring_bytes: settings.change_ring_bytes,
         cache_bytes: CACHE_BYTES,
         timings: Timings {

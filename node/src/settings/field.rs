@@ -29,6 +29,14 @@ macro_rules! numbers {
 
 numbers!(u16, u32, u64, usize);
 
+impl Field for Option<usize> {
+    const NUMBER_MAX: u64 = usize::NUMBER_MAX;
+
+    fn read(values: &Values, key: &Key) -> Self {
+        values.number(key).map(|number| number as usize)
+    }
+}
+
 impl Field for FeatureLevel {
     const NUMBER_MAX: u64 = u16::MAX as u64;
 

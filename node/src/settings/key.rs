@@ -29,7 +29,7 @@ pub enum Kind {
     Switch,
     /// A whole number.
     Number {
-        /// `None`: chosen at the first start.
+        /// `None`: chosen by the node.
         default: Option<u64>,
         /// Least value.
         min: u64,

@@ -251,9 +251,10 @@ settings! {
              half of this";
         CHECKPOINT_BYTES = checkpoint_bytes: usize, bytes(64 * MIB, MIB..=GIB), example "64 MiB",
             "Amount of changed data in memory that starts a checkpoint";
-        TOPIC_CACHE_BYTES = topic_cache_bytes: usize,
-            bytes(limits::TOPIC_CACHE_BYTES_DEFAULT as u64, 0..=64 * GIB), example "128 MiB",
-            "Memory that lets writes replace values without reading them from storage; a topic takes 80 bytes and its name";
+        TOPIC_CACHE_BYTES = topic_cache_bytes: Option<usize>,
+            Kind::Number { default: None, min: 0, max: 64 * GIB, bytes: true }, example "128 MiB",
+            "Most memory for writes to replace values without reading them from storage; a topic takes 80 bytes and its \
+             name. If not set, an eighth of the memory of the machine or container";
         CHANGE_RING_BYTES = change_ring_bytes: usize, bytes(64 * MIB, MIB..=64 * GIB), example "64 MiB",
             "Memory for applied changes that are not yet dispatched to subscribers; if it overflows, clean sessions \
              are disconnected";

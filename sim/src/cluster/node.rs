@@ -400,7 +400,7 @@ fn node_settings(id: u64, ids: &[u64], knobs: &Knobs) -> Settings {
         log_keep_bytes: knobs.log_keep_bytes,
         checkpoint_bytes: knobs.checkpoint_bytes,
         // From one topic to all of a run.
-        topic_cache_bytes: knobs.checkpoint_bytes / 16,
+        topic_cache_bytes: Some(knobs.checkpoint_bytes / 16),
         change_ring_bytes: knobs.change_ring_bytes,
         outbound_bytes_max: knobs.outbound_bytes_max,
         receive_maximum: knobs.receive_maximum,
