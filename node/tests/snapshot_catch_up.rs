@@ -174,7 +174,7 @@ fn interrupted_snapshot_transfer_resumes() {
     });
 
     // The transfer takes eight seconds.
-    cluster.spawn_with(AWAY, &[("catch_up_rate_max", "1 MiB")]);
+    cluster.spawn_with(AWAY, &[("catch_up_rate_max", "1 MiB"), ("topic_cache_bytes", "12345")]);
     let count = |index: usize, text: &str| {
         let log = std::fs::read_to_string(cluster.log_file(index)).expect("a log");
         log.matches(text).count()
@@ -199,6 +199,9 @@ fn interrupted_snapshot_transfer_resumes() {
     });
     cluster.wait_until_equal();
     assert_eq!(count(AWAY, "snapshot installed"), 1);
+    wait::until("topic cache of the installed state", PATIENCE, || {
+        (count(AWAY, "topic cache loaded topics=32 topic_cache_bytes=12345") == 1).then_some(())
+    });
 }
 
 fn check(cluster: &Cluster, writers: &[banyan_testing::load::WriterLog]) -> banyan_testing::evidence::Summary {

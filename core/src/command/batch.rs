@@ -182,9 +182,9 @@ impl Batch {
         self.encoded_commands().any(Command::may_take_long)
     }
 
-    /// The topics of its puts, unchecked. Much cheaper than [`commands`](Self::commands).
-    pub fn peek_put_topics(&self) -> impl Iterator<Item = &[u8]> {
-        self.encoded_commands().filter_map(Command::peek_put_topic)
+    /// The topics of its puts and deletes, unchecked. Much cheaper than [`commands`](Self::commands).
+    pub fn peek_topics(&self) -> impl Iterator<Item = &[u8]> {
+        self.encoded_commands().filter_map(Command::peek_topic)
     }
 
     /// A reader of each command, up to the first that is truncated.

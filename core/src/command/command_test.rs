@@ -453,14 +453,14 @@ fn commands_round_trip() {
 }
 
 #[test]
-fn the_topics_of_puts_are_found_without_decoding() {
+fn the_topics_of_puts_and_deletes_are_found_without_decoding() {
     let topic_of = |command: Command| match command.operation {
-        Operation::Put(put) => Some(put.topic.as_bytes().clone()),
+        Operation::Put(Put { topic, .. }) | Operation::Delete(Delete { topic, .. }) => Some(topic.as_bytes().clone()),
         _ => None,
     };
     let expected: Vec<_> = commands().into_iter().filter_map(topic_of).collect();
     let batch = Batch::parse(batch_of(&commands())).unwrap();
-    assert_eq!(batch.peek_put_topics().collect::<Vec<_>>(), expected);
+    assert_eq!(batch.peek_topics().collect::<Vec<_>>(), expected);
 }
 
 /// Nodes of a lower level can decode the result, and nothing else is removed.
@@ -742,7 +742,7 @@ proptest! {
         let bytes = Bytes::from(bytes);
         let _ = decoded(&bytes);
         let _ = decoded(&raw_batch(&bytes));
-        let _ = Batch::parse(raw_batch(&bytes)).unwrap().peek_put_topics().count();
+        let _ = Batch::parse(raw_batch(&bytes)).unwrap().peek_topics().count();
         if let Ok(entry) = Entry::parse(bytes) {
             let _ = entry.items().count();
         }

@@ -155,9 +155,13 @@ impl Operation {
         matches!(kind, Ok(DELETE_FILTER | DELETE_UNCHANGED | TRANSACTION | SYNC))
     }
 
-    /// The topic of the encoded operation of `kind`, unchecked, if it is a put.
-    pub(super) fn peek_put_topic(kind: u8, reader: FieldReader<'_>) -> Option<&[u8]> {
-        (kind == PUT).then(|| Put::peek_topic(reader))?
+    /// The topic of the encoded operation of `kind`, unchecked, if it is a put or a delete.
+    pub(super) fn peek_topic(kind: u8, reader: FieldReader<'_>) -> Option<&[u8]> {
+        match kind {
+            PUT => Put::peek_topic(reader),
+            DELETE => Delete::peek_topic(reader),
+            _ => None,
+        }
     }
 
     /// Appends the encoding.

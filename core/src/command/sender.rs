@@ -112,10 +112,10 @@ impl Command {
         Prefixes::decode(&mut reader).is_ok_and(|prefixes| Operation::may_take_long(prefixes.kind, reader))
     }
 
-    /// As [`Operation::peek_put_topic`], for an encoded command.
-    pub(super) fn peek_put_topic(mut reader: FieldReader<'_>) -> Option<&[u8]> {
+    /// As [`Operation::peek_topic`], for an encoded command.
+    pub(super) fn peek_topic(mut reader: FieldReader<'_>) -> Option<&[u8]> {
         let prefixes = Prefixes::decode(&mut reader).ok()?;
-        Operation::peek_put_topic(prefixes.kind, reader)
+        Operation::peek_topic(prefixes.kind, reader)
     }
 
     /// Decodes one command, which must use all bytes of `reader`.

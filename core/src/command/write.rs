@@ -129,6 +129,12 @@ impl Delete {
         put_field(out, self.metadata.as_bytes());
     }
 
+    /// The topic of an encoded delete, unchecked.
+    pub(super) fn peek_topic(mut reader: FieldReader<'_>) -> Option<&[u8]> {
+        Header::decode(&mut reader, DELETE_FLAGS).ok()?;
+        reader.borrowed_field().ok()
+    }
+
     pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let Header {
             timestamp_us,

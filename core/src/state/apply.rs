@@ -104,6 +104,7 @@ impl State {
         }
         self.settle_groups()?;
         self.settle_sessions();
+        self.read_ahead.clear();
         Ok(applied)
     }
 

@@ -109,6 +109,7 @@ impl State {
         }
         let mut state = Self {
             layer: Layered::new(base),
+            read_ahead: BTreeMap::new(),
             recent: RecentPositions::new(position.revision),
             checkpointed: position.applied,
             freezing: position.applied,

@@ -24,6 +24,8 @@
 //! | `winner` | the newest timestamp wins: the exact rule |
 //! | `expire` | the leader's housekeeping: expired values and old tombstones |
 //! | `rows` | a topic's row with its indexes, counts and digest |
+//! | `topic_cache` | the size of the cache that saves writes a read, and loading it |
+//! | `lookups` | reading the topics of an entry before it is applied |
 //! | `session` | the connections, subscriptions and cursors of sessions; wills |
 //! | `messages`, `trim` | storing messages until all sessions have received them, and dropping them |
 //! | `waiting` | reading stored messages by position |
@@ -88,6 +90,7 @@ mod group;
 mod group_rows;
 mod image;
 mod interest;
+mod lookups;
 mod members;
 mod messages;
 mod origin;
@@ -100,6 +103,7 @@ mod security;
 mod session;
 mod shared;
 mod sync;
+mod topic_cache;
 mod transaction;
 mod trim;
 mod view;
@@ -146,6 +150,7 @@ pub use expire::TombstoneBounds;
 pub use founding::{founding_id, founding_position};
 pub use group::Group;
 pub use image::{ImageError, ImageSum, push_indexed};
+pub use lookups::Lookups;
 pub use members::{Admission, EnterRefusal, Members};
 pub use outcome::{
     Assigned, BatchOutcome, Change, ChangeKind, CloseReason, Closed, DeleteCause, Deletion, Disposition, OriginOpened,
@@ -154,6 +159,7 @@ pub use outcome::{
 pub use receiver::Receiver;
 pub use security::SecurityRefusal;
 pub use sync::{Databases, Jobs, SyncRefusal};
+pub use topic_cache::CacheLoad;
 pub use transaction::{PatchError, StepResult, Transacted};
 pub use trim::Retention;
 pub use view::{ChangeRow, StateView};
@@ -164,6 +170,8 @@ pub use waiting::{MatchingChanges, Waiting, WaitingRow};
 /// One thread applies entries; any number of threads read [views](State::view).
 pub struct State {
     layer: Layered<rows::StoredRecord>,
+    /// The topics that were read for the next entry, by their stored form.
+    read_ahead: BTreeMap<Bytes, rows::Current>,
     recent: recent::RecentPositions,
     /// Kept in memory; only [`State::freeze`] writes it into the layer.
     position: Position,

@@ -6,7 +6,8 @@
 //! - a topic has a record, or a tombstone, or neither;
 //! - its position is in the index of changes, and that of its tombstone in the index by age (see [`super::recent`]);
 //! - a record that expires has one row in the index of expiry;
-//! - a superseded record is stored as a message if a session waits for it (see [`super::messages`]).
+//! - a superseded record is stored as a message if a session waits for it (see [`super::messages`]);
+//! - what was read ahead of a topic is forgotten when the topic changes (see [`super::lookups`]).
 
 use bytes::Bytes;
 
@@ -17,19 +18,23 @@ use crate::keyspace::expiry::expiry_key;
 use crate::keyspace::tombstone::tombstone_key;
 use crate::keyspace::topic::put_topic_key;
 use crate::keyspace::{FormatError, RecordHead, Tombstone, TopicRecord, topic_key};
-use crate::store::hash_of_key;
+use crate::store::{StoreError, hash_of_key};
 use crate::topic::TopicName;
 
 /// Key of a topic's row, hashed once for all lookups.
 #[derive(Debug)]
 pub(super) struct TopicKey {
-    bytes: Bytes,
-    hash: u64,
+    pub(super) bytes: Bytes,
+    pub(super) hash: u64,
 }
 
 impl TopicKey {
     pub(super) fn of(topic: &TopicName) -> Self {
-        let bytes = topic_key(topic);
+        Self::new(topic_key(topic))
+    }
+
+    /// `bytes` is the key of a topic's row.
+    pub(super) fn new(bytes: Bytes) -> Self {
         let hash = hash_of_key(&bytes);
         Self { bytes, hash }
     }
@@ -66,7 +71,7 @@ const fn split(hash: u128) -> [u64; 2] {
 }
 
 /// The current state of a topic.
-#[derive(Debug)]
+#[derive(Debug, Clone, Copy)]
 pub(super) enum Current {
     /// Neither value nor tombstone.
     Missing,
@@ -74,6 +79,34 @@ pub(super) enum Current {
     Tombstone(Tombstone),
     /// It holds a value.
     Record(StoredRecord),
+}
+
+/// The kinds of rows that a topic without a note may have. No others are looked up, so creating a topic often reads nothing.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct PossibleRows {
+    pub(super) record: bool,
+    pub(super) tombstone: bool,
+}
+
+impl PossibleRows {
+    /// The state of the topic with `key`, whose rows are read by `get`.
+    pub(super) fn read(
+        self,
+        key: &TopicKey,
+        get: impl Fn(&[u8]) -> Result<Option<Bytes>, StoreError>,
+    ) -> Result<Current, ApplyError> {
+        if self.record
+            && let Some(value) = get(&key.bytes)?
+        {
+            return Ok(Current::Record(StoredRecord::of(key, &TopicRecord::parse(value)?)));
+        }
+        if self.tombstone
+            && let Some(value) = get(&tombstone_key(key.stored()))?
+        {
+            return Ok(Current::Tombstone(Tombstone::parse(&value)?));
+        }
+        Ok(Current::Missing)
+    }
 }
 
 impl Current {
@@ -105,33 +138,22 @@ impl Current {
 }
 
 impl State {
-    /// Limits the memory for what writes need to know of the topics that they replace. Affects only their speed.
-    pub fn set_topic_cache_bytes(&mut self, bytes_max: usize) {
-        self.layer.cache_notes(bytes_max);
-    }
-
-    /// The limit from [`set_topic_cache_bytes`](Self::set_topic_cache_bytes).
-    #[must_use]
-    pub fn topic_cache_bytes(&self) -> usize {
-        self.layer.notes_bytes_max()
-    }
-
-    /// The current state of the topic with `key`: one read if it holds a value, none if its note is cached.
+    /// The current state of the topic with `key`. Reads nothing if its note is cached, or it was read ahead.
     pub(super) fn current(&self, key: &TopicKey) -> Result<Current, ApplyError> {
         if let Some(record) = self.layer.note(&key.bytes, key.hash) {
             return Ok(Current::Record(*record));
         }
-        if let Some(value) = self.layer.get(&key.bytes)? {
-            let record = TopicRecord::parse(value)?;
-            return Ok(Current::Record(StoredRecord::of(key, &record)));
+        match self.read_ahead.get(key.stored()) {
+            Some(current) => Ok(*current),
+            None => self.possible_rows().read(key, |key| self.layer.get(key)),
         }
-        // Saves a lookup for each topic of a first import.
-        if self.position.tombstone_count == 0 {
-            return Ok(Current::Missing);
-        }
-        match self.layer.get(&tombstone_key(key.stored()))? {
-            Some(value) => Ok(Current::Tombstone(Tombstone::parse(&value)?)),
-            None => Ok(Current::Missing),
+    }
+
+    pub(super) fn possible_rows(&self) -> PossibleRows {
+        PossibleRows {
+            // Only records have notes.
+            record: self.cached_topic_count() != self.position.topic_count,
+            tombstone: self.position.tombstone_count > 0,
         }
     }
 
@@ -142,7 +164,7 @@ impl State {
         }
         let mut key = Vec::with_capacity(128);
         let mut hashes = Vec::with_capacity(batch.count());
-        hashes.extend(batch.peek_put_topics().map(|topic| {
+        hashes.extend(batch.peek_topics().map(|topic| {
             key.clear();
             put_topic_key(topic, &mut key);
             hash_of_key(&key)
@@ -165,6 +187,7 @@ impl State {
         current: &Current,
         record: &TopicRecord,
     ) -> Result<(), ApplyError> {
+        self.read_ahead.remove(key.stored());
         let new = StoredRecord::of(&key, record);
         let (old_hash, expired_at_us) = match current {
             Current::Record(old) => {
@@ -205,6 +228,7 @@ impl State {
         current: &Current,
         tombstone: &Tombstone,
     ) -> Result<(), ApplyError> {
+        self.read_ahead.remove(key.stored());
         let stored = key.bytes.slice(1..);
         match current {
             Current::Record(old) => {
@@ -231,6 +255,7 @@ impl State {
 
     /// Removes a tombstone: the topic then has neither value nor tombstone.
     pub(super) fn drop_tombstone(&mut self, stored_topic: &[u8], tombstone: &Tombstone) {
+        self.read_ahead.remove(stored_topic);
         let key = tombstone_key(stored_topic);
         self.recent.retire_tombstone(tombstone);
         self.position

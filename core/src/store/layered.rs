@@ -70,7 +70,9 @@ pub struct Layered<N = ()> {
     limits: HotLimits,
     /// Notes of the first hot rows, by index: a write that finds its note here need not look into the cache.
     hot_notes: Vec<Option<N>>,
-    /// Notes of rows that are or were hot; outdated for those in `hot_notes`.
+    /// How many of those are `Some`.
+    hot_note_count: usize,
+    /// Notes of all other rows.
     notes: Notes<N>,
     ordered: OrderedRows,
     /// The sealed and the frozen layers, the uppermost first.
@@ -94,6 +96,7 @@ impl<N> Layered<N> {
             hot: HotRows::default(),
             limits: HOT_LIMITS,
             hot_notes: Vec::new(),
+            hot_note_count: 0,
             notes: Notes::new(0),
             ordered: OrderedRows::new(),
             below: Arc::default(),
@@ -115,21 +118,41 @@ impl<N> Layered<N> {
         self.notes.bytes_max()
     }
 
+    /// The number of rows that have a note.
+    pub fn note_count(&self) -> usize {
+        self.hot_note_count + self.notes.count()
+    }
+
+    /// The number of notes that the cache can hold if their keys have `key_bytes`.
+    pub fn note_capacity(&self, key_bytes: usize) -> usize {
+        self.notes.capacity(key_bytes)
+    }
+
     /// The current value of `key`.
     ///
     /// # Errors
     /// The store cannot be read.
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.read_count.add(1);
-        let hash = hash_of_key(key);
-        let changed = (self.hot.get(key, hash).map(|row| row.value.as_ref()))
-            .or_else(|| self.ordered.get(key).map(LayerEntry::value))
-            .or_else(|| self.below.iter().find_map(|layer| layer.get(key, hash)));
+        let changed = self.change(key, hash_of_key(key));
         changed.map_or_else(|| self.base.get(key), |value| Ok(value.cloned()))
     }
 
-    /// The note stored with the value of `key`. `None` if the value was not last set by [`put_hot`](Self::put_hot), or
-    /// its note was not kept.
+    /// As [`Layer::get`], for all layers.
+    fn change(&self, key: &[u8], hash: u64) -> Option<Option<&Bytes>> {
+        (self.hot.get(key, hash).map(|row| row.value.as_ref()))
+            .or_else(|| self.ordered.get(key).map(LayerEntry::value))
+            .or_else(|| self.below.iter().find_map(|layer| layer.get(key, hash)))
+    }
+
+    /// Caches `note` for the value that `key` has in the [`base_view`](Self::base_view), unless the row has changed since.
+    pub fn note_base_row(&mut self, key: &[u8], hash: u64, note: N) {
+        if self.change(key, hash).is_none() {
+            self.notes.set(key, hash, Some(note));
+        }
+    }
+
+    /// The note of the value of `key`, from [`put_hot`](Self::put_hot) or [`note_base_row`](Self::note_base_row), if it was kept.
     pub fn note(&self, key: &[u8], hash: u64) -> Option<&N> {
         match self.hot.find(key, hash).and_then(|at| self.hot_notes.get(at)) {
             Some(note) => note.as_ref(),
@@ -137,15 +160,24 @@ impl<N> Layered<N> {
         }
     }
 
+    /// Whether the row with `key` is hot or has a note. Otherwise a [`settled_view`](Self::settled_view) shows its current value.
+    pub fn is_hot_or_noted(&self, key: &[u8], hash: u64) -> bool {
+        self.hot.find(key, hash).is_some() || self.notes.get(key, hash).is_some()
+    }
+
     /// `at` is the index of the row if it is hot.
     fn set_note(&mut self, at: Option<usize>, key: &[u8], hash: u64, note: Option<N>) {
         match at.and_then(|at| self.hot_notes.get_mut(at)) {
-            Some(former) => *former = note,
+            Some(former) => {
+                self.hot_note_count += usize::from(note.is_some());
+                self.hot_note_count -= usize::from(std::mem::replace(former, note).is_some());
+            }
             None => self.notes.set(key, hash, note),
         }
     }
 
     fn cache_hot_notes(&mut self) {
+        self.hot_note_count = 0;
         for (row, note) in self.hot.rows().iter().zip(self.hot_notes.drain(..)) {
             self.notes.set(&row.key, row.hash, note);
         }
@@ -208,10 +240,12 @@ impl<N> Layered<N> {
         if self.hot.rows().len() == self.limits.rows {
             self.seal();
         }
-        match self.hot.rows().len() < self.limits.folded {
-            true => self.hot_notes.push(Some(note)),
-            false => self.notes.set(&key, hash, Some(note)),
+        let at = self.hot.rows().len();
+        if at < self.limits.folded {
+            self.notes.set(&key, hash, None);
+            self.hot_notes.push(None);
         }
+        self.set_note(Some(at), &key, hash, Some(note));
         self.hot.add(key.clone(), hash, value);
         key
     }

@@ -348,6 +348,8 @@ proptest! {
             }
             prop_assert_eq!(layered.is_frozen(), frozen.is_some());
             prop_assert_eq!(layered.active_bytes(), counted_bytes(&layered));
+            let noted = (0..40).filter_map(|number| note(&layered, &key(number)));
+            prop_assert_eq!(layered.note_count(), noted.count());
             for number in 0..40 {
                 let noted = note(&layered, &key(number));
                 prop_assert_eq!(layered.get(&key(number)).unwrap(), model.get(&key(number)).cloned());

@@ -20,8 +20,8 @@ use bytes::Bytes;
 pub use hot::hash_of_key;
 pub use layered::{FrozenLayer, Layered, LayeredView};
 pub use memory::MemoryStore;
-pub(crate) use sorted::preloaded;
-pub use sorted::{SortedBatch, SortedChanges, TakeRow, batch_of};
+pub use sorted::{SortedBatch, SortedChanges, TakeRow};
+pub(crate) use sorted::{batch_of, preloaded};
 
 /// The result of reading a range: keys and values in key order, or the error that ends the iteration.
 pub type RangeIter<'a> = Box<dyn Iterator<Item = Result<(Bytes, Bytes), StoreError>> + 'a>;

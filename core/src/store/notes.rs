@@ -13,10 +13,14 @@ use hashbrown::HashTable;
 
 use super::hash_of_key;
 
-/// Largest size of a part, bytes.
-const PART_BYTES_MAX: usize = 512 * 1024;
+/// Size of a part, bytes, unless there would be too many.
+const PART_BYTES: usize = 512 * 1024;
+/// The list of this many parts still fits into the processor's cache.
+const PARTS_MAX: usize = 1024;
 /// A full part is emptied when it has refused this many keys for each note that it contains.
 const REFUSALS_PER_NOTE_MAX: usize = 16;
+/// A part is rebuilt before it grows if more than this fraction of its slots have no note.
+const EMPTY_SLOTS_SHARE: usize = 4;
 /// Memory of a key in the table of its part, bytes: a place of five bytes, at the average load.
 const TABLE_BYTES_PER_KEY: usize = 8;
 
@@ -24,6 +28,8 @@ const TABLE_BYTES_PER_KEY: usize = 8;
 pub(super) struct Notes<N> {
     parts: Vec<Part<N>>,
     bytes_max: usize,
+    /// Notes in all parts.
+    count: usize,
 }
 
 struct Part<N> {
@@ -32,7 +38,7 @@ struct Part<N> {
     slots: Vec<Slot<N>>,
     /// The keys of all slots, one after another.
     keys: Vec<u8>,
-    /// Slots with a note: those of removed rows stay, for their return.
+    /// Slots with a note: the others stay for a while, for the return of their notes.
     note_count: usize,
     refusals: usize,
 }
@@ -52,15 +58,25 @@ impl<N> Slot<N> {
 impl<N> Notes<N> {
     /// An empty cache that grows to about `bytes_max`.
     pub(super) fn new(bytes_max: usize) -> Self {
-        let count = bytes_max.div_ceil(PART_BYTES_MAX).max(1);
+        let count = bytes_max.div_ceil(PART_BYTES).clamp(1, PARTS_MAX);
         Self {
             parts: std::iter::repeat_with(Part::new).take(count).collect(),
             bytes_max,
+            count: 0,
         }
     }
 
     pub(super) fn bytes_max(&self) -> usize {
         self.bytes_max
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.count
+    }
+
+    /// The number of notes that fit if their keys have `key_bytes`.
+    pub(super) fn capacity(&self, key_bytes: usize) -> usize {
+        self.bytes_max / (Part::<N>::SLOT_BYTES + key_bytes)
     }
 
     pub(super) fn get(&self, key: &[u8], hash: u64) -> Option<&N> {
@@ -72,12 +88,19 @@ impl<N> Notes<N> {
     pub(super) fn set(&mut self, key: &[u8], hash: u64, note: Option<N>) {
         let (at, bytes_max) = (self.part_of(hash), self.bytes_max / self.parts.len());
         let part = &mut self.parts[at];
+        self.count -= part.note_count;
         match part.find(key, hash) {
             Some(slot) => part.replace(slot, note),
             None if note.is_none() => {}
-            None if part.bytes() + Part::<N>::SLOT_BYTES + key.len() > bytes_max => part.refuse(),
-            None => part.add(key, hash, note),
+            None => {
+                part.drop_empty_slots_if_many();
+                match part.bytes() + Part::<N>::SLOT_BYTES + key.len() > bytes_max {
+                    true => part.refuse(),
+                    false => part.add(key, hash, note),
+                }
+            }
         }
+        self.count += part.note_count;
     }
 
     /// As [`Layered::preload`](super::Layered::preload).
@@ -142,6 +165,18 @@ impl<N> Part<N> {
         });
     }
 
+    /// Keeps the memory in proportion to the notes, although keys come and go.
+    fn drop_empty_slots_if_many(&mut self) {
+        if self.slots.len() - self.note_count <= self.slots.len() / EMPTY_SLOTS_SHARE {
+            return;
+        }
+        let Self { slots, keys, .. } = std::mem::replace(self, Self::new());
+        for slot in slots.into_iter().filter(|slot| slot.note.is_some()) {
+            let key = slot.key(&keys);
+            self.add(key, hash_of_key(key), slot.note);
+        }
+    }
+
     fn refuse(&mut self) {
         self.refusals += 1;
         if self.refusals > REFUSALS_PER_NOTE_MAX * self.note_count {
@@ -181,8 +216,8 @@ mod tests {
 
     #[test]
     fn all_parts_are_used_and_none_exceeds_its_share() {
-        let mut notes = Notes::new(3 * PART_BYTES_MAX);
-        let places = 3 * (PART_BYTES_MAX / BYTES_PER_KEY);
+        let mut notes = Notes::new(3 * PART_BYTES);
+        let places = 3 * (PART_BYTES / BYTES_PER_KEY);
         write_all(&mut notes, 0..2 * places as u64);
         assert_eq!(write_all(&mut notes, 0..2 * places as u64), places);
     }
@@ -197,14 +232,16 @@ mod tests {
     }
 
     #[test]
-    fn removed_rows_soon_give_way() {
-        let mut notes = Notes::new(100 * BYTES_PER_KEY);
+    fn keys_that_come_and_go_neither_fill_the_cache_nor_displace_others() {
+        let mut notes = Notes::new(1000 * BYTES_PER_KEY);
         write_all(&mut notes, 0..100);
-        for key in (1..100_u64).map(u64::to_be_bytes) {
-            notes.set(&key, hash_of_key(&key), None);
+        for number in 100..5000 {
+            write_all(&mut notes, number..number + 1);
+            assert_eq!(notes.count(), 101);
+            notes.set(&number.to_be_bytes(), hash_of_key(&number.to_be_bytes()), None);
+            assert!(notes.parts[0].bytes() < 150 * BYTES_PER_KEY);
         }
-        write_all(&mut notes, 100..200);
-        assert!(write_all(&mut notes, 100..200) > 50);
+        assert_eq!(write_all(&mut notes, 0..100), 100);
     }
 
     #[test]
@@ -219,7 +256,7 @@ mod tests {
 
     #[test]
     fn keys_with_the_same_hash_have_their_own_notes() {
-        let mut notes = Notes::new(PART_BYTES_MAX);
+        let mut notes = Notes::new(PART_BYTES);
         notes.set(b"a", 7, Some(1));
         assert_eq!(notes.get(b"b", 7), None);
         notes.set(b"b", 7, Some(2));

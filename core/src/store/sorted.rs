@@ -31,7 +31,7 @@ pub trait SortedChanges {
 ///
 /// # Errors
 /// A row is malformed.
-pub fn batch_of(changes: &dyn SortedChanges) -> Result<WriteBatch, StoreError> {
+pub(crate) fn batch_of(changes: &dyn SortedChanges) -> Result<WriteBatch, StoreError> {
     let mut batch = WriteBatch::new();
     changes.for_each(&mut |key, value| {
         batch.push((Bytes::copy_from_slice(key), value.map(Bytes::copy_from_slice)));

@@ -6,6 +6,8 @@
 //! | [`log_store`] | openraft's log storage on our segment files |
 //! | [`state_machine`] | openraft's state machine on `banyan_core::state` |
 //! | `state_lock` | the lock around that state, which no entry holds for long |
+//! | `topic_cache` | loading the cache of that state after a start or a snapshot |
+//! | `read_ahead` | reading the topics of an entry from disk, many at a time |
 //! | [`checkpoint`], [`checkpoint_mark`] | writing the state to the store, and purging the log up to it |
 //! | [`digests`] | digests that nodes compare to verify that their states are equal |
 //! | [`snapshot`], [`unfinished`], [`network`] | messages and snapshots between nodes, on [`crate::peer`] |
@@ -42,6 +44,7 @@ pub mod observe;
 mod opening;
 mod paused_leader;
 pub mod peer_requests;
+mod read_ahead;
 pub mod read_index;
 pub mod replica;
 pub mod runtime;
@@ -50,6 +53,7 @@ mod state_lock;
 pub mod state_machine;
 mod submissions;
 pub mod timings;
+mod topic_cache;
 pub mod types;
 pub mod unfinished;
 pub mod wire;

@@ -26,13 +26,16 @@ use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::checkpoint_mark::CheckpointMark;
 use super::digests::{DigestMark, DigestMarks};
 use super::log_store::LogHandle;
 use super::observe::ReplicaCounts;
+use super::read_ahead::read_ahead;
 use super::snapshot::SnapshotData;
 use super::state_lock::StateLock;
+use super::topic_cache::load_topic_cache;
 use super::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig};
 use super::unfinished::Unfinished;
 use super::wire;
@@ -84,6 +87,8 @@ pub struct SharedState {
     pub(super) unfinished: Arc<Unfinished>,
     /// Serialises all writers of the store: checkpoints and installed snapshots.
     pub(super) store_writer: tokio::sync::Mutex<()>,
+    /// The task that loads the topic cache of the state.
+    pub(super) cache_load: Mutex<Option<AbortOnDropHandle<()>>>,
     /// Digests that are compared with other nodes.
     digests: Mutex<DigestMarks>,
     /// Records the position of the last checkpoint.
@@ -149,6 +154,7 @@ impl SharedState {
             snapshot: Mutex::new(None),
             unfinished: Arc::default(),
             store_writer: tokio::sync::Mutex::new(()),
+            cache_load: Mutex::new(None),
             digests: Mutex::default(),
             mark,
             checkpoint_due: Notify::new(),
@@ -293,8 +299,12 @@ impl SharedState {
 
     async fn apply_commands(self: &Arc<Self>, id: AppliedId, entry: Bytes) -> io::Result<()> {
         // Apply reports entries that cannot be parsed.
-        let takes_long = Entry::parse(entry.clone()).is_ok_and(|entry| entry.may_take_long());
-        let done = if takes_long {
+        let parsed = Entry::parse(entry.clone()).ok();
+        if let Some(parsed) = &parsed {
+            let read = read_ahead(&self.state, parsed).await;
+            read.map_err(|error| self.fail(&error))?;
+        }
+        let done = if parsed.is_some_and(|entry| entry.may_take_long()) {
             let shared = Arc::clone(self);
             let work = move |state: &mut State| shared.apply_to(state, id, &entry);
             self.state.lend(work).await
@@ -489,6 +499,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         self.shared.digests.lock().clear();
         let former = std::mem::replace(&mut *self.shared.state.lock().await, state);
         crate::blocking::run_in_background(move || drop(former)).await;
+        load_topic_cache(&self.shared);
         self.shared.applied.send_replace(position);
         self.shared.layer_room.notify_one();
         self.shared.ring.skip(position.revision);

@@ -1,11 +1,13 @@
-//! Reads continue while one entry deletes the largest number of topics that an entry may delete.
+//! Reads continue while an entry takes long: it deletes the largest number of topics that it may, or waits for the disk.
 
 use std::path::Path;
+use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use banyan_core::command::{
     BatchBuilder, BatchId, Command, Condition, DeleteFilter, EntryBuilder, Item, Operation, Put,
 };
+use banyan_core::keyspace::{KeyKind, topic_key};
 use banyan_core::limits::{BATCH_COMMANDS_MAX, DELETE_FILTER_TOPICS_MAX};
 use banyan_core::metadata::Metadata;
 use banyan_core::store::{Direction, MemoryStore, RangeIter, ReadView, Replacement, StoreError, WriteBatch};
@@ -14,15 +16,19 @@ use futures_util::FutureExt;
 use parking_lot::Condvar;
 
 use super::*;
+use crate::consensus::read_ahead::READERS_MAX;
 use crate::storage::disk::MemoryDisk;
 
 const NODE: u64 = 1;
+const DISK_LATENCY: Duration = Duration::from_millis(1);
 
 /// Blocks readers while it is closed.
 #[derive(Default)]
 struct Gate {
     is_closed: Mutex<bool>,
     opened: Condvar,
+    /// The readers that have come to it.
+    arrivals: AtomicUsize,
 }
 
 impl Gate {
@@ -32,6 +38,7 @@ impl Gate {
     }
 
     fn pass(&self) {
+        self.arrivals.fetch_add(1, Ordering::Relaxed);
         self.opened
             .wait_while(&mut self.is_closed.lock(), |is_closed| *is_closed);
     }
@@ -42,15 +49,19 @@ impl Gate {
 struct GatedStore {
     rows: MemoryStore,
     gate: Arc<Gate>,
+    /// Looking up a topic in a view takes a while, and needs this gate unless it is the first topic.
+    lookup_gate: Option<Arc<Gate>>,
 }
 
 struct GatedView {
     rows: Arc<dyn ReadView>,
     gate: Arc<Gate>,
+    lookup_gate: Option<Arc<Gate>>,
 }
 
 impl Store for GatedStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        assert!(self.lookup_gate.is_none(), "apply waits for the disk");
         self.rows.get(key)
     }
 
@@ -58,6 +69,7 @@ impl Store for GatedStore {
         Arc::new(GatedView {
             rows: self.rows.view(),
             gate: Arc::clone(&self.gate),
+            lookup_gate: self.lookup_gate.clone(),
         })
     }
 
@@ -72,7 +84,19 @@ impl Store for GatedStore {
 
 impl ReadView for GatedView {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        match &self.lookup_gate {
+            Some(_) if key == topic_key(&topic(0)) => {
+                let begun = Instant::now();
+                while begun.elapsed() < DISK_LATENCY {}
+            }
+            Some(gate) if KeyKind::of_key(key) == Some(KeyKind::Topic) => gate.pass(),
+            _ => {}
+        }
         self.rows.get(key)
+    }
+
+    fn may_block(&self) -> bool {
+        self.lookup_gate.is_some()
     }
 
     fn range<'a>(&'a self, lower: &[u8], upper: Option<&[u8]>, direction: Direction) -> RangeIter<'a> {
@@ -125,15 +149,15 @@ fn id(index: u64) -> AppliedId {
     }
 }
 
-/// A store with the largest number of topics that one entry may delete, and the sequence of the next batch.
-fn filled() -> (GatedStore, u64) {
+/// A store with `count` topics, and the sequence of the next batch.
+fn filled(count: u32) -> (GatedStore, u64) {
     let store = GatedStore::default();
     let mut state = State::open(Arc::new(store.clone())).expect("an empty store");
     let mut items = vec![Item::OpenOrigin {
         node_id: NODE,
         nonce: 1,
     }];
-    let numbers: Vec<u32> = (0..DELETE_FILTER_TOPICS_MAX).collect();
+    let numbers: Vec<u32> = (0..count).collect();
     for (sequence, numbers) in (1..).zip(numbers.chunks(BATCH_COMMANDS_MAX)) {
         items.push(batch(sequence, numbers.iter().map(|number| put(*number))));
     }
@@ -142,14 +166,44 @@ fn filled() -> (GatedStore, u64) {
     (store, items.len() as u64)
 }
 
-#[tokio::test]
-async fn reads_go_on_while_very_many_topics_are_deleted() {
-    let (store, sequence) = filled();
+fn shared_state(store: &GatedStore) -> Arc<SharedState> {
     let state = State::open(Arc::new(store.clone())).expect("a checkpoint");
     let ring = Arc::new(ChangeRing::new(usize::MAX));
     let mark = CheckpointMark::new(Arc::new(MemoryDisk::new()), Path::new("data"));
-    let level = FeatureLevel::KNOWN;
-    let shared = SharedState::new(state, Arc::clone(&ring), mark, 1 << 40, level, Fatal::default());
+    SharedState::new(state, ring, mark, 1 << 40, FeatureLevel::KNOWN, Fatal::default())
+}
+
+#[tokio::test]
+async fn the_topics_of_an_entry_wait_for_the_disk_together_while_reads_go_on() {
+    let (mut store, sequence) = filled(100);
+    let entry = entry(&[batch(sequence, (0..150).map(put))]);
+    let mut alone = State::open(Arc::new(store.clone())).expect("a checkpoint");
+    alone.apply(id(1), &entry).expect("memory does not fail");
+
+    let gate = Arc::clone(store.lookup_gate.insert(Arc::default()));
+    gate.set_closed(true);
+    let shared = shared_state(&store);
+    let applying = tokio::spawn({
+        let shared = Arc::clone(&shared);
+        async move { shared.apply_commands(id(1), entry).await }
+    });
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while gate.arrivals.load(Ordering::Relaxed) < READERS_MAX && Instant::now() < deadline {
+        tokio::task::yield_now().await;
+    }
+    let (waiting, meanwhile) = (gate.arrivals.load(Ordering::Relaxed), shared.view());
+    gate.set_closed(false);
+    assert_eq!((waiting, meanwhile.applied), (READERS_MAX, Some(id(0))));
+
+    applying.await.expect("no panic").expect("memory does not fail");
+    assert_eq!(gate.arrivals.load(Ordering::Relaxed), 149, "each topic is read once");
+    assert_eq!(shared.view().digest, alone.digest());
+}
+
+#[tokio::test]
+async fn reads_go_on_while_very_many_topics_are_deleted() {
+    let (store, sequence) = filled(DELETE_FILTER_TOPICS_MAX);
+    let shared = shared_state(&store);
     let before = shared.view();
     assert_eq!(before.topic_count, u64::from(DELETE_FILTER_TOPICS_MAX));
 
@@ -201,7 +255,7 @@ async fn reads_go_on_while_very_many_topics_are_deleted() {
     assert_eq!((after.applied, after.digest), (alone.applied(), alone.digest()));
     assert_eq!(after.topic_count, 0);
     assert_eq!(shared.applied().borrow().index, 1);
-    let crate::changes::Read::Batches(batches, _) = ring.read(0, 2) else {
+    let crate::changes::Read::Batches(batches, _) = shared.ring.read(0, 2) else {
         panic!("a gap")
     };
     assert_eq!(batches.len(), 1, "subscribers see it at once");

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use banyan_core::keyspace::meta::{POSITION_KEY, Position};
 use banyan_core::state::{founding_id, founding_position};
-use banyan_core::store::{MemoryStore, ReadView, Replacement, Store, StoreError, WriteBatch};
+use banyan_core::store::{Direction, MemoryStore, RangeIter, ReadView, Replacement, Store, StoreError, WriteBatch};
 use banyan_node::components::{IndexStores, Stores};
 use banyan_node::storage::StoreOpenError;
 use bytes::Bytes;
@@ -148,13 +148,30 @@ impl SimStore {
     }
 }
 
+/// A view that claims to be larger than its cache, so that apply reads ahead.
+struct OnDisk(Arc<dyn ReadView>);
+
+impl ReadView for OnDisk {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        self.0.get(key)
+    }
+
+    fn range<'a>(&'a self, lower: &[u8], upper: Option<&[u8]>, direction: Direction) -> RangeIter<'a> {
+        self.0.range(lower, upper, direction)
+    }
+
+    fn may_block(&self) -> bool {
+        true
+    }
+}
+
 impl Store for SimStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.store.get(key)
     }
 
     fn view(&self) -> Arc<dyn ReadView> {
-        self.store.view()
+        Arc::new(OnDisk(self.store.view()))
     }
 
     fn write(&self, batch: WriteBatch) -> Result<(), StoreError> {

@@ -10,7 +10,7 @@ use super::TombstoneBounds;
 use super::digest::RowSum;
 use super::testing::*;
 use super::*;
-use crate::command::{BatchId, Condition, Delete, DeleteFilter, Item, Operation, Put};
+use crate::command::{BatchId, Condition, Delete, DeleteFilter, Entry, Item, Operation, Put};
 use crate::keyspace::{RecordFields, Tombstone};
 use crate::limits::TIMESTAMP_AHEAD_MAX_US;
 use crate::metadata::{Metadata, MetadataBuilder};
@@ -222,6 +222,7 @@ struct Checkpointed {
     state: State,
     store: MemoryStore,
     frozen: Option<FrozenState>,
+    reads_ahead: bool,
 }
 
 impl Checkpointed {
@@ -232,10 +233,20 @@ impl Checkpointed {
             state,
             store,
             frozen: None,
+            reads_ahead: false,
         }
     }
 
+    /// A state without a topic cache that reads the topics of each entry ahead.
+    fn reading_ahead(store: MemoryStore) -> Self {
+        let mut this = Self::new(store);
+        this.state.set_topic_cache_bytes(0);
+        this.reads_ahead = true;
+        this
+    }
+
     fn apply(&mut self, entry: &Bytes, act: u8) -> Applied {
+        let lookups = self.state.lookups(&Entry::parse(entry.clone()).unwrap());
         if act == 0 {
             match self.frozen.take() {
                 None => self.frozen = Some(self.state.freeze()),
@@ -245,6 +256,12 @@ impl Checkpointed {
                     verify_store(&self.store);
                 }
             }
+        }
+        if let Some(mut lookups) = lookups.filter(|_| self.reads_ahead) {
+            while lookups.pending() > 0 {
+                lookups.read_next().unwrap();
+            }
+            self.state.accept_lookups(lookups);
         }
         self.state.apply(next_id(&self.state), entry).unwrap()
     }
@@ -272,7 +289,7 @@ fn assert_equal(one: &mut State, other: &mut State) {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(256))]
 
-    /// I-7, I-8, I-18: two nodes with different checkpoints agree at every entry with each other, with the model, and
+    /// I-7, I-8, I-18: two nodes with different checkpoints and caches agree at every entry with each other, with the model, and
     /// with their own state recovered after a crash.
     #[test]
     fn replicas_agree_for_the_same_log(
@@ -282,7 +299,7 @@ proptest! {
     ) {
         let mut model = Model::default();
         let mut one = Checkpointed::new(MemoryStore::new());
-        let mut other = Checkpointed::new(MemoryStore::new());
+        let mut other = Checkpointed::reading_ahead(MemoryStore::new());
         let mut log = Vec::new();
         let mut time_us = START_US;
         let crash_at = crash_at.index(entries.len());

@@ -50,9 +50,24 @@ pub(in crate::state) fn verify(state: &mut State) {
     let (topic_count, tombstone_count) = verify_rows(&rows(state), revision);
     let view = state.view();
     assert_eq!((view.topic_count, view.tombstone_count), (topic_count, tombstone_count));
+    verify_notes(state, &view);
     verify_messages(state, &view);
     verify_sessions(state, &view);
     assert_eq!(view.full_digest().unwrap(), state.digest());
+}
+
+/// Checks that every note belongs to a current record.
+fn verify_notes(state: &State, view: &StateView) {
+    let mut count = 0;
+    let (lower, upper) = KeyKind::Topic.range();
+    for row in view.read_view().range(&lower, Some(&upper), Direction::Ascending) {
+        let (key, value) = row.unwrap();
+        if let Some(note) = state.layer.note(&key, crate::store::hash_of_key(&key)) {
+            assert_eq!(note.head, TopicRecord::parse(value).unwrap().head());
+            count += 1;
+        }
+    }
+    assert_eq!(state.cached_topic_count(), count);
 }
 
 /// Checks that sessions in memory match the rows, that each session has been connected, and that wills exist exactly

@@ -31,6 +31,7 @@ use crate::consensus::read_index::ReadIndex;
 use crate::consensus::state_machine::{ApplyObserver, SharedState, StateMachine};
 use crate::consensus::submissions;
 use crate::consensus::timings::{Timings, TimingsKeeper};
+use crate::consensus::topic_cache::load_topic_cache;
 use crate::consensus::types::NodeId;
 use crate::fatal::{Fatal, FatalError};
 use crate::peer::Peers;
@@ -121,6 +122,7 @@ impl Replica {
             settings.feature_level_max,
             fatal.clone(),
         );
+        load_topic_cache(&shared);
         let data_loss_check = Arc::new(ReplicaDataLossCheck {
             node_id: settings.node_id,
             shared: Arc::clone(&shared),

@@ -1,0 +1,77 @@
+//! The topic cache: the reads that it saves, and loading it after a start.
+
+use super::*;
+use crate::limits::BATCH_COMMANDS_MAX;
+
+/// More than two chunks.
+const TOPICS: u64 = 2_100;
+
+/// A node that has just opened a store with the topics `t/0000` and following.
+fn restarted(cache_bytes: usize) -> Harness {
+    let mut node = Harness::new();
+    node.verifies = false;
+    let puts: Vec<Operation> = (0..TOPICS).map(|at| put(&format!("t/{at:04}"), "1").into()).collect();
+    puts.chunks(BATCH_COMMANDS_MAX).for_each(|puts| drop(node.batch(puts)));
+    node.checkpoint();
+    node.state = open(&node.store);
+    node.state.set_topic_cache_bytes(cache_bytes);
+    node
+}
+
+fn finish(node: &mut Harness, mut next: Option<CacheLoad>) {
+    while let Some(load) = next {
+        next = node.state.continue_cache_load(load.read().unwrap());
+    }
+    verify(&mut node.state);
+}
+
+fn loaded(cache_bytes: usize) -> Harness {
+    let mut node = restarted(cache_bytes);
+    let first = node.state.begin_cache_load();
+    finish(&mut node, first);
+    node
+}
+
+#[test]
+fn a_loaded_cache_saves_reads_and_changes_no_result() {
+    let operations = [
+        put("t/0000", "2").into(),
+        put("new", "1").into(),
+        delete("t/2099").into(),
+    ];
+    let [without, with] = [restarted(0), loaded(1 << 20)].map(|mut node| {
+        let view = node.state.layer.settled_view();
+        let before = view.rows_read();
+        let (_, applied) = node.batch(&operations);
+        (view.rows_read() - before, applied, node.state.position)
+    });
+    assert_eq!((with.0 + 3, with.1, with.2), without);
+}
+
+#[test]
+fn topics_that_change_during_the_load_are_not_cached_as_they_were() {
+    for has_checkpoint in [false, true] {
+        let mut node = restarted(1 << 20);
+        let first = node.state.begin_cache_load().unwrap().read().unwrap();
+        let changes = ["t/0001", "t/2001"].map(|text| put(text, "2").into());
+        node.batch(&[changes, ["t/0002", "t/2002"].map(|text| delete(text).into())].concat());
+        if has_checkpoint {
+            node.checkpoint();
+        }
+        let next = node.state.continue_cache_load(first);
+        finish(&mut node, next);
+        assert_eq!(node.state.cached_topic_count(), TOPICS - 2);
+    }
+}
+
+#[test]
+fn a_cache_that_cannot_hold_all_topics_is_left_to_those_that_are_written() {
+    let mut node = loaded(100_000);
+    assert_eq!(node.state.cached_topic_count(), 0);
+    let outcome = node.run(put("t/0000", "2"));
+    assert!(
+        matches!(outcome, Outcome::Applied { created: false, .. }),
+        "{outcome:?}"
+    );
+    assert_eq!(node.state.cached_topic_count(), 1);
+}

@@ -1,0 +1,61 @@
+//! A restarted node loads its topic cache, and says whether all topics fit.
+
+use std::fs;
+use std::time::Duration;
+
+use banyan_node::metrics::process::memory_bytes_max;
+use banyan_testing::client::{Client, ConnectOptions};
+use banyan_testing::cluster::Cluster;
+use banyan_testing::packets::state;
+use banyan_testing::wait;
+
+const PATIENCE: Duration = Duration::from_secs(30);
+const TOPICS: u64 = 100;
+
+/// Writes all topics; returns the number of rows that the node has read meanwhile.
+fn write_all(cluster: &Cluster) -> u64 {
+    let rows_read = || {
+        let (_, metrics) = cluster.get(0, "/metrics").expect("an answer");
+        let mut lines = metrics.lines();
+        let count = lines.find_map(|line| line.strip_prefix("banyan_state_rows_read_total "));
+        count.expect("the metric").parse::<f64>().expect("a count") as u64
+    };
+    let mut writer = Client::connect_soon(cluster.mqtt(0), &ConnectOptions::v5("writer"));
+    let before = rows_read();
+    for number in 0..TOPICS {
+        writer.put(state(&format!("t/{number}"), "1"));
+    }
+    rows_read() - before
+}
+
+/// Restarts the node with `settings`; returns the line of its log that contains `text`.
+fn restart(cluster: &Cluster, settings: &[(&str, &str)], text: &str) -> String {
+    assert!(cluster.stop(0).success());
+    cluster.spawn_with(0, settings);
+    cluster.wait_until_ready(0);
+    wait::until(text, PATIENCE, || {
+        let log = fs::read_to_string(cluster.log_file(0)).expect("a log");
+        log.lines().find(|line| line.contains(text)).map(str::to_owned)
+    })
+}
+
+#[test]
+fn after_a_restart_writes_read_nothing_if_all_topics_fit() {
+    let cluster = Cluster::start(1, &[]);
+    write_all(&cluster);
+
+    let line = restart(&cluster, &[], "topic cache loaded");
+    let eighth = memory_bytes_max().expect("the size of the memory") / 8;
+    assert!(
+        line.ends_with(&format!("topics={TOPICS} topic_cache_bytes={eighth}")),
+        "{line}"
+    );
+    let with_cache = write_all(&cluster);
+
+    restart(&cluster, &[("topic_cache_bytes", "1000")], "raise `topic_cache_bytes`");
+    let without_cache = write_all(&cluster);
+    assert!(
+        with_cache < TOPICS && TOPICS <= without_cache,
+        "{with_cache}, {without_cache}"
+    );
+}
