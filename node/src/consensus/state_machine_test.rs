@@ -49,7 +49,7 @@ impl Gate {
 struct GatedStore {
     rows: MemoryStore,
     gate: Arc<Gate>,
-    /// Looking up a topic in a view takes a while, and needs this gate unless it is the first topic.
+    /// If set, a view takes a while to look up the first topic, and needs this gate for all others.
     lookup_gate: Option<Arc<Gate>>,
 }
 
