@@ -16,6 +16,9 @@
     reason = "nodes are separate processes and run in real time"
 )]
 
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -119,7 +122,8 @@ fn node_behind_purged_log_catches_up_by_snapshot() {
 /// meanwhile, however slow the disk is.
 #[test]
 fn node_catches_up_under_load() {
-    const SNAPSHOTS_MAX: usize = 3;
+    /// A new leader begins again.
+    const SNAPSHOTS_MAX: usize = 2;
     let _alone = one_at_a_time();
     let cluster = Cluster::start(3, SMALL_FILES);
     let options = LoadOptions {
@@ -139,8 +143,7 @@ fn node_catches_up_under_load() {
         }
     });
     cluster.wait_until_equal();
-    let log = std::fs::read_to_string(cluster.log_file(AWAY)).expect("the log of node 3");
-    let snapshots = log.matches("snapshot installed").count();
+    let snapshots = count_in_log(&cluster, AWAY, "snapshot installed");
     println!("{snapshots} snapshots for 3 absences");
     assert!(
         (1..=3 * SNAPSHOTS_MAX).contains(&snapshots),
@@ -158,27 +161,11 @@ fn interrupted_snapshot_transfer_resumes() {
     const STANDSTILL: Duration = Duration::from_secs(5);
     let _alone = one_at_a_time();
     let cluster = Cluster::start(3, SMALL_FILES);
-    assert!(cluster.stop(AWAY).success(), "node 3 stops cleanly");
-    let held = cluster.member(0).and_then(|member| member.last_log_index);
-    let mut writer = Client::connect_soon(cluster.mqtt(0), &ConnectOptions::v5("writer"));
-    let mut numbers = (0..VALUES).cycle();
-    wait::until("log purged beyond the position of node 3", CATCH_UP_TIMEOUT, || {
-        for number in numbers.by_ref().take(VALUES) {
-            let value = vec![number as u8; VALUE_BYTES];
-            let write = message(&format!("large/{number}"), value, QoS::AtLeastOnce, true);
-            let ack = writer.publish(write).expect("a PUBACK");
-            assert!(!ack.reason.is_failure(), "{}", ack.reason);
-        }
-        let purged = |index| cluster.member(index).and_then(|member| member.purged_index);
-        (purged(0) > held && purged(1) > held).then_some(())
-    });
+    leave_behind(&cluster, VALUES, &vec![1; VALUE_BYTES]);
 
     // The transfer takes eight seconds.
     cluster.spawn_with(AWAY, &[("catch_up_rate_max", "1 MiB"), ("topic_cache_bytes", "12345")]);
-    let count = |index: usize, text: &str| {
-        let log = std::fs::read_to_string(cluster.log_file(index)).expect("a log");
-        log.matches(text).count()
-    };
+    let count = |index, text| count_in_log(&cluster, index, text);
     let mut attempts = 0;
     wait::until("snapshot that goes on where it broke off", CATCH_UP_TIMEOUT, || {
         if [0, 1]
@@ -202,6 +189,64 @@ fn interrupted_snapshot_transfer_resumes() {
     wait::until("topic cache of the installed state", PATIENCE, || {
         (count(AWAY, "topic cache loaded topics=32 topic_cache_bytes=12345") == 1).then_some(())
     });
+}
+
+/// More is written during the transfer of a snapshot than a leader holds for any other follower, and the transfer is interrupted too.
+#[test]
+fn the_log_is_held_in_proportion_to_a_snapshot() {
+    const MIB: usize = 1024 * 1024;
+    const SNAPSHOT_MIB: usize = 128;
+    /// The log is held up to four times this size.
+    const LOADED_MIB: usize = 80;
+    const WRITTEN_MIB: usize = 280;
+    let _alone = one_at_a_time();
+    let cluster = Cluster::start(3, &[("log_keep_bytes", "0"), ("checkpoint_bytes", "4 MiB")]);
+    // Cannot be compressed, so the files of node 3 show the progress.
+    let value: Vec<u8> = rand::random_iter().take(MIB).collect();
+    let mut writer = leave_behind(&cluster, SNAPSHOT_MIB, &value);
+
+    cluster.spawn_with(AWAY, &[("catch_up_rate_max", "12 MiB")]);
+    wait::until("most of the snapshot", CATCH_UP_TIMEOUT, || {
+        (bytes_below(&cluster.data_dir(AWAY).join("state")) >= (LOADED_MIB * MIB) as u64).then_some(())
+    });
+    cluster.pause(AWAY);
+    assert_eq!(count_in_log(&cluster, AWAY, "snapshot installed"), 0);
+    (0..WRITTEN_MIB).for_each(|_| write_large(&mut writer, 0, &value));
+    cluster.resume(AWAY);
+    cluster.wait_until_equal();
+    assert_eq!(count_in_log(&cluster, AWAY, "snapshot installed"), 1);
+}
+
+/// Stops node 3, and writes `value` to as many `topics` until the others have purged the log that it needs. Returns the writer.
+fn leave_behind(cluster: &Cluster, topics: usize, value: &[u8]) -> Client {
+    assert!(cluster.stop(AWAY).success(), "node 3 stops cleanly");
+    let held = cluster.member(0).and_then(|member| member.last_log_index);
+    let mut writer = Client::connect_soon(cluster.mqtt(0), &ConnectOptions::v5("writer"));
+    wait::until("log purged beyond the position of node 3", CATCH_UP_TIMEOUT, || {
+        (0..topics).for_each(|number| write_large(&mut writer, number, value));
+        let purged = |index| cluster.member(index).and_then(|member| member.purged_index);
+        (purged(0) > held && purged(1) > held).then_some(())
+    });
+    writer
+}
+
+fn write_large(writer: &mut Client, number: usize, value: &[u8]) {
+    let write = message(&format!("large/{number}"), value.to_vec(), QoS::AtLeastOnce, true);
+    let ack = writer.publish(write).expect("a PUBACK");
+    assert!(!ack.reason.is_failure(), "{}", ack.reason);
+}
+
+fn count_in_log(cluster: &Cluster, index: usize, text: &str) -> usize {
+    let log = fs::read_to_string(cluster.log_file(index)).expect("a log");
+    log.matches(text).count()
+}
+
+/// The space that the files below `path` take on the disk.
+fn bytes_below(path: &Path) -> u64 {
+    match fs::read_dir(path) {
+        Ok(entries) => entries.flatten().map(|entry| bytes_below(&entry.path())).sum(),
+        Err(_) => fs::metadata(path).map_or(0, |file| file.blocks() * 512),
+    }
 }
 
 fn check(cluster: &Cluster, writers: &[banyan_testing::load::WriterLog]) -> banyan_testing::evidence::Summary {

@@ -67,6 +67,7 @@ impl SelfCheck {
         loop {
             tick.tick().await;
             let disk = self.check_space().await;
+            self.watched.replica.set_disk_low(disk.is_some_and(|disk| disk.is_low));
             let sync = self.watched.replica.log().sync_latency().map(|latency| SyncTime {
                 count: latency.count as u64,
                 median_us: u64::try_from(latency.median.as_micros()).unwrap_or(u64::MAX),

@@ -4,8 +4,7 @@
 //! writes the layer in one atomic, synced step. Only then may the log entries that it covers be purged. The store
 //! after a checkpoint also serves as the snapshot for nodes that need purged entries, at no additional cost.
 //!
-//! Purging waits, within a limit, for a reachable follower that lags behind. Otherwise, if writes fill the kept log
-//! faster than a snapshot is installed, the follower would need the next snapshot right after the last one.
+//! Purging waits for followers that catch up ([`super::log_hold`]).
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -18,9 +17,10 @@ use openraft::metrics::SerdeInstant;
 use openraft::type_config::alias::SnapshotMetaOf;
 use tokio::time::Instant;
 
+use super::log_hold::Follower;
 use super::log_store::LogHandle;
 use super::state_machine::{CurrentSnapshot, SharedState, StateMachine, log_id_of};
-use super::types::{StoredMembership, TypeConfig};
+use super::types::{LogId, StoredMembership, TypeConfig};
 use super::wire;
 use crate::fatal::FatalError;
 
@@ -33,13 +33,6 @@ const LOG_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A checkpoint write that takes longer is treated as failed.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(600);
-
-/// Purging does not wait for a follower that has not responded for this long.
-const CONTACT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Limit for log entries kept for reachable followers that lag behind: this multiple of the log that is always kept, or
-/// `HOLD_BYTES_MIN` if that is more.
-const HOLD_FACTOR: u64 = 8;
-const HOLD_BYTES_MIN: u64 = 256 * 1024 * 1024;
 
 /// Growth of the log that starts a checkpoint, bytes. Under steady load, each checkpoint purges about as much.
 #[must_use]
@@ -90,14 +83,10 @@ pub async fn run(
                 };
                 // openraft takes the snapshot later and purges up to the previous one, so the log is kept for one
                 // checkpoint longer.
-                let purge_index = log.index_keeping_bytes(log_keep_bytes).min(index);
-                let purge_index = match slowest_follower(raft) {
-                    Some(held) if held < purge_index => {
-                        let hold_bytes = log_keep_bytes.saturating_mul(HOLD_FACTOR).max(HOLD_BYTES_MIN);
-                        log.index_keeping_bytes(hold_bytes).max(held).min(purge_index)
-                    }
-                    _ => purge_index,
-                };
+                let purge_index = shared
+                    .log_hold
+                    .purge_index(&followers(raft), log_keep_bytes, |bytes| log.index_keeping_bytes(bytes))
+                    .min(index);
                 let told = async {
                     raft.trigger().snapshot().await?;
                     if purge_index > 0 {
@@ -118,20 +107,23 @@ pub async fn run(
     }
 }
 
-/// The last log index known to be stored on the slowest reachable follower; 0 while one waits for a snapshot. `None`
-/// without reachable followers, or if this node is not the leader.
-fn slowest_follower(raft: &Raft<TypeConfig, StateMachine>) -> Option<u64> {
+/// The followers of this node; none if it is not the leader.
+fn followers(raft: &Raft<TypeConfig, StateMachine>) -> Vec<Follower> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
-    let is_there = |node_id| {
-        let answered = metrics.heartbeat.as_ref()?.get(node_id)?.as_ref();
-        answered.map(|at| SerdeInstant::into_inner(*at).elapsed() < CONTACT_TIMEOUT)
+    let silent_for = |id| {
+        let answered = metrics.heartbeat.as_ref()?.get(id)?.as_ref();
+        answered.map(|at| SerdeInstant::into_inner(*at).elapsed())
     };
-    let followers = metrics.replication.as_ref()?.iter();
-    followers
-        .filter(|(node_id, _)| **node_id != metrics.id && is_there(node_id) == Some(true))
-        .map(|(_, held)| held.as_ref().map_or(0, super::types::LogId::index))
-        .min()
+    let members = metrics.replication.iter().flatten();
+    members
+        .filter(|(id, _)| **id != metrics.id)
+        .map(|(id, stored)| Follower {
+            id: *id,
+            stored_index: stored.as_ref().map_or(0, LogId::index),
+            silent_for: silent_for(id),
+        })
+        .collect()
 }
 
 /// Writes one checkpoint if there are changes, and returns the log index that it covers.

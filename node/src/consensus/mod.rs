@@ -9,6 +9,7 @@
 //! | `topic_cache` | loading the cache of that state after a start or a snapshot |
 //! | `read_ahead` | reading the topics of an entry from disk, many at a time |
 //! | [`checkpoint`], [`checkpoint_mark`] | writing the state to the store, and purging the log up to it |
+//! | [`log_hold`] | the log that is not purged while followers catch up |
 //! | [`digests`] | digests that nodes compare to verify that their states are equal |
 //! | [`snapshot`], [`unfinished`], [`network`] | messages and snapshots between nodes, on [`crate::peer`] |
 //! | [`founding`] | the membership of a cluster that begins with a state |
@@ -36,6 +37,7 @@ pub mod digests;
 pub mod founding;
 pub mod housekeeping;
 pub mod intake;
+pub mod log_hold;
 pub mod log_store;
 mod lost_leader;
 pub mod members;

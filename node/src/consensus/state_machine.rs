@@ -30,6 +30,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::checkpoint_mark::CheckpointMark;
 use super::digests::{DigestMark, DigestMarks};
+use super::log_hold::LogHold;
 use super::log_store::LogHandle;
 use super::observe::ReplicaCounts;
 use super::read_ahead::read_ahead;
@@ -85,6 +86,8 @@ pub struct SharedState {
     pub(super) snapshot: Mutex<Option<CurrentSnapshot>>,
     /// Snapshots being sent to other nodes.
     pub(super) unfinished: Arc<Unfinished>,
+    /// The log that followers still need.
+    pub(super) log_hold: Arc<LogHold>,
     /// Serialises all writers of the store: checkpoints and installed snapshots.
     pub(super) store_writer: tokio::sync::Mutex<()>,
     /// The task that loads the topic cache of the state.
@@ -153,6 +156,7 @@ impl SharedState {
             observer: OnceLock::new(),
             snapshot: Mutex::new(None),
             unfinished: Arc::default(),
+            log_hold: Arc::default(),
             store_writer: tokio::sync::Mutex::new(()),
             cache_load: Mutex::new(None),
             digests: Mutex::default(),

@@ -36,6 +36,7 @@ use serde::de::DeserializeOwned;
 
 use self::append::AppendStream;
 use super::clock;
+use super::log_hold::LogHold;
 use super::observe::ReplicaCounts;
 use super::snapshot::{SnapshotData, SnapshotInbox, SnapshotOutbox};
 use super::types::{NodeId, TypeConfig, Vote};
@@ -63,17 +64,19 @@ type RaftResult<T> = Result<T, RPCError<TypeConfig>>;
 pub struct NetworkFactory {
     peers: Peers,
     unfinished: Arc<Unfinished>,
+    log_hold: Arc<LogHold>,
     counts: Arc<ReplicaCounts>,
 }
 
 impl NetworkFactory {
     /// Connects to other nodes through `peers`, which receives their addresses from the membership. `unfinished`
-    /// records interrupted snapshot transfers, and `counts` the number of completed ones.
+    /// records interrupted snapshot transfers, `log_hold` the log that transfers need, and `counts` the number of completed ones.
     #[must_use]
-    pub fn new(peers: Peers, unfinished: Arc<Unfinished>, counts: Arc<ReplicaCounts>) -> Self {
+    pub fn new(peers: Peers, unfinished: Arc<Unfinished>, log_hold: Arc<LogHold>, counts: Arc<ReplicaCounts>) -> Self {
         Self {
             peers,
             unfinished,
+            log_hold,
             counts,
         }
     }
@@ -85,6 +88,7 @@ impl NetworkFactory {
         RaftClient {
             peers: self.peers.clone(),
             unfinished: Arc::clone(&self.unfinished),
+            log_hold: Arc::clone(&self.log_hold),
             counts: Arc::clone(&self.counts),
             target,
             pipelined,
@@ -111,6 +115,7 @@ const ROUND_TRIP_MARGIN: u32 = 3;
 pub struct RaftClient {
     peers: Peers,
     unfinished: Arc<Unfinished>,
+    log_hold: Arc<LogHold>,
     counts: Arc<ReplicaCounts>,
     target: NodeId,
     /// Whether AppendEntries are streamed on their own lane, or are requests on the control lane.
@@ -239,13 +244,15 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let timeout = self.time_limit(&option).max(SnapshotOutbox::CONNECT_TIMEOUT_MIN);
+        let index = snapshot.meta.last_log_id.map_or(0, |last| last.index());
+        self.log_hold.offer(self.target, index);
         let send = async {
             let opened = self
                 .peers
                 .open_stream(self.target, Lane::Snapshot, kind::SNAPSHOT_STREAM, timeout)
                 .await;
             let stream = opened.map_err(|error| self.error(RPCTypes::InstallSnapshot, timeout, &error))?;
-            let outbox = SnapshotOutbox::new(stream, self.target, Arc::clone(&self.unfinished));
+            let outbox = SnapshotOutbox::new(stream, self.target, &self.unfinished, &self.log_hold);
             let sent = outbox.send(vote, snapshot).await;
             if sent.is_ok() {
                 self.counts.snapshots_sent.fetch_add(1, Ordering::Relaxed);

@@ -211,6 +211,11 @@ impl Replica {
         &self.log
     }
 
+    /// Tells whether this node's disk is low: then it holds less of its log for followers that catch up.
+    pub fn set_disk_low(&self, is_low: bool) {
+        self.shared.log_hold.set_disk_low(is_low);
+    }
+
     /// Passes a submission to this node's intake, which accepts it if this node leads. It may be lost.
     pub fn submit(&self, submission: Submission) {
         self.submissions.push(submission);

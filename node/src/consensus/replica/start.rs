@@ -138,6 +138,7 @@ impl Replica {
         let network = NetworkFactory::new(
             peers.clone(),
             Arc::clone(&shared.unfinished),
+            Arc::clone(&shared.log_hold),
             Arc::clone(&shared.counts),
         );
         let raft_once = Arc::new(OnceLock::new());

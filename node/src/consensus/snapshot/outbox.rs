@@ -11,6 +11,7 @@ use openraft::type_config::alias::{ErrorSourceOf, SnapshotOf};
 
 use super::chunk::read_chunk;
 use super::{Begin, CHUNK_TIMEOUT, SnapshotData, TransferError, receive, sum_of, tag, tagged, tagged_sum};
+use crate::consensus::log_hold::LogHold;
 use crate::consensus::state_machine::CurrentSnapshot;
 use crate::consensus::types::{NodeId, TypeConfig, Vote};
 use crate::consensus::unfinished::{Sum, Unfinished};
@@ -23,10 +24,11 @@ const CHUNKS_IN_FLIGHT_MAX: u32 = 2;
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The sender's side of one transfer.
-pub(in crate::consensus) struct SnapshotOutbox {
+pub(in crate::consensus) struct SnapshotOutbox<'a> {
     stream: PeerStream,
     to: NodeId,
-    unfinished: Arc<Unfinished>,
+    unfinished: &'a Unfinished,
+    log_hold: &'a LogHold,
     untaken: u32,
 }
 
@@ -38,15 +40,21 @@ enum Answer {
     Done(SnapshotResponse<TypeConfig>),
 }
 
-impl SnapshotOutbox {
+impl<'a> SnapshotOutbox<'a> {
     /// Minimum time to wait for a connection.
     pub(in crate::consensus) const CONNECT_TIMEOUT_MIN: Duration = Duration::from_secs(2);
 
-    pub(in crate::consensus) fn new(stream: PeerStream, to: NodeId, unfinished: Arc<Unfinished>) -> Self {
+    pub(in crate::consensus) fn new(
+        stream: PeerStream,
+        to: NodeId,
+        unfinished: &'a Unfinished,
+        log_hold: &'a LogHold,
+    ) -> Self {
         Self {
             stream,
             to,
             unfinished,
+            log_hold,
             untaken: 0,
         }
     }
@@ -96,12 +104,15 @@ impl SnapshotOutbox {
             self.stream.sender.send(tagged_sum(tag::RESUME, held))?;
             (sum, from) = (held, next);
         }
+        let mut sent_bytes = 0;
         while let Some(lower) = from {
             let view = Arc::clone(&snapshot.view);
             let chunk = crate::blocking::run_in_background(move || read_chunk(&*view, &lower)).await?;
             sum.add(chunk.pairs, &chunk.message[1..]);
             from = chunk.next;
             self.unfinished.record(self.to, snapshot, sum, from.clone());
+            sent_bytes += chunk.message.len() as u64;
+            self.log_hold.record_sent(sent_bytes);
             if let Some(early) = self.put(chunk.message).await? {
                 return Ok(early);
             }
