@@ -245,6 +245,17 @@ mod tests {
     }
 
     #[test]
+    fn removed_rows_soon_give_way() {
+        let mut notes = Notes::new(100 * BYTES_PER_KEY);
+        write_all(&mut notes, 0..100);
+        for key in (1..100_u64).map(u64::to_be_bytes) {
+            notes.set(&key, hash_of_key(&key), None);
+        }
+        write_all(&mut notes, 100..200);
+        assert!(write_all(&mut notes, 100..200) > 50);
+    }
+
+    #[test]
     fn a_note_is_replaced_and_removed_also_when_the_cache_is_full() {
         let mut notes = Notes::new(BYTES_PER_KEY);
         let key = [1; 8];

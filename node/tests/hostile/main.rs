@@ -63,8 +63,8 @@ fn hostile_clients() {
     let mut groups = memory::Groups::default();
     let mqtts = ReservedPort::new();
     let target = attacks::Target::new(mqtts.number());
-    // The default with this much memory. The nodes are limited only after they have started.
-    let cluster = Cluster::new(3, &[("topic_cache_bytes", &(MEMORY_BYTES_MAX / 8).to_string())]);
+    // Twice the default with this much memory: the nodes are limited only after they have started.
+    let cluster = Cluster::new(3, &[("topic_cache_bytes", &(MEMORY_BYTES_MAX / 4).to_string())]);
     let files = certificates::Authority::new("clients")
         .issue("node", &[certificates::SERVER])
         .write(target.dir.path());

@@ -35,6 +35,22 @@ fn an_empty_store_opens_as_the_empty_state() {
 }
 
 #[test]
+fn the_topic_cache_saves_reads_and_changes_no_result() {
+    let [(mut without, reads_without), (with, reads_with)] = [0, 1 << 20].map(|bytes| {
+        let mut node = Harness::new();
+        node.state.set_topic_cache_bytes(bytes);
+        node.batch(&[put("a", "1").into(), put("a/b", "1").into()]);
+        node.checkpoint();
+        let view = node.state.layer.settled_view();
+        let before = view.rows_read();
+        node.batch(&[put("a", "2").into(), delete("a/b").into()]);
+        (node, view.rows_read() - before)
+    });
+    assert_eq!(reads_with + 2, reads_without);
+    assert_same(&mut without.state, with.state);
+}
+
+#[test]
 fn a_checkpoint_restores_everything() {
     let mut node = busy_node();
     assert_eq!(

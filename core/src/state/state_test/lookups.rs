@@ -72,7 +72,10 @@ fn a_topic_that_changes_within_the_entry_is_read_again() {
     for text in ["value", "deleted", "new"] {
         let (written, deleted) = (Operation::from(put(text, "2")), Operation::from(delete(text)));
         reads_saved(&entry_of(&[], &[written.clone(), written.clone()]));
-        reads_saved(&entry_of(&[], &[deleted, written]));
+        reads_saved(&entry_of(&[], &[deleted, written.clone()]));
+        // Reading in order ends the notes of hot rows.
+        let in_order = delete_filter("other/#", 1);
+        reads_saved(&entry_of(&[], &[written.clone(), in_order, written]));
     }
 }
 
