@@ -234,8 +234,8 @@ pub const BUGS: &[PlantedBug] = &[
         planted_in: &[PlantedIn::Entries(entries::packet_ids_dropped)],
         what: "the packet identifier of a QoS 2 message is not stored with it",
         // The model stores the identifier. With one extra revision the nodes' state differs from the log's, and the
-        // messages in flight according to the log differ from those of the nodes.
-        invariants: &["I-21", "I-7", "I-25"],
+        // messages in flight according to the log differ from those of the nodes, and so do the rules that decide on wills.
+        invariants: &["I-21", "I-7", "I-25", "I-26"],
         budget: 100,
         needs: &[],
     },
@@ -456,8 +456,9 @@ pub const BUGS: &[PlantedBug] = &[
         id: "P43",
         planted_in: &[PlantedIn::Code(Bug::P43)],
         what: "the id of a value does not depend on its parent",
-        // Two branches get the same deletion. A tree keeps one parent, so the other branch vanishes, or stays live elsewhere.
-        invariants: &["I-82", "I-81", "I-80"],
+        // Two branches get the same deletion. A tree keeps one parent, so the other branch vanishes, or stays live in
+        // another cluster or at a reader.
+        invariants: &["I-82", "I-81", "I-80", "I-84"],
         budget: 20,
         needs: &[],
     },

@@ -70,7 +70,7 @@ impl Invariant for WritesPermitted {
                 will.index
             ));
         }
-        let mut returned = returned(replay).take_while(|(index, _)| *index <= through);
+        let mut returned = returned(replay, before).take_while(|(index, _)| *index <= through);
         if let Some((index, serial)) = returned.find(|(_, serial)| seen.contains(serial)) {
             return violation(format!(
                 "{serial} had an effect, although its batch at log index {index} was judged by older rules"
@@ -102,19 +102,20 @@ fn seen(history: &History) -> BTreeSet<Serial> {
     delivered.chain(received).chain(answered).collect()
 }
 
-/// Writes in batches that went back to their origin, and that no later batch contains.
-fn returned(replay: &Replay) -> impl Iterator<Item = (u64, Serial)> {
-    let is_done = |serial: Serial| {
+/// Writes in batches that went back to their origin, and that had no effect later. From the index `agreed_before` on, the model cannot
+/// tell that.
+fn returned(replay: &Replay, agreed_before: u64) -> impl Iterator<Item = (u64, Serial)> {
+    let may_be_done = move |serial: Serial| {
         let mut decisions = replay.decisions_of(serial);
-        decisions.any(|decision| matches!(decision.outcome, Outcome::Done { .. }))
+        decisions.any(|decision| decision.index >= agreed_before || matches!(decision.outcome, Outcome::Done { .. }))
     };
     let serials = replay.returned().iter().map(|(index, serial)| (*index, *serial));
-    serials.filter(move |(_, serial)| !is_done(*serial))
+    serials.filter(move |(_, serial)| !may_be_done(*serial))
 }
 
 #[cfg(test)]
 mod tests {
-    use banyan_core::command::Command;
+    use banyan_core::command::{Command, Condition, Put};
     use bytes::Bytes;
 
     use super::super::limited::testing::*;
@@ -124,7 +125,7 @@ mod tests {
     use crate::model::testing::{IntoOperation, put, serial};
 
     fn by_ann(topic: &str, counter: u32) -> Command {
-        let put = banyan_core::command::Put {
+        let put = Put {
             publisher: Bytes::from_static(b"ann"),
             ..put(topic, counter)
         };
@@ -175,6 +176,31 @@ mod tests {
         run.log.judged_by(5, &[role(&["allow put a"])]);
         run.log.judged_by(6, &[by_ann("a", 1)]);
         assert!(accepts(&run));
+    }
+
+    #[test]
+    fn a_write_that_is_sent_again_may_succeed_on_nodes_that_differ_from_the_log() {
+        let conditional = Put {
+            publisher: Bytes::from_static(b"ann"),
+            condition: Condition::Revision(1),
+            ..put("b", 1)
+        };
+        let write = [conditional.into_operation().into()];
+        let mut run = secured(&["allow put a"]);
+        run.log.judged_by(ENFORCED, &[role(&["allow put b"])]);
+        run.log.judged_by(ENFORCED, &write);
+        let returned_at = *run.log.log.keys().next_back().unwrap();
+        run.log.judged_by(5, &write);
+        run.subscription("#", 0).deliveries = vec![delivery(1, "b", 1, 6)];
+        for (revision, ok) in [(5, false), (4, true)] {
+            let mut invariant = WritesPermitted::default();
+            let position = NodeObservation {
+                revision,
+                ..node(1, 1, returned_at)
+            };
+            observe(&mut invariant, &[vec![position]]).unwrap();
+            assert_eq!(run.finish(&mut invariant).is_ok(), ok, "{revision}");
+        }
     }
 
     #[test]
