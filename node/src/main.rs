@@ -17,8 +17,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_core::state::TombstoneBounds;
+use banyan_core::store::seed_key_hashes;
 use banyan_function::ChildProcesses;
-use banyan_node::components::{Components, SystemClock, SystemRandom};
+use banyan_node::components::{Components, Random, SystemClock, SystemRandom};
 use banyan_node::net::Tcp;
 use banyan_node::playground::{self, STOP_WHEN_STDIN_CLOSES};
 use banyan_node::settings::data_dir::DataDir;
@@ -150,6 +151,7 @@ fn run_node(matches: &ArgMatches) -> Result<(), Failure> {
     let draft = load_settings(file, matches)?;
     logging::start(draft.log_format(), draft.log_filter());
     stop_on_panic();
+    seed_key_hashes(SystemRandom.next_u64());
     let data_dir = DataDir::open(draft.data_dir(), draft.node_id(), &SystemRandom)
         .map_err(|error| Failure::new(error.exit_code(), error))?;
     let settings = draft.with_node_id(data_dir.node_id());

@@ -1,5 +1,6 @@
 //! The operations that clients request.
 
+use super::header::{DELETE_FLAGS, Header, PUT_FLAGS};
 use super::wire::FieldReader;
 use super::{
     CaughtUp, ChangeSecurity, ChangeSync, ChangeView, Connect, DecodeError, Delete, DeleteFilter, Disconnect, Event,
@@ -156,12 +157,14 @@ impl Operation {
     }
 
     /// The topic of the encoded operation of `kind`, unchecked, if it is a put or a delete.
-    pub(super) fn peek_topic(kind: u8, reader: FieldReader<'_>) -> Option<&[u8]> {
-        match kind {
-            PUT => Put::peek_topic(reader),
-            DELETE => Delete::peek_topic(reader),
-            _ => None,
-        }
+    pub(super) fn peek_topic(kind: u8, mut reader: FieldReader<'_>) -> Option<&[u8]> {
+        let flags = match kind {
+            PUT => PUT_FLAGS,
+            DELETE => DELETE_FLAGS,
+            _ => return None,
+        };
+        Header::decode(&mut reader, flags).ok()?;
+        reader.borrowed_field().ok()
     }
 
     /// Appends the encoding.

@@ -53,12 +53,6 @@ impl Put {
         out.extend_from_slice(&self.payload);
     }
 
-    /// The topic of an encoded put, unchecked.
-    pub(super) fn peek_topic(mut reader: FieldReader<'_>) -> Option<&[u8]> {
-        Header::decode(&mut reader, PUT_FLAGS).ok()?;
-        reader.borrowed_field().ok()
-    }
-
     pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let Header {
             timestamp_us,
@@ -127,12 +121,6 @@ impl Delete {
         put_field(out, self.topic.as_bytes());
         put_field(out, &self.publisher);
         put_field(out, self.metadata.as_bytes());
-    }
-
-    /// The topic of an encoded delete, unchecked.
-    pub(super) fn peek_topic(mut reader: FieldReader<'_>) -> Option<&[u8]> {
-        Header::decode(&mut reader, DELETE_FLAGS).ok()?;
-        reader.borrowed_field().ok()
     }
 
     pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {

@@ -1,8 +1,6 @@
 //! The digest that detects diverged nodes.
 
-use xxhash_rust::xxh3::xxh3_128_with_seed;
-
-use crate::store::hash_of_key;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_seed};
 
 /// Order-independent digest of all rows except indexes: of topics, tombstones and origins, and of sessions with their
 /// subscriptions and wills, shared groups and stored messages. It is the wrapping sum of a 128-bit hash per row (XXH3
@@ -31,9 +29,9 @@ impl std::fmt::Display for Digest {
     }
 }
 
-/// The share of a row in the sum; `key_hash` is [`hash_of_key`] of its key.
-pub(super) fn row_hash(key_hash: u64, value: &[u8]) -> u128 {
-    xxh3_128_with_seed(value, key_hash)
+/// The share of a row in the sum.
+pub(super) fn row_hash(key: &[u8], value: &[u8]) -> u128 {
+    xxh3_128_with_seed(value, xxh3_64(key))
 }
 
 /// A sum to which rows are added and from which they are removed.
@@ -47,8 +45,7 @@ pub(super) trait RowSum {
 
 impl RowSum for u128 {
     fn replace_row(&mut self, key: &[u8], old: Option<&[u8]>, new: Option<&[u8]>) {
-        let key_hash = hash_of_key(key);
-        let hash = |value| row_hash(key_hash, value);
+        let hash = |value| row_hash(key, value);
         self.replace_hash(old.map(hash), new.map(hash));
     }
 

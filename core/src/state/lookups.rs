@@ -7,11 +7,10 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::rows::{Current, PossibleRows, TopicKey};
+use super::rows::{Current, PossibleRows, TopicKey, for_each_key};
 use super::{AppliedId, ApplyError, State};
 use crate::command::{Batch, Entry, Item};
-use crate::keyspace::topic::put_topic_key;
-use crate::store::{LayeredView, ReadView, hash_of_key};
+use crate::store::{LayeredView, ReadView};
 
 /// Topics to be read for the next entry. Keeps no values, so its memory does not depend on their size.
 pub struct Lookups {
@@ -75,18 +74,15 @@ impl State {
             Item::Batch(bytes) => Batch::parse(bytes).ok(),
             _ => None,
         });
-        let (mut pending, mut hashes, mut key) = (Vec::new(), BTreeSet::new(), Vec::new());
+        let (mut pending, mut hashes) = (Vec::new(), BTreeSet::new());
         for batch in batches {
             self.preload(&batch);
-            for topic in batch.peek_topics() {
-                key.clear();
-                put_topic_key(topic, &mut key);
-                let hash = hash_of_key(&key);
-                if !self.layer.is_hot_or_noted(&key, hash) && hashes.insert(hash) {
-                    let bytes = Bytes::copy_from_slice(&key);
+            for_each_key(&batch, |key, hash| {
+                if !self.layer.is_hot_or_noted(key, hash) && hashes.insert(hash) {
+                    let bytes = Bytes::copy_from_slice(key);
                     pending.push(TopicKey { bytes, hash });
                 }
-            }
+            });
         }
         (!pending.is_empty()).then(|| Lookups {
             view: self.layer.settled_view(),

@@ -45,6 +45,16 @@ impl TopicKey {
     }
 }
 
+/// Passes the key and hash of each topic that `batch` puts or deletes to `visit`, without decoding the commands.
+pub(super) fn for_each_key(batch: &Batch, mut visit: impl FnMut(&[u8], u64)) {
+    let mut key = Vec::with_capacity(128);
+    for topic in batch.peek_topics() {
+        key.clear();
+        put_topic_key(topic, &mut key);
+        visit(&key, hash_of_key(&key));
+    }
+}
+
 /// Fields of a stored record that are kept beside its row, so that a write need not load the record it replaces.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct StoredRecord {
@@ -57,7 +67,7 @@ impl StoredRecord {
     pub(super) fn of(key: &TopicKey, record: &TopicRecord) -> Self {
         Self {
             head: record.head(),
-            row_hash: split(row_hash(key.hash, record.as_bytes())),
+            row_hash: split(row_hash(&key.bytes, record.as_bytes())),
         }
     }
 
@@ -162,13 +172,8 @@ impl State {
         if batch.count() == 1 {
             return;
         }
-        let mut key = Vec::with_capacity(128);
         let mut hashes = Vec::with_capacity(batch.count());
-        hashes.extend(batch.peek_topics().map(|topic| {
-            key.clear();
-            put_topic_key(topic, &mut key);
-            hash_of_key(&key)
-        }));
+        for_each_key(batch, |_, hash| hashes.push(hash));
         self.layer.preload(hashes);
     }
 

@@ -1,8 +1,8 @@
 //! The size of the topic cache, and loading it from the store.
 //!
 //! A write fills the cache for its topic, but looking a topic up costs tens of times as much as reading it in a range. So after a start a
-//! [`CacheLoad`] reads all topics, chunk by chunk between entries. It gives up if they do not fit: then the room is left to those that are
-//! written.
+//! [`CacheLoad`] reads all topics, chunk by chunk between entries. It stops as soon as it sees that they do not fit: the remaining
+//! room is left to those that are written.
 
 use std::sync::Arc;
 
@@ -24,8 +24,14 @@ pub struct CacheLoad {
     /// The smallest key of the chunk.
     from: Bytes,
     topics: Vec<(TopicKey, StoredRecord)>,
-    /// All keys that were read so far: their number and their bytes.
-    keys: (usize, usize),
+    keys: KeysRead,
+}
+
+/// All keys that a load has read so far. Their average size tells whether the rest will fit.
+#[derive(Clone, Copy, Default)]
+struct KeysRead {
+    count: usize,
+    bytes: usize,
 }
 
 impl CacheLoad {
@@ -39,7 +45,8 @@ impl CacheLoad {
         for row in self.base.range(&self.from, Some(&upper), Direction::Ascending) {
             let (key, value) = row?;
             bytes += value.len();
-            self.keys = (self.keys.0 + 1, self.keys.1 + key.len());
+            self.keys.count += 1;
+            self.keys.bytes += key.len();
             let key = TopicKey::new(key);
             let record = StoredRecord::of(&key, &TopicRecord::parse(value)?);
             self.topics.push((key, record));
@@ -72,7 +79,7 @@ impl State {
     /// The first chunk of topics for the cache; `None` if it has all.
     #[must_use]
     pub fn begin_cache_load(&self) -> Option<CacheLoad> {
-        self.cache_load_from(Bytes::from_static(&[KeyKind::Topic as u8]), (0, 0))
+        self.cache_load_from(Bytes::from_static(&[KeyKind::Topic as u8]), KeysRead::default())
     }
 
     /// Caches the topics that `load` has read and that have not changed since. Returns the next chunk, unless this was the last or the
@@ -85,8 +92,7 @@ impl State {
         }
         let (last, _) = load.topics.last()?;
         let after_last = [&last.bytes[..], &[0]].concat();
-        let (key_count, key_bytes) = load.keys;
-        if self.position.topic_count > self.layer.note_capacity(key_bytes / key_count) as u64 {
+        if self.position.topic_count > self.layer.note_capacity(load.keys.bytes / load.keys.count) as u64 {
             return None;
         }
         self.layer
@@ -97,7 +103,7 @@ impl State {
         self.cache_load_from(after_last.into(), load.keys)
     }
 
-    fn cache_load_from(&self, from: Bytes, keys: (usize, usize)) -> Option<CacheLoad> {
+    fn cache_load_from(&self, from: Bytes, keys: KeysRead) -> Option<CacheLoad> {
         self.possible_rows().record.then(|| CacheLoad {
             base: Arc::clone(self.layer.base_view()),
             from,

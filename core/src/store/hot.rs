@@ -4,11 +4,22 @@ use std::sync::OnceLock;
 
 use bytes::Bytes;
 use hashbrown::HashTable;
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// The hash of a key in a table of hot rows.
+static SEED: OnceLock<u64> = OnceLock::new();
+
+/// Sets the secret of [`hash_of_key`] for this process. Without one, a client could choose topics that share a place in the tables, and
+/// so slow down all writes. No result depends on it.
+///
+/// # Panics
+/// If a key was hashed before.
+pub fn seed_key_hashes(seed: u64) {
+    SEED.set(seed).expect("no key was hashed yet");
+}
+
+/// The hash of a key in tables of hot rows and of notes. It differs between processes.
 pub fn hash_of_key(key: &[u8]) -> u64 {
-    xxh3_64(key)
+    xxh3_64_with_seed(key, *SEED.get_or_init(|| 0))
 }
 
 #[derive(Debug)]

@@ -17,7 +17,7 @@ mod sorted;
 
 use bytes::Bytes;
 
-pub use hot::hash_of_key;
+pub use hot::{hash_of_key, seed_key_hashes};
 pub use layered::{FrozenLayer, Layered, LayeredView};
 pub use memory::MemoryStore;
 pub use sorted::{SortedBatch, SortedChanges, TakeRow};
