@@ -16,6 +16,7 @@
     reason = "nodes are separate processes and run in real time"
 )]
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -43,6 +44,10 @@ const SMALL_FILES: &[(&str, &str)] = &[
     ("log_keep_bytes", "0"),
     ("checkpoint_bytes", "1 MiB"),
 ];
+
+/// For large values.
+const SHORT_LOG: &[(&str, &str)] = &[("log_keep_bytes", "0"), ("checkpoint_bytes", "4 MiB")];
+const MIB: usize = 1024 * 1024;
 
 /// Runs one test at a time, because each starts a whole cluster.
 fn one_at_a_time() -> MutexGuard<'static, ()> {
@@ -194,13 +199,12 @@ fn interrupted_snapshot_transfer_resumes() {
 /// More is written during the transfer of a snapshot than a leader holds for any other follower, and the transfer is interrupted too.
 #[test]
 fn the_log_is_held_in_proportion_to_a_snapshot() {
-    const MIB: usize = 1024 * 1024;
     const SNAPSHOT_MIB: usize = 128;
     /// The log is held up to four times this size.
     const LOADED_MIB: usize = 80;
     const WRITTEN_MIB: usize = 280;
     let _alone = one_at_a_time();
-    let cluster = Cluster::start(3, &[("log_keep_bytes", "0"), ("checkpoint_bytes", "4 MiB")]);
+    let cluster = Cluster::start(3, SHORT_LOG);
     // Cannot be compressed, so the files of node 3 show the progress.
     let value: Vec<u8> = rand::random_iter().take(MIB).collect();
     let mut writer = leave_behind(&cluster, SNAPSHOT_MIB, &value);
@@ -214,7 +218,31 @@ fn the_log_is_held_in_proportion_to_a_snapshot() {
     (0..WRITTEN_MIB).for_each(|_| write_large(&mut writer, 0, &value));
     cluster.resume(AWAY);
     cluster.wait_until_equal();
-    assert_eq!(count_in_log(&cluster, AWAY, "snapshot installed"), 1);
+    let log = fs::read_to_string(cluster.log_file(AWAY)).expect("a log");
+    let begun = log.lines().filter_map(|line| line.split_once("receiving a snapshot"));
+    let snapshots: BTreeSet<_> = begun.map(|(_, which)| which).collect();
+    assert_eq!(snapshots.len(), 1, "{snapshots:#?}");
+}
+
+/// A follower that keeps receiving the log, but more slowly than it grows, must not fill the disk of the leader.
+#[test]
+fn the_log_is_purged_beyond_a_follower_that_is_too_slow() {
+    let _alone = one_at_a_time();
+    let cluster = Cluster::new(3, SHORT_LOG);
+    (0..AWAY).for_each(|index| cluster.spawn(index));
+    let leader = cluster.wait_for_leader();
+    let link = cluster.spawn_behind_slow_link(AWAY, Duration::ZERO);
+    cluster.wait_until_equal();
+    // With 8 MiB in flight, the log arrives at about 4 MiB per second.
+    link.set_delay(Duration::from_secs(1));
+    let mut writer = Client::connect_soon(cluster.mqtt(leader), &ConnectOptions::v5("writer"));
+    wait::until("log purged beyond the position of node 3", CATCH_UP_TIMEOUT, || {
+        (0..32).for_each(|_| write_large(&mut writer, 0, &vec![1; MIB]));
+        let stored = cluster.member(AWAY)?.last_log_index?;
+        (cluster.member(leader)?.purged_index? > stored).then_some(())
+    });
+    link.set_delay(Duration::ZERO);
+    cluster.wait_until_equal();
 }
 
 /// Stops node 3, and writes `value` to as many `topics` until the others have purged the log that it needs. Returns the writer.

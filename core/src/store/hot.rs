@@ -8,7 +8,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 static SEED: OnceLock<u64> = OnceLock::new();
 
-/// Sets the secret of [`hash_of_key`] for this process. Without one, a client could choose topics that share a place in the tables, and
+/// Sets the secret of [`hash_of_key`] for this process. Without one, a client could easily compute topics that share a place in the tables, and
 /// so slow down all writes. No result depends on it.
 ///
 /// # Panics

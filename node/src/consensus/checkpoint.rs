@@ -83,10 +83,8 @@ pub async fn run(
                 };
                 // openraft takes the snapshot later and purges up to the previous one, so the log is kept for one
                 // checkpoint longer.
-                let purge_index = shared
-                    .log_hold
-                    .purge_index(&followers(raft), log_keep_bytes, |bytes| log.index_keeping_bytes(bytes))
-                    .min(index);
+                let index_keeping = |bytes| log.index_keeping_bytes(bytes).min(index);
+                let purge_index = shared.log_hold.decide(&followers(raft), log_keep_bytes, index_keeping);
                 let told = async {
                     raft.trigger().snapshot().await?;
                     if purge_index > 0 {

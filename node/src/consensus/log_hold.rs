@@ -2,9 +2,13 @@
 //!
 //! A snapshot helps only if the log still continues from it once it is installed. Otherwise the follower needs the next one, and under
 //! steady writes never catches up. So the log is held from the moment a snapshot is offered until the follower has all of it. A larger
-//! snapshot takes longer, so the limit grows with the bytes that were sent. A follower that is gone holds nothing for long.
+//! snapshot takes longer, so the limit grows with the bytes that were sent.
+//!
+//! A follower that is down is offered the latest snapshot again and again, and so holds the writes of a few seconds; of a minute, if its
+//! transfer [can be resumed](super::unfinished).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -15,6 +19,8 @@ use crate::log_limit::LogLimit;
 
 /// Nothing is held for a follower that has neither responded nor been offered a snapshot for this long.
 const CONTACT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Interval at which a transfer renews its offer: a follower that installs a snapshot does not respond.
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 /// The held log may always take this multiple of the log that is kept anyway, or `HOLD_BYTES_MIN` if that is more.
 const KEEP_FACTOR: u64 = 8;
 const HOLD_BYTES_MIN: u64 = 256 * 1024 * 1024;
@@ -31,100 +37,128 @@ pub(super) struct Follower {
     pub(super) silent_for: Option<Duration>,
 }
 
+impl Follower {
+    fn responds(&self) -> bool {
+        self.silent_for.is_some_and(|time| time < CONTACT_TIMEOUT)
+    }
+}
+
 /// Decides how far the log may be purged.
 #[derive(Default)]
 pub struct LogHold {
     state: Mutex<State>,
-    overruns: LogLimit,
+    warnings: LogLimit,
 }
 
 #[derive(Default)]
 struct State {
-    /// The latest of each follower.
+    /// The latest of each follower, until it has caught up.
     offers: BTreeMap<NodeId, Offer>,
-    /// The most that one transfer has sent since no follower lagged.
-    snapshot_bytes: u64,
+    /// Followers that need entries which the latest decision gave up.
+    left_behind: BTreeSet<NodeId>,
     is_disk_low: bool,
 }
 
 struct Offer {
     /// The last log index in the snapshot.
     index: u64,
-    at: Instant,
+    renewed_at: Instant,
+    sent_bytes: u64,
 }
 
 impl LogHold {
-    /// Records an attempt to send the snapshot up to the log index `index`, before the follower is known to be there.
-    pub(super) fn offer(&self, to: NodeId, index: u64) {
-        let at = Instant::now();
-        self.state.lock().offers.insert(to, Offer { index, at });
+    /// Holds the log after `index`, the last one in a snapshot, while this future runs beside an attempt to send it.
+    pub(super) async fn during_offer(&self, to: NodeId, index: u64) -> Infallible {
+        loop {
+            self.offer(to, index);
+            tokio::time::sleep(RENEWAL_INTERVAL).await;
+        }
     }
 
-    /// Records that a transfer has sent `bytes` so far.
-    pub(super) fn record_sent(&self, bytes: u64) {
-        let mut state = self.state.lock();
-        state.snapshot_bytes = state.snapshot_bytes.max(bytes);
+    fn offer(&self, to: NodeId, index: u64) {
+        let offers = &mut self.state.lock().offers;
+        let same = offers.get(&to).filter(|offer| offer.index == index);
+        let offer = Offer {
+            index,
+            renewed_at: Instant::now(),
+            sent_bytes: same.map_or(0, |offer| offer.sent_bytes),
+        };
+        offers.insert(to, offer);
+    }
+
+    /// Records a chunk of the offered snapshot. A transfer that does not resume starts again with the first.
+    pub(super) fn record_sent(&self, to: NodeId, bytes: u64, is_first: bool) {
+        if let Some(offer) = self.state.lock().offers.get_mut(&to) {
+            offer.sent_bytes = if is_first { bytes } else { offer.sent_bytes + bytes };
+        }
     }
 
     pub(super) fn set_disk_low(&self, is_low: bool) {
         self.state.lock().is_disk_low = is_low;
     }
 
-    /// The last index that may be purged, if `keep_bytes` of log are always kept. `index_keeping` gives the last index whose purge leaves
+    /// Whether the stream of entries to `follower` must end, once per decision. openraft purges nothing that a stream still has to send,
+    /// however slow it is.
+    pub(super) fn take_left_behind(&self, follower: NodeId) -> bool {
+        self.state.lock().left_behind.remove(&follower)
+    }
+
+    /// Decides on the last index to purge, if `keep_bytes` of log are always kept. `index_keeping` gives the last index whose purge leaves
     /// that many bytes.
-    pub(super) fn purge_index(
-        &self,
-        followers: &[Follower],
-        keep_bytes: u64,
-        index_keeping: impl Fn(u64) -> u64,
-    ) -> u64 {
+    pub(super) fn decide(&self, followers: &[Follower], keep_bytes: u64, index_keeping: impl Fn(u64) -> u64) -> u64 {
         let mut state = self.state.lock();
-        let is_follower = |id: &NodeId| followers.iter().any(|follower| follower.id == *id);
-        state.offers.retain(|id, _| is_follower(id));
         let unheld_index = index_keeping(keep_bytes);
-        let needs = followers
+        state.offers.retain(|id, offer| {
+            let lags = |follower: &Follower| follower.stored_index < unheld_index.max(offer.index);
+            followers.iter().any(|follower| follower.id == *id && lags(follower))
+        });
+        let purge_index = followers
             .iter()
-            .filter_map(|follower| Some((state.needs_log_after(follower)?, follower.id)));
-        let Some((held_index, follower)) = needs.min().filter(|(index, _)| *index < unheld_index) else {
-            state.snapshot_bytes = 0;
-            return unheld_index;
-        };
-        let held_bytes_max = state.held_bytes_max(keep_bytes);
-        let forced_index = index_keeping(held_bytes_max);
-        if forced_index > held_index
-            && state.snapshot_bytes > 0
-            && let Some(more) = self.overruns.pass()
-        {
-            tracing::warn!(
-                follower,
-                held_bytes_max,
-                is_disk_low = state.is_disk_low,
-                more,
-                "writes outrun a follower that catches up, so it will need another snapshot: raise its `catch_up_rate_max`, or write less"
-            );
+            .filter(|follower| state.is_awaited(follower))
+            .map(|follower| {
+                let forced_index = index_keeping(state.held_bytes_max(follower, keep_bytes));
+                state.needs_log_after(follower).max(forced_index)
+            })
+            .fold(unheld_index, u64::min);
+        state.left_behind.clear();
+        for follower in followers {
+            if state.needs_log_after(follower) >= purge_index {
+                continue;
+            }
+            state.left_behind.insert(follower.id);
+            if follower.responds()
+                && let Some(more) = self.warnings.pass()
+            {
+                tracing::warn!(
+                    follower = follower.id,
+                    held_bytes_max = state.held_bytes_max(follower, keep_bytes),
+                    more,
+                    "writes outrun a follower, which will need a new snapshot: check its disk, its network and its `catch_up_rate_max`"
+                );
+            }
         }
-        held_index.max(forced_index)
+        purge_index
     }
 }
 
 impl State {
-    /// The index after which `follower` needs the log; `None` if it is gone.
-    fn needs_log_after(&self, follower: &Follower) -> Option<u64> {
+    fn is_awaited(&self, follower: &Follower) -> bool {
         let offer = self.offers.get(&follower.id);
-        let mut contacts = follower
-            .silent_for
-            .into_iter()
-            .chain(offer.map(|offer| offer.at.elapsed()));
-        let is_awaited = contacts.any(|age| age < CONTACT_TIMEOUT);
-        is_awaited.then(|| follower.stored_index.max(offer.map_or(0, |offer| offer.index)))
+        follower.responds() || offer.is_some_and(|offer| offer.renewed_at.elapsed() < CONTACT_TIMEOUT)
     }
 
-    fn held_bytes_max(&self, keep_bytes: u64) -> u64 {
-        let always = keep_bytes.saturating_mul(KEEP_FACTOR).max(HOLD_BYTES_MIN);
-        match self.is_disk_low {
-            true => always,
-            false => always.max(self.snapshot_bytes.saturating_mul(SNAPSHOT_FACTOR)),
-        }
+    fn needs_log_after(&self, follower: &Follower) -> u64 {
+        let offered_index = self.offers.get(&follower.id).map_or(0, |offer| offer.index);
+        follower.stored_index.max(offered_index)
+    }
+
+    fn held_bytes_max(&self, follower: &Follower, keep_bytes: u64) -> u64 {
+        let offer = self.offers.get(&follower.id).filter(|_| !self.is_disk_low);
+        let for_snapshot = offer.map_or(0, |offer| offer.sent_bytes.saturating_mul(SNAPSHOT_FACTOR));
+        keep_bytes
+            .saturating_mul(KEEP_FACTOR)
+            .max(HOLD_BYTES_MIN)
+            .max(for_snapshot)
     }
 }
 
@@ -153,7 +187,7 @@ mod tests {
     }
 
     fn entries_left(hold: &LogHold, followers: &[Follower]) -> u64 {
-        LAST_INDEX - hold.purge_index(followers, KEPT * MIB, |bytes| LAST_INDEX.saturating_sub(bytes / MIB))
+        LAST_INDEX - hold.decide(followers, KEPT * MIB, |bytes| LAST_INDEX.saturating_sub(bytes / MIB))
     }
 
     #[test]
@@ -163,7 +197,7 @@ mod tests {
         assert_eq!(entries_left(&hold, &[there(2, LAST_INDEX), gone(3, 1)]), KEPT);
         assert_eq!(entries_left(&hold, &[there(2, 9_950), there(3, 9_900)]), 100);
         assert_eq!(entries_left(&hold, &[there(2, 1)]), HOLD_BYTES_MIN / MIB);
-        let keeping_more = hold.purge_index(&[there(2, 1)], 100 * MIB, |bytes| LAST_INDEX - bytes / MIB);
+        let keeping_more = hold.decide(&[there(2, 1)], 100 * MIB, |bytes| LAST_INDEX - bytes / MIB);
         assert_eq!(keeping_more, LAST_INDEX - 800);
     }
 
@@ -180,27 +214,43 @@ mod tests {
         assert_eq!(entries_left(&hold, &[there(2, 9_970)]), 30, "it is installed");
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn an_offer_lasts_as_long_as_its_attempt() {
+        let hold = LogHold::default();
+        let _ = tokio::time::timeout(10 * CONTACT_TIMEOUT, hold.during_offer(2, 9_900)).await;
+        assert_eq!(entries_left(&hold, &[gone(2, 1)]), 100);
+    }
+
     #[test]
     fn the_limit_grows_with_a_snapshot_until_its_follower_has_caught_up() {
         let hold = LogHold::default();
-        hold.offer(2, 5_000);
-        hold.record_sent(1_000 * MIB);
+        for is_first in [true, true, false] {
+            hold.offer(2, 5_000);
+            hold.record_sent(2, 500 * MIB, is_first);
+        }
         assert_eq!(entries_left(&hold, &[there(2, 0)]), 4_000);
-        hold.record_sent(MIB);
-        assert_eq!(
-            entries_left(&hold, &[there(2, 7_000)]),
-            3_000,
-            "another transfer begins"
-        );
+        assert_eq!(entries_left(&hold, &[there(2, 7_000), there(3, 1)]), 3_000);
         assert_eq!(entries_left(&hold, &[there(2, LAST_INDEX)]), KEPT);
         assert_eq!(entries_left(&hold, &[there(2, 7_000)]), HOLD_BYTES_MIN / MIB);
     }
 
     #[test]
-    fn the_limit_does_not_grow_on_a_low_disk() {
+    fn the_limit_is_small_again_for_another_snapshot_and_on_a_low_disk() {
+        for (index, is_low, left) in [(5_000, false, 4_000), (5_001, false, 256), (5_000, true, 256)] {
+            let hold = LogHold::default();
+            hold.offer(2, 5_000);
+            hold.record_sent(2, 1_000 * MIB, true);
+            hold.offer(2, index);
+            hold.set_disk_low(is_low);
+            assert_eq!(entries_left(&hold, &[there(2, 0)]), left);
+        }
+    }
+
+    #[test]
+    fn streams_end_once_for_followers_whose_entries_are_purged() {
         let hold = LogHold::default();
-        hold.record_sent(1_000 * MIB);
-        hold.set_disk_low(true);
-        assert_eq!(entries_left(&hold, &[there(2, 0)]), HOLD_BYTES_MIN / MIB);
+        entries_left(&hold, &[there(2, 1), there(3, 9_900), gone(4, 1), gone(5, 9_900)]);
+        let ends = || [2, 3, 4, 5].map(|id| hold.take_left_behind(id));
+        assert_eq!([ends(), ends()], [[true, false, true, false], [false; 4]]);
     }
 }

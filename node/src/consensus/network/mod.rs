@@ -18,8 +18,8 @@ use std::time::Duration;
 
 use banyan_core::store::Store;
 use bytes::Bytes;
-use futures_util::Stream;
 use futures_util::future::BoxFuture;
+use futures_util::{Stream, StreamExt};
 use openraft::base::BoxStream;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, stream_append_sequential};
@@ -216,7 +216,13 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
                 .open_stream(self.target, Lane::Append, kind::APPEND_STREAM, timeout)
                 .await;
             let stream = opened.map_err(|error| self.error(RPCTypes::AppendEntries, timeout, &error))?;
-            Ok(Box::pin(AppendStream::new(input, stream)) as BoxStream<'s, _>)
+            let responses = AppendStream::new(input, stream).map(|response| match response {
+                Ok(Ok(_)) if self.log_hold.take_left_behind(self.target) => {
+                    Err(network_error(&"the follower is too far behind"))
+                }
+                response => response,
+            });
+            Ok(Box::pin(responses) as BoxStream<'s, _>)
         })
     }
 
@@ -245,7 +251,6 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let timeout = self.time_limit(&option).max(SnapshotOutbox::CONNECT_TIMEOUT_MIN);
         let index = snapshot.meta.last_log_id.map_or(0, |last| last.index());
-        self.log_hold.offer(self.target, index);
         let send = async {
             let opened = self
                 .peers
@@ -263,6 +268,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
             biased;
             // Dropping the stream notifies the receiver.
             closed = cancel => Err(StreamingError::Closed(closed)),
+            never = self.log_hold.during_offer(self.target, index) => match never {},
             sent = send => sent,
         }
     }

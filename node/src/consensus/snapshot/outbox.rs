@@ -104,15 +104,14 @@ impl<'a> SnapshotOutbox<'a> {
             self.stream.sender.send(tagged_sum(tag::RESUME, held))?;
             (sum, from) = (held, next);
         }
-        let mut sent_bytes = 0;
         while let Some(lower) = from {
             let view = Arc::clone(&snapshot.view);
             let chunk = crate::blocking::run_in_background(move || read_chunk(&*view, &lower)).await?;
+            self.log_hold
+                .record_sent(self.to, chunk.message.len() as u64, sum.pairs == 0);
             sum.add(chunk.pairs, &chunk.message[1..]);
             from = chunk.next;
             self.unfinished.record(self.to, snapshot, sum, from.clone());
-            sent_bytes += chunk.message.len() as u64;
-            self.log_hold.record_sent(sent_bytes);
             if let Some(early) = self.put(chunk.message).await? {
                 return Ok(early);
             }
