@@ -258,8 +258,10 @@ fn leave_behind(cluster: &Cluster, topics: usize, value: &[u8]) -> Client {
     writer
 }
 
+/// Each topic gets another variant of `value`.
 fn write_large(writer: &mut Client, number: usize, value: &[u8]) {
-    let write = message(&format!("large/{number}"), value.to_vec(), QoS::AtLeastOnce, true);
+    let value = [&number.to_be_bytes(), value].concat();
+    let write = message(&format!("large/{number}"), value, QoS::AtLeastOnce, true);
     let ack = writer.publish(write).expect("a PUBACK");
     assert!(!ack.reason.is_failure(), "{}", ack.reason);
 }
