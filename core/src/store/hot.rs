@@ -17,7 +17,8 @@ pub fn seed_key_hashes(seed: u64) {
     SEED.set(seed).expect("no key was hashed yet");
 }
 
-/// The hash of a key in tables of hot rows and of notes. It differs between processes.
+/// The hash of a key in tables of hot rows and of notes. It depends on the [seed](seed_key_hashes), 0 by default, so it must not
+/// be stored or sent.
 pub fn hash_of_key(key: &[u8]) -> u64 {
     xxh3_64_with_seed(key, *SEED.get_or_init(|| 0))
 }

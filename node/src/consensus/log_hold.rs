@@ -86,7 +86,7 @@ impl LogHold {
         offers.insert(to, offer);
     }
 
-    /// Records a chunk of the offered snapshot. A transfer that does not resume starts again with the first.
+    /// Counts the `bytes` of a chunk of the offered snapshot. The first chunk resets the count: that transfer was not resumed.
     pub(super) fn record_sent(&self, to: NodeId, bytes: u64, is_first: bool) {
         if let Some(offer) = self.state.lock().offers.get_mut(&to) {
             offer.sent_bytes = if is_first { bytes } else { offer.sent_bytes + bytes };

@@ -70,7 +70,7 @@ pub struct NetworkFactory {
 
 impl NetworkFactory {
     /// Connects to other nodes through `peers`, which receives their addresses from the membership. `unfinished`
-    /// records interrupted snapshot transfers, `log_hold` the log that transfers need, and `counts` the number of completed ones.
+    /// records interrupted snapshot transfers, `counts` the completed ones, and `log_hold` the log that followers still need.
     #[must_use]
     pub fn new(peers: Peers, unfinished: Arc<Unfinished>, log_hold: Arc<LogHold>, counts: Arc<ReplicaCounts>) -> Self {
         Self {
@@ -268,6 +268,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
             biased;
             // Dropping the stream notifies the receiver.
             closed = cancel => Err(StreamingError::Closed(closed)),
+            // Before `send`, whose bytes are counted for this offer.
             never = self.log_hold.during_offer(self.target, index) => match never {},
             sent = send => sent,
         }
