@@ -54,7 +54,7 @@ fn node_with_lost_data_cannot_rejoin_under_its_id() {
 fn refused(cluster: &Cluster, why: &str) {
     cluster.spawn(LOST);
     let status = cluster.wait_for_end(LOST);
-    let log = fs::read_to_string(cluster.log_file(LOST)).expect("the log of node 3");
+    let log = cluster.log(LOST);
     let said = log.lines().rev().find(|line| line.starts_with("banyan: "));
     let said = said.unwrap_or("nothing");
     println!("{said}");

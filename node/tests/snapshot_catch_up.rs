@@ -218,7 +218,7 @@ fn the_log_is_held_in_proportion_to_a_snapshot() {
     (0..WRITTEN_MIB).for_each(|_| write_large(&mut writer, 0, &value));
     cluster.resume(AWAY);
     cluster.wait_until_equal();
-    let log = fs::read_to_string(cluster.log_file(AWAY)).expect("a log");
+    let log = cluster.log(AWAY);
     let begun = log.lines().filter_map(|line| line.split_once("receiving a snapshot"));
     let snapshots: BTreeSet<_> = begun.map(|(_, which)| which).collect();
     assert_eq!(snapshots.len(), 1, "{snapshots:#?}");
@@ -267,8 +267,7 @@ fn write_large(writer: &mut Client, number: usize, value: &[u8]) {
 }
 
 fn count_in_log(cluster: &Cluster, index: usize, text: &str) -> usize {
-    let log = fs::read_to_string(cluster.log_file(index)).expect("a log");
-    log.matches(text).count()
+    cluster.log(index).matches(text).count()
 }
 
 /// The space that the files below `path` take on the disk.

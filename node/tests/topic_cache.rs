@@ -1,6 +1,5 @@
 //! A restarted node loads its topic cache, and says whether all topics fit.
 
-use std::fs;
 use std::time::Duration;
 
 use banyan_node::metrics::process::memory_bytes_max;
@@ -34,7 +33,7 @@ fn restart(cluster: &Cluster, settings: &[(&str, &str)], text: &str) -> String {
     cluster.spawn_with(0, settings);
     cluster.wait_until_ready(0);
     wait::until(text, PATIENCE, || {
-        let log = fs::read_to_string(cluster.log_file(0)).expect("a log");
+        let log = cluster.log(0);
         log.lines().find(|line| line.contains(text)).map(str::to_owned)
     })
 }

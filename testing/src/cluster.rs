@@ -140,8 +140,18 @@ impl Cluster {
     }
 
     /// Log file of node `index`, shared by all its starts.
-    pub fn log_file(&self, index: usize) -> PathBuf {
+    fn log_file(&self, index: usize) -> PathBuf {
         self.dir.path().join(format!("node-{}.log", self.id(index)))
+    }
+
+    /// What node `index` has logged in all its starts.
+    ///
+    /// # Panics
+    /// If it was never started.
+    pub fn log(&self, index: usize) -> String {
+        let bytes = fs::read(self.log_file(index)).expect("a log file");
+        // The last line may be incomplete.
+        String::from_utf8_lossy(&bytes).into_owned()
     }
 
     /// Process id of node `index`, if it runs.

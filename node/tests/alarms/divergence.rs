@@ -1,6 +1,5 @@
 //! A replica whose state differs from the others is detected, and stops.
 
-use std::fs;
 use std::time::Instant;
 
 use banyan_core::keyspace::meta::{POSITION_KEY, Position};
@@ -79,7 +78,7 @@ fn diverged_replica_is_detected_and_stops() {
     cluster.spawn(planted);
     let status = cluster.wait_for_end(planted);
     assert_eq!(status.code(), Some(3), "{status}");
-    let log = fs::read_to_string(cluster.log_file(planted)).expect("a log");
+    let log = cluster.log(planted);
     let last = log.lines().last().expect("a last line");
     assert!(last.contains("must not be used any more"), "{last}");
     println!("{last}");

@@ -1,7 +1,5 @@
 //! A node that loses the quorum reports it at once, on every interface.
 
-use std::fs;
-
 use banyan_api::cluster::ClusterStatus;
 use banyan_core::mqtt::packet::ProtocolVersion;
 use banyan_testing::client::{Client, ClientError, ConnectOptions, SubscribeOptions};
@@ -34,7 +32,7 @@ fn quorum_loss_and_recovery_reported_everywhere() {
     watcher.subscribed(&SubscribeOptions::new(TOPIC));
     expect_at_last(&mut watcher, "none");
     let lines = |text: &str| {
-        let log = fs::read_to_string(cluster.log_file(0)).expect("a log");
+        let log = cluster.log(0);
         log.lines()
             .filter(|line| line.contains("no-quorum") && line.contains(text))
             .count()
@@ -67,7 +65,7 @@ fn quorum_loss_and_recovery_reported_everywhere() {
         (cleared > 0 && cleared == lines("alarm:") - raised_before).then_some(())
     });
     // An unreachable node is reported in Banyan's own log lines only, and not at every connection attempt.
-    let log = fs::read_to_string(cluster.log_file(0)).expect("a log");
+    let log = cluster.log(0);
     assert!(!log.contains("openraft"), "{log}");
     let warnings = log.lines().filter(|line| line.contains(" WARN ")).count();
     assert!(warnings <= WARNINGS_MAX, "{log}");

@@ -121,7 +121,7 @@ fn mixed_versions_agree_until_feature_level_rises() {
     start(&cluster, OLD);
     let status = cluster.wait_for_end(OLD);
     assert_eq!(status.code(), Some(3), "{status}");
-    let log = std::fs::read_to_string(cluster.log_file(OLD)).expect("a log");
+    let log = cluster.log(OLD);
     let last = log.lines().last().unwrap_or_default();
     println!("and back: {last}");
     if before().is_none() {
@@ -202,6 +202,6 @@ fn lost_node_can_be_removed_at_any_feature_level() {
     // The removed node is refused, also with the current program.
     cluster.spawn(OLD);
     let ended = cluster.wait_for_end(OLD);
-    let log = std::fs::read_to_string(cluster.log_file(OLD)).expect("a log");
+    let log = cluster.log(OLD);
     assert_eq!(ended.code(), Some(4), "{log}");
 }

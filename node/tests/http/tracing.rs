@@ -1,7 +1,6 @@
 //! Tracing of single operations: exported spans, and the log line of a slow operation.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::sync::mpsc::{Receiver, channel};
@@ -176,7 +175,7 @@ fn slow_operation_is_logged() {
     let cluster = Cluster::start(1, &[("slow_operation_ms", "1")]);
     let mut client = Client::connect_soon(cluster.mqtt(0), &ConnectOptions::v5("slow"));
     let logged = |kind: &str| {
-        let log = fs::read_to_string(cluster.log_file(0)).unwrap();
+        let log = cluster.log(0);
         let line = log
             .lines()
             .find(|line| line.contains("slow operation") && line.contains(kind) && line.contains("took_ms"));

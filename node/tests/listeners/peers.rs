@@ -72,7 +72,7 @@ fn nodes_of_one_ca_form_a_cluster_and_reload_certificates() {
     }
     wait::until("new certificate on all nodes", Duration::from_secs(30), || {
         let took = |index| {
-            let log = std::fs::read_to_string(cluster.log_file(index)).unwrap_or_default();
+            let log = cluster.log(index);
             log.contains("certificate reloaded")
         };
         cluster.indexes().all(took).then_some(())
@@ -108,7 +108,7 @@ fn node_with_foreign_ca_cannot_join() {
     };
     wait::until("refused certificate in the log", Duration::from_secs(60), || {
         assert_outside();
-        let log = std::fs::read_to_string(cluster.log_file(0)).unwrap();
+        let log = cluster.log(0);
         (log.contains("UnknownIssuer") || log.contains("UnknownCA")).then_some(())
     });
     let end = std::time::Instant::now() + Duration::from_secs(3);

@@ -105,7 +105,7 @@ fn leader(cluster: &Cluster, asked: usize) -> usize {
 /// Waits for the end of a node that was removed.
 fn assert_removed(cluster: &Cluster, index: usize) {
     let ended = cluster.wait_for_end(index);
-    let log = std::fs::read_to_string(cluster.log_file(index)).expect("a log");
+    let log = cluster.log(index);
     assert_eq!(ended.code(), Some(REFUSED), "{log}");
     let said: Vec<&str> = log
         .lines()
@@ -118,6 +118,6 @@ fn assert_removed(cluster: &Cluster, index: usize) {
 /// Exit code and last output of a node's process.
 fn end_of(cluster: &Cluster, index: usize) -> (Option<i32>, String) {
     let ended = cluster.wait_for_end(index);
-    let log = std::fs::read_to_string(cluster.log_file(index)).unwrap_or_default();
+    let log = cluster.log(index);
     (ended.code(), log.lines().last().unwrap_or_default().to_owned())
 }

@@ -1,6 +1,5 @@
 //! Mistakes that other systems have made.
 
-use std::fs;
 use std::time::Duration;
 
 use banyan_node::settings::PageOrigin;
@@ -128,7 +127,7 @@ fn no_secret_is_in_the_log() {
     for by in [By::Token(&token), By::Token("bnyn_a_WrongPassword7"), By::User("admin")] {
         let _ = Client::connect(cluster.mqtt(0), &login("c", by)).map(drop);
     }
-    let log = fs::read_to_string(cluster.log_file(0)).expect("a log");
+    let log = cluster.log(0);
     assert!(log.contains("audit") && log.contains("security changed"), "{log}");
     for secret in [secret.as_str(), PASSWORD, "NewPassword7", "WrongPassword7", "$argon2id"] {
         assert!(!log.contains(secret), "{secret}: {log}");

@@ -162,7 +162,7 @@ fn backup_under_load_restores_same_state_in_new_cluster() {
     (0..3).for_each(|index| new.spawn(index));
     (0..2).for_each(|index| new.wait_until_ready(index));
     wait::until("refusal of the node without the data", TIMEOUT, || {
-        let log = fs::read_to_string(new.log_file(2)).ok()?;
+        let log = new.log(2);
         log.contains("belongs to another cluster").then_some(())
     });
     let stranger = new.status(2).expect("it runs");
@@ -318,7 +318,7 @@ fn one_node_can_recover_the_cluster_after_majority_loss() {
     );
     cluster.spawn(others[0]);
     wait::until("refusal of an old member", TIMEOUT, || {
-        let log = fs::read_to_string(cluster.log_file(others[0])).ok()?;
+        let log = cluster.log(others[0]);
         log.contains("belongs to another cluster").then_some(())
     });
     let (ready, _) = wait::until("an answer of the old member", TIMEOUT, || {

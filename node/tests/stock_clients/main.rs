@@ -14,7 +14,6 @@ mod bridge;
 mod home_assistant;
 mod large_packets;
 
-use std::fs;
 use std::time::Duration;
 
 use banyan_core::mqtt::ReasonCode;
@@ -57,7 +56,7 @@ fn next_parts(client: &mut Client) -> (String, String, bool) {
 #[track_caller]
 fn wait_for_log_line(cluster: &Cluster, index: usize, parts: &[&str]) {
     wait::until(&format!("log line with {parts:?}"), DELIVERY_TIMEOUT, || {
-        let log = fs::read_to_string(cluster.log_file(index)).ok()?;
+        let log = cluster.log(index);
         let has_all = |line: &str| parts.iter().all(|part| line.contains(part));
         log.lines().any(has_all).then_some(())
     });

@@ -212,13 +212,7 @@ fn an_index_survives_a_restart_and_is_built_again_after_damage() {
         let node = endpoint(&cluster, 0);
         node.wait_until_built("v");
         assert_eq!(factor_of(&node.view("v/rows?group_level=1"), 1), 1);
-        assert_eq!(
-            fs::read_to_string(cluster.log_file(0))
-                .unwrap()
-                .matches("index build started")
-                .count(),
-            builds
-        );
+        assert_eq!(cluster.log(0).matches("index build started").count(), builds);
     }
 }
 
@@ -240,7 +234,7 @@ fn a_build_continues_from_its_checkpoint_after_a_kill() {
     cluster.kill(0);
     cluster.start_node(0);
     let resumed = wait::until("the build", PATIENCE, || {
-        let log = fs::read_to_string(cluster.log_file(0)).unwrap();
+        let log = cluster.log(0);
         log.lines()
             .filter(|line| line.contains("index build started"))
             .nth(1)
