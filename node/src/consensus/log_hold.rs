@@ -120,6 +120,12 @@ impl LogHold {
                 state.needs_log_after(follower).max(forced_index)
             })
             .fold(unheld_index, u64::min);
+        self.leave_behind(&mut state, followers, purge_index, keep_bytes);
+        purge_index
+    }
+
+    /// Marks the followers that need entries up to `purge_index`, and warns of those that respond.
+    fn leave_behind(&self, state: &mut State, followers: &[Follower], purge_index: u64, keep_bytes: u64) {
         state.left_behind.clear();
         for follower in followers {
             if state.needs_log_after(follower) >= purge_index {
@@ -133,11 +139,11 @@ impl LogHold {
                     follower = follower.id,
                     held_bytes_max = state.held_bytes_max(follower, keep_bytes),
                     more,
-                    "writes outrun a follower, which will need a new snapshot: check its disk, its network and its `catch_up_rate_max`"
+                    "writes outrun a follower, which will need a new snapshot: check {}",
+                    state.causes_of_lag(follower)
                 );
             }
         }
-        purge_index
     }
 }
 
@@ -150,6 +156,13 @@ impl State {
     fn needs_log_after(&self, follower: &Follower) -> u64 {
         let offered_index = self.offers.get(&follower.id).map_or(0, |offer| offer.index);
         follower.stored_index.max(offered_index)
+    }
+
+    fn causes_of_lag(&self, follower: &Follower) -> &'static str {
+        match self.offers.contains_key(&follower.id) {
+            true => "its disk, its network and its `catch_up_rate_max`",
+            false => "its disk and its network",
+        }
     }
 
     fn held_bytes_max(&self, follower: &Follower, keep_bytes: u64) -> u64 {

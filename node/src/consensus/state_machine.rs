@@ -37,7 +37,7 @@ use super::read_ahead::read_ahead;
 use super::snapshot::SnapshotData;
 use super::state_lock::StateLock;
 use super::topic_cache::load_topic_cache;
-use super::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig};
+use super::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig, last_index};
 use super::unfinished::Unfinished;
 use super::wire;
 use crate::changes::{ChangeBatch, ChangeRing};
@@ -523,9 +523,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let latest = self.shared.snapshot.lock().clone();
         // A snapshot that is being sent is sent to its end, as long as the log still continues from it.
         let begun = self.shared.unfinished.snapshot().filter(|begun| {
-            let index = |snapshot: &CurrentSnapshot| snapshot.meta.last_log_id.map_or(0, |last| last.index());
-            index(begun) >= self.log.purged_index()
-                && latest.as_ref().is_some_and(|latest| index(begun) <= index(latest))
+            let index = last_index(&begun.meta);
+            index >= self.log.purged_index() && latest.as_ref().is_some_and(|latest| index <= last_index(&latest.meta))
         });
         Ok(begun.or(latest).map(CurrentSnapshot::into_snapshot))
     }

@@ -45,3 +45,8 @@ pub type Entry = openraft::type_config::alias::EntryOf<TypeConfig>;
 pub type StoredMembership = openraft::type_config::alias::StoredMembershipOf<TypeConfig>;
 /// What a snapshot covers.
 pub type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;
+
+/// The last log index that a snapshot covers; 0 if none.
+pub(super) fn last_index(snapshot: &SnapshotMeta) -> u64 {
+    snapshot.last_log_id.map_or(0, |last| last.index())
+}

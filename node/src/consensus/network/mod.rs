@@ -39,7 +39,7 @@ use super::clock;
 use super::log_hold::LogHold;
 use super::observe::ReplicaCounts;
 use super::snapshot::{SnapshotData, SnapshotInbox, SnapshotOutbox};
-use super::types::{NodeId, TypeConfig, Vote};
+use super::types::{NodeId, TypeConfig, Vote, last_index};
 use super::unfinished::Unfinished;
 use super::wire::{self, AppendEntriesRequest};
 use crate::peer::{Lane, PeerError, PeerStream, Peers};
@@ -250,7 +250,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let timeout = self.time_limit(&option).max(SnapshotOutbox::CONNECT_TIMEOUT_MIN);
-        let index = snapshot.meta.last_log_id.map_or(0, |last| last.index());
+        let index = last_index(&snapshot.meta);
         let send = async {
             let opened = self
                 .peers
