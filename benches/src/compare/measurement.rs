@@ -7,6 +7,7 @@ use serde::Serialize;
 use tokio::time::sleep_until;
 
 use super::cpu::{CpuMeter, MachineTime};
+use super::idle::wait_until_idle;
 use super::options::Common;
 use super::system::System;
 use crate::load::{End, Load, TopicOrder};
@@ -94,6 +95,7 @@ pub(super) async fn measure(
     loop {
         let mut pause = Duration::ZERO;
         let result = attempt(system, addresses.clone(), shape, options, &mut pause).await;
+        wait_until_idle(system).await;
         attempts += 1;
         if pause < PAUSE_MAX || attempts == ATTEMPTS_MAX {
             return result;

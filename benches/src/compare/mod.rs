@@ -7,6 +7,7 @@
 //! | `session` | the running systems, and the end on a signal |
 //! | `rounds` | measuring in turns |
 //! | `measurement` | one load on one system: rate, latency, CPU time |
+//! | `idle` | the wait for its work after the load |
 //! | `launcher` | how each system is started |
 //! | `system` | how it is written to, and which server leads it |
 //! | `process` | server processes, their ports and their end |
@@ -22,6 +23,7 @@ mod cpu;
 mod etcd;
 mod failover;
 mod http;
+mod idle;
 mod latency;
 mod launcher;
 mod measurement;

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use serde::Serialize;
 
+use super::idle::wait_until_idle;
 use super::measurement::{Measurement, PAYLOAD_BYTES, Shape, measure, notes};
 use super::options::{Candidate, Common};
 use super::rounds::alternate;
@@ -136,6 +137,7 @@ async fn fill(system: &System, topics: u32) -> Result<(), String> {
     let shape = Shape { topics, ..Shape::FULL };
     let load = shape.load(system.addresses(), Instant::now(), End::Count(topics.into()));
     let record = system.run(&load, PAYLOAD_BYTES).await.record;
+    wait_until_idle(system).await;
     if record.failures() == 0 {
         return Ok(());
     }
