@@ -147,11 +147,9 @@ impl Cluster {
     /// What node `index` has logged in all its starts.
     ///
     /// # Panics
-    /// If it was never started.
+    /// If it was never started, or has logged invalid UTF-8.
     pub fn log(&self, index: usize) -> String {
-        let bytes = fs::read(self.log_file(index)).expect("a log file");
-        // The last line may be incomplete.
-        String::from_utf8_lossy(&bytes).into_owned()
+        fs::read_to_string(self.log_file(index)).expect("a log file")
     }
 
     /// Process id of node `index`, if it runs.
