@@ -11,10 +11,12 @@ use banyan_core::store::{Direction, RangeIter, ReadView, Replacement, SortedBatc
 use bytes::Bytes;
 use fjall::config::PinningPolicy;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions};
-use parking_lot::Mutex;
+use lsm_tree::AbstractTree;
+use parking_lot::{Mutex, RwLock};
 
 use super::error::{opening_error, store_error};
-use super::{LsmView, ingest, open_database};
+use super::view::LsmView;
+use super::{ingest, open_database};
 use crate::components::IndexStores;
 use crate::storage::StoreOpenError;
 
@@ -32,6 +34,8 @@ pub struct LsmIndexStores {
 }
 
 struct OpenIndex {
+    /// Renewed by each write.
+    view: RwLock<Arc<LsmView>>,
     lsm: Keyspace,
     database: Database,
 }
@@ -45,11 +49,23 @@ impl OpenIndex {
                 .filter_block_pinning_policy(pinned())
                 .index_block_pinning_policy(pinned())
         };
+        let lsm = database.keyspace("index", options)?;
         Ok(Self {
-            lsm: database.keyspace("index", options)?,
+            view: RwLock::new(view_of(&database, &lsm)),
+            lsm,
             database,
         })
     }
+
+    /// Without its journal, fjall numbers writes from 0 again: the stored rows seem to be newer than every view, and appear later.
+    fn has_invisible_rows(&self) -> bool {
+        self.lsm.tree.get_highest_persisted_seqno() >= Some(self.database.visible_seqno())
+    }
+}
+
+/// Every read may block: nothing loads an index into its cache.
+fn view_of(database: &Database, lsm: &Keyspace) -> Arc<LsmView> {
+    Arc::new(LsmView::new(database, lsm, 0))
 }
 
 impl IndexStores for LsmIndexStores {
@@ -63,6 +79,9 @@ impl IndexStores for LsmIndexStores {
                 }
                 error => error,
             })?;
+            if index.has_invisible_rows() {
+                return Err(StoreOpenError::Damaged("the journal is missing".to_owned()));
+            }
             open.insert(directory.to_owned(), Arc::new(index));
         }
         Ok(Arc::new(IndexStore(Arc::clone(&open[directory]))))
@@ -81,7 +100,7 @@ impl IndexStores for LsmIndexStores {
         self.open
             .lock()
             .get(directory)
-            .map_or(0, |index| index.lsm.disk_space())
+            .map_or(0, |index| index.view.read().table_bytes())
     }
 
     fn remove(&self, directory: &Path) -> io::Result<()> {
@@ -102,17 +121,12 @@ struct IndexStore(Arc<OpenIndex>);
 
 impl Store for IndexStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        Ok(self.0.lsm.get(key).map_err(store_error)?.map(Bytes::from_owner))
+        self.view().get(key)
     }
 
     fn view(&self) -> Arc<dyn ReadView> {
-        let view = LsmView {
-            snapshot: self.0.database.snapshot(),
-            lsm: self.0.lsm.clone(),
-            may_block: true,
-        };
         Arc::new(IndexView {
-            view,
+            view: Arc::clone(&self.0.view.read()),
             _files: Arc::clone(&self.0),
         })
     }
@@ -122,7 +136,10 @@ impl Store for IndexStore {
         if lsm.l0_table_count() >= UNCOMPACTED_TABLES_MAX {
             lsm.major_compact().map_err(store_error)?;
         }
-        ingest::write(lsm, &SortedBatch::from(batch))
+        ingest::write(lsm, &SortedBatch::from(batch))?;
+        let written = view_of(&self.0.database, lsm);
+        let _former = std::mem::replace(&mut *self.0.view.write(), written);
+        Ok(())
     }
 
     fn begin_replacement(&self) -> Result<Box<dyn Replacement>, StoreError> {
@@ -132,7 +149,7 @@ impl Store for IndexStore {
 
 /// A view that keeps its index from being removed.
 struct IndexView {
-    view: LsmView,
+    view: Arc<LsmView>,
     _files: Arc<OpenIndex>,
 }
 
@@ -147,5 +164,31 @@ impl ReadView for IndexView {
 
     fn may_block(&self) -> bool {
         self.view.may_block()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::lsm::view::view_test::read_during_compaction;
+
+    #[test]
+    fn neither_rows_nor_size_wait_for_a_compaction() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let (stores, path) = (LsmIndexStores::default(), directory.path());
+        let store = stores.open(path).expect("opens");
+        let lsm = stores.open.lock()[path].lsm.clone();
+        read_during_compaction(&*store, &lsm, || assert!(stores.bytes(path) > 0));
+    }
+
+    #[test]
+    fn an_index_without_its_journal_is_damaged() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let open = || LsmIndexStores::default().open(directory.path());
+        let row = ("a".into(), Some("1".into()));
+        open().expect("opens").write(vec![row]).expect("writes");
+        assert_eq!(open().expect("opens again").get(b"a"), Ok(Some("1".into())));
+        fs::remove_file(directory.path().join("0.jnl")).expect("the journal");
+        assert!(matches!(open(), Err(StoreOpenError::Damaged(_))));
     }
 }

@@ -6,20 +6,48 @@
 //! A start replays only the part of the journal that is newer than every row in the tables. So where the journal is used too, an ingestion must
 //! not consist of removals alone, which compaction drops. Every checkpoint contains its position.
 
+use std::time::Duration;
+
 use banyan_core::store::{SortedChanges, StoreError};
-use fjall::Keyspace;
+use fjall::{Database, Keyspace};
 
 use super::error::store_error;
 
 /// Smallest [size](SortedChanges::bytes) of a batch that is ingested.
 pub(super) const BATCH_BYTES_MIN: usize = 16 * 1024 * 1024;
-/// Ingestion does not wait for compaction. From this many uncompacted tables on, batches go through the journal, which waits when
-/// compaction is too far behind.
-const UNCOMPACTED_TABLES_MAX: usize = 20;
+/// Nothing is ingested at this many uncompacted tables, since a range reads all of them. At 30, fjall would halt the journal.
+const UNCOMPACTED_TABLES_MAX: usize = 25;
+/// Interval at which a waiting batch checks the compaction.
+const COMPACTION_INTERVAL: Duration = Duration::from_millis(20);
+/// The most intervals that it waits: half a minute, which also delays a shutdown.
+const COMPACTION_INTERVALS_MAX: usize = 1_500;
 
-/// Whether `changes` should be ingested into `lsm`.
-pub(super) fn is_worthwhile(lsm: &Keyspace, changes: &dyn SortedChanges) -> bool {
-    changes.bytes() >= BATCH_BYTES_MIN && lsm.l0_table_count() < UNCOMPACTED_TABLES_MAX
+/// Whether `changes` should be ingested.
+pub(super) fn is_worthwhile(changes: &dyn SortedChanges) -> bool {
+    changes.bytes() >= BATCH_BYTES_MIN
+}
+
+/// Waits, within a limit, while a compaction runs and `lsm` has no room for more tables. Returns whether it has room now. Otherwise the batch
+/// must go through the journal, which fjall halts if necessary.
+///
+/// Using the journal at once would take processor time from the compaction, and fill several memtables before it had to wait too.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "fjall signals nothing, and the simulator has another store"
+)]
+pub(super) fn wait_for_room(database: &Database, lsm: &Keyspace) -> bool {
+    pause_until_room(database, lsm, || std::thread::sleep(COMPACTION_INTERVAL))
+}
+
+fn pause_until_room(database: &Database, lsm: &Keyspace, mut pause: impl FnMut()) -> bool {
+    let has_room = || lsm.l0_table_count() < UNCOMPACTED_TABLES_MAX;
+    for _ in 0..COMPACTION_INTERVALS_MAX {
+        if has_room() || database.active_compactions() == 0 {
+            break;
+        }
+        pause();
+    }
+    has_room()
 }
 
 /// Writes `changes` to synced tables, and adds them to `lsm` in one step.
@@ -49,17 +77,17 @@ pub(super) fn write(lsm: &Keyspace, changes: &dyn SortedChanges) -> Result<(), S
 mod tests {
     use std::fs;
     use std::path::Path;
-    use std::sync::Arc;
-    use std::time::Duration;
+    use std::sync::{Arc, OnceLock};
 
     use banyan_core::store::{Direction, ReadView, SortedBatch, Store, WriteBatch};
     use bytes::Bytes;
+    use fjall::KeyspaceCreateOptions;
     use fjall::compaction::Leveled;
-    use fjall::{Database, KeyspaceCreateOptions};
+    use fjall::compaction::filter::{CompactionFilter, Context, Factory, ItemAccessor, Verdict};
     use tokio::time::Instant;
 
     use super::*;
-    use crate::storage::lsm::LsmStore;
+    use crate::storage::lsm::{LsmStore, LsmView};
 
     fn open(directory: &Path) -> LsmStore {
         LsmStore::open(directory, 1 << 20).expect("opens")
@@ -153,6 +181,7 @@ mod tests {
         let error = store.write(padded(batch("a2 b2"), BATCH_BYTES_MIN)).expect_err("fails");
         assert!(error.0.contains("No space left"), "{error}");
         assert_eq!(rows(&*store.view()), batch("a1"));
+        assert_eq!(rows(&LsmView::new(&store.database, &store.lsm(), 0)), batch("a1"));
         drop(store);
         assert_eq!(rows(&*open(directory.path()).view()), batch("a1"));
     }
@@ -164,14 +193,74 @@ mod tests {
         let never = Arc::new(Leveled::default().with_l0_threshold(u8::MAX));
         let options = || KeyspaceCreateOptions::default().compaction_strategy(never);
         let lsm = database.keyspace("state", options).expect("opens");
-        let large = SortedBatch::from(padded(batch("a1"), BATCH_BYTES_MIN));
         let mut ingested = 0;
-        while is_worthwhile(&lsm, &large) {
+        while wait_for_room(&database, &lsm) {
             write(&lsm, &SortedBatch::from(batch("a1 z1"))).expect("ingests");
             ingested += 1;
             assert!(ingested < 2 * UNCOMPACTED_TABLES_MAX, "no limit");
         }
         assert!(ingested >= UNCOMPACTED_TABLES_MAX);
+    }
+
+    /// Holds compactions at their first row until it is set.
+    #[derive(Clone, Default)]
+    struct Release(Arc<OnceLock<()>>);
+
+    impl Factory for Release {
+        fn name(&self) -> &'static str {
+            "release"
+        }
+
+        fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
+            Box::new(self.clone())
+        }
+    }
+
+    /// Sets a [`Release`] when dropped: a database cannot close while its compaction is held.
+    struct Releasing(Release);
+
+    impl Drop for Releasing {
+        fn drop(&mut self) {
+            self.0.0.get_or_init(|| ());
+        }
+    }
+
+    impl CompactionFilter for Release {
+        fn filter_item(&mut self, _: ItemAccessor<'_>, _: &Context) -> lsm_tree::Result<Verdict> {
+            self.0.wait();
+            Ok(Verdict::Keep)
+        }
+    }
+
+    #[test]
+    fn a_batch_waits_for_a_running_compaction_up_to_a_limit() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let release = Release::default();
+        let factory: Arc<dyn Factory> = Arc::new(release.clone());
+        let database = Database::builder(directory.path())
+            .with_compaction_filter_factories(Arc::new(move |_| Some(Arc::clone(&factory))))
+            .worker_threads(1)
+            .open()
+            .expect("opens");
+        let lsm = database
+            .keyspace("state", KeyspaceCreateOptions::default)
+            .expect("opens");
+        let mut releasing = Some(Releasing(release));
+        while lsm.l0_table_count() < UNCOMPACTED_TABLES_MAX || database.active_compactions() == 0 {
+            write(&lsm, &SortedBatch::from(batch("a1 z1"))).expect("ingests");
+        }
+        let mut pauses = 0;
+        assert!(!pause_until_room(&database, &lsm, || pauses += 1));
+        assert_eq!(pauses, COMPACTION_INTERVALS_MAX);
+        let deadline = Instant::now() + Duration::from_secs(60);
+        let finish_compaction = || {
+            releasing = None;
+            while lsm.l0_table_count() >= UNCOMPACTED_TABLES_MAX {
+                assert!(Instant::now() < deadline, "the compaction has made no room");
+                std::thread::yield_now();
+            }
+        };
+        assert!(pause_until_room(&database, &lsm, finish_compaction));
     }
 
     #[test]

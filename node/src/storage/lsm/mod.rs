@@ -16,23 +16,23 @@ mod indexes;
 mod ingest;
 mod journals;
 mod torn;
+mod view;
 mod workers;
 
 use std::path::Path;
 use std::sync::Arc;
 
-use banyan_core::store::{
-    Direction, RangeIter, ReadView, Replacement, SortedBatch, SortedChanges, Store, StoreError, WriteBatch,
-};
+use banyan_core::store::{ReadView, Replacement, SortedBatch, SortedChanges, Store, StoreError, WriteBatch};
 use bytes::Bytes;
 use fjall::compaction::Leveled;
-use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode, Readable, Snapshot};
+use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode};
 use parking_lot::{Mutex, RwLock};
 
 pub use self::indexes::LsmIndexStores;
 pub use self::journals::rewrite_journals;
 
 use self::error::{opening_error, store_error};
+use self::view::LsmView;
 use crate::blocking;
 use crate::components::Stores;
 use crate::storage::StoreOpenError;
@@ -53,16 +53,24 @@ pub struct LsmStore {
     database: Database,
     store: Keyspace,
     current: Arc<RwLock<Current>>,
-    cache_bytes: u64,
     /// Contents that were not current when the store was opened. They are kept until the first write: if the store is
     /// only read, `current` may not be on disk yet ([`rewrite_journals`]).
     abandoned: Mutex<Vec<Keyspace>>,
 }
 
-#[derive(Clone)]
 struct Current {
     generation: u64,
     lsm: Keyspace,
+    /// Renewed by each write.
+    view: Arc<LsmView>,
+}
+
+impl Current {
+    fn new(database: &Database, generation: u64, lsm: Keyspace) -> Self {
+        // Tables that fit are cached soon after the start, when all rows are read to check their digest.
+        let view = Arc::new(LsmView::new(database, &lsm, database.cache_capacity()));
+        Self { generation, lsm, view }
+    }
 }
 
 impl LsmStore {
@@ -106,10 +114,9 @@ impl LsmStore {
             .map_err(open_error)?;
         let lsm = database.keyspace(&current, state_options).map_err(open_error)?;
         Ok(Self {
+            current: Arc::new(RwLock::new(Current::new(&database, generation, lsm))),
             database,
             store,
-            current: Arc::new(RwLock::new(Current { generation, lsm })),
-            cache_bytes,
             abandoned: Mutex::new(abandoned),
         })
     }
@@ -124,6 +131,18 @@ impl LsmStore {
 
     fn lsm(&self) -> Keyspace {
         self.current.read().lsm.clone()
+    }
+
+    fn write_to_journal(&self, lsm: &Keyspace, changes: &dyn SortedChanges) -> Result<(), StoreError> {
+        let mut batch = self.database.batch().durability(Some(PersistMode::SyncAll));
+        changes.for_each(&mut |key, value| {
+            match value {
+                Some(value) => batch.insert(lsm, key, value),
+                None => batch.remove(lsm, key),
+            }
+            Ok(())
+        })?;
+        batch.commit().map_err(store_error)
     }
 }
 
@@ -158,17 +177,11 @@ fn state_name(generation: u64) -> String {
 
 impl Store for LsmStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        let value = self.current.read().lsm.get(key).map_err(store_error)?;
-        Ok(value.map(Bytes::from_owner))
+        self.view().get(key)
     }
 
     fn view(&self) -> Arc<dyn ReadView> {
-        let lsm = self.lsm();
-        Arc::new(LsmView {
-            snapshot: self.database.snapshot(),
-            may_block: lsm.disk_space() > self.cache_bytes,
-            lsm,
-        })
+        self.current.read().view.clone()
     }
 
     fn write(&self, batch: WriteBatch) -> Result<(), StoreError> {
@@ -177,19 +190,19 @@ impl Store for LsmStore {
 
     fn write_sorted(&self, changes: &dyn SortedChanges) -> Result<(), StoreError> {
         self.remove_abandoned()?;
+        let generation = self.current.read().generation;
         let lsm = self.lsm();
-        if ingest::is_worthwhile(&lsm, changes) {
-            return ingest::write(&lsm, changes);
+        if ingest::is_worthwhile(changes) && ingest::wait_for_room(&self.database, &lsm) {
+            ingest::write(&lsm, changes)?;
+        } else {
+            self.write_to_journal(&lsm, changes)?;
         }
-        let mut lsm_batch = self.database.batch().durability(Some(PersistMode::SyncAll));
-        changes.for_each(&mut |key, value| {
-            match value {
-                Some(value) => lsm_batch.insert(&lsm, key, value),
-                None => lsm_batch.remove(&lsm, key),
-            }
-            Ok(())
-        })?;
-        lsm_batch.commit().map_err(store_error)
+        let written = Current::new(&self.database, generation, lsm);
+        let mut current = self.current.write();
+        // A write that was given up after a failure may end after a replacement.
+        let _former = (current.generation == generation).then(|| std::mem::replace(&mut *current, written));
+        drop(current);
+        Ok(())
     }
 
     fn begin_replacement(&self) -> Result<Box<dyn Replacement>, StoreError> {
@@ -209,7 +222,8 @@ impl Store for LsmStore {
             database: self.database.clone(),
             store: self.store.clone(),
             current: Arc::clone(&self.current),
-            next: Current { generation, lsm },
+            generation,
+            lsm,
             last_key: None,
             pending: Vec::new(),
             pending_bytes: 0,
@@ -219,46 +233,11 @@ impl Store for LsmStore {
 
     fn failure(&self) -> Option<StoreError> {
         let reason = workers::failure()?;
-        // Tests open several stores in one process: only calls to this store show whether it has failed itself.
-        match self.database.persist(PersistMode::Buffer) {
+        // It may be the failure of an index: only a call to this store shows whether it has failed itself. The call waits for a running write.
+        match blocking::read(true, || self.database.persist(PersistMode::Buffer)) {
             Err(fjall::Error::Poisoned) => Some(StoreError(reason)),
             _ => None,
         }
-    }
-}
-
-struct LsmView {
-    snapshot: Snapshot,
-    lsm: Keyspace,
-    /// Whether the tables are larger than the cache. Smaller ones are cached soon after the start, when all rows are
-    /// read to check their digest.
-    may_block: bool,
-}
-
-impl ReadView for LsmView {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        let value = self.snapshot.get(&self.lsm, key).map_err(store_error)?;
-        Ok(value.map(Bytes::from_owner))
-    }
-
-    fn range<'a>(&'a self, lower: &[u8], upper: Option<&[u8]>, direction: Direction) -> RangeIter<'a> {
-        let rows = match upper {
-            Some(upper) if upper <= lower => return Box::new(std::iter::empty()),
-            Some(upper) => self.snapshot.range(&self.lsm, lower..upper),
-            None => self.snapshot.range(&self.lsm, lower..),
-        };
-        let read = |guard: fjall::Guard| match guard.into_inner() {
-            Ok((key, value)) => Ok((Bytes::from_owner(key), Bytes::from_owner(value))),
-            Err(error) => Err(store_error(error)),
-        };
-        match direction {
-            Direction::Ascending => Box::new(rows.map(read)),
-            Direction::Descending => Box::new(rows.rev().map(read)),
-        }
-    }
-
-    fn may_block(&self) -> bool {
-        self.may_block
     }
 }
 
@@ -266,7 +245,8 @@ struct LsmReplacement {
     database: Database,
     store: Keyspace,
     current: Arc<RwLock<Current>>,
-    next: Current,
+    generation: u64,
+    lsm: Keyspace,
     last_key: Option<Bytes>,
     pending: Vec<(Bytes, Bytes)>,
     pending_bytes: usize,
@@ -278,7 +258,7 @@ impl LsmReplacement {
     /// once.
     fn flush(&mut self) -> Result<(), StoreError> {
         let load = |pending: &mut Vec<(Bytes, Bytes)>| {
-            let mut ingestion = self.next.lsm.start_ingestion()?;
+            let mut ingestion = self.lsm.start_ingestion()?;
             for (key, value) in pending.drain(..) {
                 ingestion.write(&key[..], &value[..])?;
             }
@@ -310,15 +290,16 @@ impl Replacement for LsmReplacement {
     fn install(mut self: Box<Self>) -> Result<(), StoreError> {
         self.flush()?;
         let mut batch = self.database.batch().durability(Some(PersistMode::SyncAll));
-        batch.insert(&self.store, CURRENT_KEY, self.next.generation.to_be_bytes().to_vec());
+        batch.insert(&self.store, CURRENT_KEY, self.generation.to_be_bytes().to_vec());
         batch.commit().map_err(store_error)?;
+        let next = Current::new(&self.database, self.generation, self.lsm.clone());
         let former = {
             let mut current = self.current.write();
             assert!(
-                current.generation < self.next.generation,
+                current.generation < self.generation,
                 "a newer replacement was installed already"
             );
-            std::mem::replace(&mut *current, self.next.clone())
+            std::mem::replace(&mut *current, next)
         };
         // The files are deleted when the last view of them is dropped.
         self.database.delete_keyspace(former.lsm).map_err(store_error)
@@ -327,6 +308,8 @@ impl Replacement for LsmReplacement {
 
 #[cfg(test)]
 mod tests {
+    use banyan_core::store::Direction;
+
     use super::*;
 
     fn pairs(view: &dyn ReadView, direction: Direction) -> Vec<(Bytes, Bytes)> {

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use crate::storage::os_error::error_in;
 
-/// The latest error of a worker in this process. A process has one store, except in tests.
+/// The latest error of a worker in this process, of the state or of an index.
 static FAILURE: Mutex<Option<String>> = Mutex::new(None);
 
 /// Starts to read fjall's log, and forwards its errors to the log of this node.

@@ -1,0 +1,123 @@
+//! Views that never wait for compaction.
+//!
+//! Each read through fjall takes the lock of the list of tables. A compaction holds that lock while it completes and syncs its last table
+//! and deletes old ones, at a low priority: in a large store for more than a second. A thread that serves consensus cannot wait so long.
+//! So the writer resolves the list once after each write, and reads use that list through `lsm_tree`, the library beneath fjall.
+
+use std::ops::Bound;
+use std::sync::Arc;
+
+use banyan_core::store::{Direction, RangeIter, ReadView, StoreError};
+use bytes::Bytes;
+use fjall::{Database, Keyspace, Snapshot};
+use lsm_tree::table::filter::standard_bloom::Builder as Filter;
+use lsm_tree::{AbstractTree, InternalValue, Memtable, SeqNo, Tree};
+
+use super::error::store_error;
+
+// These are closures because `lsm_tree` does not export the types that they contain.
+/// Returns the rows between two bounds, without removals.
+type Scan = Box<dyn Fn(Bound<&[u8]>, Bound<&[u8]>) -> Rows + Send + Sync>;
+/// Returns the latest row of a key, which may be a removal.
+type Lookup = Box<dyn Fn(&[u8]) -> lsm_tree::Result<Option<InternalValue>> + Send + Sync>;
+
+type Rows = Box<dyn DoubleEndedIterator<Item = lsm_tree::Result<InternalValue>>>;
+
+/// The contents of an lsm after a write.
+pub(super) struct LsmView {
+    scan: Scan,
+    /// `None` if a full memtable was waiting for its flush when this view was created. Only a scan reaches that, and is slower.
+    lookup: Option<Lookup>,
+    table_bytes: u64,
+    may_block: bool,
+    /// Dropped after the closures. Until then fjall keeps their tables too, so that its threads delete the files, not a reader.
+    _snapshot: Snapshot,
+    _lsm: Keyspace,
+}
+
+impl LsmView {
+    /// A view of `lsm`, which must not be written meanwhile. May wait for compaction.
+    ///
+    /// Reads [may block](ReadView::may_block) unless the tables are smaller than `cached_bytes`.
+    pub(super) fn new(database: &Database, lsm: &Keyspace, cached_bytes: u64) -> Self {
+        let snapshot = database.snapshot();
+        let seqno = snapshot.seqno();
+        let version = lsm.tree.get_version_history_lock().get_version_for_snapshot(seqno);
+        // In this order: what a flush has taken from the memtables is in the tables afterwards.
+        let lookup =
+            (lsm.sealed_memtable_count() == 0).then(|| lookup(Arc::clone(&version.active_memtable), lsm, seqno));
+        let scan: Scan = Box::new(move |lower, upper| {
+            let bounds = (lower.map(<[u8]>::to_vec), upper.map(<[u8]>::to_vec));
+            Box::new(Tree::create_internal_range(version.clone(), &bounds, seqno, None))
+        });
+        let table_bytes = lsm.disk_space();
+        Self {
+            scan,
+            lookup,
+            table_bytes,
+            may_block: table_bytes >= cached_bytes,
+            _snapshot: snapshot,
+            _lsm: lsm.clone(),
+        }
+    }
+
+    /// The size of its tables.
+    pub(super) fn table_bytes(&self) -> u64 {
+        self.table_bytes
+    }
+}
+
+/// Searches `memtable`, then the current tables of `lsm` from new to old. Unlike a scan, this skips most tables by their filters.
+fn lookup(memtable: Arc<Memtable>, lsm: &Keyspace, seqno: SeqNo) -> Lookup {
+    let tables = lsm.tree.current_version();
+    Box::new(move |key| {
+        if let Some(row) = memtable.get(key, seqno) {
+            return Ok(Some(row));
+        }
+        let hash = Filter::get_hash(key);
+        let runs = tables.iter_levels().flat_map(|level| level.iter());
+        runs.filter_map(|run| run.get_for_key(key))
+            .find_map(|table| table.get(key, seqno, hash).transpose())
+            .transpose()
+    })
+}
+
+impl ReadView for LsmView {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        let row = match &self.lookup {
+            Some(lookup) => lookup(key),
+            None => (self.scan)(Bound::Included(key), Bound::Included(key))
+                .next()
+                .transpose(),
+        };
+        let row = row.map_err(read_error)?.filter(|row| !row.is_tombstone());
+        Ok(row.map(|row| Bytes::from_owner(row.value)))
+    }
+
+    fn range<'a>(&'a self, lower: &[u8], upper: Option<&[u8]>, direction: Direction) -> RangeIter<'a> {
+        if upper.is_some_and(|upper| upper <= lower) {
+            return Box::new(std::iter::empty());
+        }
+        let rows = (self.scan)(Bound::Included(lower), upper.map_or(Bound::Unbounded, Bound::Excluded));
+        let read = |row: lsm_tree::Result<InternalValue>| match row {
+            Ok(row) => Ok((Bytes::from_owner(row.key.user_key), Bytes::from_owner(row.value))),
+            Err(error) => Err(read_error(error)),
+        };
+        match direction {
+            Direction::Ascending => Box::new(rows.map(read)),
+            Direction::Descending => Box::new(rows.rev().map(read)),
+        }
+    }
+
+    fn may_block(&self) -> bool {
+        self.may_block
+    }
+}
+
+fn read_error(error: lsm_tree::Error) -> StoreError {
+    store_error(error.into())
+}
+
+#[cfg(test)]
+#[path = "view_test.rs"]
+pub(super) mod view_test;
