@@ -13,6 +13,7 @@ use openraft::Raft;
 use tokio::sync::watch;
 
 use super::clock::RaftClock;
+use super::raft_state;
 use super::replica::{ClusterMember, Leadership};
 use super::state_machine::StateMachine;
 use super::timings::Timings;
@@ -93,11 +94,7 @@ impl LostLeader {
         tokio::time::sleep(stretch.lengthen(NOTICE) + turn(earlier)).await;
         tracing::info!(leader, "the process of the leader has ended: standing for election");
         // The answer also shows that consensus has carried out the former attempt: on a busy disk they would queue up.
-        while let Ok(term) = self
-            .raft
-            .with_raft_state(|state| state.vote_ref().leader_id().term)
-            .await
-        {
+        while let Some(term) = raft_state::read(&self.raft, |state| state.vote_ref().leader_id().term).await {
             if std::mem::replace(&mut known, term) != term {
                 // An election has begun since. A second one would spoil it.
                 tokio::time::sleep(stretch.lengthen(self.timings.election_max) + turn(earlier)).await;

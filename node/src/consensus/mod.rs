@@ -19,6 +19,7 @@
 //! | [`members`] | admission and removal of members, and the leader's steps towards the desired membership |
 //! | `opening` | opening the state, and checking that it fits the log |
 //! | [`observe`] | counters and status of a replica |
+//! | `raft_state` | reading openraft's own state |
 //! | `data_loss` | detection of nodes that have lost their data |
 //! | [`peer_requests`] | requests and messages of other nodes |
 //! | [`read_index`] | linearizable reads on any node |
@@ -46,6 +47,7 @@ pub mod observe;
 mod opening;
 mod paused_leader;
 pub mod peer_requests;
+mod raft_state;
 mod read_ahead;
 pub mod read_index;
 pub mod replica;

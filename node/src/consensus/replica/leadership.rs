@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use super::Replica;
 use crate::consensus::founding::members_of_membership;
 use crate::consensus::observe::ReplicaCounts;
+use crate::consensus::raft_state;
 use crate::consensus::state_machine::StateMachine;
 use crate::consensus::types::{LogId, NodeId, TypeConfig};
 use crate::fatal::{Fatal, FatalError};
@@ -79,8 +80,8 @@ impl Replica {
             }
             Some(_) => {
                 // Every heartbeat and append of the leader renews it.
-                let heard = self.raft.with_raft_state(openraft::RaftState::vote_last_modified);
-                matches!(tokio::time::timeout(timeout, heard).await, Ok(Ok(at)) if recent(at))
+                let heard = raft_state::read(&self.raft, openraft::RaftState::vote_last_modified);
+                matches!(tokio::time::timeout(timeout, heard).await, Ok(Some(at)) if recent(at))
             }
         }
     }
