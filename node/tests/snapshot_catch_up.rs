@@ -148,7 +148,7 @@ fn node_catches_up_under_load() {
         }
     });
     cluster.wait_until_equal();
-    let snapshots = count_in_log(&cluster, AWAY, "snapshot installed");
+    let snapshots = cluster.log(AWAY).matches("snapshot installed").count();
     println!("{snapshots} snapshots for 3 absences");
     assert!(
         (1..=3 * SNAPSHOTS_MAX).contains(&snapshots),
@@ -170,7 +170,7 @@ fn interrupted_snapshot_transfer_resumes() {
 
     // The transfer takes eight seconds.
     cluster.spawn_with(AWAY, &[("catch_up_rate_max", "1 MiB"), ("topic_cache_bytes", "12345")]);
-    let count = |index, text| count_in_log(&cluster, index, text);
+    let count = |index, text: &str| cluster.log(index).matches(text).count();
     let mut attempts = 0;
     wait::until("snapshot that goes on where it broke off", CATCH_UP_TIMEOUT, || {
         if [0, 1]
@@ -214,7 +214,7 @@ fn the_log_is_held_in_proportion_to_a_snapshot() {
         (bytes_below(&cluster.data_dir(AWAY).join("state")) >= (LOADED_MIB * MIB) as u64).then_some(())
     });
     cluster.pause(AWAY);
-    assert_eq!(count_in_log(&cluster, AWAY, "snapshot installed"), 0);
+    assert_eq!(cluster.log(AWAY).matches("snapshot installed").count(), 0);
     (0..WRITTEN_MIB).for_each(|_| write_large(&mut writer, 0, &value));
     cluster.resume(AWAY);
     cluster.wait_until_equal();
@@ -264,10 +264,6 @@ fn write_large(writer: &mut Client, number: usize, value: &[u8]) {
     let write = message(&format!("large/{number}"), value, QoS::AtLeastOnce, true);
     let ack = writer.publish(write).expect("a PUBACK");
     assert!(!ack.reason.is_failure(), "{}", ack.reason);
-}
-
-fn count_in_log(cluster: &Cluster, index: usize, text: &str) -> usize {
-    cluster.log(index).matches(text).count()
 }
 
 /// The space that the files below `path` take on the disk.
