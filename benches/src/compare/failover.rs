@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 use tokio::time::{sleep, sleep_until};
 
+use super::idle::wait_until_idle;
 use super::measurement::{PAYLOAD_BYTES, Shape};
 use super::options::{Candidate, Common};
 use super::rounds::alternate;
@@ -83,6 +84,7 @@ async fn kill_leader(system: &mut System, options: &Common) -> Result<Kill, Stri
     system.members.insert(leader, victim);
     restarted.map_err(|error| error.to_string())?;
     system.wait_until_ready().await?;
+    wait_until_idle(system).await;
     let record = &measured.record;
     if record.longest_gap >= options.seconds {
         return Err(format!(

@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use super::idle::wait_until_idle;
 use super::measurement::PAYLOAD_BYTES;
 use super::options::{Candidate, Common};
 use super::rounds::alternate;
@@ -55,6 +56,7 @@ pub(super) async fn run(options: &Common, systems: &[Candidate], sessions: &Sess
             let report = offline::run(sessions.offline(systems[index].addresses()))
                 .await
                 .map_err(|error| format!("{}: {error}", systems[index].label))?;
+            wait_until_idle(&systems[index]).await;
             match report.missing {
                 0 => Ok(report),
                 missing => Err(format!("{} lost {missing} messages", systems[index].label)),
