@@ -21,6 +21,9 @@ use crate::report::rounded;
 /// Numbers of topics; the results of the others refer to the first.
 const SIZES: [u32; 4] = [10_000, 100_000, 1_000_000, 10_000_000];
 
+/// With fewer topics, the memory of buffers varies by more than the topics take.
+const MEMORY_TOPICS_MIN: u32 = 1_000_000;
+
 /// One of this many topics may be missing after a system was filled.
 const MISSING_MAX: u64 = 100;
 
@@ -44,7 +47,7 @@ struct Series {
     ratio: Spread,
     /// Resident memory of each server after the last round, the leader first.
     memory_bytes: Vec<u64>,
-    /// Of this, per topic beyond the smallest number.
+    /// What each topic beyond the next smaller number adds to this; empty below [`MEMORY_TOPICS_MIN`].
     memory_per_topic_bytes: Vec<f64>,
     rounds: Vec<Measurement>,
 }
@@ -109,11 +112,12 @@ pub(super) async fn run(options: &Common, candidates: &[Candidate], topics: &Top
     let rates = |index: usize| -> Vec<f64> { rounds[index].iter().map(|round| round.writes_per_s).collect() };
     let series = (0..copies.len()).map(|index| {
         let smallest = index - index % sizes.len();
-        let added = f64::from(size(index) - size(smallest));
+        let smaller = index.saturating_sub(1).max(smallest);
+        let added = f64::from(size(index) - size(smaller));
         let per_topic = memory[index]
             .iter()
-            .zip(&memory[smallest])
-            .filter(|_| added > 0.0)
+            .zip(&memory[smaller])
+            .filter(|_| size(index) >= MEMORY_TOPICS_MIN)
             .map(|(&bytes, &base)| rounded((bytes as f64 - base as f64) / added));
         Series {
             system: candidates[index / sizes.len()].label.clone(),
