@@ -13,12 +13,13 @@
 //! | `process` | server processes, their ports and their end |
 //! | `redis`, `nats`, `etcd` | the protocols of the other systems, as far as a write needs them |
 //! | `http` | requests that find the leader |
-//! | `cpu`, `probe` | CPU time of a process; speed of disk and network |
+//! | `cpu`, `probe`, `bare` | CPU time of a process; speed of disk and network; the least that three members take |
 //! | `spread`, `text`, `plot` | medians and ratios; tables; pictures |
 //!
 //! A machine is never equally fast twice. Every round therefore measures all systems one after another, in alternating
 //! order, and a ratio compares only measurements of the same round.
 
+mod bare;
 mod cpu;
 mod etcd;
 mod failover;

@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 use hdrhistogram::Histogram;
 
 /// Size of each write, and of the file that they go to in turns, bytes.
-const BLOCK_BYTES: usize = 4 * 1024;
+pub(super) const BLOCK_BYTES: usize = 4 * 1024;
 const FILE_BYTES: usize = 4 * 1024 * 1024;
 /// Size of a message on the network, bytes: a small PUBLISH.
-const MESSAGE_BYTES: usize = 160;
+pub(super) const MESSAGE_BYTES: usize = 160;
 
 /// Highest time that is recorded exactly, µs.
 const US_MAX: u64 = 60_000_000;
@@ -42,11 +42,7 @@ pub(super) fn sync_us(dir: &Path, duration: Duration) -> Result<u64, String> {
 /// Median time until a message over loopback is answered with one of the same size, µs.
 pub(super) fn round_trip_us(duration: Duration) -> Result<u64, String> {
     let measure = || {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-        let mut near = TcpStream::connect(listener.local_addr()?)?;
-        let (mut far, _) = listener.accept()?;
-        near.set_nodelay(true)?;
-        far.set_nodelay(true)?;
+        let (mut near, mut far) = connected_pair()?;
         // Ends when `near` is dropped.
         thread::spawn(move || {
             let mut message = [0; MESSAGE_BYTES];
@@ -65,7 +61,18 @@ pub(super) fn round_trip_us(duration: Duration) -> Result<u64, String> {
     measure().map_err(|error: std::io::Error| format!("loopback: {error}"))
 }
 
-fn median_us(duration: Duration, mut act: impl FnMut() -> std::io::Result<()>) -> std::io::Result<u64> {
+/// Both ends of a connection over loopback.
+pub(super) fn connected_pair() -> std::io::Result<(TcpStream, TcpStream)> {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+    let near = TcpStream::connect(listener.local_addr()?)?;
+    let (far, _) = listener.accept()?;
+    near.set_nodelay(true)?;
+    far.set_nodelay(true)?;
+    Ok((near, far))
+}
+
+/// Repeats `act` for `duration`, and returns the median of its times, µs.
+pub(super) fn median_us(duration: Duration, mut act: impl FnMut() -> std::io::Result<()>) -> std::io::Result<u64> {
     let mut us = Histogram::<u64>::new_with_bounds(1, US_MAX, 3).map_err(std::io::Error::other)?;
     let begin = Instant::now();
     while begin.elapsed() < duration {

@@ -10,7 +10,7 @@ use super::rounds::alternate;
 use super::session::Session;
 use super::spread::{Spread, median};
 use super::text::{readable, table};
-use super::{probe, system::System};
+use super::{bare, probe, system::System};
 
 /// Duration of each probe.
 const PROBE: Duration = Duration::from_millis(500);
@@ -31,12 +31,16 @@ struct Round {
     round_trip_us: u64,
     /// Median latency in relation to a sync and two round trips: the least that a replicated, durable write takes.
     ratio: f64,
+    /// Median latency of a [bare cluster](bare).
+    bare_us: u64,
 }
 
 #[derive(Debug, Serialize)]
 struct Series {
     system: String,
     ratio: Spread,
+    /// Median latency in relation to that of a bare cluster.
+    bare_ratio: Spread,
     rounds: Vec<Round>,
 }
 
@@ -68,6 +72,11 @@ pub(super) async fn run(options: &Common, systems: &[Candidate]) -> Result<Repor
     let series = systems.iter().zip(rounds).map(|(system, rounds)| Series {
         system: system.label.clone(),
         ratio: Spread::of(rounds.iter().map(|round| round.ratio)),
+        bare_ratio: Spread::of(
+            rounds
+                .iter()
+                .map(|round| round.write.p50_us as f64 / round.bare_us.max(1) as f64),
+        ),
         rounds,
     });
     Ok(Report {
@@ -80,12 +89,14 @@ async fn measure_one(system: &System, options: &Common) -> Result<Round, String>
     let leader = &system.members[system.leader().await.unwrap_or(0)];
     let sync_us = probe::sync_us(&leader.dir, PROBE)?;
     let round_trip_us = probe::round_trip_us(PROBE)?;
+    let bare_us = bare::write_us(&leader.dir, PROBE)?;
     let write = measure(system, vec![leader.address.clone()], &SHAPE, options).await?;
     Ok(Round {
         ratio: write.p50_us as f64 / (sync_us + 2 * round_trip_us).max(1) as f64,
         write,
         sync_us,
         round_trip_us,
+        bare_us,
     })
 }
 
@@ -104,6 +115,8 @@ impl std::fmt::Display for Report {
             "disk sync ms",
             "round trip ms",
             "p50 / (sync + 2 round trips)",
+            "bare cluster ms",
+            "p50 / bare cluster",
         ];
         let rows = self.systems.iter().map(|series| {
             let median =
@@ -115,6 +128,8 @@ impl std::fmt::Display for Report {
                 median(|round| round.sync_us),
                 median(|round| round.round_trip_us),
                 series.ratio.to_string(),
+                median(|round| round.bare_us),
+                series.bare_ratio.to_string(),
             ]
         });
         let measurements = self.systems.iter().flat_map(|series| {
