@@ -260,6 +260,19 @@ mod tests {
     }
 
     #[test]
+    fn the_rate_limit_is_a_cause_of_lag_only_after_a_snapshot() {
+        let hold = LogHold::default();
+        hold.offer(2, 5_000);
+        let names_limit = |id| {
+            hold.state
+                .lock()
+                .causes_of_lag(&there(id, 1))
+                .contains("catch_up_rate_max")
+        };
+        assert_eq!([2, 3].map(names_limit), [true, false]);
+    }
+
+    #[test]
     fn streams_end_once_for_followers_whose_entries_are_purged() {
         let hold = LogHold::default();
         entries_left(&hold, &[there(2, 1), there(3, 9_900), gone(4, 1), gone(5, 9_900)]);

@@ -87,7 +87,7 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::storage::lsm::{LsmStore, LsmView};
+    use crate::storage::lsm::{LsmStore, LsmView, state_name};
 
     fn open(directory: &Path) -> LsmStore {
         LsmStore::open(directory, 1 << 20).expect("opens")
@@ -192,7 +192,7 @@ mod tests {
         let database = Database::builder(directory.path()).open().expect("opens");
         let never = Arc::new(Leveled::default().with_l0_threshold(u8::MAX));
         let options = || KeyspaceCreateOptions::default().compaction_strategy(never);
-        let lsm = database.keyspace("state", options).expect("opens");
+        let lsm = database.keyspace(&state_name(0), options).expect("opens");
         let mut ingested = 0;
         while wait_for_room(&database, &lsm) {
             write(&lsm, &SortedBatch::from(batch("a1 z1"))).expect("ingests");
@@ -200,6 +200,12 @@ mod tests {
             assert!(ingested < 2 * UNCOMPACTED_TABLES_MAX, "no limit");
         }
         assert!(ingested >= UNCOMPACTED_TABLES_MAX);
+        drop((lsm, database));
+
+        let store = open(directory.path());
+        store.write(padded(batch("a2"), BATCH_BYTES_MIN)).expect("writes");
+        assert_eq!(store.lsm().l0_table_count(), UNCOMPACTED_TABLES_MAX);
+        assert_eq!(rows(&*store.view()), batch("a2 z1"));
     }
 
     /// Holds compactions at their first row until it is set.
