@@ -160,8 +160,8 @@ impl State {
 
     fn causes_of_lag(&self, follower: &Follower) -> &'static str {
         match self.offers.contains_key(&follower.id) {
-            true => "its disk, its network and its `catch_up_rate_max`",
-            false => "its disk and its network",
+            true => "its CPU, its disk, its network and its `catch_up_rate_max`",
+            false => "its CPU, its disk and its network",
         }
     }
 

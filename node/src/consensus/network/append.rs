@@ -14,6 +14,7 @@ use openraft::raft::StreamAppendResult;
 use openraft::storage::RaftStateMachine;
 use tokio::time::{Instant, Sleep};
 
+use super::backlog::Backlog;
 use super::{network_error, speaks_for_itself};
 use crate::consensus::types::TypeConfig;
 use crate::consensus::wire::{self, AppendEntriesRequest};
@@ -135,11 +136,11 @@ impl<S: Stream<Item = AppendEntriesRequest> + Unpin> Stream for AppendStream<S> 
 }
 
 /// The follower's side: passes requests to `raft` until one side ends the stream.
-pub(super) async fn serve<SM>(raft: Raft<TypeConfig, SM>, from: u64, stream: PeerStream)
+pub(super) async fn serve<SM>(raft: Raft<TypeConfig, SM>, from: u64, stream: PeerStream, backlog: Backlog<SM>)
 where
     SM: RaftStateMachine<TypeConfig>,
 {
-    let mut results = pin!(raft.stream_append(requests(from, stream.receiver)));
+    let mut results = pin!(raft.stream_append(requests(from, stream.receiver, backlog)));
     while let Some(result) = results.next().await {
         let result = match result {
             Ok(result) => result,
@@ -154,13 +155,19 @@ where
     }
 }
 
-/// The requests of a stream, up to its end or the first invalid one.
-fn requests(from: u64, receiver: StreamReceiver) -> impl Stream<Item = AppendEntriesRequest> + Send + 'static {
-    futures_util::stream::unfold(receiver, move |mut receiver| async move {
+/// The requests of a stream, up to its end or the first invalid one, as fast as `backlog` allows.
+fn requests<SM: RaftStateMachine<TypeConfig>>(
+    from: u64,
+    receiver: StreamReceiver,
+    backlog: Backlog<SM>,
+) -> impl Stream<Item = AppendEntriesRequest> + Send + 'static {
+    futures_util::stream::unfold((receiver, backlog), move |(mut receiver, mut backlog)| async move {
         let body = receiver.recv().await?.ok()?;
+        // By then the leader has closed the stream.
+        tokio::time::timeout(STALL_MAX, backlog.wait_for_room()).await.ok()?;
         let request = wire::decode_append(&body).map_err(|error| error.to_string());
         match request.and_then(|request| speaks_for_itself(&request.vote, from).map(|()| request)) {
-            Ok(request) => Some((request, receiver)),
+            Ok(request) => Some((request, (receiver, backlog))),
             Err(error) => {
                 tracing::warn!(from, error, "refused a stream of log entries");
                 None

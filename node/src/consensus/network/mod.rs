@@ -2,12 +2,14 @@
 //! to it ([`RaftServer`]).
 //!
 //! Votes and heartbeats are requests on the control lane, so that neither a long log nor a snapshot delays them. The
-//! log is streamed on a lane of its own (`append`), snapshots on another (`super::snapshot`).
+//! log is streamed on a lane of its own (`append`), snapshots on another (`super::snapshot`). A follower holds the log back
+//! while it has too much to apply (`backlog`).
 //!
 //! A node may only send in its own name: a vote, log or snapshot in the name of another node than its sender is
 //! refused.
 
 mod append;
+mod backlog;
 #[cfg(test)]
 mod network_test;
 
@@ -33,8 +35,10 @@ use openraft::type_config::alias::SnapshotOf;
 use openraft::{BasicNode, OptionalSend, RPCTypes, Raft, RaftNetworkFactory, RaftNetworkV2};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::sync::Notify;
 
 use self::append::AppendStream;
+use self::backlog::Backlog;
 use super::clock;
 use super::log_hold::LogHold;
 use super::observe::ReplicaCounts;
@@ -291,6 +295,7 @@ where
 {
     raft: Raft<TypeConfig, SM>,
     snapshots: Arc<SnapshotInbox>,
+    heartbeats: Arc<Notify>,
 }
 
 impl<SM> RaftServer<SM>
@@ -304,6 +309,7 @@ where
         Self {
             raft,
             snapshots: Arc::new(SnapshotInbox::new(store, load_rate_max)),
+            heartbeats: Arc::default(),
         }
     }
 
@@ -332,11 +338,14 @@ where
                 speaks_for_itself(request.from_leader(), from)?;
                 encode(raft.handle_transfer_leader(request).await)
             }),
-            kind::APPEND => Box::pin(async move {
-                let request = wire::decode_append(&body).map_err(|error| error.to_string())?;
-                speaks_for_itself(&request.vote, from)?;
-                encode(raft.append_entries(request).await)
-            }),
+            kind::APPEND => {
+                self.heartbeats.notify_waiters();
+                Box::pin(async move {
+                    let request = wire::decode_append(&body).map_err(|error| error.to_string())?;
+                    speaks_for_itself(&request.vote, from)?;
+                    encode(raft.append_entries(request).await)
+                })
+            }
             _ => Box::pin(std::future::ready(Err(format!(
                 "unknown request 0x{kind:02x} on lane {lane:?}"
             )))),
@@ -348,7 +357,8 @@ where
         let raft = self.raft.clone();
         match kind {
             kind::APPEND_STREAM => {
-                TypeConfig::spawn(append::serve(raft, from, stream));
+                let backlog = Backlog::new(raft.clone(), Arc::clone(&self.heartbeats));
+                TypeConfig::spawn(append::serve(raft, from, stream, backlog));
             }
             kind::SNAPSHOT_STREAM => {
                 let inbox = Arc::clone(&self.snapshots);

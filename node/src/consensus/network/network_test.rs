@@ -23,6 +23,7 @@ use crate::peer::PeerHandler;
 
 const LONG: Duration = Duration::from_secs(60);
 const CLUSTER: u64 = 5;
+const APPLY_QUEUE_LENGTH: u64 = 128;
 
 /// An in-memory log: appends are complete at once.
 #[derive(Clone, Default)]
@@ -121,6 +122,8 @@ impl RaftLogStorage<TypeConfig> for MemoryLog {
 struct Machine {
     store: MemoryStore,
     shared: Arc<Mutex<MachineState>>,
+    /// Nothing is applied while a test holds this.
+    turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 #[derive(Default)]
@@ -163,6 +166,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
     where
         S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
+        let _turn = self.turn.lock().await;
         while let Some((entry, responder)) = entries.next().await.transpose()? {
             {
                 let mut state = self.shared.lock();
@@ -260,6 +264,7 @@ async fn start(id: u64, address: &str, log: MemoryLog, machine: Machine) -> Node
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: 0,
         enable_pre_vote: Some(true),
+        state_machine_channel_size: Some(APPLY_QUEUE_LENGTH),
         ..Config::default()
     };
     let network = NetworkFactory::new(peers(id), Arc::default(), Arc::default(), Arc::default());
@@ -280,6 +285,23 @@ async fn start(id: u64, address: &str, log: MemoryLog, machine: Machine) -> Node
 
 async fn start_new(id: u64, machine: Machine) -> Node<impl AsyncFnOnce()> {
     start(id, "127.0.0.1:0", MemoryLog::default(), machine).await
+}
+
+/// A cluster that the first node leads.
+async fn start_three() -> [Node<impl AsyncFnOnce()>; 3] {
+    let one = start_new(1, Machine::default()).await;
+    let two = start_new(2, Machine::default()).await;
+    let three = start_new(3, Machine::default()).await;
+    let members: BTreeMap<u64, BasicNode> = [(1, &one.address), (2, &two.address), (3, &three.address)]
+        .map(|(id, at)| (id, BasicNode::new(at)))
+        .into();
+    one.raft.initialize(members).await.unwrap();
+    one.raft
+        .wait(Some(LONG))
+        .current_leader(1, "the only node that knows the members")
+        .await
+        .unwrap();
+    [one, two, three]
 }
 
 /// Writes `count` commands at once and returns after all are applied at the leader.
@@ -310,19 +332,7 @@ fn last_index<F>(node: &Node<F>) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_nodes_elect_replicate_and_take_a_restarted_follower_back() {
-    let one = start_new(1, Machine::default()).await;
-    let two = start_new(2, Machine::default()).await;
-    let three = start_new(3, Machine::default()).await;
-    let members: BTreeMap<u64, BasicNode> = [(1, &one.address), (2, &two.address), (3, &three.address)]
-        .map(|(id, at)| (id, BasicNode::new(at)))
-        .into();
-    one.raft.initialize(members).await.unwrap();
-    one.raft
-        .wait(Some(LONG))
-        .current_leader(1, "the only node that knows the members")
-        .await
-        .unwrap();
-
+    let [one, two, three] = start_three().await;
     write(&one.raft, "first", 1000).await;
     wait_for(&[&two, &three], last_index(&one)).await;
     let applied = one.machine.applied();
@@ -365,6 +375,58 @@ async fn three_nodes_elect_replicate_and_take_a_restarted_follower_back() {
         wait.applied_index_at_least(Some(index), "follows").await.unwrap();
     }
     assert_eq!(two.machine.applied(), three.machine.applied());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_that_cannot_apply_holds_entries_back_and_helps_to_replace_its_leader() {
+    const WRITES: u64 = 1000;
+    let [one, two, three] = start_three().await;
+    write(&one.raft, "first", 1).await;
+
+    let turn = two.machine.turn.lock().await;
+    for _ in 0..WRITES {
+        write(&one.raft, "next", 1).await;
+    }
+    let stored = || two.log.0.lock().entries.len() as u64;
+    let wait = two.raft.wait(Some(LONG));
+    let more = wait.log_index_at_least(Some(stored()), "takes a request now and then");
+    more.await.unwrap();
+    assert!(stored() < WRITES / 2, "nothing is held back");
+
+    one.raft.shutdown().await.unwrap();
+    (one.stop_listening)().await;
+    let wait = three.raft.wait(Some(LONG / 2));
+    wait.current_leader(3, "has the longer log").await.unwrap();
+
+    drop(turn);
+    write(&three.raft, "last", 100).await;
+    wait_for(&[&two], last_index(&three)).await;
+    assert_eq!(two.machine.applied(), three.machine.applied());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_request_that_has_waited_continues_only_after_a_heartbeat() {
+    let [one, two, _three] = start_three().await;
+    write(&one.raft, "first", 1).await;
+    let turn = two.machine.turn.lock().await;
+    write(&one.raft, "next", 1).await;
+    let index = last_index(&one);
+    let mut committed = two.raft.watch_commit_progress();
+    let is_committed = committed.wait_until(|id| id.is_some_and(|id| id.index >= index));
+    tokio::time::timeout(LONG, is_committed).await.unwrap().unwrap();
+
+    let heartbeats = Arc::new(Notify::new());
+    let mut backlog = Backlog::new(two.raft.clone(), Arc::clone(&heartbeats));
+    for _ in 0..APPLY_QUEUE_LENGTH / 4 {
+        assert_eq!(backlog.wait_for_room().now_or_never(), Some(()));
+    }
+    let mut room = std::pin::pin!(backlog.wait_for_room());
+    assert_eq!(room.as_mut().now_or_never(), None);
+    drop(turn);
+    wait_for(&[&two], index).await;
+    assert_eq!(room.as_mut().now_or_never(), None);
+    heartbeats.notify_waiters();
+    assert_eq!(room.now_or_never(), Some(()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

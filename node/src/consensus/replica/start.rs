@@ -277,6 +277,8 @@ fn raft_config(timings: &Timings) -> Result<openraft::Config, openraft::ConfigEr
         install_snapshot_timeout: 60_000,
         // Entries are large batches: the log reader limits the bytes of a message.
         max_payload_entries: 64,
+        // Commits that wait for apply. A follower holds entries back at a quarter of this (`network/backlog.rs`).
+        state_machine_channel_size: Some(4096),
         // Only a follower that needs purged entries gets a snapshot.
         replication_lag_threshold: u64::MAX,
         snapshot_policy: openraft::SnapshotPolicy::Never,
