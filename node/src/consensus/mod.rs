@@ -9,6 +9,7 @@
 //! | `topic_cache` | loading the cache of that state after a start or a snapshot |
 //! | `read_ahead` | reading the topics of an entry from disk, many at a time |
 //! | [`checkpoint`], [`checkpoint_mark`] | writing the state to the store, and purging the log up to it |
+//! | `brake` | slowing apply down while a checkpoint is late |
 //! | [`log_hold`] | the log that is not purged while followers catch up |
 //! | [`digests`] | digests that nodes compare to verify that their states are equal |
 //! | [`snapshot`], [`unfinished`], [`network`] | messages and snapshots between nodes, on [`crate::peer`] |
@@ -30,6 +31,7 @@
 //! | `paused_leader` | no election after a short pause of the leader's process |
 //! | [`wire`] | the only module that uses bincode |
 
+mod brake;
 pub mod checkpoint;
 pub mod checkpoint_mark;
 pub mod clock;

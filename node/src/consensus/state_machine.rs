@@ -28,6 +28,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::brake::Brake;
 use super::checkpoint_mark::CheckpointMark;
 use super::digests::{DigestMark, DigestMarks};
 use super::log_hold::LogHold;
@@ -112,7 +113,7 @@ pub struct SharedState {
     pub(super) checkpoint_due: Notify,
     /// Wakes apply: the active layer has room again.
     pub(super) layer_room: Notify,
-    /// Size at which the active layer is checkpointed, bytes; apply waits at twice this size.
+    /// Size at which the active layer is checkpointed, bytes; see also [`Brake`].
     pub(super) checkpoint_bytes: usize,
     pub(super) fatal: Fatal,
     pub(super) counts: Arc<ReplicaCounts>,
@@ -230,15 +231,16 @@ impl SharedState {
         Ok(())
     }
 
-    /// Waits until the active layer has room.
-    async fn wait_for_room(&self) {
+    /// Waits until the active layer has room, or `brake` lets an entry pass.
+    async fn wait_for_room(&self, brake: &mut Brake) {
         loop {
             let room = self.layer_room.notified();
-            if self.state.active_bytes() < 2 * self.checkpoint_bytes || self.fatal.is_stopping() {
+            let pause = brake.pause(self.state.active_bytes());
+            if pause.is_zero() || self.fatal.is_stopping() {
                 return;
             }
             self.checkpoint_due.notify_one();
-            room.await;
+            let _ = tokio::time::timeout(pause, room).await;
         }
     }
 
@@ -395,6 +397,7 @@ fn applied_of(state: &State) -> Applied {
 pub struct StateMachine {
     shared: Arc<SharedState>,
     log: LogHandle,
+    brake: Brake,
 }
 
 impl StateMachine {
@@ -403,7 +406,8 @@ impl StateMachine {
     /// # Errors
     /// The stored membership is unreadable.
     pub fn new(shared: Arc<SharedState>, log: LogHandle) -> io::Result<Self> {
-        let machine = Self { shared, log };
+        let brake = Brake::new(shared.checkpoint_bytes);
+        let machine = Self { shared, log, brake };
         if let Some(meta) = machine.stored_meta()? {
             let view = machine.shared.store.view();
             *machine.shared.snapshot.lock() = Some(CurrentSnapshot { meta, view });
@@ -444,7 +448,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     {
         while let Some(item) = entries.next().await {
             let (entry, responder) = item?;
-            self.shared.wait_for_room().await;
+            self.shared.wait_for_room(&mut self.brake).await;
             self.shared.apply_entry(&entry.log_id, entry.payload).await?;
             if let Some(responder) = responder {
                 responder.send(());

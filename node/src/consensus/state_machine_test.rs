@@ -1,4 +1,5 @@
-//! Reads continue while an entry takes long: it deletes the largest number of topics that it may, or waits for the disk.
+//! Reads continue while an entry takes long: it deletes the largest number of topics that it may, or waits for the disk. Entries continue
+//! while a checkpoint takes long.
 
 use std::path::Path;
 use std::sync::atomic::AtomicUsize;
@@ -260,4 +261,31 @@ async fn reads_go_on_while_very_many_topics_are_deleted() {
     };
     assert_eq!(batches.len(), 1, "subscribers see it at once");
     assert_eq!(batches[0].changes, expected.changes);
+}
+
+#[tokio::test(start_paused = true)]
+async fn entries_go_on_slowly_while_the_layer_is_full_until_a_checkpoint_takes_it() {
+    const CHECKPOINT_BYTES: usize = 100_000;
+    let (store, first_sequence) = filled(0);
+    let shared = shared_state(&store);
+    let mut brake = Brake::new(CHECKPOINT_BYTES);
+    let begun = Instant::now();
+    for number in 0.. {
+        let room = tokio::time::timeout(Duration::from_secs(2), shared.wait_for_room(&mut brake));
+        room.await.expect("no write waits long");
+        let index = u64::from(number) + 1;
+        let entry = entry(&[batch(first_sequence + index - 1, [put(number)])]);
+        let applied = shared.apply_commands(id(index), entry).await;
+        applied.expect("memory does not fail");
+        assert!(shared.state.active_bytes() < CHECKPOINT_BYTES * 5 / 2);
+        if begun.elapsed() > Duration::from_secs(30) {
+            break;
+        }
+    }
+
+    let mut room = std::pin::pin!(shared.wait_for_room(&mut brake));
+    assert_eq!(room.as_mut().now_or_never(), None);
+    shared.state.lock().await.freeze();
+    shared.layer_room.notify_one();
+    assert_eq!(room.now_or_never(), Some(()));
 }
