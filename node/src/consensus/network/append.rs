@@ -163,7 +163,7 @@ fn requests<SM: RaftStateMachine<TypeConfig>>(
 ) -> impl Stream<Item = AppendEntriesRequest> + Send + 'static {
     futures_util::stream::unfold((receiver, backlog), move |(mut receiver, mut backlog)| async move {
         let body = receiver.recv().await?.ok()?;
-        // By then the leader has closed the stream.
+        // Without heartbeats the wait does not end, and the leader gives up a stream after `STALL_MAX` too.
         tokio::time::timeout(STALL_MAX, backlog.wait_for_room()).await.ok()?;
         let request = wire::decode_append(&body).map_err(|error| error.to_string());
         match request.and_then(|request| speaks_for_itself(&request.vote, from).map(|()| request)) {

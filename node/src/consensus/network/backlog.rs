@@ -17,8 +17,8 @@ use tokio::time::Instant;
 
 use crate::consensus::types::{LogId, TypeConfig};
 
-/// A stream fills at most one in this many places of the queue without waiting; a request adds at most one item. The rest is for requests that
-/// have waited long enough, and for later streams.
+/// A stream may fill a quarter of openraft's queue before it waits; each request adds at most one item. The rest is left for requests that
+/// continue after [`WAIT_MAX`], and for later streams.
 const QUEUE_DIVISOR: u64 = 4;
 /// After this time a request continues even without room, so that the leader keeps the stream open.
 const WAIT_MAX: Duration = Duration::from_secs(1);
@@ -41,7 +41,7 @@ impl<SM: RaftStateMachine<TypeConfig>> Backlog<SM> {
         }
     }
 
-    /// Waits until the next request may be passed to openraft; without a leader, forever.
+    /// Waits until the next request may be passed to openraft. A wait ends only at a heartbeat, so the caller must limit it.
     pub(super) async fn wait_for_room(&mut self) {
         let queue_length = self.raft.config().state_machine_channel_size.unwrap_or(u64::MAX);
         self.committed.push_back(self.raft.watch_commit_progress().get());

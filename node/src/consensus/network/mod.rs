@@ -295,6 +295,7 @@ where
 {
     raft: Raft<TypeConfig, SM>,
     snapshots: Arc<SnapshotInbox>,
+    /// Wakes the streams of entries that wait in their [`Backlog`].
     heartbeats: Arc<Notify>,
 }
 
