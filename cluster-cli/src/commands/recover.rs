@@ -11,10 +11,10 @@ use clap::Args;
 use serde::Serialize;
 use serde_json::json;
 
-use crate::ask;
 use crate::error::CliError;
 use crate::output::{Output, count_text};
 use crate::progress::ProgressLine;
+use crate::{ask, complain};
 
 /// Arguments of `recover`.
 #[derive(Debug, Args)]
@@ -81,6 +81,12 @@ impl Recover {
             print(&report, output)?;
         }
         super::snapshot::warn_of(recovery.shortage());
+        if let Some(reason) = &recovery.holdings().diverged {
+            complain(&format_args!(
+                "warning: this node has stopped because its state differed from that of the other members ({reason}); if you \
+                 can, recover another node or restore a backup"
+            ));
+        }
         if !self.dry_run {
             self.confirm(&report)?;
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

@@ -18,6 +18,7 @@ use super::place::{Place, bytes_in};
 use super::restore::OnProgress;
 use super::switch::{self, FORMER, Step};
 use super::{CACHE_BYTES, OfflineError, Shortage};
+use crate::alarms::diverged;
 use crate::consensus::checkpoint_mark::CheckpointMark;
 use crate::consensus::founding::{members_of_state, row_of_entry};
 use crate::consensus::replica::ClusterMember;
@@ -55,6 +56,8 @@ pub struct Holdings {
     pub last: Option<EntryId>,
     /// Log time of the last entry, microseconds since the Unix epoch: later writes are missing.
     pub last_time_us: u64,
+    /// The reason, if the node has stopped because its state differed from that of the other members.
+    pub diverged: Option<String>,
 }
 
 impl Holdings {
@@ -143,6 +146,7 @@ impl Recovery {
             committed_index: committed_index.max(checkpoint_index),
             last,
             last_time_us: view.log_time_us,
+            diverged: diverged::read(&SystemDisk, path).map_err(OfflineError::io(path))?,
         };
         Ok(Self {
             holdings,

@@ -221,6 +221,17 @@ fn node_user_restores_and_recovers_on_a_mount_point() {
 }
 
 #[test]
+fn recover_warns_of_a_diverged_state() {
+    let machine = Machine::new();
+    let (user, dir) = (machine.user, machine.directory("data"));
+    run(&mut machine.restore(user, &dir, &machine.path("snapshot")), 0);
+    assert!(!run(&mut machine.recover(user, &dir, "--dry-run"), 0).contains("differed"));
+    fs::write(dir.join("diverged"), "another digest at index 7\n").unwrap();
+    let text = run(&mut machine.recover(user, &dir, "--dry-run"), 0);
+    assert!(text.contains("differed") && text.contains("at index 7"), "{text}");
+}
+
+#[test]
 fn root_leaves_only_files_of_the_node_user() {
     let machine = Machine::new();
     set_mode(&machine.path("snapshot"), 0o600);
