@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::json;
 use serde_json::value::RawValue;
 
-use crate::selector::{TEXT_BYTES_MAX, path_of};
+use crate::selector::{PARSED_BYTES_PER_BYTE, TEXT_BYTES_MAX, path_of};
 use crate::{Invalid, members};
 
 /// Paths of members.
@@ -30,6 +30,13 @@ impl Fields {
         };
         let paths: BTreeSet<_> = names.iter().map(|name| path_of(name)).collect::<Result<_, _>>()?;
         Ok((!paths.is_empty()).then_some(Self(paths)))
+    }
+
+    /// Their approximate memory.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        let names = self.0.iter().flatten();
+        names.map(|name| name.len() + 2).sum::<usize>() * PARSED_BYTES_PER_BYTE
     }
 
     /// The JSON `document` without its other members.

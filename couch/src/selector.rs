@@ -13,6 +13,8 @@ use crate::collation::{Comparer, type_of};
 
 /// Longest selector, bytes.
 pub(crate) const TEXT_BYTES_MAX: usize = 64 * 1024;
+/// Memory for each byte of a text that consists of the shortest values.
+pub(crate) const PARSED_BYTES_PER_BYTE: usize = 16;
 /// Most regular expressions in it.
 const REGEXES_MAX: usize = 32;
 /// Largest size of one after compilation, bytes.
@@ -20,7 +22,10 @@ const REGEX_BYTES_MAX: usize = 32 * 1024;
 
 /// A condition on documents.
 #[derive(Debug)]
-pub struct Selector(Test);
+pub struct Selector {
+    test: Test,
+    bytes: usize,
+}
 
 #[derive(Debug)]
 enum Test {
@@ -57,14 +62,25 @@ impl Selector {
         if text.len() > TEXT_BYTES_MAX {
             return Err(invalid(format_args!("write at most {TEXT_BYTES_MAX} bytes")));
         }
-        match Value::parse(text).map_err(invalid)? {
-            Value::Object(members) if members.is_empty() => Ok(Self(Test::And(Vec::new()))),
-            object @ Value::Object(_) => match Parser::default().test(&object)? {
-                test if test.lacks_field() => Err(invalid(r#"a condition needs a field: write {"FIELD": CONDITION}"#)),
-                test => Ok(Self(test)),
+        let mut parser = Parser::default();
+        let test = match Value::parse(text).map_err(invalid)? {
+            Value::Object(members) if members.is_empty() => Test::And(Vec::new()),
+            object @ Value::Object(_) => match parser.test(&object)? {
+                test if test.lacks_field() => {
+                    return Err(invalid(r#"a condition needs a field: write {"FIELD": CONDITION}"#));
+                }
+                test => test,
             },
-            _ => Err(invalid("write an object")),
-        }
+            _ => return Err(invalid("write an object")),
+        };
+        let bytes = text.len() * PARSED_BYTES_PER_BYTE + parser.regex_count * REGEX_BYTES_MAX;
+        Ok(Self { test, bytes })
+    }
+
+    /// Its approximate memory.
+    #[must_use]
+    pub const fn bytes(&self) -> usize {
+        self.bytes
     }
 
     /// Whether the JSON `document` passes. One that is too costly to examine does: a copy with too much is better than one with a gap.
@@ -78,7 +94,7 @@ impl Selector {
             is_id: false,
         };
         let mut comparer = Comparer::new();
-        self.0.holds(place, &mut comparer) || !comparer.spend(0)
+        self.test.holds(place, &mut comparer) || !comparer.spend(0)
     }
 }
 

@@ -28,7 +28,7 @@ use crate::simulation;
 /// Longest time for which a request waits for memory or for a turn.
 pub const WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// Size of [`Budgets::input`] and of [`Budgets::output`], bytes.
+/// Size of each [`Budget`] of bytes.
 const BYTES_MAX: usize = 128 * 1024 * 1024;
 
 /// The budgets of one node.
@@ -37,6 +37,8 @@ pub struct Budgets {
     pub input: Budget,
     /// Encoded packets and responses that wait for their client.
     pub output: Budget,
+    /// Parsed request bodies that are needed until their response or feed ends.
+    pub parameters: Budget,
     /// For reading and encoding a page, until [`output`](Self::output) counts it.
     pub pages: Turns,
     /// The same for feeds and subscriptions, so that they do not wait for long searches.
@@ -53,6 +55,7 @@ impl Default for Budgets {
         Self {
             input: Budget::new(BYTES_MAX),
             output: Budget::new(BYTES_MAX),
+            parameters: Budget::new(BYTES_MAX),
             pages: Turns::new(turns),
             feeds: Turns::new(turns),
             conditions: Conditions::default(),

@@ -71,6 +71,28 @@ fn responses_are_the_same_after_waiting_for_room() {
 }
 
 #[test]
+fn open_feeds_hold_their_ids_within_a_budget() {
+    let node = Node::start();
+    wait::until("the database", ANSWER_TIMEOUT, || {
+        (node.put("/v1/sync/databases/home", "{}").0 < 300).then_some(())
+    });
+    let address = node.server().http_addresses()[0];
+    let ids: Vec<_> = (0..4_000).map(|number| format!("{number:0200}")).collect();
+    let post = |path: &str, name: &str| {
+        let request = ureq::post(format!("http://{address}/couch/home/{path}"));
+        request.send_json(serde_json::json!({ name: ids }))
+    };
+    let follow = || post("_changes?feed=continuous&heartbeat=100&filter=_doc_ids", "doc_ids");
+    // Leaves room for one such feed.
+    let _taken = node.service().budgets().parameters.count(94 * 1024 * 1024);
+    let first = follow().unwrap();
+    assert!(matches!(follow(), Err(ureq::Error::StatusCode(429))));
+    post("_all_docs", "keys").expect("feeds leave room for other requests");
+    drop(first);
+    wait::until("room for a feed", ANSWER_TIMEOUT, || follow().ok());
+}
+
+#[test]
 fn retained_messages_are_complete_after_waiting_for_room() {
     let (node, values) = filled();
     let all = || SubscribeOptions::new("t/#");

@@ -24,9 +24,11 @@ struct List<'a> {
 }
 
 pub(super) async fn get(scope: Scope, call: Call) -> Answer {
-    let options = ListOptions::of(call.json(&scope).await?, &call)?;
+    let (body, memory) = call.json(&scope).await?;
+    let options = ListOptions::of(body, &call)?;
     let view = scope.complete_view().await?;
     let response = output::respond(scope.http.shared(), JSON, async move |mut out| {
+        out.parameters = Some(memory);
         List { view: &view, options }.write(&mut out).await?;
         out.text("\n");
         Ok(out)
@@ -36,7 +38,7 @@ pub(super) async fn get(scope: Scope, call: Call) -> Answer {
 
 /// Several lists of one view. The URL has their defaults.
 pub(super) async fn queries(scope: Scope, call: Call) -> Answer {
-    let Queries { queries } = call.json(&scope).await?;
+    let (Queries { queries }, memory) = call.json(&scope).await?;
     let defaults = ListOptions::of(Value::Object(Vec::new()), &call)?;
     // All are checked before the response begins, but not kept: each contains a copy of the defaults.
     for query in &queries {
@@ -45,6 +47,7 @@ pub(super) async fn queries(scope: Scope, call: Call) -> Answer {
     }
     let view = scope.complete_view().await?;
     let response = output::respond(scope.http.shared(), JSON, async move |mut out| {
+        out.parameters = Some(memory);
         let mut line = lines();
         out.text(r#"{"results":["#);
         for query in queries {

@@ -11,12 +11,15 @@ use serde::de::DeserializeOwned;
 
 use super::error::{CouchError, Result};
 use super::scope::Scope;
+use crate::budget::{Busy, Reservation};
 use crate::http::problem::Failure;
 use crate::http::query::{NOT_DECODABLE, Query, percent_decode};
 use crate::spool::{Patience, Spool};
 
-/// Most values in a body with parameters. Parsed, each takes some ten times the bytes of a short one.
+/// Most values in a body with parameters.
 const VALUES_MAX: usize = 100_000;
+/// Memory of a parsed value in addition to its text, bytes.
+pub(super) const VALUE_BYTES: usize = 64;
 
 /// A request without its path.
 pub(super) struct Call {
@@ -126,19 +129,31 @@ impl Call {
         self.receive(scope, Spool::new(overflow)).await
     }
 
-    /// Receives a JSON body with parameters. An empty one is `{}`.
-    pub(super) async fn json<T: DeserializeOwned>(&self, scope: &Scope) -> Result<T> {
+    /// Receives a JSON body with parameters. An empty one is `{}`. Keep the reservation as long as the result.
+    pub(super) async fn json<T: DeserializeOwned>(&self, scope: &Scope) -> Result<(T, Reservation)> {
         let too_large = Failure::new(
             ProblemKind::PayloadTooLarge,
             "The request has more than 8 MiB, or 100,000 values. Split it.",
         );
         let spool = self.receive(scope, Spool::new(Err(too_large.clone()))).await?;
         let bytes = spool.read(spool.all())?;
-        if count_commas(&bytes) >= VALUES_MAX {
+        let values = count_commas(&bytes);
+        if values >= VALUES_MAX {
             return Err(too_large.into());
         }
-        let parsed = serde_json::from_slice(if bytes.is_empty() { b"{}" } else { &bytes });
-        parsed.map_err(|error| CouchError::bad_request(format!("invalid JSON: {error}")))
+        let budgets = scope.http.service.budgets();
+        let Some(memory) = budgets
+            .parameters
+            .try_reserve_urgently(bytes.len() + values * VALUE_BYTES)
+        else {
+            // Clients that do not read their responses may hold it.
+            budgets.output.note_refusal();
+            return Err(Failure::from(Busy).into());
+        };
+        match serde_json::from_slice(if bytes.is_empty() { b"{}" } else { &bytes }) {
+            Ok(parsed) => Ok((parsed, memory)),
+            Err(error) => Err(CouchError::bad_request(format!("invalid JSON: {error}"))),
+        }
     }
 
     async fn receive(&self, scope: &Scope, spool: Spool) -> Result<Spool> {

@@ -18,6 +18,7 @@ use super::error::{Answer, CouchError, Result};
 use super::filter::Filter;
 use super::output::{self, JSON, Output};
 use super::scope::{Scope, ScopeView};
+use crate::budget::Busy;
 use crate::http::problem::Failure;
 use crate::http::stream::CHUNK_ROWS;
 use crate::service::documents::{OpenSubtree, ReviseError};
@@ -74,6 +75,12 @@ pub(super) async fn get(scope: Scope, call: Call) -> Answer {
         )
     };
     let slot = Arc::clone(&http.feeds).try_acquire_owned().map_err(too_many)?;
+    let memory = http
+        .service
+        .budgets()
+        .parameters
+        .try_reserve(feed.reader.filter.bytes());
+    let memory = memory.ok_or_else(|| Failure::from(Busy))?;
     if feed.kind != Kind::Normal && http.service.drain().state() != DrainState::Serving {
         return Err(CouchError::stopping());
     }
@@ -83,7 +90,7 @@ pub(super) async fn get(scope: Scope, call: Call) -> Answer {
         JSON
     };
     let response = output::respond(http, content_type, async move |mut out| {
-        out.slot = Some(slot);
+        (out.slot, out.parameters) = (Some(slot), Some(memory));
         feed.run(&mut out).await.map(|()| out)
     });
     response.await

@@ -37,9 +37,10 @@ struct Wanted {
 }
 
 pub(super) async fn revs_diff(scope: Scope, call: Call) -> Answer {
-    let offered: BTreeMap<String, Vec<String>> = call.json(&scope).await?;
+    let (offered, memory) = call.json::<BTreeMap<String, Vec<String>>>(&scope).await?;
     let view = scope.view()?;
     let response = output::respond(scope.http.shared(), JSON, async move |mut out| {
+        out.parameters = Some(memory);
         let mut comma = commas();
         out.text("{");
         for (id, revs) in offered {
@@ -73,7 +74,7 @@ fn difference(tree: &RevTree, mut missing: Vec<String>) -> Option<Difference> {
 }
 
 pub(super) async fn bulk_get(scope: Scope, call: Call) -> Answer {
-    let BulkGet { docs } = call.json(&scope).await?;
+    let (BulkGet { docs }, memory) = call.json(&scope).await?;
     let (shown, latest) = (call.shown()?, call.flag("latest")?);
     let current: Vec<_> = docs
         .iter()
@@ -82,6 +83,7 @@ pub(super) async fn bulk_get(scope: Scope, call: Call) -> Answer {
         .collect();
     let view = scope.revised_view(&current).await?;
     let response = output::respond(scope.http.shared(), JSON, async move |mut out| {
+        out.parameters = Some(memory);
         let mut line = lines();
         out.text(r#"{"results":["#);
         for wanted in docs {

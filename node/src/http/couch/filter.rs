@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
-use super::call::Call;
+use super::call::{Call, VALUE_BYTES};
 use super::error::{CouchError, Result};
 use super::scope::{Found, Scope, ScopeView};
 use crate::http::problem::Failure;
@@ -47,11 +47,12 @@ pub(super) fn design_document() -> Value {
 
 impl Filter {
     pub(super) async fn of(scope: &Scope, call: &Call) -> Result<Self> {
+        let (body, _memory) = call.json(scope).await?;
         let Body {
             doc_ids,
             selector,
             fields,
-        } = call.json(scope).await?;
+        } = body;
         let needs = |name: &str| CouchError::bad_request(format!("this filter needs `{name}`"));
         let topics = |relative: &str| TopicFilter::parse(&format!("{}/{relative}", scope.root)).map_err(Failure::from);
         Ok(match call.query.get("filter") {
@@ -73,6 +74,15 @@ impl Filter {
             }
             Some(_) => return Err(CouchError::not_implemented("_filter")),
         })
+    }
+
+    /// Its approximate memory.
+    pub(super) fn bytes(&self) -> usize {
+        match self {
+            Self::All | Self::Topics(_) => 0,
+            Self::Ids { rests, .. } => rests.iter().map(|rest| rest.len() + VALUE_BYTES).sum(),
+            Self::Selector(selector, fields) => selector.bytes() + fields.as_ref().map_or(0, Fields::bytes),
+        }
     }
 
     /// Whether the document of `topic` may pass.

@@ -28,6 +28,8 @@ pub(super) struct Output {
     head: Option<mpsc::Sender<Result<Option<Vec<u8>>>>>,
     /// Limits the number of streams, which may hold a view of the state. A feed brings its own.
     pub(super) slot: Option<OwnedSemaphorePermit>,
+    /// The memory of the request's body, if the response is produced from it.
+    pub(super) parameters: Option<Reservation>,
 }
 
 /// Responds with what `produce` writes.
@@ -43,6 +45,7 @@ where
         writer: writer.clone(),
         head: Some(head.clone()),
         slot: None,
+        parameters: None,
     }));
     tokio::spawn(async move {
         let _streaming = http.service.drain().streaming();
