@@ -48,8 +48,8 @@ async fn answer(http: &Caller, parent: Option<TopicName>, query: &Query, headers
         None => list::begin(http, listing(parent.clone(), query)?, query).await?,
     };
     let shown = Shown::of(http, query, list.listing().values)?;
-    let _turn = http.service.budgets().pages.take_soon().await?;
-    let found = list.next_children(parent.as_ref(), limit).await?;
+    let mut turn = http.service.budgets().pages.take_soon().await?;
+    let found = list.next_children(parent.as_ref(), limit, &mut turn).await?;
     let last = found.items.last().filter(|_| found.more);
     let revision = list.revision();
     let next = last.map(|last| list.cursor_after_child(last, parent.as_ref()));

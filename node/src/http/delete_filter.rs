@@ -112,7 +112,8 @@ async fn dry_run(
     let mut matching = http.service.list(&http.access, read.view.clone(), listing);
     let (mut deleted, mut kept) = (0, 0);
     let more = 'count: loop {
-        let page = matching.next(LIMIT_DEFAULT, PAGE_BYTES_MAX).await?;
+        let turn = &mut http.service.budgets().pages.take().await;
+        let page = matching.next(LIMIT_DEFAULT, PAGE_BYTES_MAX, Some(turn)).await?;
         for (_, record) in &page.rows {
             if unchanged_since.is_some_and(|since| record.revision() > since) {
                 kept += 1;

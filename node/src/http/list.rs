@@ -152,8 +152,8 @@ async fn resume(http: &Caller, cursor: &str, search: &Search, query: &Query) -> 
 
 /// Returns the next page of a list.
 async fn page(http: &Caller, mut list: List, limit: usize, shown: Shown) -> Answer {
-    let _turn = http.service.budgets().pages.take_soon().await?;
-    let page = list.find_page(limit).await?;
+    let mut turn = http.service.budgets().pages.take_soon().await?;
+    let page = list.find_page(limit, &mut turn).await?;
     let next = page.continues_after.as_ref().map(|last| list.cursor_after(last));
     let scanned = list.is_search().then_some(page.scanned as u64);
     let revision = list.revision();

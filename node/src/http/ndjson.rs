@@ -85,9 +85,9 @@ async fn write_lines(
     let mut remaining = limit.unwrap_or(usize::MAX);
     let (mut scanned, mut room) = (0, None);
     loop {
-        let turn = http.service.budgets().pages.take().await;
+        let mut turn = http.service.budgets().pages.take().await;
         // A failure logs an error of the storage.
-        let page = list.find_chunk(remaining).await.map_err(Failure::from)?;
+        let page = list.find_chunk(remaining, &mut turn).await.map_err(Failure::from)?;
         let (count, scanned_after) = (page.rows.len(), scanned + page.scanned as u64);
         let (rows, continues_after) = (page.rows, page.continues_after);
         let weight = render::weight(count, rows.iter().map(row_bytes).sum());

@@ -6,6 +6,7 @@ use banyan_core::keyspace::TopicRecord;
 use banyan_core::topic::TopicName;
 
 use super::{List, ListError, PAGE_BYTES_MAX, Row};
+use crate::budget::Reservation;
 
 /// Largest number of topics counted beneath a child.
 const BENEATH_MAX: usize = 1_000;
@@ -83,12 +84,14 @@ impl List {
         &mut self,
         parent: Option<&TopicName>,
         children_max: usize,
+        turn: &mut Reservation,
     ) -> Result<Children, ListError> {
         let levels = levels_below(parent);
         let mut items: Vec<Child> = Vec::new();
         let (mut rows, mut bytes) = (0, 0);
         loop {
-            let page = self.next(CHUNK_ROWS, PAGE_BYTES_MAX).await?;
+            let turn = items.is_empty().then_some(&mut *turn);
+            let page = self.next(CHUNK_ROWS, PAGE_BYTES_MAX, turn).await?;
             rows += page.rows.len();
             for row in page.rows {
                 if parent == Some(&row.0) {
@@ -108,6 +111,9 @@ impl List {
             }
             if !page.more {
                 return Ok(Children { items, more: false });
+            }
+            if self.is_cut_short() && !items.is_empty() {
+                rows += PAGE_ROWS;
             }
             if let Some(child) = items.last().filter(|child| child.is_partial) {
                 self.pages.skip_branch(&child.first, levels);

@@ -44,7 +44,7 @@ use self::cursor::ListPosition;
 use self::page::LocalPages;
 use self::remote::RemotePages;
 use super::Service;
-use crate::budget::{Busy, ConditionError};
+use crate::budget::{Busy, ConditionError, Reservation};
 use crate::security::{Access, Readable};
 
 /// The views that cursors read, by revision.
@@ -253,19 +253,38 @@ impl List {
         self.revision
     }
 
-    /// Returns the next rows: at most `rows_max`, and about `bytes_max` bytes.
+    /// Returns the next rows: at most `rows_max`, and about `bytes_max` bytes. While the scan selects nothing, other pages get the
+    /// caller's `turn` in between; a caller that holds rows passes `None`.
     ///
     /// # Errors
     /// See [`ListError`].
-    pub async fn next(&mut self, rows_max: usize, bytes_max: usize) -> Result<Page, ListError> {
-        let page = match &mut self.pages {
-            Pages::Local(pages) => pages.next(rows_max, bytes_max).await?,
-            Pages::Remote(pages) => pages.next(&self.service, &self.readable, rows_max, bytes_max).await?,
-        };
-        match self.is_still_readable() {
-            true => Ok(page),
-            false => Err(ListError::RulesChanged),
+    pub async fn next(
+        &mut self,
+        rows_max: usize,
+        bytes_max: usize,
+        mut turn: Option<&mut Reservation>,
+    ) -> Result<Page, ListError> {
+        loop {
+            let page = match &mut self.pages {
+                Pages::Local(pages) => pages.next(rows_max, bytes_max).await?,
+                Pages::Remote(pages) => pages.next(&self.service, &self.readable, rows_max, bytes_max).await?,
+            };
+            if !self.is_still_readable() {
+                return Err(ListError::RulesChanged);
+            }
+            if !page.is_fruitless() {
+                return Ok(page);
+            }
+            if let Some(turn) = turn.as_deref_mut() {
+                turn.resize(0);
+                *turn = self.service.budgets().pages.take().await;
+            }
         }
+    }
+
+    /// Whether the last call of [`next`](Self::next) has used up the work of one page.
+    fn is_cut_short(&self) -> bool {
+        matches!(&self.pages, Pages::Local(pages) if pages.is_cut_short)
     }
 
     /// Notes that the client has all rows up to `last`.
@@ -323,8 +342,10 @@ impl List {
         let mut count = 0;
         loop {
             let rows_max = usize::try_from(count_max - count).unwrap_or(usize::MAX);
-            let _turn = self.service.budgets().pages.take().await;
-            let page = self.next(rows_max.min(COUNT_CHUNK_ROWS), PAGE_BYTES_MAX).await?;
+            let turn = &mut self.service.budgets().pages.take().await;
+            let page = self
+                .next(rows_max.min(COUNT_CHUNK_ROWS), PAGE_BYTES_MAX, Some(turn))
+                .await?;
             count += page.rows.len() as u64;
             if !page.more || count >= count_max {
                 return Ok((count, page.more));

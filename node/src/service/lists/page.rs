@@ -17,6 +17,9 @@ pub const PAGE_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Rows that a scan reads in the task of its request. They take some tenths of a millisecond.
 const SHORT_SCAN_ROWS: usize = 256;
 
+/// Rows after which a page ends, however few of them its filter has selected. Reading them takes some tenths of a second.
+const EXAMINED_ROWS_MAX: u64 = 100_000;
+
 /// A topic and its record.
 pub type Row = (TopicName, TopicRecord);
 
@@ -25,8 +28,16 @@ pub type Row = (TopicName, TopicRecord);
 pub struct Page {
     /// The rows, in the order of the list.
     pub rows: Vec<Row>,
-    /// Whether the list continues after them. Exact: a list never ends with an empty page.
+    /// Whether the list continues after them. Exact, unless the page [was cut short](LocalPages::is_cut_short).
     pub more: bool,
+}
+
+impl Page {
+    /// Whether the scan has passed many rows without selecting one. Such a page is not returned to a client: its cursor would
+    /// have to name a topic that the client may not read, and programs take an empty first page for an empty list.
+    pub(super) fn is_fruitless(&self) -> bool {
+        self.rows.is_empty() && self.more
+    }
 }
 
 /// Reads the pages of a scan.
@@ -35,6 +46,8 @@ pub(super) struct LocalPages {
     scan: Arc<Mutex<Scan>>,
     /// A row that was read in advance to determine [`Page::more`].
     ahead: Option<Row>,
+    /// Whether the last page ended at [`EXAMINED_ROWS_MAX`].
+    pub(super) is_cut_short: bool,
 }
 
 impl LocalPages {
@@ -43,6 +56,7 @@ impl LocalPages {
         Self {
             scan: Arc::new(Mutex::new(scan)),
             ahead: None,
+            is_cut_short: false,
         }
     }
 
@@ -60,7 +74,7 @@ impl LocalPages {
     }
 
     /// Reads a page of at most `rows_max` rows and about `bytes_max` bytes, and one more row to determine `more`.
-    /// Yields to other tasks in between.
+    /// Yields to other tasks in between. A page that is cut short may be empty.
     pub(super) async fn next(&mut self, rows_max: usize, bytes_max: usize) -> Result<Page, StoreError> {
         let mut rows: Vec<Row> = self.ahead.take().into_iter().collect();
         let mut bytes: usize = rows.iter().map(row_bytes).sum();
@@ -68,8 +82,9 @@ impl LocalPages {
         // checkpoint has added many rows since the view.
         let is_full = |rows: &[Row], bytes| rows.len() > rows_max || (bytes >= bytes_max && rows.len() > 1);
         let mut rows_left = true;
+        let examined_max = self.scan.lock().rows_touched() + EXAMINED_ROWS_MAX;
         // A chunk may be short or empty without being the last: a scan that finds few rows returns early to yield.
-        while rows_left && !is_full(&rows, bytes) {
+        while rows_left && !is_full(&rows, bytes) && self.scan.lock().rows_touched() < examined_max {
             let read = rows.len();
             let (rows_wanted, bytes_wanted) = (
                 (rows_max - read).saturating_add(1),
@@ -81,9 +96,10 @@ impl LocalPages {
         if is_full(&rows, bytes) {
             self.ahead = rows.pop();
         }
+        self.is_cut_short = rows_left && self.ahead.is_none();
         Ok(Page {
             rows,
-            more: self.ahead.is_some(),
+            more: self.ahead.is_some() || self.is_cut_short,
         })
     }
 
@@ -111,4 +127,34 @@ impl LocalPages {
 #[must_use]
 pub fn row_bytes((topic, record): &Row) -> usize {
     topic.len() + record.as_bytes().len()
+}
+
+#[cfg(test)]
+mod tests {
+    use banyan_core::keyspace::{Selection, topic_key};
+    use banyan_core::store::{Direction, MemoryStore, Store};
+    use banyan_core::topic::TopicFilter;
+    use bytes::Bytes;
+
+    use super::super::node_topics::record;
+    use super::*;
+
+    #[tokio::test]
+    async fn page_of_a_filter_with_few_matches_ends_after_bounded_work() {
+        let (store, record) = (MemoryStore::new(), record(1, &Bytes::new()));
+        let others = (0..3 * EXAMINED_ROWS_MAX).map(|number| format!("m{number}/other"));
+        let rows = others.chain(["a/lamp", "z/lamp"].map(String::from)).map(|topic| {
+            let key = topic_key(&TopicName::parse(&topic).unwrap());
+            (key, Some(record.as_bytes().clone()))
+        });
+        store.write(rows.collect()).unwrap();
+        let filter = Selection::Filter(TopicFilter::parse("+/lamp").unwrap());
+        let mut pages = LocalPages::new(Scan::new(store.view(), filter, Direction::Ascending));
+        let mut seen = Vec::new();
+        while seen.last().is_none_or(|(_, more)| *more) {
+            let page = pages.next(10, PAGE_BYTES_MAX).await.unwrap();
+            seen.push((page.rows.len(), page.more));
+        }
+        assert_eq!(seen, [(1, true), (0, true), (1, false)]);
+    }
 }

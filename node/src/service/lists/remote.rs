@@ -96,11 +96,15 @@ async fn answer(views: &ListViews, request: &Bytes) -> Bytes {
         Some(filters) => scan.among(filters),
         None => scan,
     };
-    match LocalPages::new(scan).next(rows_max, bytes_max).await {
-        Ok(page) => encode_page(&page),
-        Err(error) => {
-            tracing::error!(%error, "cannot read a page for another node");
-            status(STATUS_FAILED)
+    let mut pages = LocalPages::new(scan);
+    loop {
+        match pages.next(rows_max, bytes_max).await {
+            Ok(page) if page.is_fruitless() => {}
+            Ok(page) => return encode_page(&page),
+            Err(error) => {
+                tracing::error!(%error, "cannot read a page for another node");
+                return status(STATUS_FAILED);
+            }
         }
     }
 }

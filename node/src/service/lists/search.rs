@@ -8,6 +8,7 @@ use banyan_index::meets;
 use super::page::row_bytes;
 use super::{List, ListError, PAGE_BYTES_MAX, Row};
 use crate::blocking;
+use crate::budget::Reservation;
 use crate::service::needle::Needle;
 
 /// Number of examined topics at which a page ends.
@@ -80,15 +81,16 @@ impl List {
     ///
     /// # Errors
     /// See [`ListError`].
-    pub async fn find_page(&mut self, rows_max: usize) -> Result<Found, ListError> {
+    pub async fn find_page(&mut self, rows_max: usize, turn: &mut Reservation) -> Result<Found, ListError> {
         if !self.is_search() {
-            return self.examine(rows_max, PAGE_BYTES_MAX, rows_max).await;
+            return self.examine(rows_max, PAGE_BYTES_MAX, rows_max, Some(turn)).await;
         }
         let (mut page, mut bytes) = (Found::default(), 0);
         loop {
             let chunk_rows = CHUNK_ROWS.min(SCANNED_ROWS_MAX - page.scanned);
+            let turn = page.rows.is_empty().then_some(&mut *turn);
             let chunk = self
-                .examine(chunk_rows, CHUNK_BYTES, rows_max - page.rows.len())
+                .examine(chunk_rows, CHUNK_BYTES, rows_max - page.rows.len(), turn)
                 .await?;
             bytes += chunk.rows.iter().map(row_bytes).sum::<usize>();
             page.rows.extend(chunk.rows);
@@ -97,7 +99,7 @@ impl List {
             page.continues_after = chunk.continues_after;
             let is_full = page.rows.len() >= rows_max || bytes >= PAGE_BYTES_MAX;
             let is_exhausted = page.scanned >= SCANNED_ROWS_MAX || page.scanned_bytes >= SCANNED_BYTES_MAX;
-            if is_full || is_exhausted || page.continues_after.is_none() {
+            if is_full || is_exhausted || self.is_cut_short() || page.continues_after.is_none() {
                 return Ok(page);
             }
         }
@@ -107,13 +109,19 @@ impl List {
     ///
     /// # Errors
     /// See [`ListError`].
-    pub async fn find_chunk(&mut self, rows_max: usize) -> Result<Found, ListError> {
-        self.examine(CHUNK_ROWS, CHUNK_BYTES, rows_max).await
+    pub async fn find_chunk(&mut self, rows_max: usize, turn: &mut Reservation) -> Result<Found, ListError> {
+        self.examine(CHUNK_ROWS, CHUNK_BYTES, rows_max, Some(turn)).await
     }
 
     /// Reads rows as [`next`](Self::next) does, and examines them until `matches_max` match.
-    async fn examine(&mut self, rows_max: usize, bytes_max: usize, matches_max: usize) -> Result<Found, ListError> {
-        let page = self.next(rows_max, bytes_max).await?;
+    async fn examine(
+        &mut self,
+        rows_max: usize,
+        bytes_max: usize,
+        matches_max: usize,
+        turn: Option<&mut Reservation>,
+    ) -> Result<Found, ListError> {
+        let page = self.next(rows_max, bytes_max, turn).await?;
         let scanned_bytes = page.rows.iter().map(row_bytes).sum();
         let mut found = Found {
             scanned_bytes,
