@@ -36,7 +36,7 @@ pub const LEVELS: [Brings; 4] = [
     Brings {
         level: FeatureLevel(4),
         version: "0.3",
-        what: "members refuse nodes of earlier versions, which can found a cluster of the same id again; a new password takes rights away and deletes sign-in tokens",
+        what: "members refuse nodes of earlier versions, which can found a cluster of the same id again; a new password takes rights away and deletes sign-in tokens; fast members of shared groups get more messages at a time",
     },
 ];
 
@@ -73,6 +73,10 @@ pub const HAS_FOUNDING_IDS: FeatureLevel = FeatureLevel(4);
 
 /// A change that ends a password or the logins with a certificate takes rights away, and deletes the user's sign-in tokens.
 pub const ENDS_LOGINS: FeatureLevel = FeatureLevel(4);
+
+/// A node sets the number of unacknowledged messages that a member of shared groups may have, and a command assigns as many waiting
+/// messages as the members have room for.
+pub const HAS_GROUP_WINDOWS: FeatureLevel = FeatureLevel(4);
 
 /// The changes of a level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

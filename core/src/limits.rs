@@ -217,17 +217,27 @@ pub const RULES_PER_TOKEN_MAX: usize = 64;
 /// Maximum number of shared-group messages that one entry assigns.
 pub const ASSIGN_CHUNK_MESSAGES_MAX: u32 = 1_000;
 
-/// A member of a shared group gets no further messages while it has this many unacknowledged ones.
-pub const GROUP_UNACKNOWLEDGED_MAX: u32 = 128;
+/// A member of a shared group gets no further messages while it has this many unacknowledged ones, unless its node has widened
+/// this *window*.
+pub const GROUP_WINDOW_MIN: u16 = 128;
 
-/// Maximum number of messages that one command reads to serve a shared group that is behind; `Assign` handles the rest.
-pub const GROUP_SERVE_ROWS_MAX: usize = 64;
+/// The widest window.
+pub const GROUP_WINDOW_MAX: u16 = 4_096;
 
-/// Maximum number of revisions that such a command scans, per message that it may read; revisions without a stored
+/// Number of messages that a command may always read to serve a shared group that is behind.
+pub const GROUP_SERVE_ROWS: usize = 64;
+
+/// Commands read more than that until those of their log entry have read this many; `Assign` handles the rest.
+pub const ENTRY_SERVE_ROWS_MAX: usize = 8_192;
+
+/// Each this many bytes of an assigned message count as one more of those.
+pub const GROUP_SERVE_ROW_BYTES: usize = 512;
+
+/// Maximum number of revisions that a command scans for a group, per message that it may read; revisions without a stored
 /// message count too.
 pub const GROUP_SERVE_REVISIONS: u64 = 16;
 
-/// Such a command stops after reading this many bytes of messages.
+/// One read for a group ends after this many bytes of messages.
 pub const GROUP_SERVE_BYTES_MAX: usize = 1024 * 1024;
 
 /// Maximum number of connections whose cursors one command advances.

@@ -392,6 +392,7 @@ fn session_operations() -> Vec<Operation> {
         Operation::Progress(Progress::default()),
         Operation::Progress(Progress {
             reads: Some(7),
+            window: Some(512),
             credential: Some(Box::new(Credential {
                 user: "ann".into(),
                 created: 1,

@@ -6,7 +6,9 @@ use super::{
     CaughtUp, ChangeSecurity, ChangeSync, ChangeView, Connect, DecodeError, Delete, DeleteFilter, Disconnect, Event,
     Kick, Progress, Put, Release, SetDefaults, Subscribe, Transaction, Unsubscribe,
 };
-use crate::feature::{DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_SECURITY, HAS_SYNC, HAS_TRANSACTIONS, HAS_VIEWS};
+use crate::feature::{
+    DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_GROUP_WINDOWS, HAS_SECURITY, HAS_SYNC, HAS_TRANSACTIONS, HAS_VIEWS,
+};
 
 const PUT: u8 = 1;
 const DELETE: u8 = 2;
@@ -92,6 +94,7 @@ impl Operation {
             Self::ChangeView(_) => HAS_VIEWS,
             Self::Sync(_) => HAS_SYNC,
             Self::DeleteFilter(delete) if delete.unchanged_since.is_some() => HAS_TRANSACTIONS,
+            Self::Progress(progress) if progress.window.is_some() => HAS_GROUP_WINDOWS,
             Self::DeleteFilter(_)
             | Self::Disconnect(_)
             | Self::Subscribe(_)
@@ -118,12 +121,12 @@ impl Operation {
                     will.metadata.lower_to(level);
                 }
             }
+            Self::Progress(progress) => progress.window = progress.window.filter(|_| level >= HAS_GROUP_WINDOWS),
             Self::DeleteFilter(_)
             | Self::Disconnect(_)
             | Self::Subscribe(_)
             | Self::Unsubscribe(_)
             | Self::Release(_)
-            | Self::Progress(_)
             | Self::CaughtUp(_)
             | Self::Kick(_)
             | Self::Security(_)

@@ -11,6 +11,7 @@ use crate::topic::SubscriptionFilter;
 const CURSOR: u8 = 0b001;
 const READS: u8 = 0b010;
 const CREDENTIAL: u8 = 0b100;
+const WINDOW: u8 = 0b1000;
 const SENT_QOS: u8 = 0b011;
 const SENT_SHARED: u8 = 0b100;
 
@@ -35,6 +36,8 @@ pub struct Progress {
     pub reads: Option<u32>,
     /// A newer credential of the client, in place of that of CONNECT.
     pub credential: Option<Box<Credential>>,
+    /// The new [`Session::window`](crate::keyspace::Session::window), which apply keeps within its limits.
+    pub window: Option<u16>,
 }
 
 /// A message with its packet identifier.
@@ -56,7 +59,8 @@ impl Progress {
         out.push(
             flag(self.cursor.is_some(), CURSOR)
                 | flag(self.reads.is_some(), READS)
-                | flag(self.credential.is_some(), CREDENTIAL),
+                | flag(self.credential.is_some(), CREDENTIAL)
+                | flag(self.window.is_some(), WINDOW),
         );
         if let Some(cursor) = self.cursor {
             put_position(out, cursor);
@@ -65,6 +69,7 @@ impl Progress {
         if let Some(credential) = &self.credential {
             credential.encode(out);
         }
+        out.extend(self.window.into_iter().flat_map(u16::to_be_bytes));
         for packet_ids in [&self.done, &self.received] {
             put_count(out, packet_ids.len());
             for packet_id in packet_ids {
@@ -84,7 +89,7 @@ impl Progress {
     }
 
     pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        let flags = reader.flags(CURSOR | READS | CREDENTIAL)?;
+        let flags = reader.flags(CURSOR | READS | CREDENTIAL | WINDOW)?;
         let cursor = if flags & CURSOR != 0 {
             Some(reader.position()?)
         } else {
@@ -95,10 +100,12 @@ impl Progress {
             0 => None,
             _ => Some(Box::new(Credential::decode(reader)?)),
         };
+        let window = if flags & WINDOW != 0 { Some(reader.u16()?) } else { None };
         let progress = Self {
             cursor,
             reads,
             credential,
+            window,
             done: reader.list(FieldReader::packet_id)?,
             received: reader.list(FieldReader::packet_id)?,
             settled: reader.list(FieldReader::position)?,

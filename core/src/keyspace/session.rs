@@ -5,10 +5,11 @@
 //! | bytes | field |
 //! |---|---|
 //! | 1 | format version, 1 |
-//! | 1 | flags: bit 0 connected, bit 1 has a will, bit 2 the will has a due time, bit 3 connected, but only the end of the connection is still accepted, bit 4 has a credential, bit 5 may read a part only |
+//! | 1 | flags: bit 0 connected, bit 1 has a will, bit 2 the will has a due time, bit 3 connected, but only the end of the connection is still accepted, bit 4 has a credential, bit 5 may read a part only, bit 6 has a wider window |
 //! | 4 | session expiry interval, seconds |
 //! | ≥ 11 | if bit 4: the credential, as in [`security`](super::security) |
 //! | 4 | if bit 5: mark of what may be read |
+//! | 2 | if bit 6: the window |
 //! | 8 × 4 | if connected: fence, node id, incarnation of the node, connected since (µs) |
 //! | 8 | otherwise: disconnected at (µs) |
 //! | 8 | if bit 2, which excludes bit 0: when the will is published (µs) |
@@ -27,6 +28,7 @@ use super::record::FormatError;
 use super::{KeyKind, MessagePosition, SubscriptionRow};
 use crate::command::DecodeError;
 use crate::command::wire::{FieldReader, put_count, put_field, put_position};
+use crate::limits::GROUP_WINDOW_MIN;
 use crate::security::Credential;
 
 const VERSION: u8 = 1;
@@ -37,6 +39,7 @@ const WILL_DUE: u8 = 0b100;
 const LATE: u8 = 0b1000;
 const CREDENTIAL: u8 = 0b1_0000;
 const READS: u8 = 0b10_0000;
+const WINDOW: u8 = 0b100_0000;
 
 const QOS: u8 = 0b011;
 const RECEIVED: u8 = 0b100;
@@ -83,6 +86,9 @@ pub struct Session {
     /// Messages of shared subscriptions that are assigned to this session and not sent yet, with the text of the
     /// subscription's filter, and their QoS.
     pub assigned: BTreeMap<(MessagePosition, Bytes), u8>,
+    /// A shared subscription assigns no further messages while the session has this many of it unacknowledged. Each connection
+    /// begins with [`GROUP_WINDOW_MIN`].
+    pub window: u16,
 }
 
 /// The current connection.
@@ -135,6 +141,7 @@ impl Session {
             in_flight: Vec::new(),
             inbound: BTreeSet::new(),
             assigned: BTreeMap::new(),
+            window: GROUP_WINDOW_MIN,
         }
     }
 
@@ -156,20 +163,27 @@ impl Session {
         }
     }
 
+    /// For each unfinished message of a shared subscription, the text of that subscription.
+    pub fn shared_texts(&self) -> impl Iterator<Item = &Bytes> {
+        let in_flight = self.in_flight.iter().filter_map(|message| message.shared.as_ref());
+        in_flight.chain(self.assigned.keys().map(|(_, text)| text))
+    }
+
     /// The stored form.
     ///
     /// # Panics
     /// If the session is neither connected nor disconnected, or has more than 65,535 messages in flight.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let mut out = Vec::with_capacity(64 + 17 * self.in_flight.len());
+        let mut out = Vec::with_capacity(64 + 17 * self.in_flight.len() + 15 * self.assigned.len());
         let flag = |set: bool, flag: u8| if set { flag } else { 0 };
         let flags = flag(self.connection.is_some(), CONNECTED)
             | flag(self.has_will, HAS_WILL)
             | flag(self.will_due_us.is_some(), WILL_DUE)
             | flag(self.connection.is_some_and(|connection| connection.is_late), LATE)
             | flag(self.credential.is_some(), CREDENTIAL)
-            | flag(self.reads != 0, READS);
+            | flag(self.reads != 0, READS)
+            | flag(self.window != GROUP_WINDOW_MIN, WINDOW);
         out.extend_from_slice(&[VERSION, flags]);
         out.extend_from_slice(&self.expiry_s.to_be_bytes());
         if let Some(credential) = &self.credential {
@@ -177,6 +191,9 @@ impl Session {
         }
         if self.reads != 0 {
             out.extend_from_slice(&self.reads.to_be_bytes());
+        }
+        if self.window != GROUP_WINDOW_MIN {
+            out.extend_from_slice(&self.window.to_be_bytes());
         }
         if let Some(connection) = &self.connection {
             connection.encode(&mut out);
@@ -225,7 +242,7 @@ impl Session {
     }
 
     fn read(client_id: Bytes, reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        let flags = reader.flags(CONNECTED | HAS_WILL | WILL_DUE | LATE | CREDENTIAL | READS)?;
+        let flags = reader.flags(CONNECTED | HAS_WILL | WILL_DUE | LATE | CREDENTIAL | READS | WINDOW)?;
         let is_connected = flags & CONNECTED != 0;
         let has_will = flags & HAS_WILL != 0;
         let has_due = flags & WILL_DUE != 0;
@@ -239,6 +256,10 @@ impl Session {
             _ => Some(Credential::decode(reader)?),
         };
         let reads = reader.reads_if(flags & READS)?;
+        let window = match flags & WINDOW {
+            0 => GROUP_WINDOW_MIN,
+            _ => reader.u16()?,
+        };
         let (connection, disconnected_at_us) = if is_connected {
             (Some(LiveConnection::read(reader, is_late)?), None)
         } else {
@@ -281,6 +302,7 @@ impl Session {
             in_flight,
             inbound: inbound.into_iter().collect(),
             assigned,
+            window,
             ..Self::new(client_id, cursor)
         })
     }
@@ -305,23 +327,30 @@ impl LiveConnection {
 }
 
 /// The filters of shared subscriptions that assigned a session's messages, each once, in order.
-struct SharedTexts<'a>(BTreeMap<&'a Bytes, u16>);
+struct SharedTexts<'a>(Vec<&'a Bytes>);
 
 impl<'a> SharedTexts<'a> {
     fn of(session: &'a Session) -> Self {
-        let in_flight = session.in_flight.iter().filter_map(|message| message.shared.as_ref());
-        let assigned = session.assigned.keys().map(|(_, text)| text);
-        let texts: BTreeSet<&Bytes> = in_flight.chain(assigned).collect();
-        Self(texts.into_iter().zip(0..PLAIN).collect())
+        let mut texts: Vec<_> = session.shared_texts().collect();
+        // Most sessions have one such subscription, and may have thousands of its messages.
+        texts.dedup();
+        texts.sort_unstable();
+        texts.dedup();
+        Self(texts)
     }
 
     fn encode(&self, out: &mut Vec<u8>) {
         put_count(out, self.0.len());
-        self.0.keys().for_each(|text| put_field(out, text));
+        self.0.iter().for_each(|text| put_field(out, text));
     }
 
     fn number(&self, text: &Bytes) -> u16 {
-        self.0[text]
+        let number = match self.0.len() {
+            1 => 0,
+            _ => self.0.partition_point(|other| *other < text),
+        };
+        let number = u16::try_from(number).ok().filter(|number| *number != PLAIN);
+        number.expect("the shared subscriptions of a session are limited")
     }
 }
 
@@ -378,6 +407,7 @@ mod tests {
                 is_late: true,
             }),
             has_will: true,
+            window: 512,
             in_flight: vec![
                 in_flight(9, None),
                 in_flight(3, Some(text("$share/g/a"))),

@@ -60,6 +60,7 @@ impl State {
         self.position.log_time_us = self.position.log_time_us.max(entry.time_us());
         self.restart_revisions();
         self.entry_read_bytes = 0;
+        self.group_marks.served_rows = 0;
         let mut applied = Applied::default();
         for item in entry.items() {
             match item? {

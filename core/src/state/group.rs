@@ -2,7 +2,7 @@
 //!
 //! A group's members are the sessions that have its subscription, ordered by client identifier. Messages are assigned
 //! round-robin in that order, starting after the member that received the latest message. A member has *room* while it
-//! is connected and has fewer than [`GROUP_UNACKNOWLEDGED_MAX`] unacknowledged messages of the group. If no member has
+//! is connected and has fewer unacknowledged messages of the group than its [window](super::Session::window). If no member has
 //! room, messages wait after the group's cursor. They are stored once, as for a disconnected session.
 
 use std::collections::BTreeSet;
@@ -15,7 +15,6 @@ use imbl::{OrdMap, OrdSet};
 use super::StateView;
 use crate::keyspace::MessagePosition;
 use crate::keyspace::group::RevisionGap;
-use crate::limits::GROUP_UNACKNOWLEDGED_MAX;
 use crate::topic::{FilterTrie, SharedFilter, TopicName};
 
 /// A session as a member of a group.
@@ -23,14 +22,15 @@ use crate::topic::{FilterTrie, SharedFilter, TopicName};
 struct GroupMember {
     /// QoS of its subscription: the maximum QoS of its messages.
     qos: u8,
-    is_connected: bool,
+    /// `None` while it is disconnected.
+    window: Option<u16>,
     /// Number of unfinished messages of this group that are assigned to the member or in flight.
     unacknowledged: u32,
 }
 
 impl GroupMember {
-    const fn has_room(self) -> bool {
-        self.is_connected && self.unacknowledged < GROUP_UNACKNOWLEDGED_MAX
+    fn room(self) -> u32 {
+        u32::from(self.window.unwrap_or(0)).saturating_sub(self.unacknowledged)
     }
 }
 
@@ -129,6 +129,18 @@ impl Group {
         next_of(&self.ready, &self.latest)
     }
 
+    /// The number of messages that the members have room for, at most `room_max`.
+    pub(super) fn room(&self, room_max: usize) -> usize {
+        let mut room = 0;
+        for member in self.ready.iter().filter_map(|client_id| self.members.get(client_id)) {
+            room += member.room() as usize;
+            if room >= room_max {
+                return room_max;
+            }
+        }
+        room
+    }
+
     /// Moves the cursor and drops the gaps that it has passed. Returns the former cursor.
     pub(super) fn set_cursor(&mut self, cursor: Option<MessagePosition>) -> Option<MessagePosition> {
         self.gaps
@@ -162,15 +174,16 @@ impl Group {
 
     /// Adds a member, or changes its QoS. `unacknowledged`: messages of this group that the session has not finished,
     /// including those of an earlier subscription.
-    pub(super) fn join(&mut self, client_id: &Bytes, qos: u8, is_connected: bool, unacknowledged: u32) {
+    pub(super) fn join(&mut self, client_id: &Bytes, qos: u8, window: Option<u16>, unacknowledged: u32) {
         self.leave(client_id);
         let member = GroupMember {
             qos,
-            is_connected,
+            window: None,
             unacknowledged,
         };
         self.acknowledging += usize::from(qos > 0);
-        self.set(client_id, member);
+        self.members.insert(client_id.clone(), member);
+        self.set_window(client_id, window);
     }
 
     pub(super) fn leave(&mut self, client_id: &[u8]) {
@@ -181,8 +194,9 @@ impl Group {
         }
     }
 
-    pub(super) fn set_connected(&mut self, client_id: &Bytes, is_connected: bool) {
-        self.change(client_id, |member| member.is_connected = is_connected);
+    /// Sets the window of a member; `None` if it is disconnected.
+    pub(super) fn set_window(&mut self, client_id: &Bytes, window: Option<u16>) {
+        self.change(client_id, |member| member.window = window);
     }
 
     /// Counts a message that the member has to acknowledge.
@@ -190,24 +204,24 @@ impl Group {
         self.change(client_id, |member| member.unacknowledged += 1);
     }
 
-    /// Removes a message from the member's count, because it was finished or lost. Does nothing if the client is no
+    /// Removes `count` messages from the member's count, because they were finished or lost. Does nothing if the client is no
     /// longer a member.
-    pub(super) fn finished(&mut self, client_id: &Bytes) {
-        self.change(client_id, |member| member.unacknowledged -= 1);
+    pub(super) fn finished(&mut self, client_id: &Bytes, count: u32) {
+        self.change(client_id, |member| member.unacknowledged -= count);
     }
 
     fn change(&mut self, client_id: &Bytes, change: impl FnOnce(&mut GroupMember)) {
-        if let Some(member) = self.members.get(client_id) {
-            let mut member = *member;
-            change(&mut member);
-            self.set(client_id, member);
+        if let Some(member) = self.members.get_mut(client_id) {
+            let old = *member;
+            change(member);
+            update(
+                &mut self.connected,
+                client_id,
+                old.window.is_some(),
+                member.window.is_some(),
+            );
+            update(&mut self.ready, client_id, old.room() > 0, member.room() > 0);
         }
-    }
-
-    fn set(&mut self, client_id: &Bytes, member: GroupMember) {
-        put_or_take(&mut self.connected, client_id, member.is_connected);
-        put_or_take(&mut self.ready, client_id, member.has_room());
-        self.members.insert(client_id.clone(), member);
     }
 }
 
@@ -217,13 +231,11 @@ fn next_of<'a>(clients: &'a OrdSet<Bytes>, latest: &[u8]) -> Option<&'a Bytes> {
     clients.range::<_, [u8]>(behind).next().or_else(|| clients.get_min())
 }
 
-fn put_or_take(clients: &mut OrdSet<Bytes>, client_id: &Bytes, is_in: bool) {
-    if is_in != clients.contains(client_id) {
-        if is_in {
-            clients.insert(client_id.clone());
-        } else {
-            clients.remove(client_id);
-        }
+fn update(clients: &mut OrdSet<Bytes>, client_id: &Bytes, was_in: bool, is_in: bool) {
+    match (was_in, is_in) {
+        (false, true) => drop(clients.insert(client_id.clone())),
+        (true, false) => drop(clients.remove(client_id)),
+        _ => {}
     }
 }
 
@@ -290,6 +302,8 @@ mod tests {
     use super::*;
     use crate::topic::SubscriptionFilter;
 
+    const WINDOW: u16 = 8;
+
     fn shared(text: &str) -> SharedFilter {
         match SubscriptionFilter::parse(text).unwrap() {
             SubscriptionFilter::Shared(shared) => shared,
@@ -304,7 +318,7 @@ mod tests {
     fn group(members: &[&'static str]) -> Group {
         let mut group = Group::new(shared("$share/g/a"));
         for member in members {
-            group.join(&client(member), 1, true, 0);
+            group.join(&client(member), 1, Some(WINDOW), 0);
         }
         group
     }
@@ -322,10 +336,10 @@ mod tests {
         let turns: Vec<_> = (0..5).map(|_| turn(&mut group).unwrap()).collect();
         assert_eq!(turns, ["a", "b", "c", "a", "b"]);
         group.leave(b"b");
-        group.join(&client("bb"), 1, true, 0);
+        group.join(&client("bb"), 1, Some(WINDOW), 0);
         assert_eq!(turn(&mut group).unwrap(), "bb");
         assert_eq!(turn(&mut group).unwrap(), "c");
-        group.set_connected(&client("a"), false);
+        group.set_window(&client("a"), None);
         assert_eq!(turn(&mut group).unwrap(), "bb");
         assert_eq!(group.next_connected(b"c").unwrap(), "bb");
     }
@@ -333,16 +347,16 @@ mod tests {
     #[test]
     fn a_member_has_room_up_to_its_limit() {
         let mut group = group(&["a", "b"]);
-        group.set_connected(&client("b"), false);
-        for _ in 0..GROUP_UNACKNOWLEDGED_MAX {
+        group.set_window(&client("b"), None);
+        for _ in 0..WINDOW {
             assert_eq!(turn(&mut group).unwrap(), "a");
         }
         assert_eq!(turn(&mut group), None);
         assert_eq!(group.next_connected(b"a").unwrap(), "a");
         // A repeated subscription with the same filter belongs to the same member.
-        group.join(&client("a"), 2, true, GROUP_UNACKNOWLEDGED_MAX);
+        group.join(&client("a"), 2, Some(WINDOW), WINDOW.into());
         assert_eq!(turn(&mut group), None);
-        group.finished(&client("a"));
+        group.finished(&client("a"), 1);
         assert_eq!(turn(&mut group).unwrap(), "a");
     }
 
@@ -350,9 +364,9 @@ mod tests {
     fn nothing_waits_for_members_of_qos_0() {
         let mut group = group(&[]);
         assert!(!group.is_patient());
-        group.join(&client("a"), 0, true, 0);
+        group.join(&client("a"), 0, Some(WINDOW), 0);
         assert!(!group.is_patient());
-        group.join(&client("a"), 2, true, 0);
+        group.join(&client("a"), 2, Some(WINDOW), 0);
         assert!(group.is_patient());
         group.leave(b"a");
         assert!(!group.is_patient() && group.is_empty());
@@ -362,7 +376,7 @@ mod tests {
     fn groups_are_found_by_topic() {
         let mut groups = Groups::default();
         for text in ["$share/g/a", "$share/h/+", "$share/g/b"] {
-            groups.open(&shared(text)).join(&client("x"), 1, true, 0);
+            groups.open(&shared(text)).join(&client("x"), 1, Some(WINDOW), 0);
         }
         let topic = TopicName::parse("a").unwrap();
         let view = groups.clone();

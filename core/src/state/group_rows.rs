@@ -59,17 +59,9 @@ impl State {
     pub(super) fn open_groups(&mut self) -> Result<(), OpenError> {
         let sessions = self.sessions.by_client();
         for session in sessions.values() {
-            for (text, row) in &session.subscriptions {
+            for row in session.subscriptions.values() {
                 if let SubscriptionFilter::Shared(filter) = &row.subscription.filter {
-                    let qos = row.subscription.options.qos;
-                    let unacknowledged = session.unacknowledged_of(text);
-                    self.group_join(
-                        filter,
-                        &session.client_id,
-                        qos,
-                        session.connection.is_some(),
-                        unacknowledged,
-                    );
+                    self.group_join(filter, session, row.subscription.options.qos);
                 }
             }
         }
@@ -105,11 +97,12 @@ impl Session {
     /// Messages of the shared subscription with this text that are assigned to the session or in flight.
     #[must_use]
     pub fn unacknowledged_of(&self, text: &Bytes) -> u32 {
-        let assigned = self.assigned.keys().filter(|(_, group)| group == text).count();
-        let in_flight = self
-            .in_flight
-            .iter()
-            .filter(|message| message.shared.as_ref() == Some(text));
-        u32::try_from(assigned + in_flight.count()).unwrap_or(u32::MAX)
+        let count = self.shared_texts().filter(|group| *group == text).count();
+        u32::try_from(count).unwrap_or(u32::MAX)
+    }
+
+    /// Its window while it is connected.
+    pub(super) fn open_window(&self) -> Option<u16> {
+        self.connection.map(|_| self.window)
     }
 }

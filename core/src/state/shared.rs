@@ -24,11 +24,14 @@ use super::group::Group;
 use super::interest::Wants;
 use super::receiver::receiver;
 use super::waiting::{PositionReader, Waiting};
-use super::{ApplyError, Assigned, Change, State};
-use crate::feature::SERVES_GROUPS_ALIKE;
+use super::{ApplyError, Assigned, Change, ChangeKind, Session, State};
+use crate::feature::{HAS_GROUP_WINDOWS, SERVES_GROUPS_ALIKE};
 use crate::keyspace::group::RevisionGap;
 use crate::keyspace::{FormatError, MessagePosition};
-use crate::limits::{ASSIGN_CHUNK_MESSAGES_MAX, GROUP_SERVE_BYTES_MAX, GROUP_SERVE_REVISIONS, GROUP_SERVE_ROWS_MAX};
+use crate::limits::{
+    ASSIGN_CHUNK_MESSAGES_MAX, ENTRY_SERVE_ROWS_MAX, GROUP_SERVE_BYTES_MAX, GROUP_SERVE_REVISIONS,
+    GROUP_SERVE_ROW_BYTES, GROUP_SERVE_ROWS,
+};
 use crate::store::StoreError;
 use crate::topic::SharedFilter;
 
@@ -41,21 +44,16 @@ pub(super) struct GroupMarks {
     pub(super) touched: BTreeSet<Bytes>,
     /// Groups whose rows may have changed in the current entry.
     pub(super) changed: BTreeSet<Bytes>,
+    /// Counts the current entry's reads of waiting messages against [`ENTRY_SERVE_ROWS_MAX`].
+    pub(super) served_rows: usize,
 }
 
 impl State {
-    /// Adds a session to the group, or changes its QoS. `unacknowledged`: messages of this group that are assigned to
-    /// the session or in flight.
-    pub(super) fn group_join(
-        &mut self,
-        filter: &SharedFilter,
-        client_id: &Bytes,
-        qos: u8,
-        is_connected: bool,
-        unacknowledged: u32,
-    ) {
+    /// Adds a session to the group, or changes its QoS.
+    pub(super) fn group_join(&mut self, filter: &SharedFilter, session: &Session, qos: u8) {
+        let unacknowledged = session.unacknowledged_of(filter.as_bytes());
         let group = self.groups.open(filter);
-        group.join(client_id, qos, is_connected, unacknowledged);
+        group.join(&session.client_id, qos, session.open_window(), unacknowledged);
         self.touch_group(filter.as_bytes());
     }
 
@@ -70,18 +68,18 @@ impl State {
         Ok(())
     }
 
-    /// Updates the group when the connection of a member begins or ends.
-    pub(super) fn group_connected(&mut self, text: &Bytes, client_id: &Bytes, is_connected: bool) {
+    /// Updates the group when the connection of a member begins or ends, or its window changes.
+    pub(super) fn group_set_window(&mut self, text: &Bytes, client_id: &Bytes, window: Option<u16>) {
         if let Some(group) = self.groups.get_mut(text) {
-            group.set_connected(client_id, is_connected);
+            group.set_window(client_id, window);
             self.touch_group(text);
         }
     }
 
-    /// Updates the group after the session has finished a message that was assigned or in flight.
-    pub(super) fn group_acknowledged(&mut self, text: &Bytes, client_id: &Bytes) {
+    /// Updates the group after the session has finished `count` messages that were assigned or in flight.
+    pub(super) fn group_acknowledged(&mut self, text: &Bytes, client_id: &Bytes, count: u32) {
         if let Some(group) = self.groups.get_mut(text) {
-            group.finished(client_id);
+            group.finished(client_id, count);
             self.touch_group(text);
         }
     }
@@ -98,7 +96,7 @@ impl State {
             // The group ended while the message was in flight.
             return self.release(position);
         };
-        group.finished(client_id);
+        group.finished(client_id, 1);
         if group.returned.insert(position).is_some() {
             // Both a member that left with the message in flight and its next receiver have returned it: hold it only
             // once.
@@ -159,7 +157,29 @@ impl State {
     /// Assigns waiting messages of the groups that this command has touched.
     pub(super) fn serve_groups(&mut self, assigned: &mut Vec<Assigned>) -> Result<(), ApplyError> {
         while let Some(text) = self.group_marks.touched.pop_first() {
-            self.serve(&text, GROUP_SERVE_ROWS_MAX, assigned)?;
+            match self.position.feature_level >= HAS_GROUP_WINDOWS {
+                true => self.fill_windows(&text, assigned)?,
+                false => drop(self.serve(&text, GROUP_SERVE_ROWS, assigned)?),
+            }
+        }
+        Ok(())
+    }
+
+    /// Assigns waiting messages until the members have no room, or the entry has read its share.
+    fn fill_windows(&mut self, text: &Bytes, assigned: &mut Vec<Assigned>) -> Result<(), ApplyError> {
+        while let Some(group) = self.groups.get(text).filter(|group| group.is_due()) {
+            // Returned messages are read one by one, without a limit of bytes.
+            let rows_max = match group.returned.is_empty() {
+                true => group.room(ENTRY_SERVE_ROWS_MAX.saturating_sub(self.group_marks.served_rows)),
+                false => 0,
+            };
+            let first = assigned.len();
+            let rows = self.serve(text, rows_max.max(GROUP_SERVE_ROWS), assigned)?;
+            let bytes: usize = assigned[first..].iter().map(|one| payload_bytes(&one.change)).sum();
+            self.group_marks.served_rows += rows + bytes / GROUP_SERVE_ROW_BYTES;
+            if self.group_marks.served_rows >= ENTRY_SERVE_ROWS_MAX {
+                break;
+            }
         }
         Ok(())
     }
@@ -372,5 +392,13 @@ impl State {
             get: &|key| self.layer.get(key),
             compacted_revision: self.position.compacted_revision,
         })
+    }
+}
+
+fn payload_bytes(change: &Change) -> usize {
+    match &change.kind {
+        ChangeKind::Put { record, .. } => record.as_bytes().len(),
+        ChangeKind::Delete(_) => 0,
+        ChangeKind::Event { event, .. } => event.payload.len(),
     }
 }

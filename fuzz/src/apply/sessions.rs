@@ -200,6 +200,7 @@ impl Run {
             replayed: replayed.into_iter().collect(),
             reads: None,
             credential: None,
+            window: None,
         }
     }
 }

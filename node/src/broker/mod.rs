@@ -196,6 +196,11 @@ impl Broker {
         self.dropped.load(Ordering::Relaxed)
     }
 
+    /// Counts one more of those.
+    pub fn count_dropped(&self) {
+        self.dropped.fetch_add(1, Ordering::Relaxed);
+    }
+
     /// How often a connection has started to lag because it read too slowly.
     #[must_use]
     pub fn fallen_behind_count(&self) -> u64 {

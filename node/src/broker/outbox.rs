@@ -10,6 +10,9 @@
 //! If only the latest values are needed, the outbox discards those that wait when it falls behind, and is kept short
 //! from then on: a slow client then receives new values instead of the old ones in front of them.
 //!
+//! Messages that shared subscriptions assign have a limit of their own, of the same size. Beyond it they stay in the state, and the
+//! connection reads them from there once it has taken the others.
+//!
 //! The retained messages of a SUBSCRIBE have a position in the outbox too, assigned when the dispatcher has reached their revision R:
 //! everything before it is sent first, and everything after it waits. The dispatcher runs behind apply, so older messages may still
 //! arrive after the SUBSCRIBE; this order needs no pause in apply. The subscription itself was registered together with the view of R,
@@ -61,6 +64,16 @@ impl Delivery {
             shared: true,
             latest: false,
         }
+    }
+
+    /// Whether the state assigns it to this connection.
+    fn is_assigned(&self) -> bool {
+        self.shared && self.message.position().is_some()
+    }
+
+    /// Its size if it [is assigned](Self::is_assigned), and else 0.
+    fn assigned_bytes(&self) -> usize {
+        if self.is_assigned() { self.message.bytes() } else { 0 }
     }
 }
 
@@ -138,6 +151,10 @@ struct Queue {
     assigned: Vec<(u64, Delivery)>,
     /// Shared messages may be missing: they are to be read from the state again.
     missed_assigned: bool,
+    /// The part of `bytes` that shared subscriptions have assigned.
+    assigned_bytes: usize,
+    /// An assigned message found no room, so later ones are left in the state too.
+    has_left_assigned: bool,
     /// The connection has taken messages that are not settled yet.
     busy: bool,
     /// The persisted cursor: according to the state, the session has everything through this revision.
@@ -150,7 +167,31 @@ impl Queue {
             delivery.message.count_in(budget);
         }
         self.bytes += delivery.message.bytes();
+        self.assigned_bytes += delivery.assigned_bytes();
         self.items.push_back(Item::Message(delivery));
+    }
+
+    /// The limit of assigned messages in an outbox of `bytes_max`.
+    fn assigned_bytes_max(&self, bytes_max: usize) -> usize {
+        match self.budget.as_ref().is_some_and(Budget::is_overdrawn) {
+            true => bytes_max.min(LATEST_BYTES_MAX),
+            false => bytes_max,
+        }
+    }
+
+    /// Adds an assigned message, or leaves it in the state. Returns whether it was dropped instead.
+    fn push_assigned(&mut self, delivery: Delivery, bytes_max: usize) -> bool {
+        // The first comparison spares most messages the lock of the budget.
+        let is_full = self.assigned_bytes >= bytes_max.min(LATEST_BYTES_MAX)
+            && self.assigned_bytes >= self.assigned_bytes_max(bytes_max);
+        match delivery.qos {
+            // The state does not record these.
+            QoS::AtMostOnce if is_full => return true,
+            QoS::AtMostOnce => self.push(delivery),
+            _ if is_full || self.has_left_assigned => self.has_left_assigned = true,
+            _ => self.push(delivery),
+        }
+        false
     }
 
     /// Whether it must take no more, although it is below its own limit: all outboxes together are beyond theirs.
@@ -201,15 +242,14 @@ impl Queue {
 
     /// Removes the messages that are `unwanted`.
     fn withdraw(&mut self, unwanted: impl Fn(&Delivery) -> bool) {
-        let mut freed = 0;
         self.items.retain(|item| match item {
             Item::Message(delivery) if unwanted(delivery) => {
-                freed += delivery.message.bytes();
+                self.bytes -= delivery.message.bytes();
+                self.assigned_bytes -= delivery.assigned_bytes();
                 false
             }
             _ => true,
         });
-        self.bytes -= freed;
     }
 }
 
@@ -401,17 +441,19 @@ impl Outbox {
         dropped
     }
 
-    /// Adds a message that the entry at `log_index` has assigned to this connection for a shared subscription. The
-    /// number of such messages is limited where they are assigned.
-    pub fn push_assigned(&self, delivery: Delivery, log_index: u64) {
+    /// Adds a message that the entry at `log_index` has assigned to this connection for a shared subscription. Returns whether it
+    /// was dropped, because it has QoS 0 and found no room.
+    pub fn push_assigned(&self, delivery: Delivery, log_index: u64) -> bool {
         let mut queue = self.queue.lock();
+        let mut is_dropped = false;
         match queue.assigned_through {
             None => queue.assigned.push((log_index, delivery)),
-            Some(through) if log_index > through => queue.push(delivery),
+            Some(through) if log_index > through => is_dropped = queue.push_assigned(delivery, self.bytes_max),
             Some(_) => {}
         }
         drop(queue);
         self.wake.notify_one();
+        is_dropped
     }
 
     /// Removes the messages assigned by shared subscriptions, because their assignment is about to change.
@@ -420,7 +462,7 @@ impl Outbox {
         let mut queue = self.queue.lock();
         let needed_refill = self.needs_refill(&queue);
         queue.assigned_through = None;
-        queue.withdraw(|delivery| delivery.shared && delivery.message.position().is_some());
+        queue.withdraw(Delivery::is_assigned);
         self.wake_backlog(&queue, needed_refill);
     }
 
@@ -430,12 +472,19 @@ impl Outbox {
         self.wake.notify_one();
     }
 
-    /// Whether the messages assigned by shared subscriptions are to be read from the state again, since
-    /// [`miss_assigned`](Self::miss_assigned) was called. Returns true only once. Not while they are about to be read
-    /// anyway.
+    /// Whether the messages assigned by shared subscriptions are to be read from the state again: since
+    /// [`miss_assigned`](Self::miss_assigned) was called, or there is room for those that were left there. Not while they are about
+    /// to be read anyway.
     pub fn take_missed_assigned(&self) -> bool {
         let mut queue = self.queue.lock();
-        std::mem::take(&mut queue.missed_assigned) && queue.assigned_through.is_some()
+        let is_due = std::mem::take(&mut queue.missed_assigned) || queue.has_left_assigned && queue.assigned_bytes == 0;
+        is_due && queue.assigned_through.is_some()
+    }
+
+    /// Size from which it takes no further assigned message.
+    #[must_use]
+    pub fn assigned_bytes_max(&self) -> usize {
+        self.queue.lock().assigned_bytes_max(self.bytes_max)
     }
 
     /// Whether [`begin_assigned`](Self::begin_assigned) has yet to be called.
@@ -444,14 +493,15 @@ impl Outbox {
         self.queue.lock().assigned_through.is_none()
     }
 
-    /// Adds the messages that shared subscriptions have assigned to the connection by the entries up to `log_index`.
-    pub fn begin_assigned(&self, deliveries: Vec<Delivery>, log_index: u64) {
+    /// Adds the messages that shared subscriptions have assigned to the connection by the entries up to `log_index`. `has_more`: only
+    /// the first of them.
+    pub fn begin_assigned(&self, deliveries: Vec<Delivery>, has_more: bool, log_index: u64) {
         let mut queue = self.queue.lock();
-        queue.assigned_through = Some(log_index);
+        (queue.assigned_through, queue.has_left_assigned) = (Some(log_index), has_more);
+        deliveries.into_iter().for_each(|delivery| queue.push(delivery));
         let later = std::mem::take(&mut queue.assigned);
-        let later = later.into_iter().filter(|(index, _)| *index > log_index);
-        for delivery in deliveries.into_iter().chain(later.map(|(_, delivery)| delivery)) {
-            queue.push(delivery);
+        for (_, delivery) in later.into_iter().filter(|(index, _)| *index > log_index) {
+            queue.push_assigned(delivery, self.bytes_max);
         }
         drop(queue);
         self.wake.notify_one();
@@ -603,7 +653,11 @@ impl Outbox {
         queue.busy = true;
         if let Item::Message(delivery) = &item {
             queue.bytes -= delivery.message.bytes();
+            queue.assigned_bytes -= delivery.assigned_bytes();
             self.wake_backlog(&queue, needed_refill);
+            if queue.has_left_assigned && queue.assigned_bytes == 0 {
+                self.wake.notify_one();
+            }
         }
         Some(item)
     }

@@ -1,6 +1,5 @@
 //! Starts the delivery to a client that the replicated state has registered.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use banyan_core::mqtt::connection::effect::{Authenticated, Registered};
@@ -45,7 +44,7 @@ pub fn attach(
         registry.depart(fence, LOST);
         return Ok(None);
     };
-    if let Err(error) = resume::begin_assigned(&session, &outbox, &view, &BTreeSet::new()) {
+    if let Err(error) = resume::begin_assigned(&session, &outbox, &view, Vec::new()) {
         registry.depart(fence, LOST);
         return Err(error);
     }

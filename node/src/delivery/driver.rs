@@ -3,7 +3,7 @@
 //! ```text
 //! outbox, replays ──► collect ─┬──► PUBLISH
 //!                              └──► Progress{cursor, sent} ──► committed ──► PUBLISH
-//! PUBACK, PUBCOMP ──► Progress{done}, with the next one or within 100 ms
+//! PUBACK, PUBCOMP ──► Progress{done}, with the next one within 100 ms, or once a member of a group has 32
 //! PUBREC ──► Progress{received} at once ──► committed ──► PUBREL
 //! ```
 //!
@@ -12,7 +12,7 @@
 //! Acknowledgements that arrive meanwhile are added to the next `Progress`. If one fails, the connection ends, and the next
 //! connection continues from the state.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,6 +36,7 @@ use super::replays::Replays;
 use super::resume::Resend;
 use super::room::Room;
 use super::views::ViewSubscription;
+use super::window::{URGENT_COUNT, Window};
 use super::{Context, DeliverySettings};
 use crate::blocking;
 use crate::broker::{Delivery, Item, Message, Outbox};
@@ -111,6 +112,8 @@ pub struct Driver {
     acknowledged_at: Option<Instant>,
     /// Shared messages in flight that the state does not record as such, by packet identifier.
     shared: BTreeMap<u16, MessagePosition>,
+    /// `None` until a shared subscription has assigned a message that must be acknowledged.
+    window: Option<Window>,
     /// Revision of the rules that apply to its subscriptions, or [`PAUSED`].
     pub(super) rules: u64,
     /// A mark of what the client may read, as its session has it.
@@ -145,6 +148,7 @@ impl Driver {
             acknowledged: Progress::default(),
             acknowledged_at: None,
             shared: BTreeMap::new(),
+            window: None,
             rules: 0,
             reads: 0,
             shared_are_checked: false,
@@ -223,11 +227,8 @@ impl Driver {
     }
 
     /// Shared messages that are being sent, or were sent, although the state still assigns them to this session.
-    pub(super) fn sending(&self) -> BTreeSet<MessagePosition> {
-        if self.recording == Recording::All {
-            // The state records them as in flight.
-            return BTreeSet::new();
-        }
+    /// A message that several subscriptions have assigned may occur once for each.
+    pub(super) fn sending(&self) -> Vec<MessagePosition> {
         let settling = self.pending.iter().flat_map(|pending| &pending.settled);
         let settled = self.acknowledged.settled.iter().chain(&self.next.progress.settled);
         self.shared.values().chain(settled).chain(settling).copied().collect()
@@ -294,6 +295,7 @@ impl Driver {
             bytes,
         } = std::mem::take(&mut self.next);
         let is_urgent = !self.acknowledged.received.is_empty()
+            || self.window.is_some() && finished_count(&self.acknowledged) >= URGENT_COUNT
             || self.acknowledged_at.is_some_and(|at| Instant::now() >= at + ACK_DELAY);
         if progress == Progress::default() && !is_urgent {
             // Without a `Progress`, the batch contains only messages that are not in the log.
@@ -313,6 +315,10 @@ impl Driver {
             (progress.done, progress.received) = (done, received);
             progress.settled.append(&mut settled);
         }
+        progress.window = self
+            .window
+            .as_mut()
+            .map(|window| window.after(finished_count(&progress)));
         self.pending = Some(Pending {
             messages,
             bytes,
@@ -455,6 +461,9 @@ impl Driver {
         } = &delivery;
         let position = message.position();
         let assigned = position.filter(|_| *shared && *qos > QoS::AtMostOnce);
+        if assigned.is_some() {
+            self.window.get_or_insert_with(Window::new);
+        }
         if self.recording == Recording::All
             && let Some(position) = position.filter(|_| !shared)
         {
@@ -519,4 +528,9 @@ impl Driver {
             }
         }
     }
+}
+
+/// The number of messages that `progress` finishes.
+fn finished_count(progress: &Progress) -> usize {
+    progress.done.len() + progress.settled.len()
 }

@@ -45,6 +45,7 @@ mod rows;
 mod rules;
 mod subscriptions;
 mod views;
+mod window;
 
 use std::sync::Arc;
 use std::time::Duration;

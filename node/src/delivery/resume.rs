@@ -1,6 +1,6 @@
 //! Resumes a persistent session from its row in the state, on any node.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use banyan_core::command::SessionSubscription;
@@ -87,7 +87,7 @@ pub fn is_of(session: &Session, fence: u64) -> bool {
 }
 
 /// Adds the messages in `view` that shared subscriptions have assigned to the session's connection to `outbox`, except
-/// those that are being sent already.
+/// those that are being sent already, as far as it has room.
 ///
 /// # Errors
 /// The state could not be read.
@@ -95,16 +95,24 @@ pub fn begin_assigned(
     session: &Session,
     outbox: &Outbox,
     view: &StateView,
-    sending: &BTreeSet<MessagePosition>,
+    mut sending: Vec<MessagePosition>,
 ) -> Result<(), StoreError> {
-    let mut deliveries = Vec::new();
-    let waiting = session.assigned.iter();
-    for ((position, text), qos) in waiting.filter(|((position, _), _)| !sending.contains(position)) {
+    sending.sort_unstable();
+    let mut sending = sending.into_iter().peekable();
+    let mut unsent = session.assigned.iter().filter(|((position, _), _)| {
+        while sending.next_if(|sent| sent < position).is_some() {}
+        sending.next_if_eq(position).is_none()
+    });
+    let (mut deliveries, mut room) = (Vec::new(), outbox.assigned_bytes_max());
+    while room > 0
+        && let Some(((position, text), qos)) = unsent.next()
+    {
         let change = blocking::read(view.may_block(), || view.message_at(*position))?;
         let (Some(change), Some(row)) = (change, session.subscriptions.get(text)) else {
             continue;
         };
         let message = Message::of_change(&change, view.log_time_us);
+        room = room.saturating_sub(message.bytes());
         let SessionSubscription {
             options,
             subscription_id,
@@ -113,7 +121,8 @@ pub fn begin_assigned(
         let ids = subscription_id.iter().copied().collect();
         deliveries.push(Delivery::assigned(message, *qos, options.retain_as_published, ids));
     }
-    outbox.begin_assigned(deliveries, view.applied.map_or(0, |applied| applied.index));
+    let log_index = view.applied.map_or(0, |applied| applied.index);
+    outbox.begin_assigned(deliveries, unsent.next().is_some(), log_index);
     Ok(())
 }
 

@@ -130,7 +130,7 @@ impl Driver {
         let view = self.context.state.view();
         match view.session(self.outbox.client_id()) {
             Some(session) if resume::is_of(&session, self.outbox.id()) => {
-                resume::begin_assigned(&session, &self.outbox, &view, &self.sending())
+                resume::begin_assigned(&session, &self.outbox, &view, self.sending())
             }
             _ => Ok(()),
         }

@@ -179,7 +179,9 @@ impl Registry {
             let message = Message::of_change(&assigned.change, log_time_us);
             let ids = assigned.subscription_id.into_iter().collect();
             let delivery = Delivery::assigned(message, assigned.qos, assigned.retain_as_published, ids);
-            outbox.push_assigned(delivery, log_index);
+            if outbox.push_assigned(delivery, log_index) {
+                self.0.broker.count_dropped();
+            }
         }
     }
 

@@ -118,6 +118,28 @@ fn next_unacknowledged(client: &mut Client) -> Publish {
     }
 }
 
+/// Publishes `messages` of QoS 1, many at a time, and waits for their acknowledgements.
+#[track_caller]
+fn publish_all(client: &mut Client, messages: impl Iterator<Item = Publish>) {
+    for chunk in Vec::from_iter(messages).chunks(256) {
+        for message in chunk {
+            let packet_id = Some(client.next_packet_id());
+            client.queue(&Packet::Publish(Box::new(Publish {
+                packet_id,
+                ..message.clone()
+            })));
+        }
+        client.flush().expect("PUBLISH");
+        for _ in chunk {
+            let answer = client.receive(ANSWER_TIMEOUT).expect("PUBACK");
+            assert!(
+                matches!(&answer, Packet::PubAck(ack) if !ack.reason.is_failure()),
+                "{answer:?}"
+            );
+        }
+    }
+}
+
 /// Asserts that no message arrives.
 #[track_caller]
 fn expect_silence(client: &mut Client) {

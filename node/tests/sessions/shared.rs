@@ -3,14 +3,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use banyan_core::mqtt::packet::QoS;
-use banyan_testing::client::{Client, ClientError, ConnectOptions, message};
+use banyan_api::group::Groups;
+use banyan_core::mqtt::packet::{Ack, Packet, QoS};
+use banyan_testing::client::{ANSWER_TIMEOUT, Client, ClientError, ConnectOptions, message};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::packets::{event, payload_of, topic_of};
 use banyan_testing::wait::until;
 
 use crate::in_process::Node;
-use crate::{expect_silence, next_unacknowledged, one_at_a_time, resume, session};
+use crate::{expect_silence, next_unacknowledged, one_at_a_time, publish_all, resume, session};
 
 /// Timeout of a poll for a subscriber without messages.
 const LOOK: Duration = Duration::from_millis(100);
@@ -87,6 +88,62 @@ fn shared_message_goes_to_one_subscriber() {
     let mut all = got.concat();
     all.sort_unstable();
     assert_eq!(all, (0..30).collect::<Vec<_>>(), "QoS 0, outside of the log: {got:?}");
+}
+
+#[test]
+fn fast_member_gets_a_wider_window() {
+    const WAITING: usize = 3_000;
+    let node = Node::start();
+    let mut member = node.client("member");
+    member.follow("$share/g/a");
+    publish_all(
+        &mut node.client("p"),
+        (0..WAITING).map(|count| event("a", count.to_string())),
+    );
+    let unacknowledged = || {
+        let groups: Groups = serde_json::from_str(&node.get("/v1/groups").1).unwrap();
+        groups.items[0].members[0].unacknowledged
+    };
+    assert_eq!(unacknowledged(), 128);
+    let first: Vec<_> = (0..128).map(|_| next_unacknowledged(&mut member)).collect();
+    for publish in first {
+        member.queue(&Packet::PubAck(Ack {
+            packet_id: publish.packet_id.unwrap(),
+            ..Ack::default()
+        }));
+    }
+    member.flush().unwrap();
+    until("a wider window", ANSWER_TIMEOUT, || {
+        (unacknowledged() > 128).then_some(())
+    });
+    (128..WAITING).for_each(|count| drop(member.expect("a", &count.to_string())));
+}
+
+#[test]
+fn messages_of_a_stalled_member_wait_in_storage() {
+    const OUTBOX_BYTES: usize = 64 * 1024;
+    let node = Node::start_with(|settings| settings.outbound_bytes_max = OUTBOX_BYTES);
+    let payload = |count: usize| format!("{count:0>30000}");
+    for options in [ConnectOptions::v5("clean"), session("persistent")] {
+        let mut member = node.connect(&options.receive_maximum(1));
+        // Each message is assigned to it twice.
+        member.follow("$share/g/a");
+        member.follow("$share/h/a");
+        publish_all(&mut node.client("p"), (0..40).map(|count| event("a", payload(count))));
+        let queued: usize = node
+            .service()
+            .broker()
+            .connections()
+            .iter()
+            .map(|outbox| outbox.bytes())
+            .sum();
+        assert!(queued < 2 * OUTBOX_BYTES, "{queued} bytes are queued");
+        for count in 0..80 {
+            assert!(payload_of(&member.next()) == payload(count / 2), "message {count}");
+        }
+        expect_silence(&mut member);
+        member.unsubscribe(&["$share/g/a", "$share/h/a"]);
+    }
 }
 
 /// Messages that a subscriber had not acknowledged when its node died go to another one.

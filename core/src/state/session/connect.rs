@@ -7,6 +7,7 @@ use bytes::Bytes;
 use crate::command::{BatchId, Connect, ReplayFrom, Will};
 use crate::keyspace::session::session_key;
 use crate::keyspace::{LiveConnection, MessagePosition, Session};
+use crate::limits::GROUP_WINDOW_MIN;
 use crate::planted::{Bug, planted};
 use crate::security::{Credential, Mode};
 use crate::state::{Applied, ApplyError, CloseReason, Closed, Outcome, State};
@@ -62,6 +63,7 @@ impl State {
             read_anew(&mut session);
         }
         session.reads = connect.reads;
+        session.window = GROUP_WINDOW_MIN;
         session.expiry_s = connect.expiry_s;
         session.disconnected_at_us = None;
         session.will_due_us = None;

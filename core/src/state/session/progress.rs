@@ -7,6 +7,7 @@ use bytes::Bytes;
 use super::subscribe::copied;
 use crate::command::{CaughtUp, Progress, Sent};
 use crate::keyspace::{InFlight, MessagePosition, Session};
+use crate::limits::{GROUP_WINDOW_MAX, GROUP_WINDOW_MIN};
 use crate::state::{ApplyError, Outcome, State};
 
 impl State {
@@ -26,7 +27,10 @@ impl State {
             for position in &progress.settled {
                 take_assigned(session, *position);
             }
-            progress.sent.iter().for_each(|sent| put_in_flight(session, sent));
+            put_in_flight(session, &progress.sent);
+            if let Some(window) = progress.window {
+                session.window = window.clamp(GROUP_WINDOW_MIN, GROUP_WINDOW_MAX);
+            }
             session.reads = progress.reads.unwrap_or(session.reads);
             if let Some(credential) = &progress.credential {
                 session.credential = Some(credential.for_session(session.has_will));
@@ -65,26 +69,28 @@ impl State {
     }
 }
 
-fn put_in_flight(session: &mut Session, sent: &Sent) {
-    let Sent {
-        position,
-        packet_id,
-        qos,
-        shared,
-    } = *sent;
-    let text = if shared { take_assigned(session, position) } else { None };
-    if shared && text.is_none() {
+fn put_in_flight(session: &mut Session, sent: &[Sent]) {
+    if sent.is_empty() {
         return;
     }
-    // An identifier is reused only when it is free; this guarantees that it never refers to two messages.
-    session.in_flight.retain(|message| message.packet_id != packet_id);
-    session.in_flight.push(InFlight {
-        position,
-        packet_id,
-        qos,
-        shared: text,
-        received: false,
-    });
+    let mut in_use: BTreeSet<u16> = session.in_flight.iter().map(|message| message.packet_id).collect();
+    for sent in sent {
+        let text = sent.shared.then(|| take_assigned(session, sent.position));
+        if text == Some(None) {
+            continue;
+        }
+        // An identifier is reused only when it is free; this guarantees that it never refers to two messages.
+        if !in_use.insert(sent.packet_id) {
+            session.in_flight.retain(|message| message.packet_id != sent.packet_id);
+        }
+        session.in_flight.push(InFlight {
+            position: sent.position,
+            packet_id: sent.packet_id,
+            qos: sent.qos,
+            shared: text.flatten(),
+            received: false,
+        });
+    }
 }
 
 /// Removes the message at `position` from the assigned ones; if there are several, the one of the first filter. Returns

@@ -83,17 +83,14 @@ impl State {
             }
             self.group_return(&text, client_id, position)?;
         }
-        for (text, count) in finished {
-            (0..count).for_each(|_| self.group_acknowledged(&text, client_id));
+        for (text, count) in finished.into_iter().filter(|(_, count)| *count > 0) {
+            self.group_acknowledged(&text, client_id, count);
         }
-        let is_connected = |session: Option<&Session>| session.is_some_and(|session| session.connection.is_some());
-        let connected = is_connected(new);
         let mut left = Vec::new();
         for_each_difference(old, new, |text, _, row| match row.map(|row| &row.subscription) {
             Some(subscription) => {
                 if let (SubscriptionFilter::Shared(filter), Some(session)) = (&subscription.filter, new) {
-                    let unacknowledged = session.unacknowledged_of(text);
-                    self.group_join(filter, client_id, subscription.options.qos, connected, unacknowledged);
+                    self.group_join(filter, session, subscription.options.qos);
                 }
             }
             None => left.push(text.clone()),
@@ -101,11 +98,11 @@ impl State {
         for text in left {
             self.group_leave(&text, client_id)?;
         }
-        if connected != is_connected(old)
-            && let Some(session) = new
+        if let Some(session) = new
+            && session.open_window() != old.and_then(Session::open_window)
         {
             for text in session.subscriptions.keys() {
-                self.group_connected(text, client_id, connected);
+                self.group_set_window(text, client_id, session.open_window());
             }
         }
         Ok(())
@@ -181,12 +178,10 @@ fn finished(old: Option<&Session>, new: Option<&Session>) -> BTreeMap<Bytes, u32
 }
 
 fn unacknowledged(session: Option<&Session>) -> BTreeMap<Bytes, u32> {
+    let texts: Vec<_> = session.into_iter().flat_map(Session::shared_texts).collect();
     let mut counts = BTreeMap::new();
-    if let Some(session) = session {
-        let in_flight = session.in_flight.iter().filter_map(|message| message.shared.as_ref());
-        for text in session.assigned.keys().map(|(_, text)| text).chain(in_flight) {
-            *counts.entry(text.clone()).or_insert(0) += 1;
-        }
+    for run in texts.chunk_by(|one, other| one == other) {
+        *counts.entry(run[0].clone()).or_insert(0) += run.len() as u32;
     }
     counts
 }

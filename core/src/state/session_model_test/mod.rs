@@ -183,6 +183,7 @@ impl Run {
     fn on_their_way(&mut self, client: usize, count: usize, settles: bool) -> Progress {
         let view = self.plain.view();
         let mut progress = Progress {
+            window: None,
             cursor: None,
             done: Vec::new(),
             received: Vec::new(),

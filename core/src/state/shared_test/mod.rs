@@ -12,10 +12,13 @@ use crate::command::{
     Command, Connect, Delete, Disconnect, Event, Item, Kick, Operation, Progress, Put, Sent, SessionSubscription,
     StoredOptions, Subscribe, Unsubscribe,
 };
-use crate::limits::{GROUP_SERVE_REVISIONS, GROUP_SERVE_ROWS_MAX, GROUP_UNACKNOWLEDGED_MAX};
+use crate::limits::{
+    ENTRY_SERVE_ROWS_MAX, GROUP_SERVE_REVISIONS, GROUP_SERVE_ROWS, GROUP_WINDOW_MAX, GROUP_WINDOW_MIN,
+};
 use crate::topic::{SubscriptionFilter, TopicName};
 
 mod random;
+mod windows;
 
 const FOREVER: Retention = Retention {
     keep_bytes: u64::MAX,
@@ -35,12 +38,24 @@ struct World {
     /// Assigned messages, with the client identifiers of their receivers.
     told: Vec<Told>,
     clients: BTreeMap<u64, String>,
+    /// The widest window that the test sets.
+    window_max: u16,
 }
 
 impl World {
     fn new() -> Self {
+        Self::at(FeatureLevel::KNOWN)
+    }
+
+    /// At the last level at which a command reads only [`GROUP_SERVE_ROWS`].
+    fn without_windows() -> Self {
+        Self::at(FeatureLevel::new(3).unwrap())
+    }
+
+    fn at(level: FeatureLevel) -> Self {
         Self {
-            h: Harness::new(),
+            h: Harness::at(level),
+            window_max: GROUP_WINDOW_MIN,
             told: Vec::new(),
             clients: BTreeMap::new(),
         }
@@ -237,7 +252,7 @@ impl World {
             }
             for text in session.subscriptions.keys() {
                 let group = self.h.state.groups.get(text).unwrap();
-                assert!(session.unacknowledged_of(text) <= GROUP_UNACKNOWLEDGED_MAX);
+                assert!(session.unacknowledged_of(text) <= self.window_max.into());
                 assert_eq!(
                     group.unacknowledged(&session.client_id),
                     session.unacknowledged_of(text)
@@ -293,13 +308,13 @@ fn a_slow_member_is_passed_over_and_a_full_group_waits() {
     let mut w = World::new();
     w.join("a", "$share/g/#", 1);
     w.join("b", "$share/g/#", 1);
-    for _ in 0..2 * GROUP_UNACKNOWLEDGED_MAX + 3 {
+    for _ in 0..2 * GROUP_WINDOW_MIN + 3 {
         w.event("x", 1);
         w.send("b");
         w.done("b");
     }
     let slow = w.told().iter().filter(|(_, client, _)| client == "a").count();
-    assert_eq!(slow, GROUP_UNACKNOWLEDGED_MAX as usize);
+    assert_eq!(slow, GROUP_WINDOW_MIN as usize);
     w.disconnect("b");
     for _ in 0..3 {
         w.event("x", 1);
@@ -322,7 +337,7 @@ fn assignment_is_independent_of_checkpoints() {
         w.join("a", "$share/g/work", 1);
         w.disconnect("a");
         w.event("work", 1);
-        let again = vec![Operation::from(put("hot", "x")); 3 * GROUP_SERVE_ROWS_MAX];
+        let again = vec![Operation::from(put("hot", "x")); 3 * GROUP_SERVE_ROWS];
         w.h.batch(&again);
         w.event("work", 1);
         if has_checkpoint {
@@ -340,11 +355,11 @@ fn assignment_is_independent_of_checkpoints() {
 /// is stored.
 #[test]
 fn a_group_far_behind_is_served_step_by_step() {
-    let mut w = World::new();
+    let mut w = World::without_windows();
     w.join("a", "$share/g/work", 1);
     w.disconnect("a");
     w.event("work", 1);
-    let revisions = GROUP_SERVE_ROWS_MAX as u64 * GROUP_SERVE_REVISIONS;
+    let revisions = GROUP_SERVE_ROWS as u64 * GROUP_SERVE_REVISIONS;
     for _ in 0..=revisions / 256 {
         w.h.batch(&vec![event("nobody"); 256]);
     }
@@ -385,9 +400,9 @@ fn messages_from_before_and_after_a_restore_are_assigned() {
 /// The range that a command may read ends before, directly at, and after the gap that a restore leaves.
 #[test]
 fn a_group_far_behind_passes_a_restore_step_by_step() {
-    let revisions = GROUP_SERVE_ROWS_MAX as u64 * GROUP_SERVE_REVISIONS;
+    let revisions = GROUP_SERVE_ROWS as u64 * GROUP_SERVE_REVISIONS;
     for before in [revisions - 1, revisions, revisions + 1] {
-        let mut w = World::new();
+        let mut w = World::without_windows();
         w.join("a", "$share/g/work", 1);
         w.disconnect("a");
         w.event("work", 1);
@@ -404,7 +419,7 @@ fn a_group_far_behind_passes_a_restore_step_by_step() {
         let mut steps = 0;
         while w.h.state.assign_due() {
             let applied = w.h.items(&[Item::Assign {
-                limit: GROUP_SERVE_ROWS_MAX as u32,
+                limit: GROUP_SERVE_ROWS as u32,
             }]);
             w.tell(applied.assigned);
             steps += 1;
@@ -440,14 +455,14 @@ fn waiting_messages_are_stored_once_and_assigned_in_order() {
 
 #[test]
 fn a_command_assigns_a_limited_number_and_assign_the_rest() {
-    let mut w = World::new();
+    let mut w = World::without_windows();
     w.join("a", "$share/g/#", 1);
     w.disconnect("a");
-    for _ in 0..GROUP_SERVE_ROWS_MAX + 6 {
+    for _ in 0..GROUP_SERVE_ROWS + 6 {
         w.event("x", 1);
     }
     w.connect("a");
-    assert_eq!(w.told().len(), GROUP_SERVE_ROWS_MAX);
+    assert_eq!(w.told().len(), GROUP_SERVE_ROWS);
     assert!(w.h.state.assign_due());
     let applied = w.h.items(&[crate::command::Item::Assign { limit: 4 }]);
     assert_eq!(applied.assigned.len(), 4);
