@@ -22,11 +22,13 @@
 //! | [`drain`] | the drain of a node before it stops |
 //! | [`session`] | MQTT sessions |
 //! | [`group`] | groups of shared subscriptions |
+//! | [`backlog`] | messages that wait for sessions and groups |
 //! | [`security`] | users, roles and tokens |
 //! | [`problem`] | errors, RFC 9457 |
 //! | [`schema`] | JSON schemas of texts with a syntax |
 //! | [`timestamp`] | times as text |
 
+pub mod backlog;
 pub mod changes;
 pub mod children;
 pub mod cluster;

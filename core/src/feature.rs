@@ -36,7 +36,7 @@ pub const LEVELS: [Brings; 4] = [
     Brings {
         level: FeatureLevel(4),
         version: "0.3",
-        what: "members refuse nodes of earlier versions, which can found a cluster of the same id again; a new password takes rights away and deletes sign-in tokens; fast members of shared groups get more messages at a time",
+        what: "members refuse nodes of earlier versions, which can found a cluster of the same id again; a new password takes rights away and deletes sign-in tokens; fast members of shared groups get more messages at a time; retention of messages by filter",
     },
 ];
 
@@ -77,6 +77,10 @@ pub const ENDS_LOGINS: FeatureLevel = FeatureLevel(4);
 /// A node sets the number of unacknowledged messages that a member of shared groups may have, and a command assigns as many waiting
 /// messages as the members have room for.
 pub const HAS_GROUP_WINDOWS: FeatureLevel = FeatureLevel(4);
+
+/// Each filter has a backlog of the messages that its subscribers wait for, and retention shortens the largest. At lower levels all
+/// messages after the oldest cursor are stored, and retention drops the oldest of all.
+pub const HAS_BACKLOGS: FeatureLevel = FeatureLevel(4);
 
 /// The changes of a level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -172,6 +172,12 @@ pub const TRIM_CHUNK_MESSAGES_MAX: u32 = 10_000;
 /// A trim entry stops after reading this many bytes of messages.
 pub const TRIM_CHUNK_BYTES_MAX: usize = 16 * 1024 * 1024;
 
+/// A message that matches more filters of waiting sessions than this enters the common backlog instead of the backlog of each.
+pub const MESSAGE_BACKLOGS_MAX: usize = 15;
+
+/// The backlogs of a session with more subscriptions than this follow its cursor only in steps.
+pub const EXACT_CURSOR_SUBSCRIPTIONS_MAX: usize = 16;
+
 /// Minimum age of a tombstone before its removal, microseconds of log time. Default of a replicated setting.
 pub const TOMBSTONE_AGE_MIN_US: u64 = 24 * 3600 * 1_000_000;
 

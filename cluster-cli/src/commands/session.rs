@@ -1,5 +1,6 @@
 //! `banyanctl session`: shows and ends MQTT sessions.
 
+use banyan_api::backlog::Backlogs;
 use banyan_api::session::{self, Kicked, Sessions};
 use clap::Subcommand;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -7,7 +8,7 @@ use ureq::http::Method;
 
 use crate::client::{Call, Client};
 use crate::error::CliError;
-use crate::output::{Output, or_dash, printable};
+use crate::output::{Output, bytes_text, or_dash, printable};
 
 /// Number of sessions per request.
 const PAGE: usize = 1_000;
@@ -25,6 +26,12 @@ pub(crate) enum Session {
     Show {
         /// The client identifier
         client_id: String,
+    },
+    /// List the topic filters with the most stored messages; when storage is full, the first loses its oldest
+    Backlog {
+        /// Print at most this many filters [default: 20]
+        #[arg(long, value_name = "COUNT")]
+        limit: Option<usize>,
     },
     /// End a session and close its connection
     Kick {
@@ -44,6 +51,14 @@ impl Session {
                     ..Call::default()
                 })?;
                 print_one(&session, output)
+            }
+            Self::Backlog { limit } => {
+                let backlogs = client.fetch(&Call {
+                    path: "/v1/backlogs",
+                    query: vec![("limit", limit.map(|limit| limit.to_string()))],
+                    ..Call::default()
+                })?;
+                print_backlogs(&backlogs, output)
             }
             Self::Kick { client_id } => {
                 let kicked: Kicked = client.fetch(&Call {
@@ -100,6 +115,21 @@ fn print_list(sessions: &Sessions, output: &mut Output<'_>) -> Result<(), CliErr
         "EXPIRY",
     ];
     output.table(header, sessions.items.iter().map(row).collect())
+}
+
+fn print_backlogs(backlogs: &Backlogs, output: &mut Output<'_>) -> Result<(), CliError> {
+    if output.is_json() {
+        return output.json(backlogs);
+    }
+    let rows = backlogs.items.iter().map(|backlog| {
+        let filter = backlog.filter.as_deref().unwrap_or("(more than 15 filters)");
+        [
+            filter.to_owned(),
+            backlog.messages.to_string(),
+            bytes_text(backlog.bytes),
+        ]
+    });
+    output.table(["FILTER", "MESSAGES", "SIZE"], rows.collect())
 }
 
 fn row(session: &session::Session) -> [String; 7] {

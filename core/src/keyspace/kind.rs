@@ -36,6 +36,8 @@ pub enum KeyKind {
     Group = 0x23,
     /// A message stored for sessions that have not received it.
     Message = 0x24,
+    /// A stored message that the subscribers of a filter wait for.
+    Backlog = 0x25,
     /// The outcome of a command with an idempotency key.
     Receipt = 0x30,
     /// Databases and their documents.
@@ -46,7 +48,7 @@ pub enum KeyKind {
 
 impl KeyKind {
     /// Every kind, in key order.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 20] = [
         Self::Meta,
         Self::Origin,
         Self::Member,
@@ -63,6 +65,7 @@ impl KeyKind {
         Self::Will,
         Self::Group,
         Self::Message,
+        Self::Backlog,
         Self::Receipt,
         Self::Sync,
         Self::Secret,

@@ -6,7 +6,7 @@
 //! |---|---|---|
 //! | 0 | 1 | format version, 1 |
 //! | 1 | 1 | 1 put, 2 delete, 3 event |
-//! | 2 | 1 | flags: bits 0-1 QoS, bit 2 a delete expired or an event expires, bit 3 an event has RETAIN, the rest 0; of a put all 0 |
+//! | 2 | 1 | flags: bits 0-1 QoS, bit 2 a delete expired or an event expires, bit 3 an event has RETAIN, of a put all 0; bits 4-7 the number of [backlogs](super::backlog) that contain it |
 //! | 3 | 8 | storage time: log time at which the row was written, microseconds since the Unix epoch |
 //! | 11 | 8 | timestamp of a delete, microseconds since the Unix epoch; seconds after which an event expires; else 0 |
 //! | 19 | 2 | length of the topic |
@@ -24,7 +24,7 @@ use bytes::{BufMut, Bytes};
 use super::change::{position_key, position_of_key};
 use super::record::FormatError;
 use super::{KeyKind, MessagePosition, TopicRecord};
-use crate::limits::TOPIC_BYTES_MAX;
+use crate::limits::{MESSAGE_BACKLOGS_MAX, TOPIC_BYTES_MAX};
 use crate::metadata::Metadata;
 use crate::topic::TopicName;
 
@@ -41,6 +41,10 @@ const EXPIRY: u8 = 0b0100;
 /// Flag of an event with RETAIN; from [`DELIVERS_EMPTY_RETAINED`](crate::feature::DELIVERS_EMPTY_RETAINED) on.
 const RETAIN: u8 = 0b1000;
 
+/// The first bit of the number of backlogs.
+const BACKLOGS_SHIFT: u8 = 4;
+
+const _: () = assert!(MESSAGE_BACKLOGS_MAX <= (u8::MAX >> BACKLOGS_SHIFT) as usize);
 const _: () = assert!(TOPIC_BYTES_MAX <= u16::MAX as usize);
 
 /// A stored message.
@@ -53,6 +57,8 @@ pub struct Message {
     pub topic: TopicName,
     /// The kind of message and its fields.
     pub content: MessageContent,
+    /// Number of backlogs that contain it, at most [`MESSAGE_BACKLOGS_MAX`].
+    pub backlog_count: u8,
 }
 
 /// The content of a stored message.
@@ -118,7 +124,7 @@ impl Message {
         let length = |field: &[u8]| u16::try_from(field.len()).expect("topic, publisher and metadata are limited");
         let topic = self.topic.as_bytes();
         let mut bytes = Vec::with_capacity(HEADER_BYTES + topic.len() + publisher.len() + metadata.len() + rest.len());
-        bytes.put_slice(&[VERSION, kind, flags]);
+        bytes.put_slice(&[VERSION, kind, flags | self.backlog_count << BACKLOGS_SHIFT]);
         bytes.put_u64(self.kept_at_us);
         bytes.put_u64(number);
         for field in [topic, publisher, metadata] {
@@ -143,6 +149,12 @@ impl Message {
             },
             _ => Err(malformed("has an unknown version")),
         }
+    }
+
+    /// The number of backlogs that contain the message in the row `bytes`, without decoding the rest.
+    #[must_use]
+    pub fn backlog_count(bytes: &[u8]) -> u8 {
+        bytes.get(2).map_or(0, |flags| flags >> BACKLOGS_SHIFT)
     }
 
     /// Decodes the stored form without copying.
@@ -182,10 +194,11 @@ impl Message {
         }
         let metadata = Metadata::from_stored(slice(metadata_at, rest_at));
         let rest = slice(rest_at, bytes.len());
+        let (backlog_count, flags) = (flags >> BACKLOGS_SHIFT, flags & (QOS | EXPIRY | RETAIN));
         let (qos, expiry, retain) = (flags & QOS, flags & EXPIRY != 0, flags & RETAIN != 0);
         let is_bare = publisher.is_empty() && metadata.is_empty() && number == 0;
         let content = match kind {
-            _ if flags > QOS | EXPIRY | RETAIN || qos > 2 => return Err(malformed("has unknown flags")),
+            _ if qos > 2 => return Err(malformed("has unknown flags")),
             PUT if is_bare && flags == 0 => MessageContent::Put(TopicRecord::parse(rest)?),
             DELETE if rest.is_empty() && !retain => MessageContent::Delete {
                 timestamp_us: number,
@@ -212,6 +225,7 @@ impl Message {
             kept_at_us,
             topic,
             content,
+            backlog_count,
         })
     }
 }
@@ -300,6 +314,7 @@ mod tests {
             kept_at_us: 9,
             topic: TopicName::parse("a/b").unwrap(),
             content,
+            backlog_count: 0,
         }
     }
 
@@ -367,6 +382,12 @@ mod tests {
         assert_eq!(bytes[11..25], [0, 0, 0, 0, 0, 0, 0, 7, 0, 3, 0, 5, 0, 6]);
         assert_eq!(bytes[25..], *b"a/bprobe\x03\x00\x03a/bnow");
         assert_eq!(event(None, "").encode()[2], 0b1001);
+        let in_backlogs = Message {
+            backlog_count: 15,
+            ..put()
+        };
+        assert_eq!(in_backlogs.encode()[2], 0xF0);
+        assert_eq!(Message::parse(&in_backlogs.encode()), Ok(in_backlogs));
         let MessageContent::Put(record) = put().content else {
             unreachable!()
         };
@@ -387,7 +408,7 @@ mod tests {
             Message::parse(&Bytes::from(bytes))
         };
         for message in messages() {
-            for (at, byte) in [(0, 2), (1, 0), (1, 4), (2, 3), (2, 16), (19, 0xFF), (25, b'#')] {
+            for (at, byte) in [(0, 2), (1, 0), (1, 4), (2, 3), (19, 0xFF), (25, b'#')] {
                 assert!(changed(&message, at, byte).is_err(), "{message:?} with {byte} at {at}");
             }
         }

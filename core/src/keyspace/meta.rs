@@ -85,7 +85,7 @@ pub struct Position {
     pub message_count: u64,
     /// Size of those rows, bytes.
     pub message_bytes: u64,
-    /// Size of those rows up to `trimmed_through`, bytes.
+    /// Size of those rows up to `trimmed_through` that are in no backlog, bytes.
     pub held_bytes: u64,
     /// Stored messages up to here are held for deliveries in progress; no other session waits for them.
     pub trimmed_through: MessagePosition,

@@ -12,6 +12,9 @@ pub struct MessagePosition {
 }
 
 impl MessagePosition {
+    /// After every message that will ever exist.
+    pub const END: Self = Self::end_of(u64::MAX);
+
     /// The position of the first message of `revision`.
     #[must_use]
     pub const fn first_of(revision: u64) -> Self {

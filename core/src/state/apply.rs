@@ -98,6 +98,7 @@ impl State {
                 Item::RaiseLevel(level) => {
                     level.check(FeatureLevel::KNOWN)?;
                     self.position.feature_level = self.position.feature_level.max(level);
+                    self.begin_backlogs();
                 }
                 Item::MemberChange(change) => self.change_members(&change, &mut applied)?,
             }

@@ -130,6 +130,7 @@ impl State {
             groups: Groups::default(),
             group_marks: GroupMarks::default(),
             interest: Interest::default(),
+            trim_was_full: false,
             tombstone_bounds,
         };
         state.set_topic_cache_bytes(TOPIC_CACHE_BYTES_DEFAULT);
@@ -137,6 +138,7 @@ impl State {
         state.open_security()?;
         state.open_sessions(&*view)?;
         state.open_groups()?;
+        state.open_backlogs(&*view)?;
         Ok(state)
     }
 

@@ -1,13 +1,19 @@
-//! Tracks whether any session waits for a message, as far as `apply` needs it, without a list per message.
+//! Tracks which filters wait for a message, without a list of sessions per message.
 //!
-//! All of it is derived from the rows of sessions and groups when a state is opened. Its size does not depend on the
-//! number of sessions with equal subscriptions: 100,000 sessions with one filter are one entry with a count, and so are
-//! 100,000 cursors at one position.
+//! A *holder* of a filter is a subscription with QoS 1 or 2 of a persistent session, or a group that is behind. Each holder has
+//! a position, after which it needs the filter's messages. The size of all this does not depend on the number of equal holders:
+//! 100,000 sessions with one filter and one cursor are one entry with a count.
+//!
+//! All of it is derived from the rows of sessions, groups and [backlogs](super::backlog) when a state is opened.
 
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
+use std::collections::BTreeSet;
 
+use imbl::{OrdMap, OrdSet};
+
+use super::positions::Positions;
 use crate::keyspace::MessagePosition;
+use crate::keyspace::backlog::{BacklogEntry, BacklogName};
+use crate::limits::MESSAGE_BACKLOGS_MAX;
 use crate::topic::{FilterTrie, TopicFilter, TopicName};
 
 /// The messages that a subscription requires while its session is disconnected.
@@ -19,79 +25,230 @@ pub(super) enum Wants {
     Latest,
 }
 
-/// A multiset of positions.
-#[derive(Debug, Default)]
-pub(super) struct Positions(BTreeMap<MessagePosition, u32>);
+/// A summary of the rows of a backlog.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) struct Contents {
+    /// The first entry.
+    pub(super) first: Option<(MessagePosition, BacklogEntry)>,
+    pub(super) count: u64,
+    /// Size of the messages.
+    pub(super) bytes: u64,
+    /// The last message that retention has dropped, while a holder is before it.
+    pub(super) mark: Option<MessagePosition>,
+}
 
-impl Positions {
-    pub(super) fn add(&mut self, position: MessagePosition) {
-        *self.0.entry(position).or_insert(0) += 1;
-    }
-
-    /// Removes one element; returns whether it was the last at that position.
-    ///
-    /// # Panics
-    /// If there is none.
-    pub(super) fn remove(&mut self, position: MessagePosition) -> bool {
-        let Entry::Occupied(mut entry) = self.0.entry(position) else {
-            panic!("no element at {position:?}")
-        };
-        *entry.get_mut() -= 1;
-        let is_last = *entry.get() == 0;
-        if is_last {
-            entry.remove();
+impl Contents {
+    pub(super) fn add(&mut self, position: MessagePosition, entry: BacklogEntry) {
+        if self.first.is_none_or(|(first, _)| position < first) {
+            self.first = Some((position, entry));
         }
-        is_last
+        self.count += 1;
+        self.bytes += u64::from(entry.bytes);
+    }
+}
+
+/// The holders of a filter, and the messages that they wait for.
+#[derive(Debug, Default)]
+pub(super) struct Backlog {
+    name: BacklogName,
+    holders: Positions,
+    /// Number of holders with [`Wants::Every`].
+    every_count: u32,
+    pub(super) contents: Contents,
+}
+
+impl Backlog {
+    /// No holder needs a message up to here.
+    pub(super) fn received_through(&self) -> MessagePosition {
+        self.holders.first().unwrap_or(MessagePosition::END)
     }
 
-    pub(super) fn contains(&self, position: MessagePosition) -> bool {
-        self.0.contains_key(&position)
+    fn waits_for(&self, position: MessagePosition) -> bool {
+        self.received_through() < position && self.contents.mark < Some(position)
     }
 
-    pub(super) fn first(&self) -> Option<MessagePosition> {
-        self.0.first_key_value().map(|(position, _)| *position)
+    /// Whether it has a row that no holder needs.
+    fn has_surplus(&self) -> bool {
+        let Contents { first, mark, .. } = self.contents;
+        let mut rows = first.map(|(position, _)| position).into_iter().chain(mark);
+        rows.any(|position| position <= self.received_through())
     }
+}
+
+/// The size of a backlog.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct BacklogSize {
+    /// Size of its messages, bytes.
+    pub bytes: u64,
+    /// Its filter; `None` for the common backlog of messages that match many filters.
+    pub name: BacklogName,
+    /// Number of its messages.
+    pub count: u64,
+}
+
+/// The indexes of backlogs that views share.
+#[derive(Debug, Clone, Default)]
+pub(super) struct BacklogIndex {
+    /// Those that have messages.
+    pub(super) by_size: OrdSet<BacklogSize>,
+    /// See [`Contents::mark`].
+    pub(super) marks: OrdMap<BacklogName, MessagePosition>,
 }
 
 /// Messages required by persistent sessions and shared groups.
 #[derive(Debug, Default)]
 pub(super) struct Interest {
-    /// Filters of plain subscriptions with QoS 1 or 2, with the number of sessions.
-    filters: FilterTrie<Wants, u32>,
-    /// Cursors of those sessions, and of groups that are behind.
-    pub(super) cursors: Positions,
+    /// The filters that have a holder or a row.
+    filters: FilterTrie<(), Box<Backlog>>,
+    /// Its holders are the cursors of all sessions and groups that hold a filter.
+    common: Backlog,
+    /// The backlogs with rows that no holder needs.
+    surplus: BTreeSet<BacklogName>,
+    /// The backlogs by the time since which their first message waits.
+    by_age: BTreeSet<(u64, BacklogName)>,
+    pub(super) index: BacklogIndex,
     /// Positions of held messages: sent without an acknowledgement, assigned, or returned to a group. They are kept
     /// until their release, independent of cursors.
     pub(super) held: Positions,
 }
 
 impl Interest {
-    pub(super) fn subscribe(&mut self, filter: &TopicFilter, wants: Wants) {
-        match self.filters.get_mut(filter, &wants) {
-            Some(count) => *count += 1,
-            None => drop(self.filters.insert(filter, wants, 1)),
-        }
+    /// Adds a holder of `filter` that needs the messages after `position`.
+    pub(super) fn subscribe(&mut self, filter: &TopicFilter, wants: Wants, position: MessagePosition) {
+        self.change(Some(filter), |backlog| {
+            backlog.holders.add(position);
+            backlog.every_count += u32::from(wants == Wants::Every);
+        });
     }
 
     /// # Panics
-    /// If no session has this subscription.
-    pub(super) fn unsubscribe(&mut self, filter: &TopicFilter, wants: Wants) {
-        let count = self.filters.get_mut(filter, &wants);
-        let count = count.expect("a removed subscription exists");
-        *count -= 1;
-        if *count == 0 {
-            self.filters.remove(filter, &wants);
+    /// If there is no such holder.
+    pub(super) fn unsubscribe(&mut self, filter: &TopicFilter, wants: Wants, position: MessagePosition) {
+        self.change(Some(filter), |backlog| {
+            backlog.holders.remove(position);
+            backlog.every_count -= u32::from(wants == Wants::Every);
+        });
+    }
+
+    /// Replaces the cursor of a session or group; `None`: it holds no filter.
+    pub(super) fn replace_cursor(&mut self, old: Option<MessagePosition>, new: Option<MessagePosition>) {
+        if old != new {
+            self.change(None, |common| {
+                new.into_iter().for_each(|new| common.holders.add(new));
+                old.map(|old| common.holders.remove(old));
+            });
         }
+    }
+
+    /// The least of those cursors.
+    pub(super) fn first_cursor(&self) -> Option<MessagePosition> {
+        self.common.holders.first()
     }
 
     /// Whether a session waits for messages of `topic`.
     pub(super) fn wants(&self, topic: &TopicName) -> bool {
-        !self.filters.is_empty() && self.filters.any_match(topic, &mut |_, _| true)
+        !self.filters.is_empty()
+            && self
+                .filters
+                .any_match(topic, &mut |(), backlog| backlog.holders.first().is_some())
     }
 
     /// Whether a session requires a change of `topic` even after the topic has changed again.
     pub(super) fn wants_every(&self, topic: &TopicName) -> bool {
-        !self.filters.is_empty() && self.filters.any_match(topic, &mut |wants, _| *wants == Wants::Every)
+        !self.filters.is_empty()
+            && self
+                .filters
+                .any_match(topic, &mut |(), backlog| backlog.every_count > 0)
+    }
+
+    /// The backlogs that wait for the message of `topic` at `position`, at most [`MESSAGE_BACKLOGS_MAX`].
+    pub(super) fn waiting(
+        &self,
+        topic: &TopicName,
+        position: MessagePosition,
+        is_superseded: bool,
+    ) -> Vec<BacklogName> {
+        let (mut names, mut match_count) = (Vec::new(), 0);
+        let has_too_many = self.filters.any_match(topic, &mut |(), backlog| {
+            if backlog.waits_for(position) && (!is_superseded || backlog.every_count > 0) {
+                names.push(backlog.name.clone());
+            }
+            match_count += 1;
+            match_count > MESSAGE_BACKLOGS_MAX
+        });
+        match has_too_many {
+            true => Vec::from_iter(self.common.waits_for(position).then_some(None)),
+            false => names,
+        }
+    }
+
+    pub(super) fn backlog(&self, name: &BacklogName) -> Option<&Backlog> {
+        match name {
+            Some(filter) => self.filters.get(filter, &()).map(Box::as_ref),
+            None => Some(&self.common),
+        }
+    }
+
+    /// A backlog with rows that no holder needs.
+    pub(super) fn first_surplus(&self) -> Option<&BacklogName> {
+        self.surplus.first()
+    }
+
+    /// The backlog whose first message has waited longest, and since when.
+    pub(super) fn oldest(&self) -> Option<&(u64, BacklogName)> {
+        self.by_age.first()
+    }
+
+    /// Changes the backlog of `filter`, or the common one, and updates the indexes.
+    pub(super) fn change<R>(&mut self, filter: Option<&TopicFilter>, change: impl FnOnce(&mut Backlog) -> R) -> R {
+        let mut created = None;
+        let backlog = match filter.map(|filter| self.filters.get_mut(filter, &())) {
+            None => &mut self.common,
+            Some(Some(backlog)) => backlog,
+            Some(None) => created.insert(Box::new(Backlog {
+                name: filter.cloned(),
+                ..Backlog::default()
+            })),
+        };
+        let (old, had_surplus) = (backlog.contents, backlog.has_surplus());
+        let result = change(backlog);
+        let (new, name) = (backlog.contents, &backlog.name);
+        match (had_surplus, backlog.has_surplus()) {
+            (false, true) => drop(self.surplus.insert(name.clone())),
+            (true, false) => drop(self.surplus.remove(name)),
+            _ => {}
+        }
+        if old.first != new.first {
+            let age = |contents: Contents| contents.first.map(|(_, entry)| (entry.kept_at_us, name.clone()));
+            age(old).map(|age| self.by_age.remove(&age));
+            self.by_age.extend(age(new));
+        }
+        self.index.replace(name, old, new);
+        let is_used = backlog.holders.first().is_some() || new != Contents::default();
+        match (filter, created) {
+            (Some(filter), Some(created)) if is_used => drop(self.filters.insert(filter, (), created)),
+            (Some(filter), None) if !is_used => drop(self.filters.remove(filter, &())),
+            _ => {}
+        }
+        result
+    }
+}
+
+impl BacklogIndex {
+    fn replace(&mut self, name: &BacklogName, old: Contents, new: Contents) {
+        if (old.count, old.bytes) != (new.count, new.bytes) {
+            let size = |Contents { count, bytes, .. }| {
+                let name = name.clone();
+                (count > 0).then_some(BacklogSize { bytes, name, count })
+            };
+            size(old).map(|size| self.by_size.remove(&size));
+            self.by_size.extend(size(new));
+        }
+        match new.mark {
+            _ if old.mark == new.mark => {}
+            Some(mark) => drop(self.marks.insert(name.clone(), mark)),
+            None => drop(self.marks.remove(name)),
+        }
     }
 }
 
@@ -103,38 +260,20 @@ mod tests {
         TopicFilter::parse(text).unwrap()
     }
 
-    fn at(revision: u64) -> MessagePosition {
-        MessagePosition::first_of(revision)
-    }
-
     #[test]
-    fn a_filter_is_wanted_until_the_last_who_had_it_leaves() {
-        let mut interest = Interest::default();
+    fn filter_is_wanted_until_its_last_holder_leaves() {
+        let (mut interest, at) = (Interest::default(), MessagePosition::default());
         let topic = TopicName::parse("a/b").unwrap();
         assert!(!interest.wants(&topic));
-        interest.subscribe(&filter("a/+"), Wants::Latest);
-        interest.subscribe(&filter("a/+"), Wants::Latest);
+        interest.subscribe(&filter("a/+"), Wants::Latest, at);
+        interest.subscribe(&filter("a/+"), Wants::Latest, at);
         assert!(interest.wants(&topic) && !interest.wants_every(&topic));
-        interest.subscribe(&filter("#"), Wants::Every);
+        interest.subscribe(&filter("#"), Wants::Every, at);
         assert!(interest.wants_every(&topic));
-        interest.unsubscribe(&filter("#"), Wants::Every);
-        interest.unsubscribe(&filter("a/+"), Wants::Latest);
+        interest.unsubscribe(&filter("#"), Wants::Every, at);
+        interest.unsubscribe(&filter("a/+"), Wants::Latest, at);
         assert!(interest.wants(&topic) && !interest.wants_every(&topic));
-        interest.unsubscribe(&filter("a/+"), Wants::Latest);
-        assert!(!interest.wants(&topic));
-    }
-
-    #[test]
-    fn the_lowest_counts_while_somebody_is_there() {
-        let mut positions = Positions::default();
-        for revision in [5, 3, 3, 9] {
-            positions.add(at(revision));
-        }
-        assert_eq!(positions.first(), Some(at(3)));
-        assert!(!positions.remove(at(3)));
-        assert_eq!(positions.first(), Some(at(3)));
-        assert!(positions.remove(at(3)));
-        assert_eq!(positions.first(), Some(at(5)));
-        assert!(positions.contains(at(9)) && !positions.contains(at(3)));
+        interest.unsubscribe(&filter("a/+"), Wants::Latest, at);
+        assert!(!interest.wants(&topic) && interest.filters.is_empty());
     }
 }

@@ -10,13 +10,16 @@
 //! - A message that is *held* (for a delivery in progress, see [`Interest::held`]) is stored when it is superseded,
 //!   whatever the subscriptions, and until it is released, because it may have to be sent again unchanged.
 //!
-//! [`super::trim`] removes the rows.
+//! [`super::backlog`] removes the rows, and below its feature level [`super::trim`].
 //!
 //! [`Interest::held`]: super::interest::Interest::held
 
-use super::digest::RowSum;
+use bytes::Bytes;
+
 use super::rows::TopicKey;
 use super::{ApplyError, Change, ChangeKind, DeleteCause, State};
+use crate::feature::HAS_BACKLOGS;
+use crate::keyspace::backlog::BacklogEntry;
 use crate::keyspace::message::message_key;
 use crate::keyspace::{Message, MessageContent, MessagePosition, RecordHead};
 use crate::topic::TopicName;
@@ -75,8 +78,16 @@ impl State {
     #[must_use]
     pub fn low_water(&self) -> Option<MessagePosition> {
         // No session waits for messages that retention has dropped, wherever its cursor is.
-        let first = self.interest.cursors.first()?;
-        Some(first.max(self.position.trimmed_through))
+        let gone_through = match self.position.feature_level >= HAS_BACKLOGS {
+            true => self.position.dropped_through,
+            false => self.position.trimmed_through,
+        };
+        Some(self.interest.first_cursor()?.max(gone_through))
+    }
+
+    /// Size of the stored messages that retention limits: all but those that only a delivery holds.
+    pub(super) const fn waiting_bytes(&self) -> u64 {
+        self.position.message_bytes - self.position.held_bytes
     }
 
     /// Stores a new change if a session needs it, unless the topic's record already contains it.
@@ -128,7 +139,10 @@ impl State {
         head.qos > 0
             && self.low_water().is_some_and(|low_water| position > low_water)
             && !is_expired
-            && self.interest.wants_every(topic)
+            && match self.position.feature_level >= HAS_BACKLOGS {
+                true => !self.interest.waiting(topic, position, true).is_empty(),
+                false => self.interest.wants_every(topic),
+            }
     }
 
     fn put_message(&mut self, position: MessagePosition, topic: &TopicName, content: MessageContent) {
@@ -136,27 +150,43 @@ impl State {
             kept_at_us: self.position.log_time_us,
             topic: topic.clone(),
             content,
+            backlog_count: 0,
         };
-        let row = message.encode();
-        let key = message_key(position);
-        self.position.session_digest.replace_row(&key, None, Some(&row));
-        self.position.message_count += 1;
-        self.position.message_bytes += row.len() as u64;
-        if position <= self.position.trimmed_through {
-            self.position.held_bytes += row.len() as u64;
-        }
-        self.layer.put_new(key, row);
+        self.store_message(position, message);
     }
 
-    pub(super) fn drop_message(&mut self, position: MessagePosition, row: &[u8]) {
-        let key = message_key(position);
-        self.position.session_digest.replace_row(&key, Some(row), None);
-        self.position.message_count -= 1;
-        self.position.message_bytes -= row.len() as u64;
-        if position <= self.position.trimmed_through {
-            self.position.held_bytes -= row.len() as u64;
+    /// Writes the row of a message, and its entries in the backlogs that wait for it.
+    pub(super) fn store_message(&mut self, position: MessagePosition, mut message: Message) {
+        let mut names = Vec::new();
+        if self.position.feature_level >= HAS_BACKLOGS && position <= self.position.trimmed_through {
+            let is_superseded = matches!(message.content, MessageContent::Put(_));
+            names = self.interest.waiting(&message.topic, position, is_superseded);
+            if names.is_empty() && !self.interest.held.contains(position) {
+                return;
+            }
         }
-        self.layer.delete(key);
+        message.backlog_count = names.len() as u8;
+        let row = message.encode();
+        let entry = BacklogEntry {
+            bytes: row.len() as u32,
+            kept_at_us: message.kept_at_us,
+        };
+        self.replace_message(position, None, Some(row));
+        for name in &names {
+            self.add_to_backlog(name, position, entry);
+        }
+    }
+
+    /// Replaces the row of the message at `position`, and updates the counts.
+    pub(super) fn replace_message(&mut self, position: MessagePosition, old: Option<Bytes>, new: Option<Bytes>) {
+        let counts = &mut self.position;
+        let is_trimmed = position <= counts.trimmed_through;
+        let bytes = |row: Option<&Bytes>| row.map_or(0, |row| row.len() as u64);
+        let held_bytes = |row: Option<&Bytes>| bytes(row.filter(|row| is_trimmed && Message::backlog_count(row) == 0));
+        counts.message_count = counts.message_count + u64::from(new.is_some()) - u64::from(old.is_some());
+        counts.message_bytes = counts.message_bytes + bytes(new.as_ref()) - bytes(old.as_ref());
+        counts.held_bytes = counts.held_bytes + held_bytes(new.as_ref()) - held_bytes(old.as_ref());
+        self.replace_row(message_key(position), old, new);
     }
 
     /// Holds the message at `position` for a delivery: it is stored until it has been released as often as it was held.
@@ -169,12 +199,13 @@ impl State {
     /// # Panics
     /// If the message is not held.
     pub(super) fn release(&mut self, position: MessagePosition) -> Result<(), ApplyError> {
-        // Sessions may still wait for messages after `trimmed_through`.
+        // Sessions may still wait for messages after `trimmed_through`, and for those in a backlog.
         if self.interest.held.remove(position)
             && position <= self.position.trimmed_through
             && let Some(row) = self.layer.get(&message_key(position))?
+            && Message::backlog_count(&row) == 0
         {
-            self.drop_message(position, &row);
+            self.replace_message(position, Some(row), None);
         }
         Ok(())
     }

@@ -27,9 +27,10 @@
 //! | `topic_cache` | the size of the cache that saves writes a read, and loading it |
 //! | `lookups` | reading the topics of an entry before it is applied |
 //! | `session` | the connections, subscriptions and cursors of sessions; wills |
-//! | `messages`, `trim` | storing messages until all sessions have received them, and dropping them |
-//! | `waiting` | reading stored messages by position |
-//! | `interest` | filters and cursors of all waiting sessions, summarised |
+//! | `messages` | storing messages until all sessions have received them |
+//! | `backlog`, `trim` | dropping them, filter by filter; at lower feature levels, oldest first |
+//! | `waiting`, `by_topic` | reading stored messages: of all topics by position, and of a few filters |
+//! | `interest`, `positions` | filters and cursors of all waiting sessions, summarised |
 //! | `group`, `group_rows` | the members of a shared subscription, and its rows |
 //! | `shared`, `receiver` | assigning messages to members |
 //! | `recent` | the indexes by position, until the next checkpoint |
@@ -66,8 +67,8 @@
 //!     message leaves the identifier free.
 //! 12. A message with QoS 1 or 2 is stored while the cursor of a subscribed session is before it, or while a delivery
 //!     is in progress: in the topic's record while it is the latest, then in a row of its own. Subscriptions with
-//!     `deliver=latest` do not cause superseded values to be stored. Retention may drop waiting messages, but never
-//!     those with a delivery in progress.
+//!     `deliver=latest` do not cause superseded values to be stored. Retention may drop waiting messages, first those of the
+//!     filter with the most, but never those with a delivery in progress.
 //! 13. A message of a shared subscription is assigned to one connected member that has room, round-robin; otherwise it
 //!     waits. Messages of a lost member are assigned to another one, except QoS 2 in flight, which stays with the
 //!     session and ends with it.
@@ -80,6 +81,8 @@
 //! 17. A command whose key has a receipt changes nothing, and gets the stored outcome.
 
 mod apply;
+mod backlog;
+mod by_topic;
 mod catalog;
 mod checkpoint;
 mod defaults;
@@ -95,6 +98,7 @@ mod members;
 mod messages;
 mod origin;
 mod outcome;
+mod positions;
 mod receipt;
 mod receiver;
 mod recent;
@@ -150,6 +154,7 @@ pub use expire::TombstoneBounds;
 pub use founding::{founding_id, founding_position};
 pub use group::Group;
 pub use image::{ImageError, ImageSum, push_indexed};
+pub use interest::BacklogSize;
 pub use lookups::Lookups;
 pub use members::{Admission, EnterRefusal, Members};
 pub use outcome::{
@@ -197,8 +202,10 @@ pub struct State {
     membership: Option<Bytes>,
     /// Which of `origins` and `membership` have changed since the last freeze.
     changed: checkpoint::Changed,
-    /// Derived from the rows of sessions and groups.
+    /// Derived from the rows of sessions, groups and backlogs.
     interest: interest::Interest,
+    /// See [`State::trim_was_full`].
+    trim_was_full: bool,
     /// By the text of the subscription. Shared with views.
     groups: group::Groups,
     group_marks: shared::GroupMarks,
@@ -266,12 +273,6 @@ impl State {
     #[must_use]
     pub const fn message_bytes(&self) -> u64 {
         self.position.message_bytes
-    }
-
-    /// Messages up to here may be missing although a session waited for them: retention dropped them.
-    #[must_use]
-    pub const fn dropped_through(&self) -> MessagePosition {
-        self.position.dropped_through
     }
 
     /// The membership that was set last, unchanged.

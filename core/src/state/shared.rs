@@ -342,17 +342,13 @@ impl State {
             return;
         };
         let former = group.set_cursor(cursor);
-        match (former, cursor) {
-            (None, Some(_)) => self.interest.subscribe(group.filter.filter(), Wants::Every),
-            (Some(_), None) => self.interest.unsubscribe(group.filter.filter(), Wants::Every),
-            _ => {}
+        if let Some(cursor) = cursor {
+            self.interest.subscribe(group.filter.filter(), Wants::Every, cursor);
         }
         if let Some(former) = former {
-            self.interest.cursors.remove(former);
+            self.interest.unsubscribe(group.filter.filter(), Wants::Every, former);
         }
-        if let Some(cursor) = cursor {
-            self.interest.cursors.add(cursor);
-        }
+        self.interest.replace_cursor(former, cursor);
         self.group_marks.changed.insert(text.clone());
         self.mark_behind(text);
     }

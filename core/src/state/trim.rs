@@ -1,6 +1,6 @@
 //! Drops messages that no session waits for, and those beyond the retention limits.
 //!
-//! Rows are dropped in the order of their positions, and [`Position::trimmed_through`] records the progress: up to
+//! This is the way below the feature level of [backlogs](super::backlog). Rows are dropped in the order of their positions, and [`Position::trimmed_through`] records the progress: up to
 //! there only held rows remain. So no row is examined twice, and a held row is deleted immediately on its release.
 //!
 //! Retention drops messages that sessions still wait for. It raises [`Position::dropped_through`]: a session with an
@@ -12,6 +12,7 @@
 use bytes::Bytes;
 
 use super::{ApplyError, State};
+use crate::feature::HAS_BACKLOGS;
 use crate::keyspace::message::{message_key, message_of_key};
 use crate::keyspace::{KeyKind, Message, MessagePosition};
 use crate::limits::{TRIM_CHUNK_BYTES_MAX, TRIM_CHUNK_MESSAGES_MAX};
@@ -37,11 +38,16 @@ struct Front {
 }
 
 impl State {
-    /// Drops up to `limit` messages that no session waits for or that exceed `retention`, oldest first, except held
-    /// ones.
+    /// Drops up to `limit` messages that no session waits for or that exceed `retention`, except held ones.
     pub(super) fn trim(&mut self, limit: u32, retention: Retention) -> Result<(), ApplyError> {
+        let limit = limit.min(TRIM_CHUNK_MESSAGES_MAX);
+        if self.position.feature_level >= HAS_BACKLOGS {
+            self.trim_was_full = self.trim_backlogs(limit, retention)?;
+            return Ok(());
+        }
         let floor = self.floor();
-        let Front { mut rows, due } = self.front(limit.min(TRIM_CHUNK_MESSAGES_MAX), retention)?;
+        let Front { mut rows, due } = self.front(limit, retention)?;
+        self.trim_was_full = due == limit as usize;
         rows.truncate(due);
         let Some((through, _)) = rows.last() else {
             return Ok(());
@@ -52,7 +58,7 @@ impl State {
                 self.position.held_bytes += row.len() as u64;
                 continue;
             }
-            self.drop_message(position, &row);
+            self.replace_message(position, Some(row), None);
         }
         if through > floor {
             // Even if all of them were held: a record up to here will not be stored when it is superseded.
@@ -67,11 +73,20 @@ impl State {
     /// # Errors
     /// The store could not be read, or is damaged.
     pub fn trim_due(&self, retention: Retention) -> Result<bool, StoreError> {
+        if self.position.feature_level >= HAS_BACKLOGS {
+            return Ok(self.backlogs_due(retention));
+        }
         match self.front(LOOK_AHEAD_ROWS, retention) {
             Ok(front) => Ok(front.due > 0),
             Err(ApplyError::Store(error)) => Err(error),
             Err(other) => Err(StoreError(other.to_string())),
         }
+    }
+
+    /// Whether the last `Trim` has ended at its limit. A hint for the leader, and no part of the state.
+    #[must_use]
+    pub const fn trim_was_full(&self) -> bool {
+        self.trim_was_full
     }
 
     /// No session waits for a message up to here.
@@ -87,7 +102,7 @@ impl State {
             rows: Vec::new(),
             due: 0,
         };
-        let mut waiting_bytes = self.position.message_bytes - self.position.held_bytes;
+        let mut waiting_bytes = self.waiting_bytes();
         if waiting_bytes == 0 {
             return Ok(front);
         }

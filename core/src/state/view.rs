@@ -9,6 +9,7 @@ use imbl::OrdMap;
 
 use super::digest::RowSum;
 use super::group::Groups;
+use super::interest::BacklogIndex;
 use super::recent::RecentRows;
 use super::waiting::damaged;
 use super::{AppliedId, Digest, Members, Session, State};
@@ -48,8 +49,6 @@ pub struct StateView {
     pub message_count: u64,
     /// Size of those rows, bytes.
     pub message_bytes: u64,
-    /// Retention may have removed messages up to this position before all sessions received them.
-    pub dropped_through: MessagePosition,
     /// Number of current connections.
     pub connection_count: usize,
     /// Fence of the newest connection; 0 before the first.
@@ -65,6 +64,7 @@ pub struct StateView {
     pub(super) membership: Option<Bytes>,
     pub(super) sessions: OrdMap<Bytes, Arc<Session>>,
     pub(super) groups: Groups,
+    pub(super) backlogs: BacklogIndex,
     pub(super) recent_changes: RecentRows,
     pub(super) view: LayeredView,
 }
@@ -110,7 +110,7 @@ impl State {
             compacted_revision,
             message_count,
             message_bytes,
-            dropped_through,
+            dropped_through: _,
             held_bytes: _,
             trimmed_through: _,
             fence,
@@ -128,7 +128,6 @@ impl State {
             compacted_revision,
             message_count,
             message_bytes,
-            dropped_through,
             fence,
             position: self.position,
             origins: Arc::clone(&self.origins),
@@ -142,6 +141,7 @@ impl State {
             sessions: self.sessions.by_client(),
             connection_count: self.sessions.connection_count(),
             groups: self.groups.clone(),
+            backlogs: self.interest.index.clone(),
             recent_changes: self.recent.changes(),
             view: self.layer.view(),
         }
@@ -152,7 +152,7 @@ impl State {
 const OF_TOPICS: [KeyKind; 2] = [KeyKind::Topic, KeyKind::Tombstone];
 
 /// Kinds of rows in the digest of sessions, which also covers the desired members, accounts, defaults, views, receipts and databases.
-const OF_SESSIONS: [KeyKind; 11] = [
+const OF_SESSIONS: [KeyKind; 12] = [
     KeyKind::Member,
     KeyKind::Security,
     KeyKind::Defaults,
@@ -162,6 +162,7 @@ const OF_SESSIONS: [KeyKind; 11] = [
     KeyKind::Will,
     KeyKind::Group,
     KeyKind::Message,
+    KeyKind::Backlog,
     KeyKind::Receipt,
     KeyKind::Sync,
 ];

@@ -252,7 +252,7 @@ impl PositionReader<'_> {
         Ok((None, tombstone.transpose()?))
     }
 
-    fn kept(&self, position: MessagePosition, row: &Bytes) -> Result<WaitingRow, StoreError> {
+    pub(super) fn kept(&self, position: MessagePosition, row: &Bytes) -> Result<WaitingRow, StoreError> {
         let change = change_of_message(position, row).map_err(damaged)?;
         let is_latest = match &change.kind {
             ChangeKind::Event { .. } => true,
@@ -284,6 +284,7 @@ pub(super) fn change_of_message(position: MessagePosition, row: &Bytes) -> Resul
         kept_at_us,
         topic,
         content,
+        backlog_count: _,
     } = Message::parse(row)?;
     let kind = match content {
         MessageContent::Put(record) => ChangeKind::Put {
@@ -366,7 +367,7 @@ impl From<ChangeRow> for WaitingRow {
 
 impl StateView {
     /// As [`changes_after`](Self::changes_after), for the topics of `filter`, with bounded effort. The records of other topics are not
-    /// read.
+    /// read, and a small subtree is read by topic instead of behind many changes of others.
     ///
     /// # Errors
     /// The store could not be read, or is damaged.
@@ -392,7 +393,13 @@ impl StateView {
                     bytes += row.record.as_ref().map_or(0, |record| record.as_bytes().len());
                     rows.push(row);
                 }
-                if rows.len() >= rows_max || bytes >= bytes_max || examined >= EXAMINED_POSITIONS_MAX {
+                let is_full = rows.len() >= rows_max || bytes >= bytes_max;
+                if is_full || examined >= EXAMINED_POSITIONS_MAX {
+                    if rows.is_empty()
+                        && let Some(changes) = self.changes_by_topic(filter, position, rows_max, bytes_max)?
+                    {
+                        return Ok(changes);
+                    }
                     return Ok(MatchingChanges {
                         rows,
                         next: Some(position),

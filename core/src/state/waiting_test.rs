@@ -11,6 +11,7 @@ use super::interest::Wants;
 use super::testing::*;
 use super::*;
 use crate::command::{Delete, Event, Item, Operation, Put};
+use crate::feature::FeatureLevel;
 use crate::topic::{TopicFilter, TopicName};
 
 const TOPICS: [&str; 5] = ["a", "a/b", "a/c", "b", "c/d"];
@@ -61,6 +62,7 @@ enum Step {
     },
     Checkpoint,
     Reopen,
+    RaiseLevel,
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
@@ -82,6 +84,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
             .prop_map(|(limit, keep_bytes, keep_us)| Step::Trim { limit, keep_bytes, keep_us }),
         1 => Just(Step::Checkpoint),
         1 => Just(Step::Reopen),
+        1 => Just(Step::RaiseLevel),
     ];
     prop::collection::vec(step, 1..80)
 }
@@ -145,8 +148,8 @@ struct World {
 }
 
 impl World {
-    fn new() -> Self {
-        let mut h = Harness::new();
+    fn at(level: FeatureLevel) -> Self {
+        let mut h = Harness::at(level);
         h.state.tombstone_bounds = super::TombstoneBounds {
             age_us: 1_000_000,
             revisions: 3,
@@ -167,16 +170,41 @@ impl World {
         self.model.history.extend(changes);
     }
 
-    /// A session reads a chunk, which must contain exactly its next messages, in order.
+    /// A session reads a chunk, by topic too where that is possible.
     fn read(&mut self, at: usize, rows_max: usize, bytes_max: usize, holds: usize) {
         let view = self.h.state.view();
+        let Session { filter, cursor, .. } = &self.model.sessions[at];
+        let by_topic = view
+            .waiting_by_topic(std::slice::from_ref(filter), *cursor, rows_max, bytes_max)
+            .unwrap();
+        if let Some(waiting) = by_topic {
+            self.check(&view, at, waiting, rows_max);
+            let all = |read: Option<MatchingChanges>| read.unwrap().rows;
+            assert_eq!(
+                all(view
+                    .changes_by_topic(filter, *cursor, rows_max.max(1), bytes_max.max(1))
+                    .unwrap()),
+                all(view.changes_of(filter, *cursor, rows_max.max(1), bytes_max.max(1)).ok())
+            );
+        }
+        let waiting = view.waiting_after(*cursor, rows_max, bytes_max).unwrap();
+        let (found, through) = self.check(&view, at, waiting, rows_max);
+        self.model.held.extend(found.get(holds).map(Change::position));
+        if let Some(change) = found.get(holds) {
+            self.h.state.hold(change.position());
+        }
+        self.move_cursor(at, through);
+    }
+
+    /// A chunk must contain exactly the next messages of a session, in order, except those that its gap names. Returns them, and the end
+    /// of the chunk.
+    fn check(&self, view: &StateView, at: usize, waiting: Waiting, rows_max: usize) -> (Vec<Change>, MessagePosition) {
         let session = &self.model.sessions[at];
-        let waiting = view.waiting_after(session.cursor, rows_max, bytes_max).unwrap();
         let through = waiting.next.unwrap_or(MessagePosition::end_of(view.revision));
         assert!(through > session.cursor || waiting.next.is_none());
         assert!(waiting.rows.len() <= rows_max.max(1));
         for row in &waiting.rows {
-            assert_eq!(row.is_latest, self.model.is_latest(&view, &row.change), "{row:?}");
+            assert_eq!(row.is_latest, self.model.is_latest(view, &row.change), "{row:?}");
         }
         let found: Vec<Change> = waiting
             .rows
@@ -186,8 +214,8 @@ impl World {
             .map(|row| row.change)
             .filter(|change| expires_at_us(change).is_none_or(|time| time > view.log_time_us))
             .collect();
-        let expected = self.model.expected(&view, session, through);
-        let dropped = view.dropped_through;
+        let expected = self.model.expected(view, session, through);
+        let dropped = view.dropped_through(&session.filter);
         let kept = |changes: &[Change]| -> Vec<Change> {
             changes
                 .iter()
@@ -200,34 +228,29 @@ impl World {
             found.iter().all(|change| expected.contains(change)),
             "{found:?} of {expected:?}"
         );
-        self.model.held.extend(found.get(holds).map(Change::position));
-        if let Some(change) = found.get(holds) {
-            self.h.state.hold(change.position());
-        }
-        self.move_cursor(at, through);
+        (found, through)
     }
 
     fn move_cursor(&mut self, at: usize, to: MessagePosition) {
         let session = &mut self.model.sessions[at];
-        self.h.state.interest.cursors.remove(session.cursor);
+        let former = session.cursor;
         // Messages that were already trimmed are not expected.
-        session.cursor = session.cursor.max(to);
-        self.h.state.interest.cursors.add(session.cursor);
+        session.cursor = former.max(to);
+        self.h
+            .move_holder(&session.filter, session.wants, Some(former), Some(session.cursor));
     }
 
     fn reopen(&mut self) {
         self.h.checkpoint();
-        let bounds = self.h.state.tombstone_bounds;
-        let mut state = open(&self.h.store);
-        state.tombstone_bounds = bounds;
+        let former = std::mem::replace(&mut self.h.state, open(&self.h.store));
+        self.h.state.tombstone_bounds = former.tombstone_bounds;
         for session in &self.model.sessions {
-            state.interest.subscribe(&session.filter, session.wants);
-            state.interest.cursors.add(session.cursor);
+            self.h
+                .move_holder(&session.filter, session.wants, None, Some(session.cursor));
         }
-        self.model.held.iter().for_each(|position| state.hold(*position));
-        assert_eq!(state.position, self.h.state.position);
-        assert_eq!(state.low_water(), self.h.state.low_water());
-        self.h.state = state;
+        self.model.held.iter().for_each(|position| self.h.state.hold(*position));
+        assert_eq!(former.position, self.h.state.position);
+        assert_eq!(format!("{:?}", former.interest), format!("{:?}", self.h.state.interest));
     }
 
     fn step(&mut self, step: Step) {
@@ -280,16 +303,16 @@ impl World {
                         wants: if latest { Wants::Latest } else { Wants::Every },
                         cursor: MessagePosition::end_of(self.h.state.revision()),
                     };
-                    self.h.state.interest.subscribe(&session.filter, session.wants);
-                    self.h.state.interest.cursors.add(session.cursor);
+                    self.h
+                        .move_holder(&session.filter, session.wants, None, Some(session.cursor));
                     self.model.sessions.push(session);
                 }
             }
             Step::Leave { session } => {
                 if session < self.model.sessions.len() {
                     let session = self.model.sessions.swap_remove(session);
-                    self.h.state.interest.unsubscribe(&session.filter, session.wants);
-                    self.h.state.interest.cursors.remove(session.cursor);
+                    self.h
+                        .move_holder(&session.filter, session.wants, Some(session.cursor), None);
                 }
             }
             Step::Read {
@@ -318,15 +341,19 @@ impl World {
                     keep_us: keep_us.unwrap_or(u64::MAX),
                 };
                 let due = self.h.state.trim_due(retention).unwrap();
-                let before = self.h.state.position;
+                let before = self.h.state.view();
                 self.h.state.trim(limit, retention).unwrap();
-                assert!(due || self.h.state.position == before || limit > 16);
+                assert!(due || self.h.state.position == before.position || limit > 16);
                 if keep_bytes.or(keep_us).is_none() {
-                    assert_eq!(self.h.state.dropped_through(), before.dropped_through);
+                    let view = self.h.state.view();
+                    for filter in FILTERS.map(|text| TopicFilter::parse(text).unwrap()) {
+                        assert!(view.dropped_through(&filter) <= before.dropped_through(&filter));
+                    }
                 }
             }
             Step::Checkpoint => self.h.checkpoint(),
             Step::Reopen => self.reopen(),
+            Step::RaiseLevel => drop(self.h.items(&[Item::RaiseLevel(FeatureLevel::KNOWN)])),
         }
         verify(&mut self.h.state);
         let view = self.h.state.view();
@@ -343,8 +370,8 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(256))]
 
     #[test]
-    fn every_session_reads_exactly_its_missed_messages(steps in steps()) {
-        let mut world = World::new();
+    fn every_session_reads_exactly_its_missed_messages(level in 3..=4_u16, steps in steps()) {
+        let mut world = World::at(FeatureLevel::new(level).unwrap());
         for step in steps {
             world.step(step);
         }

@@ -97,6 +97,19 @@ impl<K: Ord + Clone, T> FilterTrie<K, T> {
     }
 
     /// The data of `key` for the identical filter.
+    pub fn get(&self, filter: &TopicFilter, key: &K) -> Option<&T> {
+        let mut branch = &self.root;
+        for level in filter.levels() {
+            branch = match level {
+                FilterLevel::Multi => return branch.multi.get(key),
+                FilterLevel::Single => branch.single.as_deref()?,
+                FilterLevel::Literal(text) => branch.literals.get(text)?,
+            };
+        }
+        branch.here.get(key)
+    }
+
+    /// As [`get`](Self::get), to change it.
     pub fn get_mut(&mut self, filter: &TopicFilter, key: &K) -> Option<&mut T> {
         let mut branch = &mut self.root;
         for level in filter.levels() {

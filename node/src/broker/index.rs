@@ -1,6 +1,7 @@
 //! The subscriptions of this node's connections.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeBounds;
 use std::sync::Arc;
 
 use banyan_core::keyspace::MessagePosition;
@@ -130,6 +131,8 @@ impl Held {
 /// State shared by the dispatcher, the backlog and subscribing connections.
 pub(super) struct Index {
     subscribers: BTreeMap<ConnectionId, Subscriber>,
+    /// Those of them that are behind.
+    lagging: BTreeSet<ConnectionId>,
     /// Subscriptions of connections that the dispatcher feeds.
     live: FilterTrie<Key, Subscription>,
     /// Subscriptions of connections that are behind.
@@ -148,6 +151,7 @@ impl Index {
     pub(super) fn new() -> Self {
         Self {
             subscribers: BTreeMap::new(),
+            lagging: BTreeSet::new(),
             live: FilterTrie::new(),
             behind: FilterTrie::new(),
             dispatched_revision: 0,
@@ -165,6 +169,7 @@ impl Index {
             narrowed: 0,
             behind: outbox.is_behind(),
         };
+        self.lagging.extend(subscriber.behind.then_some(outbox.id()));
         self.subscribers.insert(outbox.id(), subscriber);
     }
 
@@ -176,6 +181,7 @@ impl Index {
             self.remove_held(id, filter, held);
         }
         self.waiting_replays.retain(|(_, outbox, _)| outbox.id() != id);
+        self.lagging.remove(&id);
         self.shares.remove(subscriber.slot);
     }
 
@@ -201,20 +207,21 @@ impl Index {
 
     /// The outboxes that are behind.
     pub(super) fn lagging(&self) -> impl Iterator<Item = &Arc<Outbox>> {
-        self.lagging_slots().map(|(outbox, _)| outbox)
+        self.lagging_slots(..).map(|(outbox, _)| outbox)
     }
 
-    /// The outboxes that are behind, with their slots.
-    pub(super) fn lagging_slots(&self) -> impl Iterator<Item = (&Arc<Outbox>, Slot)> {
-        self.subscribers
-            .values()
-            .filter(|subscriber| subscriber.behind)
-            .map(|subscriber| (&subscriber.outbox, subscriber.slot))
+    /// The outboxes among `ids` that are behind, with their slots.
+    pub(super) fn lagging_slots(
+        &self,
+        ids: impl RangeBounds<ConnectionId>,
+    ) -> impl Iterator<Item = (&Arc<Outbox>, Slot)> {
+        let subscribers = self.lagging.range(ids).map(|id| &self.subscribers[id]);
+        subscribers.map(|subscriber| (&subscriber.outbox, subscriber.slot))
     }
 
     /// Whether `id` is behind.
     pub(super) fn is_lagging(&self, id: ConnectionId) -> bool {
-        self.subscribers.get(&id).is_some_and(|subscriber| subscriber.behind)
+        self.lagging.contains(&id)
     }
 
     /// Subscribes to `among`, which is what the client may read of `filter` (`None`: all of it): messages after revision `after` are
@@ -329,10 +336,14 @@ impl Index {
         }
     }
 
-    /// Whether a subscription of `id` delivers messages of `revision`.
-    pub(super) fn reaches_back_to(&self, id: ConnectionId, revision: u64) -> bool {
-        let subscriber = self.subscribers.get(&id);
-        subscriber.is_some_and(|subscriber| subscriber.filters.values().any(|held| held.after < revision))
+    /// The filters of `id`, each with the revision after which it delivers.
+    pub(super) fn filters_of(&self, id: ConnectionId) -> impl Iterator<Item = (&TopicFilter, u64)> {
+        let filters = self
+            .subscribers
+            .get(&id)
+            .into_iter()
+            .flat_map(|subscriber| &subscriber.filters);
+        filters.map(|(filter, held)| (filter, held.after))
     }
 
     /// Assigns a replay its place, immediately or when the dispatcher has reached its revision.
@@ -372,6 +383,10 @@ impl Index {
             return;
         };
         subscriber.behind = behind;
+        match behind {
+            true => self.lagging.insert(id),
+            false => self.lagging.remove(&id),
+        };
         let (from, to) = match behind {
             true => (&mut self.live, &mut self.behind),
             false => (&mut self.behind, &mut self.live),

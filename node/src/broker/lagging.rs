@@ -4,6 +4,9 @@
 //! adds it to every outbox whose position is within the chunk. Connections at similar positions therefore meet and
 //! continue together. A connection whose outbox is full is skipped until it has room.
 //!
+//! That scan reads the messages of all topics. A persistent session whose filters have few topics reads them *by topic* instead, alone,
+//! so that it does not matter how much others have written meanwhile. Most returning devices catch up so before their CONNACK.
+//!
 //! The latest value of a topic moves to the end of the order with every change. A client that is slower than the changes
 //! would never get there, and never see the topics that change most often. So a connection that needs only the latest
 //! values reads on in the same view until it has reached its end: a *round*, in which it receives every changed topic
@@ -12,7 +15,8 @@
 //! The state may be ahead of the dispatcher. A session that ends with its connection gets its events from the dispatcher
 //! alone, so it reads only as far as that has got: no value overtakes an event.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -22,7 +26,7 @@ use banyan_core::keyspace::MessagePosition;
 use banyan_core::metadata::Metadata;
 use banyan_core::mqtt::packet::QoS;
 use banyan_core::mqtt::reason::ReasonCode;
-use banyan_core::state::{StateView, Waiting};
+use banyan_core::state::{StateView, Waiting, WaitingRow};
 use banyan_core::store::StoreError;
 use banyan_core::topic::TopicName;
 use bytes::Bytes;
@@ -32,6 +36,7 @@ use super::index::Index;
 use super::outbox::Filled;
 use super::{Broker, ConnectionId, Delivery, Message, Outbox};
 use crate::blocking;
+use crate::budget::SMALL_BYTES_MAX;
 
 /// Messages per read.
 const CHUNK_ROWS: usize = 256;
@@ -40,6 +45,9 @@ const CHUNK_BYTES: usize = 256 * 1024;
 
 /// Longest time that a round may hold its view, which prevents old data from being reclaimed.
 const ROUND_MAX: Duration = Duration::from_secs(30);
+
+/// The connections that a read serves.
+type Ids = RangeInclusive<ConnectionId>;
 
 /// A connection that can be filled: when it was last served, its position, its id.
 type Turn = (u64, MessagePosition, ConnectionId);
@@ -51,6 +59,8 @@ pub struct Turns {
     count: u64,
     /// The views of connections that need only the latest values and have not read them all.
     rounds: BTreeMap<ConnectionId, Round>,
+    /// The connections that have too many topics to read by topic.
+    wide: BTreeSet<ConnectionId>,
 }
 
 /// A view, and when it was taken.
@@ -72,15 +82,80 @@ impl Broker {
         };
         let round = turns.round_of(id, after, take_view);
         let view = &round.view;
+        let is_far_behind = view.revision.saturating_sub(after.revision) > CHUNK_ROWS as u64;
+        let mut by_topic = None;
+        if is_far_behind
+            && !turns.wide.contains(&id)
+            && self.connection(id).is_some_and(|outbox| outbox.is_persistent())
+        {
+            by_topic = self.read_by_topic(id, after, view)?;
+            turns.wide.extend(by_topic.is_none().then_some(id));
+        }
         // Read without locking the index, because every delivery waits for it.
-        let waiting = blocking::read(view.may_block(), || view.waiting_after(after, CHUNK_ROWS, CHUNK_BYTES))?;
+        let (ids, waiting) = match by_topic.filter(|waiting| waiting.next != Some(after)) {
+            Some(waiting) => (id..=id, waiting),
+            None => {
+                let waiting = blocking::read(view.may_block(), || view.waiting_after(after, CHUNK_ROWS, CHUNK_BYTES))?;
+                (0..=ConnectionId::MAX, waiting)
+            }
+        };
         let mut index = self.index.lock();
-        self.report_gaps(&index, view);
-        let end = feed(&mut index, after, &waiting, &round, turns);
-        turns.served(&index, after, end);
-        self.join(&mut index, view.revision);
+        self.report_gaps(&index, ids.clone(), view);
+        let end = feed(&mut index, ids.clone(), after, &waiting, view, |id| {
+            drop(turns.rounds.insert(id, round.clone()))
+        });
+        turns.served(&index, ids.clone(), after, end);
+        self.join(&mut index, ids, view.revision);
         turns.end_rounds(&index);
         Ok(true)
+    }
+
+    /// Fills the outbox of a persistent session that was just attached from `view`, as far as it can be read by topic.
+    ///
+    /// # Errors
+    /// The state could not be read.
+    pub fn catch_up(&self, outbox: &Outbox, view: &StateView) -> Result<(), StoreError> {
+        let (id, Some(after)) = (outbox.id(), outbox.refill_from()) else {
+            return Ok(());
+        };
+        let waiting = match after < MessagePosition::end_of(view.revision) {
+            true => self.read_by_topic(id, after, view)?,
+            false => Some(Waiting::default()),
+        };
+        if let Some(waiting) = waiting {
+            let mut index = self.index.lock();
+            self.report_gaps(&index, id..=id, view);
+            feed(&mut index, id..=id, after, &waiting, view, |_| {});
+            self.join(&mut index, id..=id, view.revision);
+        }
+        Ok(())
+    }
+
+    /// The next messages of the connection `id`; `None` if it has too many topics. They end before a large one: the scan reads that
+    /// once for all connections, which then share its memory.
+    fn read_by_topic(
+        &self,
+        id: ConnectionId,
+        after: MessagePosition,
+        view: &StateView,
+    ) -> Result<Option<Waiting>, StoreError> {
+        // A filter that is added from now on has a view that is not older than this one.
+        let filters: Vec<_> = self
+            .index
+            .lock()
+            .filters_of(id)
+            .map(|(filter, _)| filter.clone())
+            .collect();
+        let read = || view.waiting_by_topic(&filters, after, CHUNK_ROWS, CHUNK_BYTES);
+        let Some(mut waiting) = blocking::read(view.may_block(), read)? else {
+            return Ok(None);
+        };
+        let is_large = |row: &WaitingRow| Message::of_change(&row.change, view.log_time_us).bytes() > SMALL_BYTES_MAX;
+        if let Some(large) = waiting.rows.iter().position(is_large) {
+            waiting.next = Some(waiting.rows[large].change.position().previous());
+            waiting.rows.truncate(large);
+        }
+        Ok(Some(waiting))
     }
 
     fn next_turn(&self, turns: &Turns) -> Option<Turn> {
@@ -95,11 +170,11 @@ impl Broker {
 
     /// Returns the connections to the dispatcher that have all they may read of a state at `stored`. If it has advanced
     /// meanwhile, the next read gets the few missing messages.
-    fn join(&self, index: &mut Index, stored: u64) {
+    fn join(&self, index: &mut Index, ids: Ids, stored: u64) {
         let dispatched = index.dispatched_revision;
         let ready: Vec<(Arc<Outbox>, u64)> = index
-            .lagging()
-            .map(|outbox| (outbox, readable_revision(outbox, stored, dispatched).max(dispatched)))
+            .lagging_slots(ids)
+            .map(|(outbox, _)| (outbox, readable_revision(outbox, stored, dispatched).max(dispatched)))
             .filter(|(outbox, revision)| outbox.has_caught_up_to(MessagePosition::end_of(*revision)))
             .map(|(outbox, revision)| (Arc::clone(outbox), revision))
             .collect();
@@ -113,10 +188,10 @@ impl Broker {
         }
     }
 
-    /// Notifies the persistent sessions whose next messages were dropped from storage, and moves them to the first one
-    /// that is left. Closes other connections if deletions that they need are no longer stored.
-    fn report_gaps(&self, index: &Index, view: &StateView) {
-        for outbox in index.lagging() {
+    /// Notifies the persistent sessions whose next messages were dropped from storage. Closes other connections if deletions that
+    /// they need are no longer stored.
+    fn report_gaps(&self, index: &Index, ids: Ids, view: &StateView) {
+        for (outbox, _) in index.lagging_slots(ids) {
             let Some(after) = outbox.refill_from() else {
                 continue;
             };
@@ -126,10 +201,17 @@ impl Broker {
                 }
                 continue;
             }
-            let through = view.dropped_through;
-            if after < through && index.reaches_back_to(outbox.id(), through.revision) {
-                outbox.skip_through(through);
-                outbox.push_notice(gap_notice(outbox.client_id(), after, through, view.log_time_us));
+            if !view.may_have_dropped_after(after) {
+                continue;
+            }
+            let dropped = index
+                .filters_of(outbox.id())
+                .map(|(filter, since)| (view.dropped_through(filter), since));
+            let dropped = dropped.filter_map(|(through, since)| (through.revision > since).then_some(through));
+            if let Some(through) = dropped.max()
+                && let Some(from) = outbox.note_gap(through)
+            {
+                outbox.push_notice(gap_notice(outbox.client_id(), from, through, view.log_time_us));
                 self.gaps.fetch_add(1, Ordering::Relaxed);
             }
         }
@@ -151,22 +233,20 @@ impl Turns {
             })
     }
 
-    /// Records that the connections between `after` and `end` were served, and removes those that are no longer behind.
-    fn served(&mut self, index: &Index, after: MessagePosition, end: MessagePosition) {
+    /// Records that those of `ids` were served that are between `after` and `end`, or at it.
+    fn served(&mut self, index: &Index, ids: Ids, after: MessagePosition, end: MessagePosition) {
         self.count += 1;
-        let mut served = BTreeMap::new();
-        for outbox in index.lagging() {
-            let former = self.served.get(&outbox.id()).copied();
-            let had_turn = outbox.needs_messages_in(after, end);
-            if let Some(at) = if had_turn { Some(self.count) } else { former } {
-                served.insert(outbox.id(), at);
+        for (outbox, _) in index.lagging_slots(ids) {
+            if outbox.refill_from().is_some_and(|at| after <= at && at <= end) {
+                self.served.insert(outbox.id(), self.count);
             }
         }
-        self.served = served;
     }
 
-    /// Drops the views that are too old, and those of connections that are no longer behind.
+    /// Drops the views that are too old, and removes the connections that are no longer behind.
     fn end_rounds(&mut self, index: &Index) {
+        self.served.retain(|id, _| index.is_lagging(*id));
+        self.wide.retain(|id| index.is_lagging(*id));
         let now = Instant::now();
         self.rounds
             .retain(|id, round| now < round.began + ROUND_MAX && index.is_lagging(*id));
@@ -179,16 +259,16 @@ impl Turns {
     }
 }
 
-/// Adds the messages in `waiting`, which follow `after` in the view of `round`, to the outboxes with a position in this
-/// range. Returns the end of the range.
+/// Adds the messages in `waiting`, which follow `after` in `view`, to the outboxes among `ids` with a position in this range. Calls
+/// `needs_round` for each that has room for only a part of its latest values. Returns the end of the range.
 fn feed(
     index: &mut Index,
+    ids: Ids,
     after: MessagePosition,
     waiting: &Waiting,
-    round: &Round,
-    turns: &mut Turns,
+    view: &StateView,
+    mut needs_round: impl FnMut(ConnectionId),
 ) -> MessagePosition {
-    let view = &round.view;
     let end = waiting
         .next
         .unwrap_or(MessagePosition::end_of(view.revision))
@@ -197,7 +277,7 @@ fn feed(
         index.match_behind(Message::of_change(&row.change, view.log_time_us), row.is_latest);
     }
     let (mut shares, dispatched) = (std::mem::take(&mut index.shares), index.dispatched_revision);
-    for (outbox, slot) in index.lagging_slots() {
+    for (outbox, slot) in index.lagging_slots(ids) {
         if !outbox.needs_messages_in(after, end) {
             continue;
         }
@@ -205,7 +285,7 @@ fn feed(
         let mut deliveries = shares.take(slot);
         deliveries.retain(|delivery| delivery.message.position() <= Some(limit));
         if outbox.push_backlog(deliveries, end.min(limit)) == Filled::UpToLatest {
-            turns.rounds.insert(outbox.id(), round.clone());
+            needs_round(outbox.id());
         }
     }
     // What is left is for connections with another position.

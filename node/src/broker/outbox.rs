@@ -139,6 +139,8 @@ struct Queue {
     behind: bool,
     /// All stored messages up to this position were added. Not updated while the dispatcher fills the outbox.
     through: MessagePosition,
+    /// The client was notified that messages up to here may be missing.
+    gap_through: MessagePosition,
     /// Size at which a lagging outbox is filled again, bytes.
     refill_bytes: usize,
     /// Status topics have changed while the outbox was behind.
@@ -586,6 +588,15 @@ impl Outbox {
         filled
     }
 
+    /// Records that messages up to `through` may be missing. Returns the position after which the client must be notified of that, if
+    /// it has not got there, and was not notified before.
+    pub fn note_gap(&self, through: MessagePosition) -> Option<MessagePosition> {
+        let mut queue = self.queue.lock();
+        let from = queue.through.max(queue.gap_through);
+        queue.gap_through = queue.gap_through.max(through);
+        (from < through).then_some(from)
+    }
+
     /// Adds a notice from the node to the session, even if the outbox is full.
     pub fn push_notice(&self, delivery: Delivery) {
         self.queue.lock().push(delivery);
@@ -617,7 +628,7 @@ impl Outbox {
         }
     }
 
-    /// Advances the position past messages that are no longer stored or were already delivered.
+    /// Advances the position past messages that were already delivered.
     pub fn skip_through(&self, position: MessagePosition) {
         let mut queue = self.queue.lock();
         queue.through = queue.through.max(position);

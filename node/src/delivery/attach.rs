@@ -56,6 +56,10 @@ pub fn attach(
         Driver::new(context, outbox, Recording::SharedExactlyOnce, settings)
     }
     .judged_by(rules, session.reads);
+    if replicated && let Err(error) = broker.catch_up(driver.outbox(), &view) {
+        registry.depart(fence, LOST);
+        return Err(error);
+    }
     let registered = Registered {
         fence,
         replicated,

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use banyan_core::command::ReplayFrom;
 use banyan_core::keyspace::{MessagePosition, Scan, Selection};
-use banyan_core::state::StateView;
+use banyan_core::state::{MatchingChanges, StateView};
 use banyan_core::store::{Direction, StoreError};
 use banyan_core::topic::{TopicFilter, TopicName};
 
@@ -33,8 +33,8 @@ pub struct Rows {
 #[derive(Clone)]
 enum Source {
     Scan(Box<Scan>),
-    /// The changes of all topics after this position.
-    Changes(MessagePosition),
+    /// The changes of the filter's topics after this position.
+    Changes(TopicFilter, MessagePosition),
     /// The value of one topic; `None` once it was read.
     Value(Option<TopicName>),
     /// The latest change of one topic, if it is after this position. A SUBSCRIBE may contain thousands of topics, and
@@ -60,7 +60,7 @@ impl Rows {
                 Source::Scan(Box::new(readable.narrow(scan)))
             }
             (ReplayFrom::Changes { after }, Some(topic)) => Source::Topic(topic, *after),
-            (ReplayFrom::Changes { after }, None) => Source::Changes(*after),
+            (ReplayFrom::Changes { after }, None) => Source::Changes(filter.clone(), *after),
         };
         Self {
             readable,
@@ -105,7 +105,7 @@ impl Rows {
             Source::Scan(_) | Source::Value(_) => ReplayFrom::Topics {
                 after: Some(message.topic().clone()),
             },
-            Source::Changes(_) | Source::Topic(..) | Source::Finished => ReplayFrom::Changes {
+            Source::Changes(..) | Source::Topic(..) | Source::Finished => ReplayFrom::Changes {
                 after: message.position().unwrap_or_default(),
             },
         }
@@ -125,7 +125,7 @@ impl Rows {
             Some(0) => self.before_large = Some(before),
             Some(count) => {
                 self.read.truncate(count);
-                if let Source::Changes(after) = &mut self.source {
+                if let Source::Changes(_, after) = &mut self.source {
                     *after = self.read.back().and_then(Message::position).unwrap_or(*after);
                 } else {
                     self.read.clear();
@@ -167,16 +167,13 @@ impl Rows {
                 self.read.extend(messages);
                 Ok(more || !self.read.is_empty())
             }
-            Source::Changes(after) => {
-                let (changes, _) =
-                    blocking::read(view.may_block(), || view.changes_within(*after, rows_max, CHUNK_BYTES))?;
-                let Some(last) = changes.last() else {
+            Source::Changes(filter, after) => {
+                let read = || view.changes_of(filter, *after, rows_max, CHUNK_BYTES);
+                let MatchingChanges { rows: changes, next } = blocking::read(view.may_block(), read)?;
+                if changes.is_empty() && next.is_none() {
                     return Ok(false);
-                };
-                *after = MessagePosition {
-                    revision: last.revision,
-                    ordinal: last.ordinal,
-                };
+                }
+                *after = next.unwrap_or(MessagePosition::end_of(view.revision));
                 for change in changes.iter().filter(|change| self.readable.contains(&change.topic)) {
                     let position = MessagePosition {
                         revision: change.revision,

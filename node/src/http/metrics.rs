@@ -73,7 +73,7 @@ impl About {
             } else {
                 Self::Sync
             }
-        } else if begins("/v1/cluster") || begins("/v1/sessions") || begins("/v1/groups") {
+        } else if begins("/v1/cluster") || begins("/v1/sessions") || begins("/v1/groups") || begins("/v1/backlogs") {
             Self::Cluster
         } else if begins("/health") || path == "/metrics" {
             Self::Monitoring

@@ -20,7 +20,7 @@
 //! | `messages` | samples of messages as a stream |
 //! | `publish` | events and retained messages |
 //! | `sessions` | MQTT sessions: list, show and end |
-//! | `groups` | groups of shared subscriptions |
+//! | `groups`, `backlogs` | groups of shared subscriptions; stored messages by filter |
 //! | `security` | users, roles and tokens |
 //! | `snapshot` | a backup as a stream |
 //! | `drain` | draining a member before it stops |
@@ -42,6 +42,7 @@
 
 mod access;
 mod activity;
+mod backlogs;
 mod body;
 mod budget;
 mod byte_stream;

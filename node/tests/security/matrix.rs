@@ -189,6 +189,7 @@ const REQUESTS: &[Request] = &[
     to("GET", "/v1/sessions/{*client_id}").at("/v1/sessions/none"),
     to("DELETE", "/v1/sessions/{*client_id}").at("/v1/sessions/none"),
     to("GET", "/v1/groups"),
+    to("GET", "/v1/backlogs"),
     to("GET", "/v1/cluster"),
     to("GET", "/v1/cluster/snapshot"),
     to("GET", "/v1/cluster/members"),

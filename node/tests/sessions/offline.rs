@@ -3,14 +3,15 @@
 use std::thread;
 use std::time::Duration;
 
+use banyan_api::backlog::Backlogs;
 use banyan_api::cluster::ClusterStatus;
 use banyan_core::mqtt::packet::{Packet, Publish, QoS};
-use banyan_testing::client::{ANSWER_TIMEOUT, Client, ConnectOptions, SubscribeOptions};
+use banyan_testing::client::{ANSWER_TIMEOUT, Client, ConnectOptions, SubscribeOptions, message};
 use banyan_testing::packets::{ack, event, payload_of, state, topic_of, with_id};
 use banyan_testing::wait::until;
 
 use crate::in_process::Node;
-use crate::{expect_silence, go_away, lose, next_unacknowledged, resume, session, session_once};
+use crate::{expect_silence, go_away, lose, next_unacknowledged, publish_all, resume, session, session_once};
 
 /// Shows [MQTT-4.5.0-1].
 #[test]
@@ -259,4 +260,59 @@ fn session_offline_too_long_gets_gap_report() {
         let publish = subscriber.next();
         assert_eq!(payload_of(&publish).parse::<u64>().unwrap(), count);
     }
+}
+
+#[test]
+fn command_of_a_sleeping_device_survives_the_readings_of_others() {
+    const KEEP_BYTES: u64 = 256 * 1024;
+    const READINGS: usize = 1_000;
+    for is_online in [true, false] {
+        let node = Node::start_with(|settings| settings.message_keep_bytes = KEEP_BYTES);
+        let backlogs = || serde_json::from_str::<Backlogs>(&node.get("/v1/backlogs").1).unwrap();
+        let mut device = resume(node.mqtt(), &session("device"), false);
+        device.follow("cmd/7");
+        go_away(device, &node, "device");
+        let mut back_end = resume(node.mqtt(), &session("back-end"), false);
+        back_end.follow("data/#");
+        let mut back_end = is_online.then_some(back_end);
+        let mut publisher = node.client("p");
+        publisher.put(event("cmd/7", "open"));
+        for _ in 0..READINGS / 100 {
+            publish_all(&mut publisher, (0..100).map(|_| event("data/1", [b'.'; 1_000])));
+            back_end
+                .iter_mut()
+                .for_each(|back_end| (0..100).for_each(|_| drop(back_end.next())));
+        }
+        let expected: &[&str] = if is_online { &["cmd/7"] } else { &["data/#", "cmd/7"] };
+        until("the backlogs", ANSWER_TIMEOUT, || {
+            let Backlogs { bytes, items, .. } = backlogs();
+            let filters: Vec<_> = items.into_iter().filter_map(|backlog| backlog.filter).collect();
+            (bytes <= KEEP_BYTES && filters == expected).then_some(())
+        });
+        // The first message is no notice of a gap.
+        resume(node.mqtt(), &session("device"), true).expect("cmd/7", "open");
+        if !is_online {
+            let notice = resume(node.mqtt(), &session("back-end"), true).next();
+            assert_eq!(topic_of(&notice), "$SYS/gap/back-end");
+        }
+    }
+}
+
+#[test]
+fn session_far_behind_gets_small_and_large_messages_in_order() {
+    let node = Node::start();
+    let mut device = resume(node.mqtt(), &session("device"), false);
+    device.follow("own/#");
+    go_away(device, &node, "device");
+    let payload = |count: usize| format!("{count:0>width$}", width = if count % 300 == 7 { 100_000 } else { 5 });
+    let own = |count: usize| message("own/a", payload(count), QoS::AtLeastOnce, count % 3 == 0);
+    publish_all(
+        &mut node.client("p"),
+        (0..700).flat_map(|count| [own(count), event("other", "x")]),
+    );
+    let mut device = resume(node.mqtt(), &session("device"), true);
+    for count in 0..700 {
+        assert!(payload_of(&device.next()) == payload(count), "message {count}");
+    }
+    expect_silence(&mut device);
 }

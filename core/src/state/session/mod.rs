@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `table` | all sessions, with indexes of connected and due ones |
 //! | `replace` | replaces a session: rows, digest, and all derived data |
+//! | `holders` | the filters whose messages a session waits for, and from where |
 //! | `connect` | connects a client: resumes or creates a session, and closes the older connection |
 //! | `end` | ends a connection or the whole session |
 //! | `will` | publishes wills like any other message |
@@ -26,6 +27,7 @@
 mod connect;
 mod due;
 mod end;
+mod holders;
 mod inbound;
 mod open;
 mod progress;

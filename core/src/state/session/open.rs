@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::replace::waits_for;
+use super::holders::waits_for;
 use crate::keyspace::session::session_of_key;
 use crate::keyspace::subscription::subscription_of_key;
 use crate::keyspace::{FormatError, KeyKind, Session, SubscriptionRow};

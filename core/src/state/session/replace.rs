@@ -14,9 +14,8 @@ use crate::keyspace::session::session_key;
 use crate::keyspace::subscription::subscription_key;
 use crate::keyspace::{InFlight, MessagePosition, Session, SubscriptionRow};
 use crate::state::digest::RowSum;
-use crate::state::interest::{Interest, Wants};
 use crate::state::{ApplyError, State};
-use crate::topic::{SubscriptionFilter, TopicFilter};
+use crate::topic::SubscriptionFilter;
 
 impl State {
     /// Replaces the session `old` of a client with `new`. `None` means no session.
@@ -51,17 +50,7 @@ impl State {
     pub(super) fn index_session(&mut self, old: Option<&Session>, new: Option<&Arc<Session>>) -> Vec<MessagePosition> {
         self.sessions.replace(old, new);
         let new = new.map(Arc::as_ref);
-        for_each_difference(old, new, |_, old, new| self.interest.replace_subscription(old, new));
-        let cursor = |session: Option<&Session>| session.filter(|session| session.waits).map(|session| session.cursor);
-        let (old_cursor, new_cursor) = (cursor(old), cursor(new));
-        if old_cursor != new_cursor {
-            if let Some(at) = new_cursor {
-                self.interest.cursors.add(at);
-            }
-            if let Some(at) = old_cursor {
-                self.interest.cursors.remove(at);
-            }
-        }
+        self.interest.replace_holders(old, new);
         // Hold before release: a message in both sessions must not be removed in between.
         let (held, let_go) = held_differences(old, new);
         held.into_iter().for_each(|position| self.hold(position));
@@ -187,7 +176,7 @@ fn unacknowledged(session: Option<&Session>) -> BTreeMap<Bytes, u32> {
 }
 
 /// Calls `visit` for each filter whose subscription differs, with the text of the filter and both subscriptions.
-fn for_each_difference(
+pub(super) fn for_each_difference(
     old: Option<&Session>,
     new: Option<&Session>,
     mut visit: impl FnMut(&Bytes, Option<&SubscriptionRow>, Option<&SubscriptionRow>),
@@ -236,35 +225,4 @@ fn held_differences(old: Option<&Session>, new: Option<&Session>) -> (Vec<Messag
         added.extend(rest);
     }
     (added, removed)
-}
-
-/// The filter for which this subscription makes the session wait for messages, and which messages it needs.
-pub(super) fn waits_for(row: &SubscriptionRow) -> Option<(&TopicFilter, Wants)> {
-    let subscription = &row.subscription;
-    match &subscription.filter {
-        SubscriptionFilter::Plain(filter) if subscription.options.qos > 0 => {
-            let wants = if subscription.latest {
-                Wants::Latest
-            } else {
-                Wants::Every
-            };
-            Some((filter, wants))
-        }
-        SubscriptionFilter::Plain(_) | SubscriptionFilter::Shared(_) => None,
-    }
-}
-
-impl Interest {
-    fn replace_subscription(&mut self, old: Option<&SubscriptionRow>, new: Option<&SubscriptionRow>) {
-        let (old, new) = (old.and_then(waits_for), new.and_then(waits_for));
-        if old == new {
-            return;
-        }
-        if let Some((filter, wants)) = new {
-            self.subscribe(filter, wants);
-        }
-        if let Some((filter, wants)) = old {
-            self.unsubscribe(filter, wants);
-        }
-    }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::replace::waits_for;
+use super::holders::waits_for;
 use crate::command::{SessionSubscription, Subscribe, Unsubscribe};
 use crate::keyspace::subscription::subscription_key;
 use crate::keyspace::{MessagePosition, Session, SubscriptionRow};

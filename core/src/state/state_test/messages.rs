@@ -20,14 +20,25 @@ fn at(revision: u64) -> MessagePosition {
 
 /// Adds a persistent session that is disconnected since the beginning.
 fn away(h: &mut Harness, text: &str, wants: Wants) {
-    h.state.interest.subscribe(&filter(text), wants);
-    h.state.interest.cursors.add(MessagePosition::default());
+    h.move_holder(&filter(text), wants, None, Some(MessagePosition::default()));
 }
 
-/// Moves the only cursor.
+/// A state at the last level without backlogs, and one at the highest.
+fn both_levels() -> [Harness; 2] {
+    [without_backlogs(), Harness::new()]
+}
+
+fn without_backlogs() -> Harness {
+    Harness::at(crate::feature::FeatureLevel::new(3).unwrap())
+}
+
+fn dropped_through(state: &mut State) -> MessagePosition {
+    state.view().dropped_through(&filter("#"))
+}
+
+/// Moves the only session, which has the filter `#`.
 fn catch_up(h: &mut Harness, from: MessagePosition, to: MessagePosition) {
-    h.state.interest.cursors.remove(from);
-    h.state.interest.cursors.add(to);
+    h.move_holder(&filter("#"), Wants::Every, Some(from), Some(to));
 }
 
 fn trim(h: &mut Harness, retention: Retention) {
@@ -311,157 +322,163 @@ fn a_record_that_moves_between_two_reads_is_read_once() {
 
 #[test]
 fn rows_go_when_the_last_cursor_has_passed() {
-    let mut h = Harness::new();
-    away(&mut h, "#", Wants::Every);
-    for payload in ["1", "2", "3"] {
-        h.run(put("a", payload));
+    for mut h in both_levels() {
+        away(&mut h, "#", Wants::Every);
+        for payload in ["1", "2", "3"] {
+            h.run(put("a", payload));
+        }
+        assert!(!h.state.trim_due(FOREVER).unwrap());
+        catch_up(&mut h, MessagePosition::default(), at(1));
+        assert!(h.state.trim_due(FOREVER).unwrap());
+        trim(&mut h, FOREVER);
+        assert_eq!(kept(&mut h), [2]);
+        assert!(!h.state.trim_due(FOREVER).unwrap());
+        // A record that all cursors have passed is not moved into a row.
+        catch_up(&mut h, at(1), at(3));
+        h.run(put("a", "4"));
+        assert_eq!(kept(&mut h), [2]);
+        h.move_holder(&filter("#"), Wants::Every, Some(at(3)), None);
+        h.run(put("a", "5"));
+        trim(&mut h, FOREVER);
+        assert_eq!(kept(&mut h), []);
+        assert_eq!(dropped_through(&mut h.state), MessagePosition::default());
     }
-    assert!(!h.state.trim_due(FOREVER).unwrap());
-    catch_up(&mut h, MessagePosition::default(), at(1));
-    assert!(h.state.trim_due(FOREVER).unwrap());
-    trim(&mut h, FOREVER);
-    assert_eq!(kept(&mut h), [2]);
-    assert!(!h.state.trim_due(FOREVER).unwrap());
-    // A record that all cursors have passed is not moved into a row.
-    catch_up(&mut h, at(1), at(3));
-    h.run(put("a", "4"));
-    assert_eq!(kept(&mut h), [2]);
-    h.state.interest.cursors.remove(at(3));
-    h.run(put("a", "5"));
-    trim(&mut h, FOREVER);
-    assert_eq!(kept(&mut h), []);
-    assert_eq!(h.state.dropped_through(), MessagePosition::default());
 }
 
 #[test]
 fn a_trim_ends_at_its_limit() {
-    let mut h = Harness::new();
-    away(&mut h, "#", Wants::Every);
-    for _ in 0..5 {
-        h.run(event("a"));
+    for mut h in both_levels() {
+        away(&mut h, "#", Wants::Every);
+        for _ in 0..5 {
+            h.run(event("a"));
+        }
+        catch_up(&mut h, MessagePosition::default(), at(4));
+        h.state.trim(3, FOREVER).unwrap();
+        assert_eq!(kept(&mut h), [4, 5]);
+        h.state.trim(3, FOREVER).unwrap();
+        assert_eq!(kept(&mut h), [5]);
     }
-    catch_up(&mut h, MessagePosition::default(), at(4));
-    h.state.trim(3, FOREVER).unwrap();
-    assert_eq!(kept(&mut h), [4, 5]);
-    h.state.trim(3, FOREVER).unwrap();
-    assert_eq!(kept(&mut h), [5]);
 }
 
 #[test]
 fn held_messages_stay_until_released() {
-    let mut h = Harness::new();
-    away(&mut h, "#", Wants::Every);
-    for payload in ["1", "2", "3"] {
-        h.run(put("a", payload));
+    for mut h in both_levels() {
+        away(&mut h, "#", Wants::Every);
+        for payload in ["1", "2", "3"] {
+            h.run(put("a", payload));
+        }
+        h.state.hold(at(1));
+        h.state.hold(at(1));
+        h.state.hold(at(3));
+        catch_up(&mut h, MessagePosition::default(), at(3));
+        trim(&mut h, FOREVER);
+        assert_eq!(kept(&mut h), [1]);
+        // The message is held, although no cursor needs it and its topic has no subscription.
+        h.move_holder(&filter("#"), Wants::Every, Some(at(3)), None);
+        h.run(put("a", "4"));
+        assert_eq!(kept(&mut h), [1, 3]);
+        h.state.release(at(1)).unwrap();
+        assert_eq!(kept(&mut h), [1, 3]);
+        h.state.release(at(1)).unwrap();
+        assert_eq!(kept(&mut h), [3]);
+        trim(&mut h, FOREVER);
+        h.checkpoint();
+        h.state.release(at(3)).unwrap();
+        verify(&mut h.state);
+        assert_eq!(kept(&mut h), []);
     }
-    h.state.hold(at(1));
-    h.state.hold(at(1));
-    h.state.hold(at(3));
-    catch_up(&mut h, MessagePosition::default(), at(3));
-    trim(&mut h, FOREVER);
-    assert_eq!(kept(&mut h), [1]);
-    // The message is held, although no cursor needs it and its topic has no subscription.
-    h.state.interest.unsubscribe(&filter("#"), Wants::Every);
-    h.run(put("a", "4"));
-    assert_eq!(kept(&mut h), [1, 3]);
-    h.state.release(at(1)).unwrap();
-    assert_eq!(kept(&mut h), [1, 3]);
-    h.state.release(at(1)).unwrap();
-    assert_eq!(kept(&mut h), [3]);
-    trim(&mut h, FOREVER);
-    h.checkpoint();
-    h.state.release(at(3)).unwrap();
-    verify(&mut h.state);
-    assert_eq!(kept(&mut h), []);
 }
 
 #[test]
 fn retention_drops_the_oldest_and_records_the_position() {
-    let mut h = Harness::new();
-    away(&mut h, "#", Wants::Every);
-    for _ in 0..5 {
-        h.run(event("a"));
+    for mut h in both_levels() {
+        away(&mut h, "#", Wants::Every);
+        for _ in 0..5 {
+            h.run(event("a"));
+        }
+        h.state.hold(at(2));
+        let row_bytes = h.state.message_bytes() / 5;
+        let retention = Retention {
+            keep_bytes: 2 * row_bytes + 1,
+            ..FOREVER
+        };
+        assert!(h.state.trim_due(retention).unwrap());
+        trim(&mut h, retention);
+        assert_eq!(kept(&mut h), [2, 4, 5]);
+        assert_eq!(dropped_through(&mut h.state), at(3));
+        assert!(!h.state.trim_due(retention).unwrap());
+        let nothing = Retention {
+            keep_bytes: 0,
+            ..FOREVER
+        };
+        trim(&mut h, nothing);
+        assert_eq!(kept(&mut h), [2]);
+        h.state.release(at(2)).unwrap();
+        assert_eq!(h.state.message_count(), 0);
+        // A session behind the dropped messages still receives the topic's latest value, from its record.
+        h.run(put("a", "6"));
+        assert_eq!(waiting(&mut h, 0), [row(6, "6", 1, true)]);
     }
-    h.state.hold(at(2));
-    let row_bytes = h.state.message_bytes() / 5;
-    let retention = Retention {
-        keep_bytes: 2 * row_bytes + 1,
-        ..FOREVER
-    };
-    assert!(h.state.trim_due(retention).unwrap());
-    trim(&mut h, retention);
-    assert_eq!(kept(&mut h), [2, 4, 5]);
-    assert_eq!(h.state.dropped_through(), at(3));
-    assert_eq!(h.state.low_water(), Some(at(3)));
-    assert!(!h.state.trim_due(retention).unwrap());
-    let nothing = Retention {
-        keep_bytes: 0,
-        ..FOREVER
-    };
-    trim(&mut h, nothing);
-    assert_eq!(kept(&mut h), [2]);
-    h.state.release(at(2)).unwrap();
-    assert_eq!(h.state.message_count(), 0);
-    // A session behind the dropped messages still receives the topic's latest value, from its record.
-    h.run(put("a", "6"));
-    assert_eq!(waiting(&mut h, 0), [row(6, "6", 1, true)]);
 }
 
 #[test]
 fn age_counts_from_when_a_message_was_kept() {
-    let mut h = Harness::new();
-    away(&mut h, "#", Wants::Every);
-    let retention = Retention { keep_us: 10, ..FOREVER };
-    h.run(put("a", "1"));
-    h.run(event("b"));
-    h.now_us += 9;
-    h.run(put("a", "3"));
-    assert_eq!(kept(&mut h), [1, 2]);
-    trim(&mut h, retention);
-    assert_eq!(kept(&mut h), [1, 2]);
-    // The first message was moved to a row later, but still has the lower position.
-    h.now_us += 1;
-    h.run(event("b"));
-    assert!(h.state.trim_due(retention).unwrap());
-    trim(&mut h, retention);
-    assert_eq!(kept(&mut h), [4]);
-    assert_eq!(h.state.dropped_through(), at(2));
+    for mut h in both_levels() {
+        away(&mut h, "#", Wants::Every);
+        let retention = Retention { keep_us: 10, ..FOREVER };
+        h.run(put("a", "1"));
+        h.run(event("b"));
+        h.now_us += 9;
+        h.run(put("a", "3"));
+        assert_eq!(kept(&mut h), [1, 2]);
+        trim(&mut h, retention);
+        assert_eq!(kept(&mut h), [1, 2]);
+        // The first message was moved to a row later, but still has the lower position.
+        h.now_us += 1;
+        h.run(event("b"));
+        assert!(h.state.trim_due(retention).unwrap());
+        trim(&mut h, retention);
+        assert_eq!(kept(&mut h), [4]);
+        assert_eq!(dropped_through(&mut h.state), at(2));
+    }
 }
 
 #[test]
 fn messages_that_come_and_go_between_checkpoints_are_not_written() {
-    let mut h = Harness::new();
-    away(&mut h, "#", Wants::Every);
-    h.checkpoint();
-    h.run(event("a"));
-    catch_up(&mut h, MessagePosition::default(), at(1));
-    trim(&mut h, FOREVER);
-    let batch = h.state.freeze().to_batch();
-    let of_messages = |(key, _): &&(Bytes, Option<Bytes>)| key[0] == crate::keyspace::KeyKind::Message as u8;
-    assert_eq!(batch.iter().filter(of_messages).count(), 0);
+    for mut h in both_levels() {
+        away(&mut h, "#", Wants::Every);
+        h.checkpoint();
+        h.run(event("a"));
+        catch_up(&mut h, MessagePosition::default(), at(1));
+        trim(&mut h, FOREVER);
+        let batch = h.state.freeze().to_batch();
+        let of_messages = |(key, _): &&(Bytes, Option<Bytes>)| key[0] == crate::keyspace::KeyKind::Message as u8;
+        assert_eq!(batch.iter().filter(of_messages).count(), 0);
+    }
 }
 
 #[test]
 fn counts_and_bounds_survive_a_restart() {
-    let mut h = Harness::new();
-    away(&mut h, "#", Wants::Every);
-    for _ in 0..4 {
-        h.run(event("a"));
+    for mut h in both_levels() {
+        away(&mut h, "#", Wants::Every);
+        for _ in 0..4 {
+            h.run(event("a"));
+        }
+        h.state
+            .trim(
+                2,
+                Retention {
+                    keep_bytes: 0,
+                    ..FOREVER
+                },
+            )
+            .unwrap();
+        h.checkpoint();
+        let mut reopened = open(&h.store);
+        assert_eq!(reopened.message_count(), 2);
+        assert_eq!(reopened.message_bytes(), h.state.message_bytes());
+        assert_eq!(dropped_through(&mut reopened), at(2));
+        assert_eq!(reopened.digest(), h.state.digest());
+        assert_eq!(reopened.view().full_digest().unwrap(), h.state.digest());
     }
-    h.state
-        .trim(
-            2,
-            Retention {
-                keep_bytes: 0,
-                ..FOREVER
-            },
-        )
-        .unwrap();
-    h.checkpoint();
-    let mut reopened = open(&h.store);
-    assert_eq!(reopened.message_count(), 2);
-    assert_eq!(reopened.message_bytes(), h.state.message_bytes());
-    assert_eq!(reopened.dropped_through(), at(2));
-    assert_eq!(reopened.digest(), h.state.digest());
-    assert_eq!(reopened.view().full_digest().unwrap(), h.state.digest());
 }

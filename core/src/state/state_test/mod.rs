@@ -16,6 +16,7 @@ use crate::metadata::{Metadata, MetadataBuilder};
 use crate::store::{Direction, MemoryStore, Store};
 use crate::topic::{SubscriptionFilter, TopicFilter};
 
+mod backlogs;
 mod catalog;
 mod checkpoints;
 mod compaction;

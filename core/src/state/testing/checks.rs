@@ -1,6 +1,7 @@
 //! Invariants of every state between two entries.
 
 use super::*;
+use crate::keyspace::backlog::BacklogRow;
 use crate::keyspace::security::SecurityRow;
 
 /// All rows except those of origins and meta, with the indexes as they would be stored.
@@ -117,8 +118,9 @@ pub(in crate::state) fn verify_interest(state: &mut State) {
     assert_eq!(format!("{:?}", state.groups), format!("{:?}", opened.groups));
 }
 
-/// Checks the counts of stored messages, and that up to the trimmed position only held ones are left.
+/// Checks the counts of stored messages, and that up to the trimmed position only held ones and those in backlogs are left.
 fn verify_messages(state: &State, view: &StateView) {
+    let mut entries = verify_backlogs(state, view);
     let (lower, upper) = KeyKind::Message.range();
     let (mut count, mut bytes, mut held_bytes) = (0, 0, 0);
     for row in view.read_view().range(&lower, Some(&upper), Direction::Ascending) {
@@ -126,7 +128,9 @@ fn verify_messages(state: &State, view: &StateView) {
         let position = message_of_key(&key).unwrap();
         count += 1;
         bytes += row.len() as u64;
-        if position <= state.position.trimmed_through {
+        let sizes = entries.remove(&position).unwrap_or_default();
+        assert_eq!(sizes, vec![row.len() as u32; Message::backlog_count(&row).into()]);
+        if position <= state.position.trimmed_through && sizes.is_empty() {
             assert!(
                 state.interest.held.contains(position),
                 "{position:?} is stored, but no session needs it"
@@ -142,6 +146,27 @@ fn verify_messages(state: &State, view: &StateView) {
     assert_eq!((message_count, message_bytes), (count, bytes));
     assert_eq!(state.position.held_bytes, held_bytes);
     assert_eq!((view.message_count, view.message_bytes), (count, bytes));
+    assert!(entries.is_empty(), "entries without a message: {entries:?}");
+}
+
+/// Checks the summaries of backlogs against their rows. Returns the sizes in the entries of each message.
+fn verify_backlogs(state: &State, view: &StateView) -> std::collections::BTreeMap<MessagePosition, Vec<u32>> {
+    let mut opened = open(&MemoryStore::new());
+    opened.open_backlogs(view.read_view()).unwrap();
+    assert_eq!(format!("{:?}", opened.interest.index), format!("{:?}", view.backlogs));
+    assert_eq!(opened.interest.oldest(), state.interest.oldest());
+    let (lower, upper) = KeyKind::Backlog.range();
+    let mut entries = std::collections::BTreeMap::<_, Vec<_>>::new();
+    for row in view.read_view().range(&lower, Some(&upper), Direction::Ascending) {
+        let (key, value) = row.unwrap();
+        let (name, row) = BacklogRow::parse(&key, &value).unwrap();
+        let contents = |state: &State| state.interest.backlog(&name).unwrap().contents;
+        assert_eq!(contents(state), contents(&opened));
+        if let BacklogRow::Entry(position, entry) = row {
+            entries.entry(position).or_default().push(entry.bytes);
+        }
+    }
+    entries
 }
 
 /// Checks a store after a checkpoint: no index has missing or extra rows.
@@ -192,8 +217,8 @@ fn verify_rows(rows: &[(Bytes, Bytes)], revision_max: u64) -> (u64, u64) {
                     );
                 }
             }
-            // Checked by `verify_sessions`.
-            KeyKind::Session | KeyKind::Subscription | KeyKind::Will => {}
+            // Checked by `verify_sessions` and `verify_backlogs`.
+            KeyKind::Session | KeyKind::Subscription | KeyKind::Will | KeyKind::Backlog => {}
             KeyKind::Catalog => drop(crate::keyspace::catalog::DefinedView::parse(key, value).unwrap()),
             KeyKind::Defaults => drop(crate::keyspace::defaults::parse_defaults(key, value).unwrap()),
             // Checked by the tests of receipts and documents.

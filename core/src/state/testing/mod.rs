@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::TombstoneBounds;
+use super::interest::Wants;
 use super::{
     Applied, AppliedId, BatchOutcome, Disposition, ImageSum, Outcome, Session, State, StateView, founding_id,
     founding_position, push_indexed,
@@ -22,7 +23,7 @@ use crate::keyspace::message::message_of_key;
 use crate::keyspace::meta::{POSITION_KEY, Position};
 use crate::keyspace::tombstone::{tombstone_age_key, tombstone_age_of_key};
 use crate::keyspace::topic::stored_topic;
-use crate::keyspace::{GroupRow, KeyKind, Message, MessageContent, Tombstone, TopicRecord};
+use crate::keyspace::{GroupRow, KeyKind, Message, MessageContent, MessagePosition, Tombstone, TopicRecord};
 use crate::metadata::Metadata;
 use crate::store::{Direction, MemoryStore, ReadView, Store, WriteBatch};
 use crate::topic::{SubscriptionFilter, TopicFilter, TopicName};
@@ -300,6 +301,20 @@ impl Harness {
             publishes_will: true,
         };
         assert_eq!(self.send(connection, disconnect), Outcome::SessionChanged);
+    }
+
+    /// Moves a holder that has no session; `None`: it does not exist.
+    pub(super) fn move_holder(
+        &mut self,
+        filter: &TopicFilter,
+        wants: Wants,
+        old: Option<MessagePosition>,
+        new: Option<MessagePosition>,
+    ) {
+        let interest = &mut self.state.interest;
+        new.into_iter().for_each(|new| interest.subscribe(filter, wants, new));
+        old.into_iter().for_each(|old| interest.unsubscribe(filter, wants, old));
+        interest.replace_cursor(old, new);
     }
 
     pub(super) fn get(&mut self, text: &str) -> Option<TopicRecord> {

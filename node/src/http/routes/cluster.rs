@@ -1,5 +1,6 @@
 //! The routes for operators: sessions, members, and the node itself.
 
+use banyan_api::backlog::Backlogs;
 use banyan_api::cluster::{ClusterStatus, Health, Members, MembershipChange};
 use banyan_api::drain::Drain;
 use banyan_api::group::Groups;
@@ -13,7 +14,7 @@ use crate::backup;
 use crate::http::access::Needs::Nothing;
 use crate::http::openapi::Values::{Between, Flag, Number, OneOf, Text};
 use crate::http::openapi::{self, Description, Parameter, anything, bytes, call, path, query, schema};
-use crate::http::{cluster, drain, groups, health, members, metrics, sessions, snapshot, websocket};
+use crate::http::{backlogs, cluster, drain, groups, health, members, metrics, sessions, snapshot, websocket};
 
 const CLIENT_ID: Parameter = path("client_id", Text, "The MQTT client identifier.");
 const ID: Parameter = path("id", Number, "The id of the member.");
@@ -39,11 +40,20 @@ pub(super) fn sessions() -> Vec<Route> {
         .returns::<Session>();
     let kick = one("end_session", "End a session").returns::<Kicked>();
     let groups = paged("list_groups", "List shared subscriptions", 200).returns::<Groups>();
+    let backlogs = call("list_backlogs", "List the filters with the most stored messages")
+        .with(&[query(
+            "limit",
+            Number,
+            "Number of filters: 20 by default, at most 1,000.",
+        )])
+        .with(CONSISTENCY)
+        .returns::<Backlogs>();
     vec![
         route(GET, "/v1/sessions", OPERATE, sessions::list).is(list),
         route(GET, "/v1/sessions/{*client_id}", OPERATE, sessions::show).is(show),
         route(DELETE, "/v1/sessions/{*client_id}", OPERATE, sessions::kick).is(kick),
         route(GET, "/v1/groups", OPERATE, groups::list).is(groups),
+        route(GET, "/v1/backlogs", OPERATE, backlogs::list).is(backlogs),
     ]
 }
 

@@ -1,0 +1,262 @@
+//! Retention by filter: each filter has a *backlog*, the stored messages that its [holders](super::interest) wait for.
+//!
+//! A message is stored once, and has an entry in the backlog of every filter that waits for it. Its row counts these entries, and is
+//! deleted when there is none and no delivery holds it. `Trim` removes entries from the front of backlogs, in this order:
+//!
+//! 1. those that all holders have received;
+//! 2. those beyond the age limit;
+//! 3. while all waiting messages exceed the size limit, those of the largest backlog. So the traffic of one filter never displaces the
+//!    few messages of another.
+//!
+//! The latter two set the backlog's *mark*: a holder before it has missed messages, and is notified.
+//!
+//! Messages that a lower level has stored have no entries. `Trim` first adds them, and moves
+//! [`trimmed_through`](crate::keyspace::meta::Position::trimmed_through) along; at the last of them it becomes [`MessagePosition::END`].
+
+use super::interest::{BacklogSize, Contents};
+use super::{ApplyError, OpenError, Retention, State, StateView};
+use crate::feature::HAS_BACKLOGS;
+use crate::keyspace::backlog::{BacklogEntry, BacklogName, BacklogRow, entry_range};
+use crate::keyspace::message::{message_key, message_of_key};
+use crate::keyspace::{FormatError, KeyKind, Message, MessagePosition};
+use crate::limits::TRIM_CHUNK_BYTES_MAX;
+use crate::store::{Direction, ReadView, StoreError};
+use crate::topic::TopicFilter;
+
+/// Opening a range takes as long as removing this many entries.
+const RANGE_COST: u32 = 4;
+
+/// The work that is left to a `Trim`.
+struct Allowance {
+    entries: u32,
+    bytes: usize,
+}
+
+impl Allowance {
+    const fn is_left(&self) -> bool {
+        self.entries > 0 && self.bytes > 0
+    }
+
+    const fn spend(&mut self, entries: u32, bytes: usize) {
+        self.entries = self.entries.saturating_sub(entries);
+        self.bytes = self.bytes.saturating_sub(bytes);
+    }
+}
+
+impl State {
+    /// Adds the message at `position` to the backlog `name`.
+    pub(super) fn add_to_backlog(&mut self, name: &BacklogName, position: MessagePosition, mut entry: BacklogEntry) {
+        self.interest.change(name.as_ref(), |backlog| {
+            // A superseded record may become a row long after later messages, although it has waited longer.
+            if let Some((_, later)) = backlog.contents.first.filter(|(first, _)| position < *first) {
+                entry.kept_at_us = entry.kept_at_us.min(later.kept_at_us);
+            }
+            backlog.contents.add(position, entry);
+        });
+        let (key, value) = BacklogRow::Entry(position, entry).encode(name);
+        self.replace_row(key, None, Some(value));
+    }
+
+    /// Removes up to `limit` entries that are received or exceed `retention`. Returns whether it has done all it may.
+    pub(super) fn trim_backlogs(&mut self, limit: u32, retention: Retention) -> Result<bool, ApplyError> {
+        let mut allowance = Allowance {
+            entries: limit,
+            bytes: TRIM_CHUNK_BYTES_MAX,
+        };
+        self.enter_former_messages(&mut allowance)?;
+        while allowance.is_left()
+            && let Some((name, keep_bytes)) = self.next_to_trim(retention)
+        {
+            self.trim_backlog(
+                &name,
+                Retention {
+                    keep_bytes,
+                    ..retention
+                },
+                &mut allowance,
+            )?;
+        }
+        Ok(!allowance.is_left())
+    }
+
+    /// Whether [`trim_backlogs`](Self::trim_backlogs) has work.
+    pub(super) fn backlogs_due(&self, retention: Retention) -> bool {
+        self.position.trimmed_through < MessagePosition::END || self.next_to_trim(retention).is_some()
+    }
+
+    /// Begins to use backlogs at once if the level permits and no message lacks its entries.
+    pub(super) fn begin_backlogs(&mut self) {
+        if self.position.feature_level >= HAS_BACKLOGS && self.waiting_bytes() == 0 {
+            self.position.trimmed_through = MessagePosition::END;
+        }
+    }
+
+    /// A backlog to shorten, and the size limit that applies to it.
+    fn next_to_trim(&self, retention: Retention) -> Option<(BacklogName, u64)> {
+        let oldest = self.interest.oldest();
+        let too_old = oldest.filter(|(kept_at_us, _)| self.is_too_old(*kept_at_us, retention));
+        if let Some(name) = self.interest.first_surplus().or(too_old.map(|(_, name)| name)) {
+            return Some((name.clone(), u64::MAX));
+        }
+        let largest = self.interest.index.by_size.get_max();
+        let largest = largest.filter(|_| self.waiting_bytes() > retention.keep_bytes)?;
+        Some((largest.name.clone(), retention.keep_bytes))
+    }
+
+    const fn is_too_old(&self, kept_at_us: u64, retention: Retention) -> bool {
+        self.position.log_time_us.saturating_sub(kept_at_us) >= retention.keep_us
+    }
+
+    /// Removes entries from the front of one backlog. The size limit takes at most half of it: then another may be the largest.
+    fn trim_backlog(
+        &mut self,
+        name: &BacklogName,
+        retention: Retention,
+        allowance: &mut Allowance,
+    ) -> Result<(), ApplyError> {
+        let backlog = self.interest.backlog(name).expect("the indexes name existing backlogs");
+        let (old, received_through) = (backlog.contents, backlog.received_through());
+        let view = (old.count > 1).then(|| self.layer.settled_view());
+        let second = old.first.and_then(|(first, _)| first.next());
+        // Opened only when the second entry is needed.
+        let rest = view
+            .iter()
+            .zip(second)
+            .flat_map(|(view, second)| entries_of(view, name, second));
+        let mut new = Contents { first: None, ..old };
+        for found in old.first.map(Ok).into_iter().chain(rest).take(old.count as usize) {
+            let (position, entry) = found?;
+            let is_received = position <= received_through;
+            let is_too_much = self.waiting_bytes() > retention.keep_bytes && 2 * new.bytes > old.bytes;
+            if !allowance.is_left() || !(is_received || is_too_much || self.is_too_old(entry.kept_at_us, retention)) {
+                new.first = Some((position, entry));
+                break;
+            }
+            allowance.spend(1, entry.bytes as usize);
+            let (key, value) = BacklogRow::Entry(position, entry).encode(name);
+            self.replace_row(key, Some(value), None);
+            self.leave_backlog(position)?;
+            new.count -= 1;
+            new.bytes -= u64::from(entry.bytes);
+            new.mark = new.mark.max(Some(position));
+        }
+        new.mark = new.mark.filter(|mark| *mark > received_through);
+        if new.mark != old.mark {
+            let value = |mark: Option<_>| mark.map(|mark| BacklogRow::Mark(mark).encode(name).1);
+            let (key, _) = BacklogRow::Mark(MessagePosition::END).encode(name);
+            self.replace_row(key, value(old.mark), value(new.mark));
+        }
+        allowance.spend(
+            if view.is_some() {
+                RANGE_COST
+            } else {
+                u32::from(old.count == 0)
+            },
+            0,
+        );
+        self.interest.change(name.as_ref(), |backlog| backlog.contents = new);
+        Ok(())
+    }
+
+    /// Updates the row of a message after one of its entries was removed.
+    fn leave_backlog(&mut self, position: MessagePosition) -> Result<(), ApplyError> {
+        let row = self.layer.get(&message_key(position))?;
+        let Some(row) = row.filter(|row| Message::backlog_count(row) > 0) else {
+            return Err(FormatError::new("backlog", "contains a message that is not stored").into());
+        };
+        let backlog_count = Message::backlog_count(&row) - 1;
+        let stays = backlog_count > 0 || self.interest.held.contains(position);
+        let message = stays.then(|| Message::parse(&row)).transpose()?;
+        let new = message.map(|message| {
+            Message {
+                backlog_count,
+                ..message
+            }
+            .encode()
+        });
+        self.replace_message(position, Some(row), new);
+        Ok(())
+    }
+
+    /// Stores the messages of a lower level again, with their entries.
+    fn enter_former_messages(&mut self, allowance: &mut Allowance) -> Result<(), ApplyError> {
+        let Some(first) = self.position.trimmed_through.next() else {
+            return Ok(());
+        };
+        let (view, (_, upper)) = (self.layer.settled_view(), KeyKind::Message.range());
+        for row in view.range(&message_key(first), Some(&upper), Direction::Ascending) {
+            if !allowance.is_left() {
+                return Ok(());
+            }
+            let (key, row) = row?;
+            let (position, message) = (message_of_key(&key)?, Message::parse(&row)?);
+            allowance.spend(1, row.len());
+            self.replace_message(position, Some(row), None);
+            self.position.trimmed_through = position;
+            self.store_message(position, message);
+        }
+        self.position.trimmed_through = MessagePosition::END;
+        Ok(())
+    }
+
+    /// Summarises the backlogs of a state that is being opened.
+    pub(super) fn open_backlogs(&mut self, view: &dyn ReadView) -> Result<(), OpenError> {
+        let (lower, upper) = KeyKind::Backlog.range();
+        let mut current: (BacklogName, Contents) = Default::default();
+        for row in view.range(&lower, Some(&upper), Direction::Ascending) {
+            let (key, value) = row?;
+            let (name, row) = BacklogRow::parse(&key, &value)?;
+            if name != current.0 {
+                self.interest
+                    .change(current.0.as_ref(), |backlog| backlog.contents = current.1);
+                current = (name.as_ref().map(TopicFilter::detach), Contents::default());
+            }
+            match row {
+                BacklogRow::Mark(position) => current.1.mark = Some(position),
+                BacklogRow::Entry(position, entry) => current.1.add(position, entry),
+            }
+        }
+        self.interest
+            .change(current.0.as_ref(), |backlog| backlog.contents = current.1);
+        Ok(())
+    }
+}
+
+/// The entries of the backlog `name` from `first` on.
+pub(super) fn entries_of<'a>(
+    view: &'a dyn ReadView,
+    name: &BacklogName,
+    first: MessagePosition,
+) -> impl Iterator<Item = Result<(MessagePosition, BacklogEntry), StoreError>> + use<'a> {
+    let (lower, upper) = entry_range(name, first);
+    view.range(&lower, Some(&upper), Direction::Ascending).map(|row| {
+        let (key, value) = row?;
+        match BacklogRow::parse(&key, &value) {
+            Ok((_, BacklogRow::Entry(position, entry))) => Ok((position, entry)),
+            _ => Err(StoreError(format!("{key:?} is not an entry of a backlog"))),
+        }
+    })
+}
+
+impl StateView {
+    /// The backlogs that have messages, the largest first.
+    pub fn largest_backlogs(&self) -> impl ExactSizeIterator<Item = &BacklogSize> {
+        self.backlogs.by_size.iter().rev()
+    }
+
+    /// Whether a session at `position` may have missed messages of some filter.
+    #[must_use]
+    pub fn may_have_dropped_after(&self, position: MessagePosition) -> bool {
+        position < self.position.dropped_through || !self.backlogs.marks.is_empty()
+    }
+
+    /// Retention may have dropped messages of `filter` up to this position before all its subscribers had received them.
+    #[must_use]
+    pub fn dropped_through(&self, filter: &TopicFilter) -> MessagePosition {
+        let marks = [None, Some(filter.clone())].map(|name| self.backlogs.marks.get(&name).copied());
+        marks
+            .into_iter()
+            .flatten()
+            .fold(self.position.dropped_through, Ord::max)
+    }
+}

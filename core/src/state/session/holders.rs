@@ -1,0 +1,66 @@
+//! The subscriptions of a session as [holders](crate::state::interest) of their filters.
+
+use super::replace::for_each_difference;
+use crate::keyspace::{MessagePosition, Session, SubscriptionRow};
+use crate::limits::EXACT_CURSOR_SUBSCRIPTIONS_MAX;
+use crate::state::interest::{Interest, Wants};
+use crate::topic::{SubscriptionFilter, TopicFilter};
+
+/// The filter for which this subscription makes the session wait for messages, and which messages it needs.
+pub(super) fn waits_for(row: &SubscriptionRow) -> Option<(&TopicFilter, Wants)> {
+    let subscription = &row.subscription;
+    match &subscription.filter {
+        SubscriptionFilter::Plain(filter) if subscription.options.qos > 0 => {
+            let wants = if subscription.latest {
+                Wants::Latest
+            } else {
+                Wants::Every
+            };
+            Some((filter, wants))
+        }
+        SubscriptionFilter::Plain(_) | SubscriptionFilter::Shared(_) => None,
+    }
+}
+
+/// The cursor of a session as its filters count it. Moving it takes time for each subscription, so with many it is rounded down to a
+/// multiple of about as many revisions.
+fn hold_cursor(session: &Session) -> MessagePosition {
+    let count = session.subscriptions.len();
+    if count <= EXACT_CURSOR_SUBSCRIPTIONS_MAX {
+        return session.cursor;
+    }
+    let revision = session.cursor.revision;
+    MessagePosition::first_of(revision - revision % count.next_power_of_two() as u64).previous()
+}
+
+fn holder(row: &SubscriptionRow, hold_cursor: MessagePosition) -> Option<(&TopicFilter, Wants, MessagePosition)> {
+    let (filter, wants) = waits_for(row)?;
+    Some((filter, wants, hold_cursor.max(MessagePosition::end_of(row.since))))
+}
+
+impl Interest {
+    /// Replaces the holders of the session `old` by those of `new`.
+    pub(super) fn replace_holders(&mut self, old: Option<&Session>, new: Option<&Session>) {
+        let (old, new) = (old.filter(|old| old.waits), new.filter(|new| new.waits));
+        self.replace_cursor(old.map(|old| old.cursor), new.map(|new| new.cursor));
+        let [old_cursor, new_cursor] = [old, new].map(|session| session.map(hold_cursor).unwrap_or_default());
+        let mut replace = |old: Option<&SubscriptionRow>, new: Option<&SubscriptionRow>| {
+            // Added first, so that the filter stays in its tree.
+            if let Some((filter, wants, position)) = new.and_then(|new| holder(new, new_cursor)) {
+                self.subscribe(filter, wants, position);
+            }
+            if let Some((filter, wants, position)) = old.and_then(|old| holder(old, old_cursor)) {
+                self.unsubscribe(filter, wants, position);
+            }
+        };
+        if old_cursor == new_cursor {
+            return for_each_difference(old, new, |_, old, new| replace(old, new));
+        }
+        for row in new.iter().flat_map(|new| new.subscriptions.values()) {
+            replace(None, Some(row));
+        }
+        for row in old.iter().flat_map(|old| old.subscriptions.values()) {
+            replace(Some(row), None);
+        }
+    }
+}
