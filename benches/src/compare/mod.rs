@@ -2,7 +2,7 @@
 //!
 //! | module | responsibility |
 //! |---|---|
-//! | `throughput`, `single`, `topics`, `sessions`, `failover`, `latency` | the kinds of work |
+//! | `fleet`, `throughput`, `single`, `topics`, `sessions`, `failover`, `latency` | the kinds of work |
 //! | `options` | arguments, and the programs that they select |
 //! | `session` | the running systems, and the end on a signal |
 //! | `rounds` | measuring in turns |
@@ -23,6 +23,7 @@ mod bare;
 mod cpu;
 mod etcd;
 mod failover;
+mod fleet;
 mod http;
 mod idle;
 mod latency;
@@ -54,6 +55,7 @@ pub(crate) async fn run(options: Options) -> Result<String, String> {
     let systems = common.candidates()?;
     match &work {
         Work::Write => text(&throughput::run(&common, &systems).await?, common.json),
+        Work::Fleet(fleet) => text(&fleet::run(&common, &systems, fleet).await?, common.json),
         Work::Single => text(&single::run(&common, &systems).await?, common.json),
         Work::Topics(topics) => text(&topics::run(&common, &systems, topics).await?, common.json),
         Work::Sessions(sessions) => text(&sessions::run(&common, &systems, sessions).await?, common.json),

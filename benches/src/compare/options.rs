@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 
+use super::fleet::FleetOptions;
 use super::latency::LatencyOptions;
 use super::process;
 use super::sessions::SessionOptions;
@@ -29,6 +30,8 @@ pub(crate) struct Options {
 pub(super) enum Work {
     /// Writes per second, latency and CPU time under full load (the default).
     Write,
+    /// Thousands of devices with one message in flight each, and the workers of a shared subscription.
+    Fleet(FleetOptions),
     /// Latency of one write at a time, in relation to disk and network.
     Single,
     /// Writes per second and memory with more and more topics.
@@ -46,7 +49,7 @@ impl Work {
     fn systems(&self) -> &'static [Kind] {
         match self {
             Self::Write | Self::Single | Self::Topics(_) | Self::Latency(_) => Kind::value_variants(),
-            Self::Sessions(_) => &[Kind::Banyan, Kind::Mosquitto],
+            Self::Fleet(_) | Self::Sessions(_) => &[Kind::Banyan, Kind::Mosquitto],
             Self::Failover => &[Kind::Banyan, Kind::Etcd],
         }
     }
@@ -56,7 +59,7 @@ impl Work {
         match self {
             Self::Write | Self::Single => (Kind::value_variants(), 12),
             Self::Topics(_) => (&[Kind::Banyan, Kind::Mosquitto], 6),
-            Self::Sessions(_) => (&[Kind::Banyan, Kind::Mosquitto], 6),
+            Self::Fleet(_) | Self::Sessions(_) => (&[Kind::Banyan, Kind::Mosquitto], 6),
             Self::Failover => (&[Kind::Banyan], 20),
             Self::Latency(_) => (Kind::value_variants(), 2),
         }
@@ -70,11 +73,11 @@ pub(super) struct Common {
     /// the PATH].
     #[arg(long, global = true, value_name = "LABEL=PATH", value_parser = parse_build)]
     banyan: Vec<Build>,
-    /// Systems to compare, separated by commas [default: all; topics, sessions: banyan,mosquitto; failover: banyan].
+    /// Systems to compare, separated by commas [default: all; fleet, topics, sessions: banyan,mosquitto; failover: banyan].
     /// Those that are not installed are skipped.
     #[arg(long, global = true, value_delimiter = ',', value_enum)]
     systems: Vec<Kind>,
-    /// Number of rounds; each measures every system once [default: 12; topics, sessions: 6; failover: 20; latency: 2].
+    /// Number of rounds; each measures every system once [default: 12; fleet, topics, sessions: 6; failover: 20; latency: 2].
     #[arg(long, global = true, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     rounds: Option<u32>,
     /// Seconds of each measurement.

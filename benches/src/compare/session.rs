@@ -68,7 +68,8 @@ impl Session {
 pub(super) struct Interruption(watch::Receiver<bool>);
 
 impl Interruption {
-    fn watch() -> Result<Self, String> {
+    /// Begins to listen for them.
+    pub(super) fn watch() -> Result<Self, String> {
         let listen = |kind| signal(kind).map_err(|error| format!("cannot handle signals: {error}"));
         let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
         let (sender, receiver) = watch::channel(false);

@@ -1,0 +1,204 @@
+//! The clients of a fleet: devices with one message in flight each, workers, and a back end that sends commands.
+
+use std::cell::Cell;
+use std::pin::pin;
+use std::rc::Rc;
+use std::time::Duration;
+
+use banyan_core::metadata::Metadata;
+use banyan_core::mqtt::packet::{Packet, ProtocolVersion, Publish, QoS};
+use bytes::Bytes;
+use tokio::sync::{Notify, Semaphore, watch};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use crate::client::{Client, ClientError, Session, answer};
+use crate::compare::measurement::PAYLOAD_BYTES;
+
+/// Clients that connect at a time: fewer than the backlog of Mosquitto's listener.
+const CONNECTING_MAX: usize = 90;
+/// Longest wait for a message that was published.
+const STALL_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// How clients connect.
+#[derive(Clone)]
+pub(super) struct Connecting {
+    pub(super) addresses: Vec<String>,
+    pub(super) is_persistent: bool,
+}
+
+impl Connecting {
+    /// Connects `count` clients named `NAME-NUMBER`. Each subscribes to its `filters` unless its session is present.
+    pub(super) async fn all(
+        &self,
+        name: &str,
+        count: usize,
+        filters: impl Fn(usize) -> Vec<String>,
+    ) -> Result<Vec<Client>, ClientError> {
+        let session = Session {
+            clean_start: !self.is_persistent,
+            expiry_s: self.is_persistent.then_some(3_600),
+            receive_maximum: None,
+        };
+        let (places, mut tasks) = (Rc::new(Semaphore::new(CONNECTING_MAX)), JoinSet::new());
+        for number in 0..count {
+            let (address, places) = (
+                self.addresses[number % self.addresses.len()].clone(),
+                Rc::clone(&places),
+            );
+            let (client_id, filters) = (format!("{name}-{number}"), filters(number));
+            tasks.spawn_local(async move {
+                let _place = places.acquire().await;
+                let mut client = Client::connect_session(&address, ProtocolVersion::V5, &client_id, session).await?;
+                if !client.session_present {
+                    for filter in filters {
+                        client.subscribe(&filter, QoS::AtLeastOnce, Vec::new()).await?;
+                    }
+                }
+                Ok((number, client))
+            });
+        }
+        in_order(tasks).await
+    }
+}
+
+async fn in_order(tasks: JoinSet<Result<(usize, Client), ClientError>>) -> Result<Vec<Client>, ClientError> {
+    let mut clients = tasks.join_all().await.into_iter().collect::<Result<Vec<_>, _>>()?;
+    clients.sort_by_key(|(number, _)| *number);
+    Ok(clients.into_iter().map(|(_, client)| client).collect())
+}
+
+/// A message of QoS 1.
+pub(super) fn message(topic: String, retain: bool) -> Publish {
+    Publish {
+        dup: false,
+        qos: QoS::AtLeastOnce,
+        retain,
+        topic: topic.into(),
+        packet_id: Some(1),
+        message_expiry_s: None,
+        topic_alias: None,
+        subscription_ids: Vec::new(),
+        metadata: Metadata::empty(),
+        payload: Bytes::from_static(&[b'.'; PAYLOAD_BYTES]),
+    }
+}
+
+/// The messages of all running clients.
+#[derive(Default)]
+pub(super) struct Counts {
+    pub(super) received: Cell<u64>,
+    /// Of those that they have published.
+    pub(super) acknowledged: Cell<u64>,
+    /// The value of `received` at which `reached` is notified.
+    awaited: Cell<u64>,
+    reached: Notify,
+}
+
+impl Counts {
+    /// Waits until `count` messages were received.
+    pub(super) async fn until_received(&self, count: u64) -> Result<(), ClientError> {
+        self.awaited.set(count);
+        while self.received.get() < count {
+            let reached = timeout(STALL_TIMEOUT, self.reached.notified()).await;
+            reached.map_err(|_| ClientError::Other(format!("{} messages are missing", count - self.received.get())))?;
+        }
+        Ok(())
+    }
+}
+
+/// Clients that acknowledge what they receive.
+pub(super) struct Running {
+    tasks: JoinSet<Result<(usize, Client), ClientError>>,
+    stop: watch::Sender<()>,
+}
+
+impl Running {
+    /// Starts `clients`. Each publishes its `own` message again whenever it is acknowledged.
+    pub(super) fn start(clients: Vec<Client>, own: impl Fn(usize) -> Option<Publish>, counts: &Rc<Counts>) -> Self {
+        let (stop, mut tasks) = (watch::Sender::new(()), JoinSet::new());
+        for (number, client) in clients.into_iter().enumerate() {
+            let own = own(number).map(|own| Packet::Publish(Box::new(own)));
+            let running = run(client, own, Rc::clone(counts), stop.subscribe());
+            tasks.spawn_local(async move { Ok((number, running.await?)) });
+        }
+        Self { tasks, stop }
+    }
+
+    /// Returns the clients once none has a message in flight.
+    pub(super) async fn stop(self) -> Result<Vec<Client>, ClientError> {
+        drop(self.stop);
+        let stopped = timeout(STALL_TIMEOUT, in_order(self.tasks)).await;
+        stopped.map_err(|_| ClientError::Stalled(STALL_TIMEOUT.as_secs()))?
+    }
+}
+
+async fn run(
+    mut client: Client,
+    own: Option<Packet>,
+    counts: Rc<Counts>,
+    mut stop: watch::Receiver<()>,
+) -> Result<Client, ClientError> {
+    let mut stop = pin!(stop.changed());
+    let (mut is_stopping, mut is_in_flight) = (false, false);
+    loop {
+        if let Some(own) = own.as_ref().filter(|_| !is_stopping && !is_in_flight) {
+            client.send(own);
+            is_in_flight = true;
+        }
+        client.flush()?;
+        if is_stopping && !is_in_flight {
+            return Ok(client);
+        }
+        tokio::select! {
+            biased;
+            _ = &mut stop, if !is_stopping => is_stopping = true,
+            received = client.wait() => received?,
+        }
+        while let Some(packet) = client.next_packet()? {
+            if let Packet::Publish(publish) = packet {
+                client.send(&Packet::PubAck(answer(
+                    publish.packet_id.ok_or(ClientError::Unexpected)?,
+                )));
+                counts.received.update(|count| count + 1);
+                if counts.received.get() == counts.awaited.get() {
+                    counts.reached.notify_one();
+                }
+            } else {
+                acknowledgement(&packet)?;
+                counts.acknowledged.update(|count| count + 1);
+                is_in_flight = false;
+            }
+        }
+    }
+}
+
+fn acknowledgement(packet: &Packet) -> Result<(), ClientError> {
+    match packet {
+        Packet::PubAck(ack) if ack.reason.is_failure() => Err(ClientError::Refused(ack.reason)),
+        Packet::PubAck(_) => Ok(()),
+        Packet::Disconnect(disconnect) => Err(ClientError::Disconnected(disconnect.reason)),
+        _ => Err(ClientError::Unexpected),
+    }
+}
+
+/// Publishes a message to each of `topics` at once, and waits for the acknowledgements.
+pub(super) async fn publish(client: &mut Client, topics: impl Iterator<Item = String>) -> Result<(), ClientError> {
+    let mut in_flight = 0;
+    for topic in topics {
+        in_flight += 1;
+        let packet_id = Some(in_flight);
+        client.send(&Packet::Publish(Box::new(Publish {
+            packet_id,
+            ..message(topic, false)
+        })));
+    }
+    client.flush()?;
+    while in_flight > 0 {
+        match client.next_packet()? {
+            Some(packet) => in_flight = acknowledgement(&packet).map(|()| in_flight - 1)?,
+            None => client.wait().await?,
+        }
+    }
+    Ok(())
+}
