@@ -392,7 +392,7 @@ fn session_operations() -> Vec<Operation> {
         Operation::Progress(Progress::default()),
         Operation::Progress(Progress {
             reads: Some(7),
-            window: Some(512),
+            window: None,
             credential: Some(Box::new(Credential {
                 user: "ann".into(),
                 created: 1,
@@ -439,6 +439,19 @@ fn raw_batch(body: &[u8]) -> Bytes {
     bytes.extend_from_slice(&(body.len() as u32).to_be_bytes());
     bytes.extend_from_slice(body);
     Bytes::from(bytes)
+}
+
+#[test]
+fn window_needs_its_level() {
+    let mut operation = Operation::Progress(Progress {
+        window: Some(512),
+        ..Progress::default()
+    });
+    let commands = vec![Command::of(1, operation.clone())];
+    assert_eq!(decoded(&batch_of(&commands)), Ok(commands));
+    assert_eq!(operation.feature_level(), crate::feature::HAS_GROUP_WINDOWS);
+    operation.lower_to(DELIVERS_EMPTY_RETAINED);
+    assert_eq!(operation, Operation::Progress(Progress::default()));
 }
 
 #[test]

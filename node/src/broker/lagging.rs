@@ -102,7 +102,7 @@ impl Broker {
         let mut index = self.index.lock();
         self.report_gaps(&index, ids.clone(), view);
         let end = feed(&mut index, ids.clone(), after, &waiting, view, |id| {
-            drop(turns.rounds.insert(id, round.clone()))
+            drop(turns.rounds.insert(id, round.clone()));
         });
         turns.served(&index, ids.clone(), after, end);
         self.join(&mut index, ids, view.revision);

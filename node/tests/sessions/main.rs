@@ -32,6 +32,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use banyan_api::session::Session;
+use banyan_core::feature::FeatureLevel;
 use banyan_core::mqtt::packet::{Disconnect, Packet, Publish};
 use banyan_core::mqtt::reason::ReasonCode;
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, ClientError, ConnectOptions};
@@ -46,6 +47,14 @@ const SILENCE: Duration = Duration::from_millis(700);
 fn one_at_a_time() -> MutexGuard<'static, ()> {
     static RUNNING: Mutex<()> = Mutex::new(());
     RUNNING.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// `node`, once it has raised its feature level, as every new cluster does within seconds.
+fn at_latest_level(node: Node) -> Node {
+    until("the feature level", ANSWER_TIMEOUT, || {
+        (node.service().feature_level() == FeatureLevel::KNOWN).then_some(())
+    });
+    node
 }
 
 /// CONNECT of a session that outlives its connection.

@@ -11,7 +11,9 @@ use banyan_testing::packets::{ack, event, payload_of, state, topic_of, with_id};
 use banyan_testing::wait::until;
 
 use crate::in_process::Node;
-use crate::{expect_silence, go_away, lose, next_unacknowledged, publish_all, resume, session, session_once};
+use crate::{
+    at_latest_level, expect_silence, go_away, lose, next_unacknowledged, publish_all, resume, session, session_once,
+};
 
 /// Shows [MQTT-4.5.0-1].
 #[test]
@@ -267,7 +269,7 @@ fn command_of_a_sleeping_device_survives_the_readings_of_others() {
     const KEEP_BYTES: u64 = 256 * 1024;
     const READINGS: usize = 1_000;
     for is_online in [true, false] {
-        let node = Node::start_with(|settings| settings.message_keep_bytes = KEEP_BYTES);
+        let node = at_latest_level(Node::start_with(|settings| settings.message_keep_bytes = KEEP_BYTES));
         let backlogs = || serde_json::from_str::<Backlogs>(&node.get("/v1/backlogs").1).unwrap();
         let mut device = resume(node.mqtt(), &session("device"), false);
         device.follow("cmd/7");
@@ -300,11 +302,11 @@ fn command_of_a_sleeping_device_survives_the_readings_of_others() {
 
 #[test]
 fn session_far_behind_gets_small_and_large_messages_in_order() {
-    let node = Node::start();
+    let node = at_latest_level(Node::start());
     let mut device = resume(node.mqtt(), &session("device"), false);
     device.follow("own/#");
     go_away(device, &node, "device");
-    let payload = |count: usize| format!("{count:0>width$}", width = if count % 300 == 7 { 100_000 } else { 5 });
+    let payload = |count: usize| ".".repeat(if count % 300 == 7 { 100_000 } else { 1 }) + &count.to_string();
     let own = |count: usize| message("own/a", payload(count), QoS::AtLeastOnce, count % 3 == 0);
     publish_all(
         &mut node.client("p"),

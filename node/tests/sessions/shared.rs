@@ -11,7 +11,7 @@ use banyan_testing::packets::{event, payload_of, topic_of};
 use banyan_testing::wait::until;
 
 use crate::in_process::Node;
-use crate::{expect_silence, next_unacknowledged, one_at_a_time, publish_all, resume, session};
+use crate::{at_latest_level, expect_silence, next_unacknowledged, one_at_a_time, publish_all, resume, session};
 
 /// Timeout of a poll for a subscriber without messages.
 const LOOK: Duration = Duration::from_millis(100);
@@ -93,7 +93,7 @@ fn shared_message_goes_to_one_subscriber() {
 #[test]
 fn fast_member_gets_a_wider_window() {
     const WAITING: usize = 3_000;
-    let node = Node::start();
+    let node = at_latest_level(Node::start());
     let mut member = node.client("member");
     member.follow("$share/g/a");
     publish_all(
@@ -105,7 +105,7 @@ fn fast_member_gets_a_wider_window() {
         groups.items[0].members[0].unacknowledged
     };
     assert_eq!(unacknowledged(), 128);
-    let first: Vec<_> = (0..128).map(|_| next_unacknowledged(&mut member)).collect();
+    let first: Vec<_> = (0..64).map(|_| next_unacknowledged(&mut member)).collect();
     for publish in first {
         member.queue(&Packet::PubAck(Ack {
             packet_id: publish.packet_id.unwrap(),
@@ -116,7 +116,7 @@ fn fast_member_gets_a_wider_window() {
     until("a wider window", ANSWER_TIMEOUT, || {
         (unacknowledged() > 128).then_some(())
     });
-    (128..WAITING).for_each(|count| drop(member.expect("a", &count.to_string())));
+    (64..WAITING).for_each(|count| drop(member.expect("a", &count.to_string())));
 }
 
 #[test]

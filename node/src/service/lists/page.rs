@@ -141,7 +141,7 @@ mod tests {
 
     #[tokio::test]
     async fn page_of_a_filter_with_few_matches_ends_after_bounded_work() {
-        let (store, record) = (MemoryStore::new(), record(1, &Bytes::new()));
+        let (store, record) = (MemoryStore::new(), record(1, &Bytes::from_static(b"1")));
         let others = (0..3 * EXAMINED_ROWS_MAX).map(|number| format!("m{number}/other"));
         let rows = others.chain(["a/lamp", "z/lamp"].map(String::from)).map(|topic| {
             let key = topic_key(&TopicName::parse(&topic).unwrap());
