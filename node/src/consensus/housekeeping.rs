@@ -22,6 +22,15 @@ use super::types::{NodeId, TypeConfig};
 /// Ticks in a row at which housekeeping yields to long entries.
 const SKIPPED_TICKS_MAX: u32 = 4;
 
+/// One entry does a limited amount of each kind of work, so a round may need several.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Round {
+    /// Everything that is due now.
+    New,
+    /// The rest of what was due when the round began. Work that has become due since waits, to be done in fewer entries.
+    Continued,
+}
+
 /// The leader's housekeeping.
 pub struct Housekeeper {
     shared: Arc<SharedState>,
@@ -29,6 +38,8 @@ pub struct Housekeeper {
     retention: Retention,
     node_lost: Duration,
     skipped_ticks: u32,
+    /// Log time at which the current round began.
+    round_us: u64,
 }
 
 impl Housekeeper {
@@ -45,6 +56,7 @@ impl Housekeeper {
             retention,
             node_lost,
             skipped_ticks: 0,
+            round_us: 0,
         }
     }
 
@@ -52,7 +64,7 @@ impl Housekeeper {
     ///
     /// # Errors
     /// The state could not be read.
-    pub async fn due(&mut self, now_us: u64, led_since: Instant) -> Result<EntryBuilder, StoreError> {
+    pub async fn due(&mut self, round: Round, now_us: u64, led_since: Instant) -> Result<EntryBuilder, StoreError> {
         let mut entry = EntryBuilder::new();
         // While a long entry is applied, retry at the next tick. Transactions can keep the state lent all the time: then wait for it,
         // which ends because the leader proposes nothing meanwhile.
@@ -61,13 +73,18 @@ impl Housekeeper {
             return Ok(entry);
         }
         self.skipped_ticks = 0;
+        let is_new = round == Round::New;
+        if is_new {
+            self.round_us = now_us;
+        }
+        let now_us = self.round_us;
         let state = self.shared.state.lock().await;
         if state.next_expiry_us()?.is_some_and(|at| at <= now_us) {
             entry.push_item(&Item::Expire {
                 limit: EXPIRY_CHUNK_TOPICS_MAX,
             });
         }
-        if state.compaction_due()? {
+        if is_new && state.compaction_due()? {
             entry.push_item(&Item::Compact {
                 limit: COMPACTION_CHUNK_TOMBSTONES_MAX,
             });
@@ -77,7 +94,7 @@ impl Housekeeper {
                 limit: SESSION_CHUNK_MAX,
             });
         }
-        if state.trim_due(self.retention)? {
+        if (is_new || state.trim_was_full()) && state.trim_due(self.retention)? {
             entry.push_item(&Item::Trim {
                 limit: TRIM_CHUNK_MESSAGES_MAX,
                 keep_bytes: self.retention.keep_bytes,
@@ -94,7 +111,7 @@ impl Housekeeper {
                 limit: RECEIPT_CHUNK_MAX,
             });
         }
-        if state.tending_due(now_us)? {
+        if is_new && state.tending_due(now_us)? {
             entry.push_item(&Item::TendDatabases);
         }
         self.lose_nodes(&state, led_since, &mut entry);

@@ -18,6 +18,7 @@ use banyan_core::feature::FeatureLevel;
 use banyan_core::limits::ENTRY_BYTES_TARGET;
 use banyan_core::planted::{Bug, planted};
 use bytes::Bytes;
+use futures_util::future::OptionFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use openraft::Raft;
 use openraft::impls::ProgressResponder;
@@ -25,7 +26,7 @@ use openraft::type_config::alias::CommittedLeaderIdOf;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use super::housekeeping::Housekeeper;
+use super::housekeeping::{Housekeeper, Round};
 use super::state_machine::{SharedState, StateMachine};
 use super::submissions::Queued;
 use super::types::{EntryData, NodeId, TypeConfig};
@@ -96,13 +97,15 @@ pub async fn run(
         housekeeper,
         term: None,
         in_flight: FuturesUnordered::new(),
-        is_housekeeping: false,
+        housekeeping_since: None,
+        housekeeping_continues_at: None,
     };
     let mut housekeeping = tokio::time::interval(HOUSEKEEPING_INTERVAL);
     housekeeping.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut waiting = Vec::new();
     loop {
         let room = intake.in_flight.len() < ENTRIES_IN_FLIGHT_MAX;
+        let pause = OptionFuture::from(intake.housekeeping_continues_at.map(tokio::time::sleep_until));
         tokio::select! {
             Some(entry) = intake.in_flight.next(), if !intake.in_flight.is_empty() => intake.on_written(entry),
             count = submissions.recv_many(&mut waiting, 1024), if room => {
@@ -115,7 +118,8 @@ pub async fn run(
                 }
                 intake.take(&mut waiting).await;
             }
-            _ = housekeeping.tick(), if room => intake.run_housekeeping().await,
+            _ = housekeeping.tick(), if room => intake.run_housekeeping(Round::New).await,
+            Some(()) = pause, if room => intake.run_housekeeping(Round::Continued).await,
         }
     }
 }
@@ -129,8 +133,10 @@ struct Intake {
     term: Option<Term>,
     /// Entries proposed and not yet applied here.
     in_flight: FuturesUnordered<Written>,
-    /// Whether a housekeeping entry is in progress.
-    is_housekeeping: bool,
+    /// When the housekeeping entry that is in progress was proposed.
+    housekeeping_since: Option<Instant>,
+    /// When to propose what the last one has left.
+    housekeeping_continues_at: Option<Instant>,
 }
 
 /// The leader's state within one term.
@@ -346,8 +352,9 @@ impl Intake {
     /// Handles the end of an entry. A refused entry (leadership lost, or not confirmed by a quorum) loses its batches:
     /// expected sequences are reset, and the origins resend.
     fn on_written(&mut self, entry: WrittenEntry) {
-        if entry.waiting.origins.is_empty() {
-            self.is_housekeeping = false;
+        if let Some(since) = self.housekeeping_since.take_if(|_| entry.waiting.origins.is_empty()) {
+            // A pause as long as the entry took leaves most of the time to clients, and more of it the busier the node is.
+            self.housekeeping_continues_at = entry.applied.then(|| Instant::now() + since.elapsed());
         }
         if entry.applied {
             for written in entry.waiting.members {
@@ -385,8 +392,9 @@ impl Intake {
         self.in_flight.push(Box::pin(written(outcome, waiting)));
     }
 
-    async fn run_housekeeping(&mut self) {
-        if self.is_housekeeping {
+    async fn run_housekeeping(&mut self, round: Round) {
+        self.housekeeping_continues_at = None;
+        if self.housekeeping_since.is_some() {
             return;
         }
         let wall_us = self.clock.now_us();
@@ -394,10 +402,10 @@ impl Intake {
             return;
         };
         let (now_us, led_since) = (term.time.stamp(wall_us), term.time.start);
-        match self.housekeeper.due(now_us, led_since).await {
+        match self.housekeeper.due(round, now_us, led_since).await {
             Ok(entry) if entry.is_empty() => {}
             Ok(entry) => {
-                self.is_housekeeping = true;
+                self.housekeeping_since = Some(Instant::now());
                 self.propose(entry, Waiting::default()).await;
             }
             Err(error) => self.shared.fatal.stop(FatalError::Storage(error.to_string())),
