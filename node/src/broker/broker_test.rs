@@ -231,14 +231,14 @@ fn the_state_is_told_of_what_is_settled_only() {
     feed(&broker, &mut writer);
     outbox.settle();
     broker.dispatch_batches(&[writer.write_anew()]);
-    assert!(broker.idle_sessions().1.is_empty(), "a message waits");
+    assert!(broker.idle_sessions(0, 1).1.is_empty(), "a message waits");
     drain(&outbox);
-    assert!(broker.idle_sessions().1.is_empty(), "it must not be in flight yet");
+    assert!(broker.idle_sessions(0, 1).1.is_empty(), "it must not be in flight yet");
     outbox.settle();
-    let (revision, idle) = broker.idle_sessions();
+    let (revision, idle, _) = broker.idle_sessions(0, 1);
     assert_eq!((revision, idle.len()), (1, 1));
     outbox.set_persisted_cursor(revision);
-    assert!(broker.idle_sessions().1.is_empty());
+    assert!(broker.idle_sessions(0, 1).1.is_empty());
 }
 
 #[test]

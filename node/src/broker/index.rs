@@ -201,8 +201,10 @@ impl Index {
             .sum()
     }
 
-    pub(super) fn outboxes(&self) -> impl Iterator<Item = &Arc<Outbox>> {
-        self.subscribers.values().map(|subscriber| &subscriber.outbox)
+    pub(super) fn outboxes_from(&self, first: ConnectionId) -> impl Iterator<Item = &Arc<Outbox>> {
+        self.subscribers
+            .range(first..)
+            .map(|(_, subscriber)| &subscriber.outbox)
     }
 
     /// The outboxes that are behind.

@@ -299,15 +299,15 @@ impl Broker {
         self.backlog.notify_one();
     }
 
-    /// Fully delivered sessions whose cursor is not persisted yet.
+    /// Examines `count` connections from `first` on. Returns the dispatched revision, the sessions that have received everything up to
+    /// it while their persisted cursor is older, and the next connection.
     #[must_use]
-    pub fn idle_sessions(&self) -> (u64, Vec<Arc<Outbox>>) {
+    pub fn idle_sessions(&self, first: ConnectionId, count: usize) -> (u64, Vec<Arc<Outbox>>, Option<ConnectionId>) {
         let index = self.index.lock();
-        let revision = index.dispatched_revision;
-        let idle = index
-            .outboxes()
-            .filter(|outbox| outbox.is_persistent() && outbox.cursor_is_stale(revision));
-        (revision, idle.cloned().collect())
+        let (revision, mut outboxes) = (index.dispatched_revision, index.outboxes_from(first));
+        let is_idle = |outbox: &&Arc<Outbox>| outbox.is_persistent() && outbox.cursor_is_stale(revision);
+        let idle = outboxes.by_ref().take(count).filter(is_idle).cloned().collect();
+        (revision, idle, outboxes.next().map(|outbox| outbox.id()))
     }
 
     /// Ends subscriptions: the outbox gets nothing more for them.
@@ -388,7 +388,7 @@ impl Broker {
     fn skip_through(&self, revision: u64, has_events: bool) {
         let mut index = self.index.lock();
         let dispatched_revision = index.dispatched_revision;
-        let outboxes: Vec<_> = index.outboxes().cloned().collect();
+        let outboxes: Vec<_> = index.outboxes_from(0).cloned().collect();
         let mut closed = 0;
         for outbox in outboxes {
             if has_events && !outbox.is_persistent() && index.expects_events(outbox.id()) {

@@ -5,14 +5,17 @@ use std::time::Duration;
 
 use banyan_core::command::{CaughtUp, Operation};
 use banyan_core::keyspace::MessagePosition;
+use banyan_core::limits::CAUGHT_UP_FENCES_MAX;
 
 use crate::broker::Broker;
 use crate::origin::{Completion, Origin};
 
-/// Interval between two rounds.
+/// Shortest time between the beginnings of two rounds.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// Largest number of sessions in one command.
-const FENCES_MAX: usize = 1_000;
+/// Number of connections that one command covers.
+const CONNECTIONS_MAX: usize = CAUGHT_UP_FENCES_MAX;
+/// Pause for each session that a command has advanced. Every node applies them all, so their rate must not grow with their number.
+const PAUSE_EACH: Duration = Duration::from_millis(1);
 
 /// Advances the cursors of the idle sessions of `broker`, until the process ends.
 pub async fn run(broker: Arc<Broker>, origin: Origin) {
@@ -20,17 +23,24 @@ pub async fn run(broker: Arc<Broker>, origin: Origin) {
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         tick.tick().await;
-        let (revision, idle) = broker.idle_sessions();
-        for outboxes in idle.chunks(FENCES_MAX) {
+        let mut next = Some(0);
+        while let Some(first) = next {
+            let (revision, idle);
+            (revision, idle, next) = broker.idle_sessions(first, CONNECTIONS_MAX);
+            if idle.is_empty() {
+                tokio::task::yield_now().await;
+                continue;
+            }
             let caught_up = CaughtUp {
                 cursor: MessagePosition::end_of(revision),
-                fences: outboxes.iter().map(|outbox| outbox.id()).collect(),
+                fences: idle.iter().map(|outbox| outbox.id()).collect(),
             };
             let (completion, reply) = Completion::oneshot();
             origin.propose(Operation::CaughtUp(caught_up), completion);
             if let Ok(Ok(_)) = reply.await {
-                outboxes.iter().for_each(|outbox| outbox.set_persisted_cursor(revision));
+                idle.iter().for_each(|outbox| outbox.set_persisted_cursor(revision));
             }
+            tokio::time::sleep(PAUSE_EACH * idle.len() as u32).await;
         }
     }
 }
