@@ -195,23 +195,33 @@ pub struct Token {
     pub warnings: Vec<String>,
 }
 
-/// An authority whose JSON Web Tokens are accepted, as set with `PUT /v1/security/issuers/{name}`.
+/// An authority whose JSON Web Tokens or client certificates are accepted, as set with `PUT /v1/security/issuers/{name}`. It has either
+/// `issuer`, `audience` and `keys`, or `ca`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct IssuerSettings {
     /// The claim `iss` of its tokens.
+    #[serde(default)]
     pub issuer: String,
     /// A value of their claim `aud`.
+    #[serde(default)]
     pub audience: String,
     /// Its public keys, as it publishes them.
+    #[serde(default)]
     pub keys: Jwks,
+    /// The certificates of its CAs, as PEM. The listeners must trust them too (`tls_client_ca`).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca: Option<String>,
+    /// The users that are refused: common names of certificates, or subjects of tokens.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub deny: Vec<String>,
     /// The roles of all its users.
     #[serde(default)]
     pub roles: Vec<String>,
     /// The roles that its tokens can claim with `roles`.
     #[serde(default)]
     pub claim_roles: Vec<String>,
-    /// Tokens that were issued before this time are refused.
+    /// Tokens and certificates that were issued before this time are refused.
     #[serde(default)]
     pub not_before: Option<u64>,
 }

@@ -36,7 +36,7 @@ pub const LEVELS: [Brings; 4] = [
     Brings {
         level: FeatureLevel(4),
         version: "0.3",
-        what: "members refuse nodes of earlier versions, which can found a cluster of the same id again; a new password takes rights away and deletes sign-in tokens; fast members of shared groups get more messages at a time; retention of messages by filter",
+        what: "members refuse nodes of earlier versions, which can found a cluster of the same id again; a new password takes rights away and deletes sign-in tokens; fast members of shared groups get more messages at a time; retention of messages by filter; notices of dropped messages are repeated until acknowledged; certificate authorities as issuers",
     },
 ];
 
@@ -81,6 +81,12 @@ pub const HAS_GROUP_WINDOWS: FeatureLevel = FeatureLevel(4);
 /// Each filter has a backlog of the messages that its subscribers wait for, and retention shortens the largest. At lower levels all
 /// messages after the oldest cursor are stored, and retention drops the oldest of all.
 pub const HAS_BACKLOGS: FeatureLevel = FeatureLevel(4);
+
+/// A session stores its gap until the client has acknowledged the notice, and the members of a shared group get one too.
+pub const STORES_GAPS: FeatureLevel = FeatureLevel(4);
+
+/// An issuer may be a certificate authority, and may deny single users.
+pub const HAS_CA_ISSUERS: FeatureLevel = FeatureLevel(4);
 
 /// The changes of a level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

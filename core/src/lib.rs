@@ -20,6 +20,7 @@
 //! | [`security`] | rules about who may read and write what, and the decisions |
 //! | [`feature`] | features that all members must support before any member uses them |
 //! | [`planted`] | deliberate bugs that the simulator must find; none in a release |
+//! | [`small_map`] | an ordered map that is small while it has few entries |
 //! | [`timestamp`] | timestamps as decimal numbers |
 //! | [`mqtt`] | packets, codec, and the connection as a state machine |
 
@@ -33,6 +34,7 @@ pub mod metadata;
 pub mod mqtt;
 pub mod planted;
 pub mod security;
+pub mod small_map;
 pub mod spelling;
 pub mod state;
 pub mod store;

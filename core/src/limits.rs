@@ -208,10 +208,13 @@ pub const SECURITY_TOKENS_MAX: usize = 100_000;
 /// Maximum number of roles.
 pub const SECURITY_ROLES_MAX: usize = 1_000;
 
-/// Maximum number of issuers of JSON Web Tokens.
+/// Maximum number of users that one issuer denies.
+pub const ISSUER_DENIED_MAX: usize = 4_000;
+
+/// Maximum number of issuers.
 pub const SECURITY_ISSUERS_MAX: usize = 100;
 
-/// Longest text with the keys of an issuer, bytes.
+/// Longest text with the keys or certificates of an issuer, bytes.
 pub const ISSUER_KEYS_BYTES_MAX: usize = 8 * 1024;
 
 /// Maximum number of rules in a role.

@@ -84,6 +84,8 @@ pub enum Bug {
     Gap,
     /// A change of voters that a previous leader began is not finished.
     Joint,
+    /// A gap is not stored in its session before the notice is sent.
+    Notice,
 }
 
 /// Returns the entry that a node applies to its state instead of the one in its log.

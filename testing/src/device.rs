@@ -97,6 +97,15 @@ impl Device {
         }
     }
 
+    /// Its serial numbers begin after `serial`.
+    #[must_use]
+    pub fn counting_after(self, serial: u64) -> Self {
+        Self {
+            last_serial: serial,
+            ..self
+        }
+    }
+
     /// The node it is connected to.
     pub fn node(&self) -> usize {
         self.node
@@ -213,7 +222,10 @@ impl Device {
     }
 
     /// Resumes the session on the next node that responds, and resends [MQTT-4.4.0-1].
-    fn reconnect(&mut self) {
+    ///
+    /// # Panics
+    /// If none accepts it in time.
+    pub fn reconnect(&mut self) {
         let lost_at = Instant::now();
         self.lost_at = Some(lost_at);
         let options = connect_options(&self.options);

@@ -103,7 +103,7 @@ pub(crate) enum Command {
     /// Create, show and delete tokens
     #[command(subcommand)]
     Token(security::token::Commands),
-    /// Show and change the issuers whose JSON Web Tokens are accepted
+    /// Show and change the issuers whose JSON Web Tokens or client certificates are accepted
     #[command(subcommand)]
     Issuer(security::issuer::Commands),
     /// Check rules

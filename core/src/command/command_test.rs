@@ -393,6 +393,8 @@ fn session_operations() -> Vec<Operation> {
         Operation::Progress(Progress {
             reads: Some(7),
             window: None,
+            noticed: None,
+            gap: None,
             credential: Some(Box::new(Credential {
                 user: "ann".into(),
                 created: 1,
@@ -442,9 +444,11 @@ fn raw_batch(body: &[u8]) -> Bytes {
 }
 
 #[test]
-fn window_needs_its_level() {
+fn window_and_gaps_need_their_level() {
     let mut operation = Operation::Progress(Progress {
         window: Some(512),
+        noticed: Some(crate::keyspace::Gap { from: 1, through: 2 }),
+        gap: Some(crate::keyspace::Gap { from: 3, through: 4 }),
         ..Progress::default()
     });
     let commands = vec![Command::of(1, operation.clone())];

@@ -8,6 +8,7 @@ use super::{
 };
 use crate::feature::{
     DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_GROUP_WINDOWS, HAS_SECURITY, HAS_SYNC, HAS_TRANSACTIONS, HAS_VIEWS,
+    STORES_GAPS,
 };
 
 const PUT: u8 = 1;
@@ -88,13 +89,14 @@ impl Operation {
                 let credential = connect.credential.as_ref().map(|_| HAS_SECURITY);
                 will.max(credential).unwrap_or(FeatureLevel::FIRST)
             }
-            Self::Security(_) => HAS_SECURITY,
+            Self::Security(security) => security.change.feature_level(),
             Self::Blind(operation) => HAS_SECURITY.max(operation.feature_level()),
             Self::Transaction(_) | Self::SetDefaults(_) => HAS_TRANSACTIONS,
             Self::ChangeView(_) => HAS_VIEWS,
             Self::Sync(_) => HAS_SYNC,
             Self::DeleteFilter(delete) if delete.unchanged_since.is_some() => HAS_TRANSACTIONS,
             Self::Progress(progress) if progress.window.is_some() => HAS_GROUP_WINDOWS,
+            Self::Progress(progress) if progress.gap.or(progress.noticed).is_some() => STORES_GAPS,
             Self::DeleteFilter(_)
             | Self::Disconnect(_)
             | Self::Subscribe(_)
@@ -121,7 +123,11 @@ impl Operation {
                     will.metadata.lower_to(level);
                 }
             }
-            Self::Progress(progress) => progress.window = progress.window.filter(|_| level >= HAS_GROUP_WINDOWS),
+            Self::Progress(progress) => {
+                progress.window.take_if(|_| level < HAS_GROUP_WINDOWS);
+                progress.gap.take_if(|_| level < STORES_GAPS);
+                progress.noticed.take_if(|_| level < STORES_GAPS);
+            }
             Self::DeleteFilter(_)
             | Self::Disconnect(_)
             | Self::Subscribe(_)

@@ -3,7 +3,7 @@
 use super::subscribe::{decode_replay, encode_replay, replay_kind};
 use super::wire::{FieldReader, put_count, put_field, put_position};
 use super::{DecodeError, ReplayFrom};
-use crate::keyspace::MessagePosition;
+use crate::keyspace::{Gap, MessagePosition};
 use crate::limits::CAUGHT_UP_FENCES_MAX;
 use crate::security::Credential;
 use crate::topic::SubscriptionFilter;
@@ -12,6 +12,8 @@ const CURSOR: u8 = 0b001;
 const READS: u8 = 0b010;
 const CREDENTIAL: u8 = 0b100;
 const WINDOW: u8 = 0b1000;
+const GAP: u8 = 0b1_0000;
+const NOTICED: u8 = 0b10_0000;
 const SENT_QOS: u8 = 0b011;
 const SENT_SHARED: u8 = 0b100;
 
@@ -38,6 +40,10 @@ pub struct Progress {
     pub credential: Option<Box<Credential>>,
     /// The new [`Session::window`](crate::keyspace::Session::window), which apply keeps within its limits.
     pub window: Option<u16>,
+    /// A gap of which the client has acknowledged the notice. It ends a stored gap that lies within it.
+    pub noticed: Option<Gap>,
+    /// A gap to store in the session; processed after `noticed`.
+    pub gap: Option<Gap>,
 }
 
 /// A message with its packet identifier.
@@ -60,7 +66,9 @@ impl Progress {
             flag(self.cursor.is_some(), CURSOR)
                 | flag(self.reads.is_some(), READS)
                 | flag(self.credential.is_some(), CREDENTIAL)
-                | flag(self.window.is_some(), WINDOW),
+                | flag(self.window.is_some(), WINDOW)
+                | flag(self.gap.is_some(), GAP)
+                | flag(self.noticed.is_some(), NOTICED),
         );
         if let Some(cursor) = self.cursor {
             put_position(out, cursor);
@@ -70,6 +78,8 @@ impl Progress {
             credential.encode(out);
         }
         out.extend(self.window.into_iter().flat_map(u16::to_be_bytes));
+        Gap::encode(self.gap, out);
+        Gap::encode(self.noticed, out);
         for packet_ids in [&self.done, &self.received] {
             put_count(out, packet_ids.len());
             for packet_id in packet_ids {
@@ -89,7 +99,7 @@ impl Progress {
     }
 
     pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        let flags = reader.flags(CURSOR | READS | CREDENTIAL | WINDOW)?;
+        let flags = reader.flags(CURSOR | READS | CREDENTIAL | WINDOW | GAP | NOTICED)?;
         let cursor = if flags & CURSOR != 0 {
             Some(reader.position()?)
         } else {
@@ -106,6 +116,8 @@ impl Progress {
             reads,
             credential,
             window,
+            gap: Gap::decode_if(flags & GAP, reader)?,
+            noticed: Gap::decode_if(flags & NOTICED, reader)?,
             done: reader.list(FieldReader::packet_id)?,
             received: reader.list(FieldReader::packet_id)?,
             settled: reader.list(FieldReader::position)?,

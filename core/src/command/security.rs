@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use super::wire::{FieldReader, put_count, put_field};
 use super::{Condition, DecodeError};
-use crate::limits::{ISSUER_KEYS_BYTES_MAX, SECURITY_LIST_MAX, SECURITY_TEXT_BYTES_MAX};
+use crate::feature::{FeatureLevel, HAS_SECURITY};
+use crate::limits::{ISSUER_DENIED_MAX, ISSUER_KEYS_BYTES_MAX, SECURITY_LIST_MAX, SECURITY_TEXT_BYTES_MAX};
 use crate::security::{Bounds, Issuer, Mode, Rule, Token, User};
 
 const SET_MODE: u8 = 1;
@@ -83,6 +84,15 @@ pub enum SecurityChange {
 }
 
 impl SecurityChange {
+    /// The level at which members can apply it.
+    #[must_use]
+    pub fn feature_level(&self) -> FeatureLevel {
+        match self {
+            Self::PutIssuer { issuer, .. } => issuer.feature_level(),
+            _ => HAS_SECURITY,
+        }
+    }
+
     /// Whether all texts and lists are short enough. Only such a change can be encoded.
     #[must_use]
     pub fn is_within_limits(&self) -> bool {
@@ -112,11 +122,17 @@ impl SecurityChange {
                 is_short(name)
             }
             Self::PutIssuer { name, issuer } => {
-                let roles = issuer.roles.iter().chain(&issuer.claim_roles).map(AsRef::as_ref);
+                let roles = issuer
+                    .roles
+                    .iter()
+                    .chain(&issuer.claim_roles)
+                    .chain(&issuer.denied)
+                    .map(AsRef::as_ref);
                 let mut texts = roles.chain([&**name, &issuer.issuer, &issuer.audience]);
                 issuer.roles.len().max(issuer.claim_roles.len()) <= SECURITY_LIST_MAX
                     && texts.all(is_short)
-                    && issuer.keys.len() <= ISSUER_KEYS_BYTES_MAX
+                    && issuer.keys.len().max(issuer.ca.as_ref().map_or(0, String::len)) <= ISSUER_KEYS_BYTES_MAX
+                    && issuer.denied.len() <= ISSUER_DENIED_MAX
             }
             Self::UseTokens(ids) => ids.len() <= SECURITY_LIST_MAX && ids.iter().all(|id| is_short(id)),
         }

@@ -5,11 +5,12 @@
 //! | bytes | field |
 //! |---|---|
 //! | 1 | format version, 1 |
-//! | 1 | flags: bit 0 connected, bit 1 has a will, bit 2 the will has a due time, bit 3 connected, but only the end of the connection is still accepted, bit 4 has a credential, bit 5 may read a part only, bit 6 has a wider window |
+//! | 1 | flags: bit 0 connected, bit 1 has a will, bit 2 the will has a due time, bit 3 connected, but only the end of the connection is still accepted, bit 4 has a credential, bit 5 may read a part only, bit 6 has a wider window, bit 7 has a gap |
 //! | 4 | session expiry interval, seconds |
 //! | ≥ 11 | if bit 4: the credential, as in [`security`](super::security) |
 //! | 4 | if bit 5: mark of what may be read |
 //! | 2 | if bit 6: the window |
+//! | 8 + 8 | if bit 7: the gap, from and through |
 //! | 8 × 4 | if connected: fence, node id, incarnation of the node, connected since (µs) |
 //! | 8 | otherwise: disconnected at (µs) |
 //! | 8 | if bit 2, which excludes bit 0: when the will is published (µs) |
@@ -22,10 +23,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use imbl::OrdMap;
 
 use super::record::FormatError;
-use super::{KeyKind, MessagePosition, SubscriptionRow};
+use super::{Gap, KeyKind, MessagePosition, Subscriptions};
 use crate::command::DecodeError;
 use crate::command::wire::{FieldReader, put_count, put_field, put_position};
 use crate::limits::GROUP_WINDOW_MIN;
@@ -40,6 +40,7 @@ const LATE: u8 = 0b1000;
 const CREDENTIAL: u8 = 0b1_0000;
 const READS: u8 = 0b10_0000;
 const WINDOW: u8 = 0b100_0000;
+const GAP: u8 = 0b1000_0000;
 
 const QOS: u8 = 0b011;
 const RECEIVED: u8 = 0b100;
@@ -73,7 +74,7 @@ pub struct Session {
     pub will_due_us: Option<u64>,
     /// Subscriptions by the text of their filters. For a session that has never outlived a connection, only the shared
     /// ones.
-    pub subscriptions: OrdMap<Bytes, SubscriptionRow>,
+    pub subscriptions: Subscriptions,
     /// Whether messages are stored for it: at least one subscription is not shared and has QoS 1 or 2. Derived from the
     /// subscriptions and not stored.
     pub waits: bool,
@@ -89,6 +90,8 @@ pub struct Session {
     /// A shared subscription assigns no further messages while the session has this many of it unacknowledged. Each connection
     /// begins with [`GROUP_WINDOW_MIN`].
     pub window: u16,
+    /// Messages that were dropped, until the client has acknowledged a notice of that.
+    pub gap: Option<Gap>,
 }
 
 /// The current connection.
@@ -135,13 +138,14 @@ impl Session {
             disconnected_at_us: None,
             has_will: false,
             will_due_us: None,
-            subscriptions: OrdMap::new(),
+            subscriptions: Subscriptions::default(),
             waits: false,
             cursor,
             in_flight: Vec::new(),
             inbound: BTreeSet::new(),
             assigned: BTreeMap::new(),
             window: GROUP_WINDOW_MIN,
+            gap: None,
         }
     }
 
@@ -183,7 +187,8 @@ impl Session {
             | flag(self.connection.is_some_and(|connection| connection.is_late), LATE)
             | flag(self.credential.is_some(), CREDENTIAL)
             | flag(self.reads != 0, READS)
-            | flag(self.window != GROUP_WINDOW_MIN, WINDOW);
+            | flag(self.window != GROUP_WINDOW_MIN, WINDOW)
+            | flag(self.gap.is_some(), GAP);
         out.extend_from_slice(&[VERSION, flags]);
         out.extend_from_slice(&self.expiry_s.to_be_bytes());
         if let Some(credential) = &self.credential {
@@ -195,6 +200,7 @@ impl Session {
         if self.window != GROUP_WINDOW_MIN {
             out.extend_from_slice(&self.window.to_be_bytes());
         }
+        Gap::encode(self.gap, &mut out);
         if let Some(connection) = &self.connection {
             connection.encode(&mut out);
         } else {
@@ -242,7 +248,7 @@ impl Session {
     }
 
     fn read(client_id: Bytes, reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        let flags = reader.flags(CONNECTED | HAS_WILL | WILL_DUE | LATE | CREDENTIAL | READS | WINDOW)?;
+        let flags = reader.flags(CONNECTED | HAS_WILL | WILL_DUE | LATE | CREDENTIAL | READS | WINDOW | GAP)?;
         let is_connected = flags & CONNECTED != 0;
         let has_will = flags & HAS_WILL != 0;
         let has_due = flags & WILL_DUE != 0;
@@ -260,6 +266,7 @@ impl Session {
             0 => GROUP_WINDOW_MIN,
             _ => reader.u16()?,
         };
+        let gap = Gap::decode_if(flags & GAP, reader)?;
         let (connection, disconnected_at_us) = if is_connected {
             (Some(LiveConnection::read(reader, is_late)?), None)
         } else {
@@ -303,6 +310,7 @@ impl Session {
             inbound: inbound.into_iter().collect(),
             assigned,
             window,
+            gap,
             ..Self::new(client_id, cursor)
         })
     }
@@ -408,6 +416,7 @@ mod tests {
             }),
             has_will: true,
             window: 512,
+            gap: Some(Gap { from: 3, through: 9 }),
             in_flight: vec![
                 in_flight(9, None),
                 in_flight(3, Some(text("$share/g/a"))),

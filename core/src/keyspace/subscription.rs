@@ -12,6 +12,7 @@ use super::KeyKind;
 use super::record::FormatError;
 use crate::command::SessionSubscription;
 use crate::command::wire::FieldReader;
+use crate::topic::SubscriptionFilter;
 
 const VERSION: u8 = 1;
 
@@ -25,6 +26,15 @@ pub struct SubscriptionRow {
 }
 
 impl SubscriptionRow {
+    /// The text of its filter.
+    #[must_use]
+    pub fn text(&self) -> &Bytes {
+        match &self.subscription.filter {
+            SubscriptionFilter::Plain(filter) => filter.as_bytes(),
+            SubscriptionFilter::Shared(shared) => shared.as_bytes(),
+        }
+    }
+
     /// The stored form.
     #[must_use]
     pub fn encode(&self) -> Bytes {
@@ -75,7 +85,6 @@ pub fn subscription_of_key(key: &Bytes) -> Result<(Bytes, Bytes), FormatError> {
 mod tests {
     use super::*;
     use crate::command::{ReplayFrom, StoredOptions};
-    use crate::topic::SubscriptionFilter;
 
     fn row() -> SubscriptionRow {
         let options = StoredOptions {

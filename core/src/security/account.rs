@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::Rule;
+use crate::feature::{FeatureLevel, HAS_CA_ISSUERS, HAS_SECURITY};
 
 /// Whether the rules apply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -77,7 +78,10 @@ pub struct Token {
     pub revision: u64,
 }
 
-/// An authority whose JSON Web Tokens are accepted.
+/// The attribute of a user with the certificate of an issuer: its common name.
+pub const COMMON_NAME: &str = "cn";
+
+/// An authority whose JSON Web Tokens, or whose client certificates, are accepted.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Issuer {
     /// The value of the claim `iss`.
@@ -86,6 +90,10 @@ pub struct Issuer {
     pub audience: String,
     /// Its public keys, as the text of a JSON Web Key Set.
     pub keys: String,
+    /// Instead of these three: the certificates of its CAs, as PEM.
+    pub ca: Option<String>,
+    /// The subjects or common names that are refused.
+    pub denied: BTreeSet<Arc<str>>,
     /// The roles of all its users.
     pub roles: BTreeSet<Arc<str>>,
     /// The roles that its tokens can claim.
@@ -96,6 +104,17 @@ pub struct Issuer {
     pub created: u64,
     /// Revision of its last change.
     pub revision: u64,
+}
+
+impl Issuer {
+    /// The level at which members can read it.
+    #[must_use]
+    pub fn feature_level(&self) -> FeatureLevel {
+        match self.ca.is_some() || !self.denied.is_empty() {
+            true => HAS_CA_ISSUERS,
+            false => HAS_SECURITY,
+        }
+    }
 }
 
 /// Where a user or token may be used. `None`: anywhere.

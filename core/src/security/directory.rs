@@ -6,8 +6,8 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 
 use super::{
-    Action, Claims, ClusterRight, Credential, Issuer, Mode, Rights, Role, Rule, RuleSet, Subject, Token, User,
-    deciding_rule,
+    Action, COMMON_NAME, Claims, ClusterRight, Credential, Issuer, Mode, Rights, Role, Rule, RuleSet, Subject, Token,
+    User, deciding_rule,
 };
 use crate::topic::TopicName;
 
@@ -164,7 +164,7 @@ impl Directory {
         })
     }
 
-    /// The credential of a client with a valid JSON Web Token of the issuer `name`.
+    /// The credential of a client with a valid JSON Web Token or certificate of the issuer `name`.
     #[must_use]
     pub fn vouched(&self, name: &str, subject: &str, claims: Claims) -> Option<Credential> {
         Some(Credential {
@@ -191,7 +191,8 @@ impl Directory {
             return None;
         }
         if let Some(claims) = &credential.claims {
-            let issuer = self.issuer(credential.issuer()?)?;
+            let (issuer, subject) = credential.user.split_once(':')?;
+            let issuer = self.issuer(issuer).filter(|issuer| !issuer.denied.contains(subject))?;
             let is_valid = issuer.not_before_us.is_none_or(|first| claims.issued_at_us >= first);
             return is_valid.then_some(Account::Vouched(issuer, claims));
         }
@@ -375,7 +376,9 @@ impl<'a> Account<'a> {
             Self::User(user, token) => {
                 user.bounds.name_client(client_id) || token.is_some_and(|token| token.bounds.name_client(client_id))
             }
-            Self::Vouched(..) => false,
+            Self::Vouched(issuer, claims) => {
+                issuer.ca.is_some() && claims.attributes.get(COMMON_NAME).is_some_and(|name| name == client_id)
+            }
         }
     }
 }

@@ -32,7 +32,7 @@ mod rights;
 mod rule;
 mod warnings;
 
-pub use account::{Bounds, Issuer, Mode, Role, Token, User, password_series};
+pub use account::{Bounds, COMMON_NAME, Issuer, Mode, Role, Token, User, password_series};
 pub use credential::{Claims, Credential, NAME_BYTES_MAX, is_name};
 pub use directory::{ADMIN, Directory, EVERYONE};
 pub use judge::{Denied, Sight};

@@ -155,6 +155,9 @@ impl State {
             0,
         );
         self.interest.change(name.as_ref(), |backlog| backlog.contents = new);
+        if let Some(mark) = new.mark.filter(|_| new.mark != old.mark) {
+            self.groups_missed(name, mark);
+        }
         Ok(())
     }
 

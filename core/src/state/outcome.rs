@@ -293,4 +293,6 @@ pub struct Assigned {
     pub subscription_id: Option<u32>,
     /// The RETAIN flag is delivered as it was published.
     pub retain_as_published: bool,
+    /// The gap of the session, of which its client must be notified first.
+    pub gap: Option<crate::keyspace::Gap>,
 }

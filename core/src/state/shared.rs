@@ -26,8 +26,9 @@ use super::receiver::receiver;
 use super::waiting::{PositionReader, Waiting};
 use super::{ApplyError, Assigned, Change, ChangeKind, Session, State};
 use crate::feature::{HAS_GROUP_WINDOWS, SERVES_GROUPS_ALIKE};
+use crate::keyspace::backlog::BacklogName;
 use crate::keyspace::group::RevisionGap;
-use crate::keyspace::{FormatError, MessagePosition};
+use crate::keyspace::{FormatError, Gap, MessagePosition};
 use crate::limits::{
     ASSIGN_CHUNK_MESSAGES_MAX, ENTRY_SERVE_ROWS_MAX, GROUP_SERVE_BYTES_MAX, GROUP_SERVE_REVISIONS,
     GROUP_SERVE_ROW_BYTES, GROUP_SERVE_ROWS,
@@ -307,6 +308,7 @@ impl State {
         assigned: &mut Vec<Assigned>,
     ) -> Result<bool, ApplyError> {
         let session = self.sessions.get(client_id);
+        let gap = session.as_ref().and_then(|session| session.gap);
         let receiver = session.and_then(|session| receiver(&session, text));
         let (Some(group), Some(receiver)) = (self.groups.get_mut(text), receiver) else {
             return Err(FormatError::new("shared group", "has a member that is not connected").into());
@@ -325,6 +327,7 @@ impl State {
             qos,
             subscription_id: receiver.subscription_id,
             retain_as_published: receiver.retain_as_published,
+            gap,
         });
         Ok(qos > 0)
     }
@@ -351,6 +354,21 @@ impl State {
         self.interest.replace_cursor(former, cursor);
         self.group_marks.changed.insert(text.clone());
         self.mark_behind(text);
+    }
+
+    /// Retention has dropped the messages of the backlog `name` up to `mark`. The members of the groups that waited for them get a gap.
+    pub(super) fn groups_missed(&mut self, name: &BacklogName, mark: MessagePosition) {
+        let mut missed = Vec::new();
+        for group in self.group_marks.behind.iter().filter_map(|text| self.groups.get(text)) {
+            let is_affected = name.as_ref().is_none_or(|filter| filter == group.filter.filter());
+            if let Some(cursor) = group.cursor.filter(|cursor| is_affected && *cursor < mark) {
+                let (from, through) = (cursor.revision, mark.revision);
+                missed.extend(group.client_ids().map(|member| (member.clone(), Gap { from, through })));
+            }
+        }
+        missed
+            .iter()
+            .for_each(|(member, gap)| self.session_missed(member, *gap));
     }
 
     /// The revision skips `gap`. Waiting messages are before the gap, and groups must not search for messages in it.

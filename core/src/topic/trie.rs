@@ -1,8 +1,7 @@
 //! A set of topic filters, searched for those that match a topic.
 
-use std::collections::BTreeMap;
-
 use super::{FilterLevel, LEVEL_SEPARATOR, TopicFilter, TopicName};
+use crate::small_map::SmallMap;
 
 /// Topic filters as a tree of levels, each with its subscribers (`K`) and their data (`T`).
 ///
@@ -17,21 +16,21 @@ pub struct FilterTrie<K: Ord + Clone, T> {
 /// The subtree below one sequence of filter levels.
 #[derive(Debug, Clone)]
 struct Branch<K, T> {
-    literals: BTreeMap<Box<str>, Branch<K, T>>,
+    literals: SmallMap<Box<str>, Branch<K, T>>,
     single: Option<Box<Branch<K, T>>>,
     /// Filters that end here.
-    here: BTreeMap<K, T>,
+    here: SmallMap<K, T>,
     /// Filters that end here with `#`.
-    multi: BTreeMap<K, T>,
+    multi: SmallMap<K, T>,
 }
 
 impl<K, T> Branch<K, T> {
     fn new() -> Self {
         Self {
-            literals: BTreeMap::new(),
+            literals: SmallMap::default(),
             single: None,
-            here: BTreeMap::new(),
-            multi: BTreeMap::new(),
+            here: SmallMap::default(),
+            multi: SmallMap::default(),
         }
     }
 
@@ -57,7 +56,12 @@ impl<K: Ord + Clone, T> FilterTrie<K, T> {
             match level {
                 FilterLevel::Single => branch = branch.single.get_or_insert_with(|| Box::new(Branch::new())),
                 FilterLevel::Multi => multi = true,
-                FilterLevel::Literal(text) => branch = branch.literals.entry(text.into()).or_insert_with(Branch::new),
+                FilterLevel::Literal(text) => {
+                    if branch.literals.get(text).is_none() {
+                        branch.literals.insert(text.into(), Branch::new());
+                    }
+                    branch = branch.literals.get_mut(text).expect("it was just inserted");
+                }
             }
         }
         let subscribers = if multi { &mut branch.multi } else { &mut branch.here };
@@ -180,11 +184,11 @@ fn any_below<K, T>(
     accept: &mut dyn FnMut(&K, &T) -> bool,
 ) -> bool {
     // `a/#` matches `a` itself and everything below (§4.7.1.2).
-    if !reserved && branch.multi.iter().any(|(key, value)| accept(key, value)) {
+    if !reserved && branch.multi.any(&mut *accept) {
         return true;
     }
     let Some(rest) = rest else {
-        return branch.here.iter().any(|(key, value)| accept(key, value));
+        return branch.here.any(&mut *accept);
     };
     let (level, below) = match rest.split_once(LEVEL_SEPARATOR) {
         Some((level, below)) => (level, Some(below)),
@@ -209,11 +213,11 @@ fn any_covering_below<K, T>(
     reserved: bool,
     accept: &mut dyn FnMut(&K, &T) -> bool,
 ) -> bool {
-    if !reserved && branch.multi.iter().any(|(key, value)| accept(key, value)) {
+    if !reserved && branch.multi.any(&mut *accept) {
         return true;
     }
     let [level, rest @ ..] = levels else {
-        return branch.here.iter().any(|(key, value)| accept(key, value));
+        return branch.here.any(&mut *accept);
     };
     if *level == "#" {
         return false;

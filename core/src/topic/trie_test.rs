@@ -1,5 +1,7 @@
 //! The trie compared with a list of filters and the naive matcher.
 
+use std::collections::BTreeMap;
+
 use proptest::prelude::*;
 
 use super::*;

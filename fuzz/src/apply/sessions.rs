@@ -201,6 +201,8 @@ impl Run {
             reads: None,
             credential: None,
             window: None,
+            noticed: None,
+            gap: None,
         }
     }
 }

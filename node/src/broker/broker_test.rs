@@ -97,6 +97,7 @@ fn drain(outbox: &Outbox) -> Vec<Got> {
     let got = items.map(|item| match item {
         Item::Message(delivery) => Got::Live(delivery.message.revision().unwrap()),
         Item::Replay(replay) => Got::Replay(replay),
+        Item::Gap(gap) => panic!("{gap:?}"),
     });
     got.collect()
 }
@@ -358,7 +359,7 @@ fn take(outbox: &Outbox, count: usize) -> Vec<(String, u64)> {
     let items = std::iter::from_fn(|| outbox.pop(|_| true)).take(count);
     let messages = items.filter_map(|item| match item {
         Item::Message(delivery) => Some(delivery.message),
-        Item::Replay(_) => None,
+        Item::Replay(_) | Item::Gap(_) => None,
     });
     messages
         .map(|message| (message.topic().to_string(), message.revision().unwrap_or(0)))

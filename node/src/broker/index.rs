@@ -8,6 +8,7 @@ use banyan_core::keyspace::MessagePosition;
 use banyan_core::mqtt::connection::{self, NewSubscription, SubscriptionOptions};
 use banyan_core::mqtt::packet::{QoS, RetainHandling};
 use banyan_core::security::is_covered;
+use banyan_core::small_map::SmallMap;
 use banyan_core::topic::{FilterTrie, SubscriptionFilter, TopicFilter};
 
 use super::shares::{Match, Shares, Slot};
@@ -92,7 +93,7 @@ struct Subscriber {
     outbox: Arc<Outbox>,
     slot: Slot,
     /// Its filters.
-    filters: BTreeMap<TopicFilter, Held>,
+    filters: SmallMap<TopicFilter, Held>,
     /// Number of the last subscription of which the rules left parts.
     narrowed: u32,
     behind: bool,
@@ -165,7 +166,7 @@ impl Index {
         let subscriber = Subscriber {
             outbox: Arc::clone(outbox),
             slot: self.shares.insert(outbox),
-            filters: BTreeMap::new(),
+            filters: SmallMap::default(),
             narrowed: 0,
             behind: outbox.is_behind(),
         };
@@ -177,7 +178,7 @@ impl Index {
         let Some(subscriber) = self.subscribers.remove(&id) else {
             return;
         };
-        for (filter, held) in &subscriber.filters {
+        for (filter, held) in subscriber.filters.iter() {
             self.remove_held(id, filter, held);
         }
         self.waiting_replays.retain(|(_, outbox, _)| outbox.id() != id);
@@ -344,7 +345,7 @@ impl Index {
             .subscribers
             .get(&id)
             .into_iter()
-            .flat_map(|subscriber| &subscriber.filters);
+            .flat_map(|subscriber| subscriber.filters.iter());
         filters.map(|(filter, held)| (filter, held.after))
     }
 
@@ -393,7 +394,7 @@ impl Index {
             true => (&mut self.live, &mut self.behind),
             false => (&mut self.behind, &mut self.live),
         };
-        for (filter, held) in &subscriber.filters {
+        for (filter, held) in subscriber.filters.iter() {
             let key = held.key(id);
             for part in held.filters(filter) {
                 if let Some(subscription) = from.remove(part, &key) {

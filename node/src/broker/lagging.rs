@@ -18,23 +18,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use banyan_core::command::Event;
 use banyan_core::keyspace::MessagePosition;
-use banyan_core::metadata::Metadata;
-use banyan_core::mqtt::packet::QoS;
 use banyan_core::mqtt::reason::ReasonCode;
 use banyan_core::state::{StateView, Waiting, WaitingRow};
 use banyan_core::store::StoreError;
-use banyan_core::topic::TopicName;
-use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::index::Index;
 use super::outbox::Filled;
-use super::{Broker, ConnectionId, Delivery, Message, Outbox};
+use super::{Broker, ConnectionId, Message, Outbox};
 use crate::blocking;
 use crate::budget::SMALL_BYTES_MAX;
 
@@ -100,7 +94,7 @@ impl Broker {
             }
         };
         let mut index = self.index.lock();
-        self.report_gaps(&index, ids.clone(), view);
+        Self::report_gaps(&index, ids.clone(), view);
         let end = feed(&mut index, ids.clone(), after, &waiting, view, |id| {
             drop(turns.rounds.insert(id, round.clone()));
         });
@@ -124,7 +118,7 @@ impl Broker {
         };
         if let Some(waiting) = waiting {
             let mut index = self.index.lock();
-            self.report_gaps(&index, id..=id, view);
+            Self::report_gaps(&index, id..=id, view);
             feed(&mut index, id..=id, after, &waiting, view, |_| {});
             self.join(&mut index, id..=id, view.revision);
         }
@@ -190,7 +184,7 @@ impl Broker {
 
     /// Notifies the persistent sessions whose next messages were dropped from storage. Closes other connections if deletions that
     /// they need are no longer stored.
-    fn report_gaps(&self, index: &Index, ids: Ids, view: &StateView) {
+    fn report_gaps(index: &Index, ids: Ids, view: &StateView) {
         for (outbox, _) in index.lagging_slots(ids) {
             let Some(after) = outbox.refill_from() else {
                 continue;
@@ -208,11 +202,8 @@ impl Broker {
                 .filters_of(outbox.id())
                 .map(|(filter, since)| (view.dropped_through(filter), since));
             let dropped = dropped.filter_map(|(through, since)| (through.revision > since).then_some(through));
-            if let Some(through) = dropped.max()
-                && let Some(from) = outbox.note_gap(through)
-            {
-                outbox.push_notice(gap_notice(outbox.client_id(), from, through, view.log_time_us));
-                self.gaps.fetch_add(1, Ordering::Relaxed);
+            if let Some(through) = dropped.max() {
+                outbox.note_dropped(through);
             }
         }
     }
@@ -299,29 +290,5 @@ fn readable_revision(outbox: &Outbox, stored: u64, dispatched: u64) -> u64 {
     match outbox.is_persistent() {
         true => stored,
         false => stored.min(dispatched),
-    }
-}
-
-/// The notice that a session receives in place of messages that were dropped before their delivery.
-fn gap_notice(client_id: &Bytes, from: MessagePosition, through: MessagePosition, log_time_us: u64) -> Delivery {
-    let name = format!("$SYS/gap/{}", String::from_utf8_lossy(client_id));
-    // The client identifier is omitted if it is not valid in a topic name (wildcards, too long).
-    let topic = TopicName::parse(&name).unwrap_or_else(|_| TopicName::parse("$SYS/gap").expect("a topic name"));
-    let payload = format!(r#"{{"from":{},"through":{}}}"#, from.revision, through.revision);
-    let event = Event {
-        topic,
-        payload: Bytes::from(payload),
-        metadata: Metadata::default(),
-        publisher: Bytes::new(),
-        qos: 0,
-        expiry_s: None,
-    };
-    Delivery {
-        message: Arc::new(Message::of_event(event, log_time_us)),
-        qos: QoS::AtMostOnce,
-        retain: false,
-        subscription_ids: Vec::new(),
-        shared: false,
-        latest: false,
     }
 }

@@ -213,6 +213,11 @@ impl Broker {
         self.gaps.load(Ordering::Relaxed)
     }
 
+    /// Counts one more of those.
+    pub fn count_gap(&self) {
+        self.gaps.fetch_add(1, Ordering::Relaxed);
+    }
+
     /// Notified when there are lagging connections to scan for.
     #[must_use]
     pub fn backlog(&self) -> &Arc<Notify> {
@@ -308,6 +313,13 @@ impl Broker {
         let is_idle = |outbox: &&Arc<Outbox>| outbox.is_persistent() && outbox.cursor_is_stale(revision);
         let idle = outboxes.by_ref().take(count).filter(is_idle).cloned().collect();
         (revision, idle, outboxes.next().map(|outbox| outbox.id()))
+    }
+
+    /// The dispatched revision, if `outbox` has received everything up to it and its persisted cursor is more than `lag` revisions older.
+    #[must_use]
+    pub fn idle_revision(&self, outbox: &Outbox, lag: u64) -> Option<u64> {
+        let index = self.index.lock();
+        Some(index.dispatched_revision).filter(|revision| outbox.cursor_is_stale(revision.saturating_sub(lag)))
     }
 
     /// Ends subscriptions: the outbox gets nothing more for them.

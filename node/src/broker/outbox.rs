@@ -21,7 +21,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use banyan_core::keyspace::MessagePosition;
+use banyan_core::keyspace::{Gap, MessagePosition};
 use banyan_core::mqtt::packet::QoS;
 use banyan_core::mqtt::reason::ReasonCode;
 use bytes::Bytes;
@@ -84,6 +84,8 @@ pub enum Item {
     Message(Delivery),
     /// The position of a replay: everything in its view was added before, and everything later is added after it.
     Replay(u64),
+    /// The client must be notified that messages were dropped.
+    Gap(Gap),
 }
 
 /// The outbox of a connection. Outboxes share messages, but each counts their full size towards its limit. An outbox
@@ -141,6 +143,8 @@ struct Queue {
     through: MessagePosition,
     /// The client was notified that messages up to here may be missing.
     gap_through: MessagePosition,
+    /// The last gap that was added.
+    last_gap: Option<Gap>,
     /// Size at which a lagging outbox is filled again, bytes.
     refill_bytes: usize,
     /// Status topics have changed while the outbox was behind.
@@ -588,19 +592,37 @@ impl Outbox {
         filled
     }
 
-    /// Records that messages up to `through` may be missing. Returns the position after which the client must be notified of that, if
-    /// it has not got there, and was not notified before.
-    pub fn note_gap(&self, through: MessagePosition) -> Option<MessagePosition> {
+    /// Records that messages up to `through` may be missing. Adds a gap if the client has not got there, and was not notified before.
+    pub fn note_dropped(&self, through: MessagePosition) {
         let mut queue = self.queue.lock();
         let from = queue.through.max(queue.gap_through);
         queue.gap_through = queue.gap_through.max(through);
-        (from < through).then_some(from)
+        drop(queue);
+        if from < through {
+            let (from, through) = (from.revision, through.revision);
+            self.push_gap(Gap { from, through });
+        }
     }
 
-    /// Adds a notice from the node to the session, even if the outbox is full.
-    pub fn push_notice(&self, delivery: Delivery) {
-        self.queue.lock().push(delivery);
+    /// Adds a gap, unless the last one contains it.
+    pub fn push_gap(&self, gap: Gap) {
+        let mut queue = self.queue.lock();
+        if queue.last_gap.is_some_and(|last| last.contains(gap)) {
+            return;
+        }
+        queue.last_gap = Some(gap);
+        match queue.items.back_mut() {
+            Some(Item::Gap(waiting)) => *waiting = gap.with(Some(*waiting)),
+            _ => queue.items.push_back(Item::Gap(gap)),
+        }
+        drop(queue);
         self.wake.notify_one();
+    }
+
+    /// Whether a gap was ever added.
+    #[must_use]
+    pub fn has_had_gap(&self) -> bool {
+        self.queue.lock().last_gap.is_some()
     }
 
     /// Ends the time behind: the outbox contains everything up to `revision`, and the dispatcher fills it from now on.

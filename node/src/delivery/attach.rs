@@ -44,6 +44,9 @@ pub fn attach(
         registry.depart(fence, LOST);
         return Ok(None);
     };
+    if let Some(gap) = session.gap {
+        outbox.push_gap(gap);
+    }
     if let Err(error) = resume::begin_assigned(&session, &outbox, &view, Vec::new()) {
         registry.depart(fence, LOST);
         return Err(error);

@@ -31,6 +31,7 @@ use tokio::time::Instant;
 use super::batch::{Batch, Outgoing, Recording};
 use super::conditions::Conditions;
 use super::copies::Copies;
+use super::gaps::GapNotice;
 use super::replay::Replay;
 use super::replays::Replays;
 use super::resume::Resend;
@@ -47,6 +48,9 @@ pub(super) const PAUSED: u64 = u64::MAX;
 pub(super) const RENEWED: u64 = u64::MAX - 1;
 /// Longest delay of an acknowledgement to combine it with others.
 const ACK_DELAY: Duration = Duration::from_millis(100);
+
+/// An idle session records its cursor when it disconnects, if that is more revisions behind than one read of storage covers.
+const CURSOR_LAG_MAX: u64 = 256;
 
 /// Actions for the caller after [`Driver::pump`].
 #[derive(Debug, Default)]
@@ -114,6 +118,7 @@ pub struct Driver {
     shared: BTreeMap<u16, MessagePosition>,
     /// `None` until a shared subscription has assigned a message that must be acknowledged.
     window: Option<Window>,
+    pub(super) gap_notice: Option<Box<GapNotice>>,
     /// Revision of the rules that apply to its subscriptions, or [`PAUSED`].
     pub(super) rules: u64,
     /// A mark of what the client may read, as its session has it.
@@ -149,6 +154,7 @@ impl Driver {
             acknowledged_at: None,
             shared: BTreeMap::new(),
             window: None,
+            gap_notice: None,
             rules: 0,
             reads: 0,
             shared_are_checked: false,
@@ -210,6 +216,7 @@ impl Driver {
             return;
         }
         match (self.recording, kind) {
+            _ if let Some(gap) = self.acknowledged_gap(packet_id) => self.acknowledged.noticed = Some(gap),
             (Recording::SharedExactlyOnce, _) => match self.shared.remove(&packet_id) {
                 Some(position) => self.acknowledged.settled.push(position),
                 None => return,
@@ -234,9 +241,16 @@ impl Driver {
         self.shared.values().chain(settled).chain(settling).copied().collect()
     }
 
-    /// Returns the acknowledgements that are not in the state yet, after the connection has ended.
+    /// Returns the acknowledgements and the cursor that are not in the state yet, after the connection has ended.
     pub fn final_progress(&mut self) -> Option<Progress> {
+        // A cursor before a gap would repeat its notice.
+        let lag = if self.outbox.has_had_gap() { 0 } else { CURSOR_LAG_MAX };
+        let idle = self
+            .outbox
+            .is_persistent()
+            .then(|| self.context.broker.idle_revision(&self.outbox, lag));
         let progress = Progress {
+            cursor: idle.flatten().map(MessagePosition::end_of),
             replayed: self.take_view_positions(true),
             ..self.take_acknowledged().unwrap_or_default()
         };
@@ -300,7 +314,11 @@ impl Driver {
         if progress == Progress::default() && !is_urgent {
             // Without a `Progress`, the batch contains only messages that are not in the log.
             self.send(messages, connection, out);
-            if self.outbox.is_persistent() && self.resends.is_empty() && self.replay_count() == 0 {
+            if self.outbox.is_persistent()
+                && self.resends.is_empty()
+                && self.replay_count() == 0
+                && !self.owes_gap_notice()
+            {
                 self.outbox.settle();
             }
             return Ok(step);
@@ -309,11 +327,13 @@ impl Driver {
             done,
             received,
             mut settled,
+            noticed,
             ..
         }) = self.take_acknowledged()
         {
             (progress.done, progress.received) = (done, received);
             progress.settled.append(&mut settled);
+            progress.noticed = progress.noticed.or(noticed);
         }
         progress.window = self
             .window
@@ -418,6 +438,9 @@ impl Driver {
 
     /// Takes the next item of the outbox.
     fn take_next(&mut self, connection: &mut Connection, out: &mut BytesMut) -> Collected {
+        if let Some(collected) = self.take_gap_notice(connection) {
+            return collected;
+        }
         let (room, is_tested) = (&mut self.room, self.conditions.is_some());
         let may_send = |delivery: &Delivery| {
             connection.can_deliver(delivery.qos) && room.admit(delivery.message.bytes(), is_tested)
@@ -433,6 +456,7 @@ impl Driver {
                     self.take(delivery, connection, out);
                 }
             }
+            Some(Item::Gap(gap)) => self.notify_of(gap),
             Some(Item::Replay(number)) => {
                 self.replays.start(number);
                 self.copies.reach(number);

@@ -27,6 +27,8 @@
 //! | `pace` | rate limit for retained messages |
 //! | `room` | the share of a connection in the budgets of the node |
 //! | `resume` | the continuation of a stored session |
+//! | `gaps` | notices of dropped messages |
+//! | `window` | the number of messages that shared subscriptions assign at a time |
 //! | `conditions` | subscriptions with `where` |
 //! | `views` | subscriptions to `$view/…` |
 
@@ -35,6 +37,7 @@ mod batch;
 mod conditions;
 mod copies;
 mod driver;
+mod gaps;
 mod pace;
 mod replay;
 mod replaying;

@@ -166,6 +166,8 @@ pub fn resume(context: &Arc<Context>, session: &Session, outbox: &Arc<Outbox>, s
     }
     let first = plain.iter().map(|(.., since)| MessagePosition::end_of(*since)).min();
     outbox.skip_through(session.cursor.max(first.unwrap_or_default()));
+    // The cursor may lie within its revision.
+    outbox.set_persisted_cursor(session.cursor.revision.saturating_sub(1));
     merge_earliest(&mut replays);
     let replays: BTreeMap<u64, Replay> = (1..)
         .zip(replays)
@@ -202,7 +204,7 @@ fn resends(session: &Session) -> VecDeque<Resend> {
         return VecDeque::new();
     }
     let mut subscriptions = ResumedSubscriptions::default();
-    for (text, row) in &session.subscriptions {
+    for row in session.subscriptions.values() {
         let subscription = ResumedSubscription {
             retain_as_published: row.subscription.options.retain_as_published,
             subscription_id: row.subscription.subscription_id,
@@ -210,7 +212,7 @@ fn resends(session: &Session) -> VecDeque<Resend> {
         };
         match &row.subscription.filter {
             SubscriptionFilter::Plain(filter) => drop(subscriptions.plain.insert(filter, (), subscription)),
-            SubscriptionFilter::Shared(_) => drop(subscriptions.shared.insert(text.clone(), subscription)),
+            SubscriptionFilter::Shared(_) => drop(subscriptions.shared.insert(row.text().clone(), subscription)),
         }
     }
     let subscriptions = Arc::new(subscriptions);

@@ -1,4 +1,4 @@
-//! CONNECTs that wait for a leader, or for the check of a password.
+//! CONNECTs that wait for a leader, for the check of a password, or for their [turn](super::turns).
 //!
 //! Common clients treat a refusing CONNACK as final, whatever its code. So a node that cannot register a client at the
 //! moment holds its CONNECT for as long as an election may take, and closes the connection without a CONNACK if there
@@ -11,7 +11,9 @@ use std::time::Duration;
 use banyan_core::mqtt::connection::effect::Authenticated;
 use futures_util::future::BoxFuture;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, timeout};
 
+use super::turns::{Turn, Turns};
 use crate::log_limit::LogLimit;
 use crate::security::{Access, Login, LoginError};
 use crate::service::Service;
@@ -23,9 +25,19 @@ const HELD_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Approximate overhead of each held CONNECT in addition to the data from its client, bytes: its task and future.
 const FIXED_BYTES: usize = 4 * 1024;
 
-/// Resolves to the CONNECT, and to what was decided; an error has the reason why the node is not ready. Without a CONNECT it is
-/// about a newer token of a connected client.
-pub(super) type Held = BoxFuture<'static, (Option<Box<Authenticated>>, Result<Admitted, String>)>;
+/// A CONNECT or AUTH that waits.
+pub(super) type Held = BoxFuture<'static, Decided>;
+
+/// The end of a wait.
+pub(super) enum Decided {
+    /// The client is let in, and its CONNECT may be proposed.
+    Admitted(Box<Authenticated>, Arc<Access>, Turn),
+    Refused(LoginError),
+    /// The node cannot register the client at the moment, for this reason.
+    Unavailable(String),
+    /// The result of checking a newer token of a connected client.
+    Renewed(Admitted),
+}
 
 /// Whether a client is let in.
 pub(super) type Admitted = Result<Arc<Access>, LoginError>;
@@ -56,18 +68,31 @@ impl fmt::Debug for HeldConnects {
 }
 
 impl HeldConnects {
-    /// Holds a CONNECT until `service` is ready, at most [`HOLD_MAX`], and has checked `login`. `None` if the memory limit is
-    /// reached.
-    pub(super) fn hold(&self, service: &Service, authenticated: Box<Authenticated>, login: Login) -> Option<Held> {
+    /// Holds a CONNECT until `service` is ready and has checked `login`, and one of `turns` is free. The check does not count towards
+    /// [`HOLD_MAX`]. `None` if the memory limit is reached.
+    pub(super) fn hold(
+        &self,
+        service: &Service,
+        turns: &Turns,
+        authenticated: Box<Authenticated>,
+        login: Login,
+    ) -> Option<Held> {
         let room = self.room_for(authenticated.content_bytes() + login.credentials.content_bytes())?;
-        let service = service.clone();
+        let (service, turns, began) = (service.clone(), turns.clone(), Instant::now());
         Some(Box::pin(async move {
-            let decided = match service.wait_until_ready(HOLD_MAX).await {
-                Ok(()) => Ok(service.guard().admit_later(&login).await),
-                Err(reason) => Err(reason),
+            let _room = room;
+            if let Err(reason) = service.wait_until_ready(HOLD_MAX).await {
+                return Decided::Unavailable(reason);
+            }
+            let left = HOLD_MAX.saturating_sub(began.elapsed());
+            let access = match service.guard().admit_later(&login).await {
+                Ok(access) => access,
+                Err(error) => return Decided::Refused(error),
             };
-            drop(room);
-            (Some(authenticated), decided)
+            match timeout(left, turns.take()).await {
+                Ok(turn) => Decided::Admitted(authenticated, access, turn),
+                Err(_) => Decided::Unavailable("more clients connect than connects_pending_max permits".to_owned()),
+            }
         }))
     }
 

@@ -7,6 +7,7 @@
 //! | `task` | one connection: socket, timers, events |
 //! | `requests` | its requests to the cluster, from CONNECT to its end |
 //! | `held` | CONNECTs that wait for a leader |
+//! | `turns` | bounds on the commands of sessions that are under way |
 //! | `subscribe` | SUBSCRIBE and UNSUBSCRIBE |
 //! | `transaction` | requests to `$db/txn` and their answers |
 //! | `write_id` | messages that count once, however often they are sent |
@@ -23,6 +24,7 @@ mod requests;
 mod subscribe;
 mod task;
 mod transaction;
+mod turns;
 mod write_id;
 
 use std::sync::Arc;
@@ -38,6 +40,7 @@ use tokio_util::task::TaskTracker;
 use self::admission::{Admission, AdmissionLimits, Refused};
 use self::held::HeldConnects;
 use self::refusals::RefusalLog;
+use self::turns::{PROGRESS_PENDING_MAX, Turns};
 use crate::budget::Budget;
 use crate::net::{BoxStream, Listener, Peer};
 use crate::service::Service;
@@ -57,6 +60,10 @@ pub struct MqttSettings {
     admission: Admission,
     /// CONNECTs of all listeners that wait for a leader.
     held: HeldConnects,
+    /// For the CONNECTs of all listeners that are being committed.
+    connect_turns: Turns,
+    /// For the `Progress` commands of all connections.
+    progress_turns: Turns,
     /// Log lines about refusals on all listeners.
     refusals: Arc<RefusalLog>,
     /// The transport of the listener, which selects the address that clients are redirected to.
@@ -106,6 +113,8 @@ impl MqttSettings {
                 connection_rate_per_address_max: settings.connection_rate_per_address_max,
             }),
             held: HeldConnects::default(),
+            connect_turns: Turns::new(settings.connects_pending_max),
+            progress_turns: Turns::new(PROGRESS_PENDING_MAX),
             refusals: Arc::default(),
             transport: ClientTransport::Mqtt,
             delivery: DeliverySettings {

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use banyan_core::command::{Command, Connect, Disconnect, Event, Operation, Progress, Sender};
+use banyan_core::command::{Command, Connect, Disconnect, Event, Operation, Sender};
 use banyan_core::mqtt::codec;
 use banyan_core::mqtt::connection::effect::{
     Authenticated, Effect, ProposeResult, RegisterResult, Registered, SubscribeRequest, SubscribeResult, Token,
@@ -13,14 +13,15 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::buffers;
-use super::held::Admitted;
+use super::held::{Admitted, Decided};
 use super::task::Task;
+use super::turns::Turn;
 use crate::security::{Credentials, Ended, Login, LoginError, Refused};
 use crate::service::{Completion, Connecting, ProposeError, Reply, RequestId};
 
 /// A pending request of this connection.
 pub(super) enum SessionRequest {
-    Connect(Connecting, Box<Authenticated>),
+    Connect(Connecting, Box<Authenticated>, Turn),
     /// With the time at which it was received.
     Subscribe(SubscribeRequest, Instant),
     /// After rights have grown.
@@ -28,7 +29,7 @@ pub(super) enum SessionRequest {
     Unsubscribe(Token),
     /// Removes shared subscriptions that the client may not have any more.
     Lost,
-    Progress,
+    Progress(Option<Turn>),
 }
 
 impl Task {
@@ -93,6 +94,7 @@ impl Task {
 
     /// Proposes `operation` on behalf of this connection.
     pub(super) fn request(&mut self, operation: Operation, request: SessionRequest) {
+        self.release_progress(None);
         let fence = self.driver.as_ref().map(|driver| driver.outbox().id());
         let command = Command {
             sender: fence.map(|fence| Sender { fence, packet_id: None }),
@@ -109,10 +111,6 @@ impl Task {
         );
     }
 
-    pub(super) fn request_progress(&mut self, progress: Progress) {
-        self.request(Operation::Progress(progress), SessionRequest::Progress);
-    }
-
     /// Handles the result of a proposed operation.
     ///
     /// # Errors
@@ -122,12 +120,12 @@ impl Task {
             return Ok(());
         };
         match (request, reply) {
-            (SessionRequest::Connect(connecting, authenticated), reply) => {
+            (SessionRequest::Connect(connecting, authenticated, _turn), reply) => {
                 return self.connected(connecting, &authenticated, reply);
             }
             (_, Ok(Outcome::Fenced)) => self.end(ReasonCode::SessionTakenOver, ""),
             (_, Ok(Outcome::TooLate)) => self.end(ReasonCode::ServerBusy, "not committed in time; connect again"),
-            (SessionRequest::Progress, Ok(_)) => {
+            (SessionRequest::Progress(_turn), Ok(_)) => {
                 if let Some(driver) = &mut self.driver {
                     driver.committed(&mut self.connection, &mut self.effects, &mut self.write);
                 }
@@ -164,11 +162,17 @@ impl Task {
         let login = self.login(&mut authenticated);
         let ready = self.service.is_ready();
         if ready.is_ok()
+            && let Some(turn) = self.settings.connect_turns.try_take()
             && let Some(admitted) = self.service.guard().admit_now(&login)
         {
-            return self.admitted(authenticated, admitted);
+            return self.decided(admitted.map_or_else(Decided::Refused, |access| {
+                Decided::Admitted(authenticated, access, turn)
+            }));
         }
-        self.held = self.settings.held.hold(&self.service, authenticated, login);
+        self.held = self
+            .settings
+            .held
+            .hold(&self.service, &self.settings.connect_turns, authenticated, login);
         if self.held.is_none() {
             let reason = ready.err().unwrap_or_else(|| "too many clients wait".to_owned());
             self.close_without_connack(&reason);
@@ -191,22 +195,16 @@ impl Task {
     }
 
     /// Continues a held CONNECT, or AUTH: the node is ready and has checked the credentials, or the time has passed.
-    pub(super) fn decided(&mut self, authenticated: Option<Box<Authenticated>>, decided: Result<Admitted, String>) {
+    pub(super) fn decided(&mut self, decided: Decided) {
         self.held = None;
-        match (authenticated, decided) {
-            (Some(authenticated), Ok(admitted)) => self.admitted(authenticated, admitted),
-            (None, Ok(admitted)) => self.renewed(admitted),
-            (_, Err(reason)) => self.close_without_connack(&reason),
-        }
-    }
-
-    fn admitted(&mut self, authenticated: Box<Authenticated>, admitted: Admitted) {
-        match admitted {
-            Ok(access) => {
+        match decided {
+            Decided::Admitted(authenticated, access, turn) => {
                 self.access = access;
-                self.register(authenticated);
+                self.register(authenticated, turn);
             }
-            Err(error) => {
+            Decided::Unavailable(reason) => self.close_without_connack(&reason),
+            Decided::Renewed(admitted) => self.renewed(admitted),
+            Decided::Refused(error) => {
                 let reason = match error {
                     LoginError::Invalid => ReasonCode::BadUserNameOrPassword,
                     LoginError::Required => ReasonCode::NotAuthorized,
@@ -232,7 +230,7 @@ impl Task {
         };
         let service = self.service.clone();
         self.held = Some(Box::pin(async move {
-            (None, Ok(service.guard().admit_later(&login).await))
+            Decided::Renewed(service.guard().admit_later(&login).await)
         }));
     }
 
@@ -252,7 +250,7 @@ impl Task {
         self.connection.on_registered(result, now_ms, &mut self.effects);
     }
 
-    fn register(&mut self, authenticated: Box<Authenticated>) {
+    fn register(&mut self, authenticated: Box<Authenticated>, turn: Turn) {
         let connect = Connect {
             client_id: authenticated.client_id.clone(),
             clean_start: authenticated.clean_start,
@@ -266,7 +264,7 @@ impl Task {
             return self.refuse(ReasonCode::NotAuthorized, format!("the will: {refused}"));
         }
         let connecting = self.service.connecting(authenticated.client_id.clone());
-        self.request(operation, SessionRequest::Connect(connecting, authenticated));
+        self.request(operation, SessionRequest::Connect(connecting, authenticated, turn));
     }
 
     /// Closes without a CONNACK, so that the client reconnects.
@@ -333,8 +331,9 @@ impl Task {
     /// Ends the connection with `disconnect`, which the state records after the last acknowledgements. Only the first
     /// call has an effect.
     pub(super) fn leave(&mut self, disconnect: Disconnect) {
+        self.release_progress(None);
         if let Some(progress) = self.driver.as_mut().and_then(|driver| driver.final_progress()) {
-            self.request_progress(progress);
+            self.request(Operation::Progress(progress), SessionRequest::Progress(None));
         }
         if let Some(driver) = self.driver.take() {
             self.service.depart(driver.outbox().id(), disconnect);

@@ -31,6 +31,7 @@ use super::large_packets::LargePacket;
 use super::requests::SessionRequest;
 use super::subscribe::Subscribing;
 use super::transaction::RunningTransaction;
+use super::turns::WaitingProgress;
 use crate::net::{BoxStream, MessageTooLarge, Peer};
 use crate::security::{Access, Standing};
 use crate::service::clients::{Driver, LOST};
@@ -85,6 +86,7 @@ pub async fn run(
         effects: Vec::new(),
         answers: Arc::default(),
         session_requests: BTreeMap::new(),
+        waiting_progress: None,
         asked_count: 0,
         subscribing: FuturesUnordered::new(),
         yielded: false,
@@ -125,6 +127,7 @@ pub(super) struct Task {
     /// Results for messages published by the client, and for `session_requests`.
     pub(super) answers: Arc<Answers>,
     pub(super) session_requests: BTreeMap<u64, SessionRequest>,
+    pub(super) waiting_progress: Option<Box<WaitingProgress>>,
     pub(super) asked_count: u64,
     pub(super) subscribing: FuturesUnordered<Subscribing>,
     /// A replay has more to read after other tasks have run.
@@ -224,8 +227,11 @@ impl Task {
                     self.subscribe_prepared(*prepared);
                     self.take_bytes();
                 }
-                (authenticated, decided) = wait_held => {
-                    self.decided(authenticated, decided);
+                Some(turn) = OptionFuture::from(self.waiting_progress.as_mut().map(|waiting| &mut waiting.turn)) => {
+                    self.release_progress(Some(turn));
+                }
+                decided = wait_held => {
+                    self.decided(decided);
                     self.take_bytes();
                 }
                 Some((token, ended)) = OptionFuture::from(self.transaction.as_mut()) => {
@@ -339,13 +345,17 @@ impl Task {
 
     /// Whether the client has acknowledged all messages and has no pending requests to the cluster.
     fn is_settled(&self) -> bool {
-        self.connection.inflight_count() == 0 && self.session_requests.is_empty()
+        self.connection.inflight_count() == 0 && !self.has_session_requests()
+    }
+
+    fn has_session_requests(&self) -> bool {
+        !self.session_requests.is_empty() || self.waiting_progress.is_some()
     }
 
     /// Ends the connection if the cluster, the broker or the node requests it.
     fn check_close(&mut self, draining: Option<Instant>) {
         let asked = self.driver.as_ref().and_then(|driver| driver.outbox().close_reason());
-        let is_waiting = self.connection.has_pending_writes() || !self.session_requests.is_empty();
+        let is_waiting = self.connection.has_pending_writes() || self.has_session_requests();
         let drained = draining.is_some_and(|until| !is_waiting || Instant::now() >= until);
         let (reason, text) = match asked {
             Some(reason) => (reason, explanation(reason)),

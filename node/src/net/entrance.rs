@@ -11,12 +11,11 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use rustls::ServerConfig;
-use rustls::pki_types::CertificateDer;
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
-use x509_parser::parse_x509_certificate;
 
 use super::settled::Settled;
+use super::tls::certificate::ClientCertificate;
 use super::{BoxStream, Listener, Peer, proxy};
 use crate::log_limit::LogLimit;
 
@@ -68,7 +67,7 @@ impl Entrance {
                 let encrypted = TlsAcceptor::from(pick()).accept(stream).await?;
                 let certificates = encrypted.get_ref().1.peer_certificates();
                 client.is_exposed = false;
-                client.certificate = certificates.and_then(<[_]>::first).and_then(common_name);
+                client.certificate = certificates.and_then(ClientCertificate::of);
                 Ok(Box::new(Settled::new(encrypted)))
             }
         }
@@ -131,16 +130,6 @@ impl Listener for Guarded {
                 }
             }
         })
-    }
-}
-
-/// The common name of the subject, if it has exactly one.
-fn common_name(certificate: &CertificateDer<'_>) -> Option<Arc<str>> {
-    let (_, certificate) = parse_x509_certificate(certificate).ok()?;
-    let mut names = certificate.subject().iter_common_name();
-    match (names.next(), names.next()) {
-        (Some(name), None) => name.as_str().ok().map(Arc::from),
-        _ => None,
     }
 }
 

@@ -36,8 +36,8 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 pub struct Peer {
     /// Its address.
     pub address: SocketAddr,
-    /// The common name in its certificate, which the TLS layer has verified; `None` if there is not exactly one.
-    pub certificate: Option<Arc<str>>,
+    /// Its certificate, which the TLS layer has verified; `None` unless that has exactly one common name.
+    pub certificate: Option<Arc<tls::certificate::ClientCertificate>>,
     /// Whether the network between can read what it sends: it is on another machine, and does not use TLS.
     pub is_exposed: bool,
 }

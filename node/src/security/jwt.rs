@@ -109,7 +109,7 @@ fn is_for(issuer: &Issuer, payload: &Map<String, Value>) -> bool {
     payload.get("iss").and_then(Value::as_str) == Some(&issuer.issuer) && is_audience
 }
 
-fn is_subject(issuer: &str, subject: &str) -> bool {
+pub(super) fn is_subject(issuer: &str, subject: &str) -> bool {
     !subject.is_empty() && issuer.len() + 1 + subject.len() <= USER_BYTES_MAX && !subject.contains(char::is_control)
 }
 

@@ -15,9 +15,10 @@ use super::password::{Passwords, Shown};
 use super::proof::{Means, Proved};
 use super::turns::Turns;
 use super::uses::Uses;
-use super::{Credentials, Refusal, Rules, TokenText, VerdictCursor, first, is_jwt, jwt};
+use super::{Credentials, Refusal, Rules, TokenText, VerdictCursor, authorities, first, is_jwt, jwt};
 use crate::components::Random;
 use crate::log_limit::LogLimit;
+use crate::net::tls::certificate::ClientCertificate;
 
 /// A client that connects, or sends a request.
 #[derive(Debug, Clone)]
@@ -28,8 +29,8 @@ pub struct Login {
     pub client_id: Option<String>,
     /// Its address.
     pub address: IpAddr,
-    /// The name in its certificate.
-    pub certificate: Option<Arc<str>>,
+    /// Its certificate.
+    pub certificate: Option<Arc<ClientCertificate>>,
     /// Whether the network between can read the credentials.
     pub is_exposed: bool,
 }
@@ -140,7 +141,7 @@ impl Guard {
     fn may_be_new(&self, proved: &Result<Proved, LoginError>, login: &Login, directory: &Directory) -> bool {
         let is_unknown = match (proved, &login.certificate) {
             (Err(LoginError::Invalid), _) => true,
-            (Err(LoginError::Required), Some(name)) => directory.user(name).is_none(),
+            (Err(LoginError::Required), Some(certificate)) => directory.user(&certificate.name).is_none(),
             _ => false,
         };
         is_unknown && self.must_catch_up(login, directory)
@@ -313,18 +314,10 @@ impl Guard {
             return Proof::Settled(jwt::verify(text, directory, self.rules.log_time_us()).map(Proved::by_token));
         }
         match (user, password) {
-            (None, None) => {
-                let name = login.certificate.as_deref();
-                let user = name.filter(|name| {
-                    let user = directory.user(name);
-                    user.is_some_and(|user| user.certificate && !user.disabled)
-                });
-                match user {
-                    Some(name) => Proof::Settled(directory.credential(name, None).map(Proved::by_certificate)),
-                    // A certificate can be required although it proves no user.
-                    None => Proof::None,
-                }
-            }
+            (None, None) => login
+                .certificate
+                .as_ref()
+                .map_or(Proof::None, |certificate| self.proof_of(certificate, directory)),
             (Some(name), Some(password)) if name.len() <= NAME_BYTES_MAX => {
                 let user = directory.user(name).filter(|user| !user.disabled);
                 let shown = Shown {
@@ -341,6 +334,19 @@ impl Guard {
             }
             _ => Proof::Settled(None),
         }
+    }
+
+    fn proof_of(&self, certificate: &Arc<ClientCertificate>, directory: &Directory) -> Proof<'static> {
+        let user = directory.user(&certificate.name);
+        let credential = match authorities::issuer_of(certificate, directory) {
+            Some(issuer) => authorities::vouched(certificate, issuer, directory, self.rules.log_time_us()),
+            None if user.is_some_and(|user| user.certificate && !user.disabled) => {
+                directory.credential(&certificate.name, None)
+            }
+            // A certificate can be required although it proves no user.
+            None => return Proof::None,
+        };
+        Proof::Settled(credential.map(|credential| Proved::by_certificate(credential, certificate)))
     }
 
     fn user_of_token(&self, text: &str, directory: &Directory) -> Option<Credential> {

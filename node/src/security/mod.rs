@@ -17,6 +17,7 @@
 //! | [`sign_in`] | tokens that a client gets in exchange for its credentials |
 //! | `token` | tokens as text |
 //! | `jwt` | JSON Web Tokens of other systems |
+//! | `authorities` | certificates of CAs that are issuers |
 //! | `uses` | which tokens are in use |
 //! | `network` | networks from which credentials are valid |
 //! | [`first`] | the first administrator of a new cluster |
@@ -26,6 +27,7 @@
 
 mod access;
 mod attempts;
+mod authorities;
 mod credentials;
 pub mod first;
 mod jwt;
@@ -44,6 +46,7 @@ mod uses;
 mod verdicts;
 
 pub use access::{Access, Ended, Readable, Refused, Standing};
+pub use authorities::usable_authorities;
 pub use credentials::Credentials;
 pub use jwt::{is_jwt, usable_keys, verify as verify_jwt};
 pub use login::{Guard, GuardSettings, Login, LoginError};

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use banyan_core::security::{Bounds, Credential, Directory, password_series};
 
-use super::{LoginError, Network};
+use super::{LoginError, Network, authorities};
+use crate::net::tls::certificate::ClientCertificate;
 
 /// A credential, with the way in which the client has proved it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,7 +20,7 @@ pub(super) struct Proved {
 pub(super) enum Means {
     /// The password with this hash.
     Password(Arc<str>),
-    Certificate,
+    Certificate(Arc<ClientCertificate>),
     /// A token or a JWT.
     Token,
 }
@@ -33,8 +34,8 @@ impl Proved {
         })
     }
 
-    pub(super) const fn by_certificate(credential: Credential) -> Self {
-        let means = Means::Certificate;
+    pub(super) fn by_certificate(credential: Credential, certificate: &Arc<ClientCertificate>) -> Self {
+        let means = Means::Certificate(Arc::clone(certificate));
         Self { credential, means }
     }
 
@@ -56,7 +57,10 @@ impl Proved {
         let user = directory.user(&self.credential.user);
         let is_accepted = match &self.means {
             Means::Password(hash) => user.and_then(|user| user.password_series()) == Some(password_series(hash)),
-            Means::Certificate => user.is_some_and(|user| user.certificate),
+            Means::Certificate(certificate) => match authorities::issuer_of(certificate, directory) {
+                Some(issuer) => self.credential.issuer() == Some(issuer),
+                None => user.is_some_and(|user| user.certificate),
+            },
             Means::Token => true,
         };
         let token = self.credential.token.as_ref().and_then(|id| directory.token(id));

@@ -176,6 +176,9 @@ impl Registry {
         }
         // A connection that is not registered here yet will read the message from the state.
         if let Some(outbox) = self.0.broker.connection(assigned.fence) {
+            if let Some(gap) = assigned.gap {
+                outbox.push_gap(gap);
+            }
             let message = Message::of_change(&assigned.change, log_time_us);
             let ids = assigned.subscription_id.into_iter().collect();
             let delivery = Delivery::assigned(message, assigned.qos, assigned.retain_as_published, ids);

@@ -197,6 +197,9 @@ settings! {
             "Time that a client has to complete CONNECT, milliseconds";
         CONNECTIONS_MAX = connections_max: usize, number(0, 0..=10_000_000), example 100000,
             "Largest number of open MQTT connections on this node; 0: limited only by file descriptors";
+        CONNECTS_PENDING_MAX = connects_pending_max: usize, number(1024, 1..=1_000_000), example 256,
+            "Largest number of MQTT CONNECTs that this node commits at a time; others wait up to 5 seconds, and are then \
+             closed without a CONNACK";
         CONNECTIONS_PER_ADDRESS_MAX = connections_per_address_max: usize, number(0, 0..=10_000_000), example 1000,
             "Largest number of open MQTT connections from one IP address on this node; 0: no limit";
         CONNECTION_RATE_PER_ADDRESS_MAX = connection_rate_per_address_max: u32, number(0, 0..=1_000_000), example 20,

@@ -18,6 +18,7 @@
 mod in_process;
 
 mod certificates;
+mod fleet_ca;
 mod peers;
 mod proxy;
 mod tls;

@@ -71,7 +71,7 @@ impl Secure {
     }
 
     /// A local port that forwards to `mqtts`.
-    fn tunnel(&self, identity: Option<&Identity>) -> SocketAddr {
+    pub fn tunnel(&self, identity: Option<&Identity>) -> SocketAddr {
         let (address, config) = (
             self.mqtts(),
             self.authority.client(identity, &[&TLS13, &TLS12], &["mqtt"]),

@@ -18,6 +18,7 @@
 #[path = "../in_process/mod.rs"]
 mod in_process;
 
+mod crowds;
 mod failover;
 mod lifecycle;
 mod lists;
@@ -26,6 +27,7 @@ mod retained;
 mod shared;
 mod slow;
 mod wills;
+mod workers;
 
 use std::net::SocketAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -265,6 +265,41 @@ fn session_offline_too_long_gets_gap_report() {
 }
 
 #[test]
+fn gap_is_reported_until_its_notice_is_acknowledged() {
+    const KEEP_BYTES: u64 = 64 * 1024;
+    for filter in ["a", "$share/g/a"] {
+        let node = at_latest_level(Node::start_with(|settings| settings.message_keep_bytes = KEEP_BYTES));
+        let mut subscriber = resume(node.mqtt(), &session("s"), false);
+        subscriber.follow(filter);
+        go_away(subscriber, &node, "s");
+        let mut publisher = node.client("p");
+        publish_all(
+            &mut publisher,
+            (0..30).map(|count| event("a", format!("{count:0>16384}"))),
+        );
+        until("room", ANSWER_TIMEOUT, || {
+            let backlogs: Backlogs = serde_json::from_str(&node.get("/v1/backlogs").1).unwrap();
+            backlogs
+                .items
+                .iter()
+                .all(|backlog| backlog.bytes <= KEEP_BYTES)
+                .then_some(())
+        });
+
+        let mut subscriber = resume(node.mqtt(), &session("s"), true);
+        let lost = next_unacknowledged(&mut subscriber);
+        assert_eq!(topic_of(&lost), "$SYS/gap/s", "{filter}");
+        while payload_of(&subscriber.next()).parse() != Ok(29) {}
+        go_away(subscriber, &node, "s");
+
+        let mut subscriber = resume(node.mqtt(), &session("s"), true);
+        subscriber.expect("$SYS/gap/s", &payload_of(&lost));
+        go_away(subscriber, &node, "s");
+        expect_silence(&mut resume(node.mqtt(), &session("s"), true));
+    }
+}
+
+#[test]
 fn command_of_a_sleeping_device_survives_the_readings_of_others() {
     const KEEP_BYTES: u64 = 256 * 1024;
     const READINGS: usize = 1_000;
@@ -307,7 +342,7 @@ fn session_far_behind_gets_small_and_large_messages_in_order() {
     device.follow("own/#");
     go_away(device, &node, "device");
     let payload = |count: usize| ".".repeat(if count % 300 == 7 { 100_000 } else { 1 }) + &count.to_string();
-    let own = |count: usize| message("own/a", payload(count), QoS::AtLeastOnce, count % 3 == 0);
+    let own = |count: usize| message("own/a", payload(count), QoS::AtLeastOnce, count.is_multiple_of(3));
     publish_all(
         &mut node.client("p"),
         (0..700).flat_map(|count| [own(count), event("other", "x")]),

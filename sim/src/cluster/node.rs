@@ -48,6 +48,8 @@ pub struct Knobs {
     pub outbound_bytes_max: usize,
     /// Maximum number of unacknowledged messages accepted from one client.
     pub receive_maximum: u16,
+    /// Storage for the messages that sessions wait for.
+    pub message_keep_bytes: u64,
     /// Retention of tombstones.
     pub tombstone_bounds: TombstoneBounds,
     /// Whether the cluster begins with a restored state, one without topics.
@@ -419,6 +421,9 @@ fn node_settings(id: u64, ids: &[u64], knobs: &Knobs) -> Settings {
         change_ring_bytes: knobs.change_ring_bytes,
         outbound_bytes_max: knobs.outbound_bytes_max,
         receive_maximum: knobs.receive_maximum,
+        message_keep_bytes: knobs.message_keep_bytes,
+        // Few enough that clients have to wait.
+        connects_pending_max: 4,
         // The file is in memory here.
         disk_reserve_bytes: 4 * 1024,
         ..Settings::defaults(id, format!("/{}", host(id)))

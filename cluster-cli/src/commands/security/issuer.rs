@@ -1,10 +1,12 @@
-//! `banyanctl issuer`: other systems whose JSON Web Tokens are accepted.
+//! `banyanctl issuer`: other systems whose JSON Web Tokens or client certificates are accepted.
 
 use std::path::{Path, PathBuf};
 
 use banyan_api::security::{Issuer, IssuerSettings, Jwks};
 use banyan_api::timestamp::format_utc;
 use banyan_node::components::{Clock, SystemClock};
+use banyan_node::security::usable_authorities;
+use banyan_node::settings::files::pem;
 use clap::Subcommand;
 use ureq::http::Method;
 
@@ -17,9 +19,9 @@ use crate::output::Output;
 /// Subcommands of `issuer`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Commands {
-    /// Accept the JSON Web Tokens of an issuer, or change one; what is not given stays as it is
+    /// Accept the JSON Web Tokens or client certificates of an issuer, or change one; what is not given stays as it is
     Set {
-        /// Its name: its users are called NAME:SUBJECT
+        /// Its name: its users are called NAME:SUBJECT, or NAME:COMMON_NAME
         name: String,
         /// The claim `iss` of its tokens
         #[arg(long, value_name = "TEXT")]
@@ -30,13 +32,22 @@ pub(crate) enum Commands {
         /// A file with its public keys as it publishes them (JWKS), for RS256, ES256 or EdDSA
         #[arg(long, value_name = "FILE")]
         keys: Option<PathBuf>,
+        /// Instead of these three: a file with the CA that signs its client certificates; `tls_client_ca` of the nodes must contain it too
+        #[arg(long = "client-ca", value_name = "FILE", conflicts_with_all = ["issuer", "audience", "keys", "claim_roles"])]
+        client_ca: Option<PathBuf>,
+        /// Refuse the user with this common name or subject, and end its connections; can be repeated
+        #[arg(long, value_name = "NAME")]
+        deny: Vec<String>,
+        /// Accept a denied user again; can be repeated
+        #[arg(long, value_name = "NAME")]
+        allow: Vec<String>,
         /// A role of all its users; can be repeated. Those given replace all others
         #[arg(long = "role", value_name = "ROLE")]
         roles: Vec<String>,
         /// A role that its tokens can claim with `roles`; can be repeated. Those given replace all others
         #[arg(long = "claim-role", value_name = "ROLE")]
         claim_roles: Vec<String>,
-        /// Refuse all tokens that it has issued until now
+        /// Refuse all tokens and certificates that it has issued until now
         #[arg(long)]
         revoke: bool,
     },
@@ -54,7 +65,7 @@ pub(crate) enum Commands {
     },
 }
 
-const HEADER: [&str; 7] = [
+const HEADER: [&str; 8] = [
     "NAME",
     "ISSUER",
     "AUDIENCE",
@@ -62,6 +73,7 @@ const HEADER: [&str; 7] = [
     "ROLES",
     "CLAIM ROLES",
     "NOT BEFORE",
+    "DENIED",
 ];
 
 impl Commands {
@@ -73,6 +85,9 @@ impl Commands {
                 issuer,
                 audience,
                 keys,
+                client_ca,
+                deny,
+                allow,
                 roles,
                 claim_roles,
                 revoke,
@@ -89,6 +104,11 @@ impl Commands {
                 if let Some(file) = keys {
                     settings.keys = read_keys(file)?;
                 }
+                if let Some(file) = client_ca {
+                    let ca = pem::read(file).and_then(|file| usable_authorities(&file));
+                    settings.ca = Some(ca.map_err(|error| CliError::Usage(format!("{}: {error}", file.display())))?);
+                }
+                change_denied(&mut settings.deny, name, deny, allow)?;
                 set(&mut settings.roles, Some(roles).filter(|roles| !roles.is_empty()));
                 set(
                     &mut settings.claim_roles,
@@ -113,7 +133,14 @@ impl Commands {
                 if output.is_json() {
                     return output.json(&issuer);
                 }
-                output.table(HEADER, vec![row(&issuer)])
+                output.table(HEADER, vec![row(&issuer)])?;
+                match issuer.settings.deny.is_empty() {
+                    true => Ok(()),
+                    false => output.table(
+                        ["DENIED"],
+                        issuer.settings.deny.into_iter().map(|name| [name]).collect(),
+                    ),
+                }
             }
         }
     }
@@ -130,6 +157,22 @@ fn set<T: Clone>(setting: &mut T, given: Option<&T>) {
     if let Some(given) = given {
         setting.clone_from(given);
     }
+}
+
+/// Names may be given as lists of sessions show them: with the name of the issuer in front.
+fn change_denied(denied: &mut Vec<String>, issuer: &str, deny: &[String], allow: &[String]) -> Result<(), CliError> {
+    let prefix = format!("{issuer}:");
+    let subject = |name: &String| name.strip_prefix(&prefix).unwrap_or(name).to_owned();
+    for name in allow.iter().map(subject) {
+        if !denied.contains(&name) {
+            return Err(CliError::Usage(format!(
+                "--allow: {name:?} is not denied; `issuer show {issuer}` lists those that are"
+            )));
+        }
+        denied.retain(|other| *other != name);
+    }
+    denied.extend(deny.iter().map(subject));
+    Ok(())
 }
 
 /// Reads a key set, or a single key, or an array of keys.
@@ -157,16 +200,24 @@ fn read_keys(file: &Path) -> Result<Jwks, CliError> {
     serde_json::from_value(set).map_err(|error| wrong(&error))
 }
 
-fn row(issuer: &Issuer) -> [String; 7] {
+fn row(issuer: &Issuer) -> [String; 8] {
     let settings = &issuer.settings;
     let IssuerSettings { keys, not_before, .. } = settings;
     [
         issuer.name.clone(),
-        settings.issuer.clone(),
+        settings
+            .ca
+            .as_ref()
+            .map_or_else(|| settings.issuer.clone(), |_| "(certificates)".to_owned()),
         settings.audience.clone(),
-        keys.keys.len().to_string(),
+        settings
+            .ca
+            .as_ref()
+            .map_or(keys.keys.len(), |ca| ca.matches("-----BEGIN").count())
+            .to_string(),
         joined(&settings.roles),
         joined(&settings.claim_roles),
         not_before.map_or_else(|| "-".to_owned(), format_utc),
+        settings.deny.len().to_string(),
     ]
 }

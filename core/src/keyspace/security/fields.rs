@@ -18,6 +18,8 @@ const USED: u8 = 0b1_0000;
 const CLIENT_IDS: u8 = 0b01;
 const NETWORKS: u8 = 0b10;
 const NOT_BEFORE: u8 = 0b1;
+const CA: u8 = 0b010;
+const DENIED: u8 = 0b100;
 const BY_TOKEN: u8 = 0b01;
 const BY_CLAIMS: u8 = 0b10;
 
@@ -127,7 +129,12 @@ impl Token {
 
 impl Issuer {
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
-        out.push(if self.not_before_us.is_some() { NOT_BEFORE } else { 0 });
+        let flag = |set: bool, flag: u8| if set { flag } else { 0 };
+        out.push(
+            flag(self.not_before_us.is_some(), NOT_BEFORE)
+                | flag(self.ca.is_some(), CA)
+                | flag(!self.denied.is_empty(), DENIED),
+        );
         out.extend_from_slice(&self.created.to_be_bytes());
         out.extend_from_slice(&self.revision.to_be_bytes());
         out.extend(self.not_before_us.into_iter().flat_map(u64::to_be_bytes));
@@ -136,19 +143,32 @@ impl Issuer {
         }
         put_texts(out, &self.roles);
         put_texts(out, &self.claim_roles);
+        if let Some(ca) = &self.ca {
+            put_field(out, ca.as_bytes());
+        }
+        if !self.denied.is_empty() {
+            put_texts(out, &self.denied);
+        }
     }
 
     pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        let flags = reader.flags(NOT_BEFORE)?;
+        let flags = reader.flags(NOT_BEFORE | CA | DENIED)?;
         Ok(Self {
             created: reader.u64()?,
             revision: reader.u64()?,
-            not_before_us: reader.u64_if(flags)?,
+            not_before_us: reader.u64_if(flags & NOT_BEFORE)?,
             issuer: reader.text()?,
             audience: reader.text()?,
             keys: reader.text()?,
             roles: reader.names()?,
             claim_roles: reader.names()?,
+            ca: (flags & CA != 0).then(|| reader.text()).transpose()?,
+            denied: match flags & DENIED {
+                0 => BTreeSet::new(),
+                _ => Some(reader.names()?)
+                    .filter(|names| !names.is_empty())
+                    .ok_or(DecodeError::Flags(flags))?,
+            },
         })
     }
 }

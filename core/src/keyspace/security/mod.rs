@@ -15,8 +15,8 @@
 //! role    revision u64 | rule*
 //! token   flags u8: bit 0 expires, 1 parent, 2 minted, 3 ends by disuse, 4 was used | hash, 32 bytes | revision u64 | created_at_us u64
 //!         | expires_at_us u64 if bit 0 | parent if bit 1 | idle_us u64 if bit 3 | last_used_us u64 if bit 4 | bounds | user | note | rule*
-//! issuer  flags u8: bit 0 not_before | created u64 | revision u64 | not_before_us u64 if bit 0 | issuer | audience | keys | role*
-//!         | claimed role*
+//! issuer  flags u8: bit 0 not_before, 1 CA, 2 denies | created u64 | revision u64 | not_before_us u64 if bit 0 | issuer | audience | keys | role*
+//!         | claimed role* | CA if bit 1 | denied name* if bit 2
 //! credential  flags u8: bit 0 token, 1 claims | created u64 | user | token if bit 0 | claims if bit 1
 //! claims  issued_at_us u64 | expires_at_us u64 | role* | (attribute | value)*
 //! bounds  flags u8: bit 0 client identifiers, 1 networks | client_id* if bit 0 | network* if bit 1
@@ -180,6 +180,8 @@ mod tests {
             keys: "{}".to_owned(),
             roles: ["plant".into()].into(),
             claim_roles: ["news".into(), "chief".into()].into(),
+            ca: Some("PEM".to_owned()),
+            denied: ["stolen".into()].into(),
             not_before_us: Some(8),
             created: 1,
             revision: 2,

@@ -1,10 +1,9 @@
 //! The subscriptions of the session, and the SUBSCRIBE and UNSUBSCRIBE packets without a response from the driver.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use super::effect::Token;
 use super::subscribe::{NewSubscription, Subscription};
 use crate::mqtt::reason::ReasonCode;
+use crate::small_map::SmallMap;
 use crate::topic::{SubscriptionFilter, VIEW_PREFIX};
 
 /// Maximum number of packets that wait for the driver; one more stops reading.
@@ -27,13 +26,13 @@ pub(super) struct PendingPacket<T> {
 /// Current and pending subscriptions. Invariant: at most one pending packet contains a given filter.
 #[derive(Debug, Default)]
 pub(super) struct Subscriptions {
-    held: BTreeMap<SubscriptionFilter, Subscription>,
+    held: SmallMap<SubscriptionFilter, Subscription>,
     /// Number of filters with wildcards in `held`.
     held_wildcards: usize,
-    subscribing: BTreeMap<Token, PendingPacket<NewSubscription>>,
-    unsubscribing: BTreeMap<Token, PendingPacket<SubscriptionFilter>>,
+    subscribing: SmallMap<Token, PendingPacket<NewSubscription>>,
+    unsubscribing: SmallMap<Token, PendingPacket<SubscriptionFilter>>,
     /// Filters in `subscribing` and `unsubscribing`.
-    pending_filters: BTreeSet<SubscriptionFilter>,
+    pending_filters: SmallMap<SubscriptionFilter, ()>,
     /// Number of filters in `subscribing` that are not in `held`.
     pending_new: usize,
     /// Number of filters with wildcards among `pending_new`.
@@ -79,12 +78,12 @@ impl Subscriptions {
     /// Whether a packet with these filters must wait for a pending one.
     pub(super) fn must_wait<'a>(&self, mut filters: impl Iterator<Item = &'a SubscriptionFilter>) -> bool {
         self.subscribing.len() + self.unsubscribing.len() >= PENDING_MAX
-            || filters.any(|filter| self.pending_filters.contains(filter))
+            || filters.any(|filter| self.pending_filters.contains_key(filter))
     }
 
     /// Whether no current or pending subscription has this filter.
     pub(super) fn is_new(&self, filter: &SubscriptionFilter) -> bool {
-        !self.held.contains_key(filter) && !self.pending_filters.contains(filter)
+        !self.held.contains_key(filter) && !self.pending_filters.contains_key(filter)
     }
 
     /// Registers a filter of a packet that is passed to [`Self::subscribing`] next.
@@ -93,7 +92,7 @@ impl Subscriptions {
             self.pending_new += 1;
             self.pending_new_wildcards += wildcards_of(filter);
         }
-        self.pending_filters.insert(filter.clone());
+        self.pending_filters.insert(filter.clone(), ());
     }
 
     /// Adds a pending SUBSCRIBE. [`Self::expect`] was called for each of its filters.
@@ -106,7 +105,9 @@ impl Subscriptions {
     /// Adds a pending UNSUBSCRIBE of current subscriptions.
     pub(super) fn unsubscribing(&mut self, packet: PendingPacket<SubscriptionFilter>) -> Token {
         let token = self.next_token();
-        self.pending_filters.extend(packet.changes.iter().cloned());
+        for filter in &packet.changes {
+            self.pending_filters.insert(filter.clone(), ());
+        }
         self.unsubscribing.insert(token, packet);
         token
     }
@@ -162,8 +163,12 @@ impl Subscriptions {
 
     /// Number of current and pending subscriptions to views.
     pub(super) fn view_count(&self) -> usize {
-        let pending = self.pending_filters.iter().filter(|filter| !self.is_held(filter));
-        let filters = self.held.keys().chain(pending);
+        let pending = self
+            .pending_filters
+            .iter()
+            .map(|(filter, ())| filter)
+            .filter(|filter| !self.is_held(filter));
+        let filters = self.held.iter().map(|(filter, _)| filter).chain(pending);
         filters
             .filter(|filter| filter.filter().as_bytes().starts_with(VIEW_PREFIX.as_bytes()))
             .count()
@@ -189,7 +194,7 @@ impl Subscriptions {
             && self.unsubscribing.is_empty()
             && self.pending_filters.is_empty()
             && (self.pending_new, self.pending_new_wildcards) == (0, 0)
-            && self.held_wildcards == self.held.keys().map(wildcards_of).sum()
+            && self.held_wildcards == self.held.iter().map(|(filter, _)| filter).map(wildcards_of).sum()
     }
 }
 

@@ -45,7 +45,7 @@ pub enum SecurityRefusal {
     TokenExists,
     /// A text or a list is too long.
     #[error(
-        "a text has at most {SECURITY_TEXT_BYTES_MAX} bytes, the keys of an issuer {ISSUER_KEYS_BYTES_MAX}, and a list \
+        "a text has at most {SECURITY_TEXT_BYTES_MAX} bytes, the keys or certificates of an issuer {ISSUER_KEYS_BYTES_MAX}, and a list \
          {SECURITY_LIST_MAX} entries"
     )]
     TooLong,

@@ -145,11 +145,11 @@ pub(super) fn closed(session: &Session, reason: CloseReason) -> Option<Closed> {
 
 /// Sends the retained messages of all subscriptions again: by other rules their client may read what it could not.
 fn read_anew(session: &mut Session) {
-    for (text, row) in session.subscriptions.clone() {
+    for row in session.subscriptions.clone().values() {
         if let SubscriptionFilter::Plain(_) = row.subscription.filter {
-            let mut row = row;
+            let mut row = row.clone();
             row.subscription.replay = Some(ReplayFrom::Topics { after: None });
-            session.subscriptions.insert(text, row);
+            session.subscriptions.insert(row);
         }
     }
 }

@@ -26,13 +26,13 @@ impl State {
         }
         for row in rows_of(KeyKind::Subscription) {
             let (key, row) = row?;
-            let (client_id, filter) = subscription_of_key(&key)?;
+            let (client_id, _) = subscription_of_key(&key)?;
             let row = SubscriptionRow::parse(&row)?;
             let Some(session) = sessions.get_mut(&client_id) else {
                 return Err(FormatError::new("subscription", "belongs to no session").into());
             };
             session.waits |= waits_for(&row).is_some();
-            session.subscriptions.insert(filter, row);
+            session.subscriptions.insert(row);
         }
         for session in sessions.into_values() {
             let let_go = self.index_session(None, Some(&Arc::new(session)));

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::subscribe::copied;
 use crate::command::{CaughtUp, Progress, Sent};
-use crate::keyspace::{InFlight, MessagePosition, Session};
+use crate::keyspace::{Gap, InFlight, MessagePosition, Session};
 use crate::limits::{GROUP_WINDOW_MAX, GROUP_WINDOW_MIN};
 use crate::state::{ApplyError, Outcome, State};
 
@@ -31,6 +31,10 @@ impl State {
             if let Some(window) = progress.window {
                 session.window = window.clamp(GROUP_WINDOW_MIN, GROUP_WINDOW_MAX);
             }
+            session
+                .gap
+                .take_if(|gap| progress.noticed.is_some_and(|noticed| noticed.contains(*gap)));
+            session.gap = progress.gap.map(|gap| gap.with(session.gap)).or(session.gap);
             session.reads = progress.reads.unwrap_or(session.reads);
             if let Some(credential) = &progress.credential {
                 session.credential = Some(credential.for_session(session.has_will));
@@ -43,14 +47,19 @@ impl State {
                 if let Some(row) = session.subscriptions.get(filter) {
                     let mut row = row.clone();
                     row.subscription.replay.clone_from(replay);
-                    let row = copied(&row)?;
-                    if let Some(place) = session.subscriptions.get_mut(filter) {
-                        *place = row;
-                    }
+                    session.subscriptions.insert(copied(&row)?);
                 }
             }
             Ok(())
         })
+    }
+
+    /// Adds `gap` to that of a session.
+    pub(in crate::state) fn session_missed(&mut self, client_id: &Bytes, gap: Gap) {
+        self.touch_session(client_id);
+        if let Some(session) = self.sessions.get_mut(client_id) {
+            session.gap = Some(gap.with(session.gap));
+        }
     }
 
     /// Advances the cursors of idle sessions.

@@ -7,12 +7,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use imbl::OrdMap;
-use imbl::ordmap::DiffItem;
 
 use crate::keyspace::session::session_key;
 use crate::keyspace::subscription::subscription_key;
-use crate::keyspace::{InFlight, MessagePosition, Session, SubscriptionRow};
+use crate::keyspace::{InFlight, MessagePosition, Session, SubscriptionRow, Subscriptions};
 use crate::state::digest::RowSum;
 use crate::state::{ApplyError, State};
 use crate::topic::SubscriptionFilter;
@@ -107,7 +105,7 @@ impl State {
     }
 
     /// Marks the session as changed: its row is written once, at the end of the log entry.
-    fn touch_session(&mut self, client_id: &Bytes) {
+    pub(super) fn touch_session(&mut self, client_id: &Bytes) {
         if !self.touched.contains_key(client_id) {
             let row = self.sessions.get(client_id).map(|session| session.encode());
             self.touched.insert(client_id.clone(), row);
@@ -144,7 +142,7 @@ fn returned(old: Option<&Session>, new: Option<&Session>) -> Vec<(MessagePositio
     let Some(old) = old else { return Vec::new() };
     let connected = new.filter(|session| session.connection.is_some());
     let assigned = old.assigned.keys().filter(|(_, text)| {
-        let stays = connected.is_some_and(|session| session.subscriptions.contains_key(text));
+        let stays = connected.is_some_and(|session| session.subscriptions.get(text).is_some());
         !stays
     });
     let in_flight = old
@@ -179,24 +177,12 @@ fn unacknowledged(session: Option<&Session>) -> BTreeMap<Bytes, u32> {
 pub(super) fn for_each_difference(
     old: Option<&Session>,
     new: Option<&Session>,
-    mut visit: impl FnMut(&Bytes, Option<&SubscriptionRow>, Option<&SubscriptionRow>),
+    visit: impl FnMut(&Bytes, Option<&SubscriptionRow>, Option<&SubscriptionRow>),
 ) {
-    let none = OrdMap::new();
+    let none = Subscriptions::default();
     let old = old.map_or(&none, |session| &session.subscriptions);
     let new = new.map_or(&none, |session| &session.subscriptions);
-    if old.ptr_eq(new) {
-        return;
-    }
-    for difference in old.diff(new) {
-        match difference {
-            DiffItem::Add(filter, new) => visit(filter, None, Some(new)),
-            DiffItem::Update {
-                old: (filter, old),
-                new: (_, new),
-            } => visit(filter, Some(old), Some(new)),
-            DiffItem::Remove(filter, old) => visit(filter, Some(old), None),
-        }
-    }
+    old.for_each_difference(new, visit);
 }
 
 /// Positions that only the new session holds, and positions that only the old one holds. A position that is held

@@ -6,7 +6,6 @@ use bytes::Bytes;
 
 use super::holders::waits_for;
 use crate::command::{SessionSubscription, Subscribe, Unsubscribe};
-use crate::keyspace::subscription::subscription_key;
 use crate::keyspace::{MessagePosition, Session, SubscriptionRow};
 use crate::state::{ApplyError, Outcome, State};
 
@@ -46,7 +45,7 @@ impl State {
                 .map(|filter| filter.as_str().as_bytes())
                 .collect();
             for filter in &filters {
-                session.subscriptions.remove(*filter);
+                session.subscriptions.remove(filter);
             }
             session.assigned.retain(|(_, text), _| !filters.contains(&**text));
             session.waits = session.waits && has_waiting(session);
@@ -93,9 +92,7 @@ fn add_subscription(
     };
     let row = copied(&row)?;
     let waits = waits_for(&row).is_some();
-    let key = subscription_key(&session.client_id, filter);
-    let text = key.slice(key.len() - filter.len()..);
-    session.subscriptions.insert(text, row);
+    session.subscriptions.insert(row);
     Ok(waits)
 }
 

@@ -184,6 +184,8 @@ impl Run {
         let view = self.plain.view();
         let mut progress = Progress {
             window: None,
+            noticed: None,
+            gap: None,
             cursor: None,
             done: Vec::new(),
             received: Vec::new(),

@@ -155,7 +155,7 @@ fn a_subscription_begins_where_it_was_made_and_keeps_that_when_it_is_replaced() 
         Outcome::Subscribed { revision: 2 }
     );
     let session = node.session("a").unwrap();
-    let row = &session.subscriptions[&b"#"[..]];
+    let row = session.subscriptions.get(b"#").unwrap();
     assert_eq!((row.since, row.subscription.options.qos), (1, 2));
     assert!(session.waits && session.cursor == MessagePosition::end_of(1));
     let filters = vec![row.subscription.filter.clone()];
@@ -191,7 +191,7 @@ fn replays_are_followed() {
             },
         );
         let session = node.session("a").unwrap();
-        assert_eq!(session.subscriptions[&b"#"[..]].subscription.replay, replay);
+        assert_eq!(session.subscriptions.get(b"#").unwrap().subscription.replay, replay);
         assert_eq!(session.subscriptions.len(), 1);
     }
 }

@@ -1,4 +1,4 @@
-//! `/v1/security/issuers`: whose JSON Web Tokens are accepted.
+//! `/v1/security/issuers`: whose JSON Web Tokens or client certificates are accepted.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,14 +7,15 @@ use axum::body::Body;
 use axum::http::{HeaderMap, Uri};
 use banyan_api::security as api;
 use banyan_core::command::SecurityChange;
+use banyan_core::limits::ISSUER_DENIED_MAX;
 use banyan_core::security::{Directory, Issuer};
 
 use super::users::end_sessions;
 use super::{change, invalid, list_of, name_of_path, one_of, read};
 use crate::http::access::{Caller, sentence};
-use crate::http::problem::Answer;
+use crate::http::problem::{Answer, Failure};
 use crate::http::query::Query;
-use crate::security::usable_keys;
+use crate::security::{usable_authorities, usable_keys};
 
 pub(in crate::http) async fn list(caller: Caller, uri: Uri) -> Answer {
     list_of(&caller, &uri, Directory::issuers, render)
@@ -30,17 +31,19 @@ pub(in crate::http) async fn put(caller: Caller, uri: Uri, headers: HeaderMap, b
     Query::parse(uri.query(), &[])?;
     let name = Arc::from(name_of_path(&uri)?);
     let settings: api::IssuerSettings = read(&caller, &headers, body).await?;
-    if settings.issuer.is_empty() || settings.audience.is_empty() {
-        return Err(invalid(
-            "issuer, audience: write the claims `iss` and `aud` of the tokens.",
-        ));
+    let (keys, ca) = trust_of(&settings)?;
+    if settings.deny.len() > ISSUER_DENIED_MAX {
+        return Err(invalid(&format!(
+            "deny: at most {ISSUER_DENIED_MAX} names; remove those that have expired."
+        )));
     }
-    let keys = usable_keys(&settings.keys).map_err(|error| invalid(&format!("keys: {}", sentence(&error))))?;
     let names = |names: &[String]| -> BTreeSet<Arc<str>> { names.iter().map(|name| name.as_str().into()).collect() };
     let issuer = Issuer {
         issuer: settings.issuer,
         audience: settings.audience,
         keys,
+        ca,
+        denied: names(&settings.deny),
         roles: names(&settings.roles),
         claim_roles: names(&settings.claim_roles),
         not_before_us: settings.not_before,
@@ -48,6 +51,27 @@ pub(in crate::http) async fn put(caller: Caller, uri: Uri, headers: HeaderMap, b
         revision: 0,
     };
     change(&caller, &headers, SecurityChange::PutIssuer { name, issuer }).await
+}
+
+/// The keys and the CAs of an issuer, as the cluster stores them.
+fn trust_of(settings: &api::IssuerSettings) -> Result<(String, Option<String>), Failure> {
+    let claims = [&settings.issuer, &settings.audience].map(String::is_empty);
+    match &settings.ca {
+        None if claims.contains(&true) => Err(invalid(
+            "issuer, audience: write the claims `iss` and `aud` of the tokens; for client certificates, give `ca` instead.",
+        )),
+        None => usable_keys(&settings.keys)
+            .map(|keys| (keys, None))
+            .map_err(|error| invalid(&format!("keys: {}", sentence(&error)))),
+        Some(_) if claims.contains(&false) || !settings.keys.keys.is_empty() || !settings.claim_roles.is_empty() => {
+            Err(invalid(
+                "ca: an issuer of certificates has no `issuer`, `audience`, `keys` or `claim_roles`; set another issuer for tokens.",
+            ))
+        }
+        Some(ca) => usable_authorities(ca.as_bytes())
+            .map(|ca| (String::new(), Some(ca)))
+            .map_err(|error| invalid(&format!("ca: {}", sentence(&error)))),
+    }
 }
 
 /// Deletes an issuer, and the sessions of its users.
@@ -71,6 +95,8 @@ fn render(name: &str, issuer: &Issuer) -> api::Issuer {
             issuer: issuer.issuer.clone(),
             audience: issuer.audience.clone(),
             keys: serde_json::from_str(&issuer.keys).unwrap_or_default(),
+            ca: issuer.ca.clone(),
+            deny: names(&issuer.denied),
             roles: names(&issuer.roles),
             claim_roles: names(&issuer.claim_roles),
             not_before: issuer.not_before_us,

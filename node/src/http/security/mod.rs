@@ -114,7 +114,13 @@ async fn apply(caller: &Caller, headers: &HeaderMap, change: SecurityChange) -> 
 }
 
 async fn apply_if(caller: &Caller, condition: Condition, change: SecurityChange) -> Result<Changed, Failure> {
-    let level = caller.service.require_level(HAS_SECURITY, "security").await;
+    let needed = change.feature_level();
+    let what = if needed > HAS_SECURITY {
+        "an issuer with `ca` or `deny`"
+    } else {
+        "security"
+    };
+    let level = caller.service.require_level(needed, what).await;
     level.map_err(|error| Failure::new(ProblemKind::UnsafeChange, sentence(&error)))?;
     if !change.is_within_limits() {
         return Err(refused(SecurityRefusal::TooLong));

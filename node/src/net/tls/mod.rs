@@ -3,10 +3,12 @@
 //! | module | responsibility |
 //! |---|---|
 //! | `files` | reading certificates and keys from files |
+//! | [`certificate`] | the verified certificate of a client |
 //! | [`clients`] | configurations of the `mqtts` and `https` listeners |
 //! | [`peers`] | mutual TLS between nodes |
 //! | [`reload`] | reloading configurations when their files change |
 
+pub mod certificate;
 pub mod clients;
 mod files;
 pub mod peers;
