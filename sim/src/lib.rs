@@ -10,6 +10,7 @@
 //! | [`invariants`], [`linearizability`], [`model`] | checks of the history |
 //! | [`mesh`] | clients and checks of several clusters that sync |
 //! | [`founding`] | clients and checks of a cluster whose disks are emptied |
+//! | [`fleet`] | clients and checks of sleeping devices and workers |
 //! | [`run`] | one seed: safety under faults, then healing and liveness |
 //! | [`scenario`] | named runs |
 //! | [`trace`] | one line for every relevant event |
@@ -34,6 +35,7 @@ pub mod client;
 pub mod cluster;
 pub mod components;
 pub mod faults;
+pub mod fleet;
 pub mod founding;
 pub mod history;
 pub mod invariants;

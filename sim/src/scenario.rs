@@ -123,6 +123,11 @@ pub const SCENARIOS: &[Scenario] = &[
         turn: founding,
     },
     Scenario {
+        name: "fleet",
+        about: "devices sleep while commands wait, and readings for workers overflow the storage",
+        turn: fleet,
+    },
+    Scenario {
         name: "disks",
         about: "disks fail, are slow, and lose bits",
         turn: |plan| {
@@ -161,6 +166,18 @@ pub(crate) fn founding(plan: &mut Plan) {
     plan.classes.clear();
     plan.tick = Duration::from_millis(5);
     plan.knobs.heartbeat_ms = 200;
+}
+
+/// Every seed has crashes. Clocks do not jump, since messages would then be dropped by age.
+pub(crate) fn fleet(plan: &mut Plan) {
+    plan.clients = ClientSet::Fleet;
+    plan.classes
+        .retain(|class| !matches!(class, Class::ClockJump | Class::Churn));
+    plan.classes.insert(Class::Crash);
+    plan.knobs.message_keep_bytes = crate::fleet::KEEP_BYTES;
+    plan.tick = Duration::from_millis(5);
+    plan.knobs.heartbeat_ms = 200;
+    plan.minutes = 0.5;
 }
 
 /// Three clusters of three nodes.

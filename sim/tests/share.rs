@@ -16,8 +16,8 @@ use std::time::{Duration, Instant, SystemTime};
 use banyan_sim::apart;
 use banyan_sim::invariants::coverage::{
     BANK_TRANSFERS, Coverage, LEADER_CHANGES, MESH_CONFLICTS, MESH_RESTORES, MESH_RESUMED_SYNCS, MESH_TRANSFERS,
-    ORIGIN_RESENDS, REFUSED_CORRUPTIONS, REFUSED_READS, REQUIRED_OF_FOUNDING, SNAPSHOT_INSTALLS, VIEW_CHANGE_OVERS,
-    VIEW_COPIES, VIEW_PAIRS, VIEW_QUERIES,
+    ORIGIN_RESENDS, REFUSED_CORRUPTIONS, REFUSED_READS, REQUIRED_OF_FLEET, REQUIRED_OF_FOUNDING, SNAPSHOT_INSTALLS,
+    VIEW_CHANGE_OVERS, VIEW_COPIES, VIEW_PAIRS, VIEW_QUERIES,
 };
 
 /// Together these contain every event in [`MUST_SEE`]. Rarer events are required of a set of a hundred seeds
@@ -108,6 +108,14 @@ fn views_equal_the_model() {
 fn emptied_disks_found_no_second_cluster() {
     let coverage = run_scenario("founding", 3..5);
     for name in REQUIRED_OF_FOUNDING {
+        assert!(coverage.get(name) > 0, "these seeds contain no {name}");
+    }
+}
+
+#[test]
+fn a_fleet_loses_nothing_without_a_notice() {
+    let coverage = run_scenario("fleet", 0..2);
+    for name in REQUIRED_OF_FLEET {
         assert!(coverage.get(name) > 0, "these seeds contain no {name}");
     }
 }

@@ -82,6 +82,7 @@ impl PlantedBug {
         match self.invariants {
             [bank::ID] => plan.clients = ClientSet::Bank,
             ["I-70" | "I-71" | "I-72" | "I-73" | "I-74" | "I-75", ..] => scenario::views(plan),
+            ["I-30", ..] => scenario::fleet(plan),
             ["I-47", ..] => scenario::founding(plan),
             _ if self.is_of_sync() => scenario::mesh(plan),
             _ => {}
@@ -303,6 +304,14 @@ pub const BUGS: &[PlantedBug] = &[
         invariants: &["I-45", "panic"],
         budget: 50,
         needs: &[Class::Lost],
+    },
+    PlantedBug {
+        id: "notice",
+        planted_in: &[PlantedIn::Code(Bug::Notice)],
+        what: "the notice of a gap is lost with its connection",
+        invariants: &["I-30"],
+        budget: 50,
+        needs: &[],
     },
     PlantedBug {
         id: "refounding",

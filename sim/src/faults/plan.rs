@@ -174,6 +174,8 @@ pub enum ClientSet {
     Mesh(MeshPlan),
     /// One writer and reader at each node, while disks are emptied.
     Founding,
+    /// Devices and workers with persistent sessions, and more readings than can be stored.
+    Fleet,
 }
 
 /// The network after the faults have ended.
@@ -231,6 +233,7 @@ impl Plan {
             outbound_bytes_max: 1024 * KIB as usize,
             receive_maximum: 1024,
             tombstone_bounds: tombstone_bounds(seed, classes.contains(&Class::Knobs)),
+            message_keep_bytes: KIB * KIB * KIB,
             begins_restored: false,
         };
         if classes.contains(&Class::Knobs) {

@@ -107,6 +107,18 @@ pub const REQUIRED_OF_FOUNDING: &[&str] = &[
     FOUNDING_DIRECTORIES_OF_0_2,
 ];
 
+/// The same for the scenario `fleet`.
+pub const REQUIRED_OF_FLEET: &[&str] = &[FLEET_RECEIPTS, FLEET_DROPPED, FLEET_SESSION_GAPS, FLEET_GROUP_GAPS];
+
+/// Messages that devices, the archive and the group have received.
+pub const FLEET_RECEIPTS: &str = "fleet messages received";
+/// Those that retention has dropped instead.
+pub const FLEET_DROPPED: &str = "fleet messages dropped";
+/// Notices of that to the archive.
+pub const FLEET_SESSION_GAPS: &str = "gaps of a session";
+/// Notices of that to members of the group.
+pub const FLEET_GROUP_GAPS: &str = "gaps of a group";
+
 /// Clusters that were founded under faults, and then served at every node.
 pub const FOUNDINGS: &str = "foundings";
 /// Linearizable reads that had to contain a write.
@@ -416,6 +428,8 @@ impl Coverage {
             REQUIRED_OF_MESH
         } else if self.get(FOUNDING_READS) > 0 {
             REQUIRED_OF_FOUNDING
+        } else if self.get(FLEET_RECEIPTS) > 0 {
+            REQUIRED_OF_FLEET
         } else {
             REQUIRED
         };

@@ -33,6 +33,9 @@
 //! | I-26 | a will that is due is published once | history, the end |
 //! | I-27 | a message of a shared subscription is delivered to one member | history |
 //! | I-28 | a subscriber receives the state at one revision, then later changes in order, of each topic the newest | history, every moment |
+//! | I-30 | an acknowledged message reaches its session or group, or lies in a gap of which that was notified | the scenario [`fleet`](crate::fleet) |
+//! | I-31 | the traffic of others causes no gap | the same |
+//! | I-32 | also around gaps, messages arrive in order, and those of QoS 2 once | the same |
 //! | I-42 | the vote is on disk before entries of its term | every moment |
 //! | I-45 | a damaged log is refused, never treated as a shorter one | every moment, disks |
 //! | I-46 | a failed sync ends the process | every moment |

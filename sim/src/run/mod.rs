@@ -2,6 +2,7 @@
 //! request must complete.
 
 pub mod clients;
+mod fleet;
 mod founding;
 mod mesh;
 mod thread;
@@ -278,6 +279,7 @@ impl<'a> Run<'a> {
         match self.config.plan.clients {
             ClientSet::Mesh(plan) => return mesh::whole(self, plan),
             ClientSet::Founding => return founding::whole(self),
+            ClientSet::Fleet => return fleet::whole(self),
             ClientSet::Mixed | ClientSet::Bank | ClientSet::Views => {}
         }
         // A founding needs all members, and faults may keep one down for good. The scenario `founding` has faults at this time.

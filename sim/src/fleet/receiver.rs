@@ -1,0 +1,121 @@
+//! A persistent session that connects to any node for a moment, and then sleeps. Some of its connections read nothing.
+
+use std::collections::BTreeSet;
+
+use banyan_core::mqtt::QoS;
+use banyan_core::mqtt::packet::{Ack, Packet, Publish, RetainHandling, Subscribe, SubscribeFilter};
+use rand::Rng;
+use rand::rngs::StdRng;
+use serde_json::Value;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::ledger::Reader;
+use super::{Fleet, Phase, TIMEOUT, up_to_ms};
+use crate::client::mqtt::{Incoming, MqttClient, MqttError, SessionOptions};
+use crate::history::Serial;
+
+pub(super) struct Receiver {
+    pub(super) client_id: String,
+    pub(super) reader: Reader,
+    pub(super) filters: Vec<String>,
+    pub(super) qos: QoS,
+}
+
+/// The client's part of the session (§4.1).
+#[derive(Default)]
+struct Session {
+    is_subscribed: bool,
+    /// Identifiers of received QoS 2 messages that are not released.
+    unreleased: BTreeSet<u16>,
+}
+
+impl Receiver {
+    pub(super) async fn run(self, fleet: &Fleet) {
+        let (mut random, mut session) = (fleet.random(&self.client_id), Session::default());
+        loop {
+            // Every end of a connection is followed by the next one.
+            let _ = self.connect_once(fleet, &mut session, &mut random).await;
+            let sleeps = fleet.phase.get() == Phase::Traffic && random.random_ratio(2, 3);
+            sleep(up_to_ms(if sleeps { 8_000 } else { 200 }, &mut random)).await;
+        }
+    }
+
+    async fn connect_once(&self, fleet: &Fleet, session: &mut Session, random: &mut StdRng) -> Result<(), MqttError> {
+        let options = SessionOptions {
+            clean_start: false,
+            expiry_s: 24 * 3_600,
+            will: None,
+            receive_maximum: [Some(1), Some(16), None, None][random.random_range(0..4)],
+        };
+        let address = fleet.any_address(random);
+        let (mut mqtt, _) = MqttClient::resume(&fleet.net, &address, &self.client_id, None, options, TIMEOUT).await?;
+        // Shorter than the Keep Alive.
+        let until = Instant::now() + up_to_ms([300, 4_000][random.random_range(0..2)], random);
+        if !session.is_subscribed {
+            mqtt.send(&self.subscribe());
+        } else if random.random_ratio(1, 5) {
+            sleep_until(until).await;
+            return Ok(());
+        }
+        loop {
+            match mqtt.next(until).await {
+                Ok(Incoming::SubAck(suback)) if !suback.reasons.iter().any(|reason| reason.is_failure()) => {
+                    session.is_subscribed = true;
+                    fleet.unsubscribed.update(|count| count - 1);
+                }
+                Ok(Incoming::Message(publish)) => mqtt.send(&self.take(fleet, session, &publish)),
+                Ok(Incoming::PubRel(released)) => {
+                    session.unreleased.remove(&released.packet_id);
+                    mqtt.send(&Packet::PubComp(ack(released.packet_id)));
+                }
+                Ok(_) => {}
+                Err(MqttError::Timeout) if random.random_bool(0.5) => break,
+                Err(error) => return Err(error),
+            }
+        }
+        mqtt.disconnect().await;
+        Ok(())
+    }
+
+    /// Records a message, and returns its acknowledgement.
+    fn take(&self, fleet: &Fleet, session: &mut Session, publish: &Publish) -> Packet {
+        let packet_id = publish.packet_id.expect("QoS 1 or 2");
+        let is_exact = publish.qos == QoS::ExactlyOnce;
+        let mut ledger = fleet.ledger.borrow_mut();
+        if publish.topic.starts_with(b"$SYS/gap/") {
+            let gap: Value = serde_json::from_slice(&publish.payload).expect("JSON");
+            let revision = |name: &str| gap[name].as_u64().expect("a revision");
+            ledger.on_gap(self.reader, revision("from")..=revision("through"));
+        } else if !is_exact || session.unreleased.insert(packet_id) {
+            let serial = Serial::of_payload(&publish.payload).expect("a serial");
+            ledger.on_received(self.reader, serial, is_exact);
+        }
+        match is_exact {
+            true => Packet::PubRec(ack(packet_id)),
+            false => Packet::PubAck(ack(packet_id)),
+        }
+    }
+
+    fn subscribe(&self) -> Packet {
+        let filters = self.filters.iter().map(|filter| SubscribeFilter {
+            filter: filter.clone().into(),
+            qos: self.qos,
+            no_local: false,
+            retain_as_published: false,
+            retain_handling: RetainHandling::DoNotSend,
+        });
+        Packet::Subscribe(Box::new(Subscribe {
+            packet_id: 1,
+            subscription_id: None,
+            user_properties: Vec::new(),
+            filters: filters.collect(),
+        }))
+    }
+}
+
+fn ack(packet_id: u16) -> Ack {
+    Ack {
+        packet_id,
+        ..Ack::default()
+    }
+}

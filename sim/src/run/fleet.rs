@@ -1,0 +1,63 @@
+//! The phases of the scenario [`fleet`](crate::fleet): subscriptions, traffic under faults, and the delivery of what remains.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use banyan_core::feature::FeatureLevel;
+
+use super::{FAULTS_US, OBSERVE_US, Run};
+use crate::fleet::{Fleet, Phase};
+use crate::history::Violation;
+
+/// Time for publishers to get their last answers.
+const LAST_ANSWERS_US: u64 = 3_000_000;
+
+pub(super) fn whole(run: &mut Run<'_>) -> Result<(), Violation> {
+    let plan = &run.config.plan;
+    let fleet = Rc::new(Fleet::new(Arc::clone(run.cluster.wire()), plan.node_count, plan.seed));
+    let clients = Rc::clone(&fleet);
+    run.cluster.start_clients(async move { clients.run().await });
+    let result = phases(run, &fleet);
+    fleet.ledger.borrow().count_in(&mut run.seen);
+    result
+}
+
+fn phases(run: &mut Run<'_>, fleet: &Fleet) -> Result<(), Violation> {
+    while fleet.unsubscribed.get() > 0 || !is_at_latest_level(run) {
+        run.check_time(0, "I-61", "the fleet is not set up")?;
+        run.step()?;
+    }
+    fleet.phase.set(Phase::Traffic);
+    let healed_at = run.cluster.now() + run.config.safety_us;
+    while run.cluster.now() < healed_at {
+        run.step()?;
+        check(run, fleet)?;
+        if run.cluster.now().is_multiple_of(FAULTS_US) {
+            run.faults.tick(&mut run.cluster);
+        }
+    }
+    run.settings.core = run.faults.heal(&mut run.cluster);
+    run.disable_fault_points();
+    fleet.phase.set(Phase::Ending);
+    loop {
+        run.step_healed()?;
+        check(run, fleet)?;
+        if run.cluster.now() >= healed_at + LAST_ANSWERS_US && run.cluster.now().is_multiple_of(OBSERVE_US) {
+            let missing = fleet.ledger.borrow().missing();
+            match missing {
+                Some(missing) => run.check_time(healed_at, "I-30", &missing)?,
+                None => return Ok(()),
+            }
+        }
+    }
+}
+
+fn check(run: &Run<'_>, fleet: &Fleet) -> Result<(), Violation> {
+    let failure = fleet.ledger.borrow_mut().failure.take();
+    failure.map_or(Ok(()), |(invariant, message)| Err(run.violation(invariant, message)))
+}
+
+fn is_at_latest_level(run: &Run<'_>) -> bool {
+    let mut servers = run.cluster.nodes().values().map(|node| node.server());
+    servers.all(|server| server.is_some_and(|server| server.service().feature_level() == FeatureLevel::KNOWN))
+}
