@@ -114,6 +114,8 @@ fn emptied_disks_found_no_second_cluster() {
 
 #[test]
 fn a_fleet_loses_nothing_without_a_notice() {
+    // Retention drops a message between its read and the command that puts it in flight.
+    run_scenario("fleet", 38..39);
     let coverage = run_scenario("fleet", 0..2);
     for name in REQUIRED_OF_FLEET {
         assert!(coverage.get(name) > 0, "these seeds contain no {name}");

@@ -17,7 +17,7 @@
 //! | 8 + 4 | cursor: revision, ordinal |
 //! | 2, 2 × n | identifiers of received QoS 2 messages that are not released, ascending |
 //! | 2, (2, text) × n | filters of the shared subscriptions that the following refer to by number |
-//! | 2, 17 × n | in flight: position 8 + 4, packet identifier 2, flags 1 (bits 0-1 QoS, bit 2 received), number of the shared subscription 2, or 0xFFFF |
+//! | 2, 17 × n | in flight: position 8 + 4, packet identifier 2, flags 1 (bits 0-1 QoS, bit 2 received, bit 3 overdue), number of the shared subscription 2, or 0xFFFF |
 //! | 4, 15 × n | assigned: position 8 + 4, number of the shared subscription 2, QoS 1 |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,6 +44,7 @@ const GAP: u8 = 0b1000_0000;
 
 const QOS: u8 = 0b011;
 const RECEIVED: u8 = 0b100;
+const OVERDUE: u8 = 0b1000;
 /// Marks a message without a shared subscription.
 const PLAIN: u16 = u16::MAX;
 
@@ -123,6 +124,8 @@ pub struct InFlight {
     pub shared: Option<Bytes>,
     /// PUBREC has arrived: only the identifier is still needed.
     pub received: bool,
+    /// Retention had passed it before it was put in flight, so that it may not be stored for a second attempt.
+    pub overdue: bool,
 }
 
 impl Session {
@@ -221,7 +224,7 @@ impl Session {
         for message in &self.in_flight {
             put_position(&mut out, message.position);
             out.extend_from_slice(&message.packet_id.to_be_bytes());
-            out.push(message.qos | flag(message.received, RECEIVED));
+            out.push(message.qos | flag(message.received, RECEIVED) | flag(message.overdue, OVERDUE));
             let number = message.shared.as_ref().map_or(PLAIN, |text| shared.number(text));
             out.extend_from_slice(&number.to_be_bytes());
         }
@@ -280,7 +283,7 @@ impl Session {
         let in_flight = reader.list(|reader| {
             let position = reader.position()?;
             let packet_id = reader.packet_id()?;
-            let flags = reader.flags(QOS | RECEIVED)?;
+            let flags = reader.flags(QOS | RECEIVED | OVERDUE)?;
             let number = reader.u16()?;
             Ok(InFlight {
                 position,
@@ -288,6 +291,7 @@ impl Session {
                 qos: flags & QOS,
                 shared: if number == PLAIN { None } else { Some(text(number)?) },
                 received: flags & RECEIVED != 0,
+                overdue: flags & OVERDUE != 0,
             })
         })?;
         let count = reader.u32()?;
@@ -400,6 +404,7 @@ mod tests {
             qos: 2,
             shared,
             received: packet_id == 9,
+            overdue: false,
         };
         let idle = Session {
             disconnected_at_us: Some(5),

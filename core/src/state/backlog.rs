@@ -13,6 +13,8 @@
 //! Messages that a lower level has stored have no entries. `Trim` first adds them, and moves
 //! [`trimmed_through`](crate::keyspace::meta::Position::trimmed_through) along; at the last of them it becomes [`MessagePosition::END`].
 
+use bytes::Bytes;
+
 use super::interest::{BacklogSize, Contents};
 use super::{ApplyError, OpenError, Retention, State, StateView};
 use crate::feature::HAS_BACKLOGS;
@@ -21,7 +23,7 @@ use crate::keyspace::message::{message_key, message_of_key};
 use crate::keyspace::{FormatError, KeyKind, Message, MessagePosition};
 use crate::limits::TRIM_CHUNK_BYTES_MAX;
 use crate::store::{Direction, ReadView, StoreError};
-use crate::topic::TopicFilter;
+use crate::topic::{SubscriptionFilter, TopicFilter};
 
 /// Opening a range takes as long as removing this many entries.
 const RANGE_COST: u32 = 4;
@@ -89,6 +91,23 @@ impl State {
         if self.position.feature_level >= HAS_BACKLOGS && self.waiting_bytes() == 0 {
             self.position.trimmed_through = MessagePosition::END;
         }
+    }
+
+    /// The highest mark of the backlogs of a session's own subscriptions.
+    pub(super) fn mark_of(&self, client_id: &Bytes) -> Option<MessagePosition> {
+        let marks = &self.interest.index.marks;
+        if marks.is_empty() {
+            return None;
+        }
+        let session = self.sessions.get(client_id)?;
+        let names = session
+            .subscriptions
+            .values()
+            .filter_map(|row| match &row.subscription.filter {
+                SubscriptionFilter::Plain(filter) => Some(Some(filter.clone())),
+                SubscriptionFilter::Shared(_) => None,
+            });
+        names.chain([None]).filter_map(|name| marks.get(&name).copied()).max()
     }
 
     /// A backlog to shorten, and the size limit that applies to it.

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_core::command::{Progress, ReplayFrom};
-use banyan_core::keyspace::MessagePosition;
+use banyan_core::keyspace::{Gap, MessagePosition};
 use banyan_core::mqtt::connection::deliver::DeliverResult;
 use banyan_core::mqtt::connection::effect::{AckKind, Effect};
 use banyan_core::mqtt::connection::{Connection, NewSubscription};
@@ -327,12 +327,14 @@ impl Driver {
             done,
             received,
             mut settled,
+            gap,
             noticed,
             ..
         }) = self.take_acknowledged()
         {
             (progress.done, progress.received) = (done, received);
             progress.settled.append(&mut settled);
+            progress.gap = gap.map(|gap| gap.with(progress.gap)).or(progress.gap);
             progress.noticed = progress.noticed.or(noticed);
         }
         progress.window = self
@@ -378,7 +380,12 @@ impl Driver {
             }
             let packet_id = resend.packet_id;
             let message = blocking::read(view.may_block(), || view.message_at(resend.position))?;
-            let is_gone = match message.filter(|change| standing.may_receive(&change.topic)) {
+            let revision = resend.position.revision;
+            let gap = (resend.overdue && message.is_none()).then_some(Gap {
+                from: revision,
+                through: revision,
+            });
+            let finished = match message.filter(|change| standing.may_receive(&change.topic)) {
                 Some(change) => {
                     let message = Message::of_change(&change, view.log_time_us);
                     if !self.room.admit(message.bytes(), false) {
@@ -390,16 +397,18 @@ impl Driver {
                     match connection.deliver_reserved(packet_id, &outgoing, out) {
                         // The previous connection had more messages in flight than this one accepts at a time.
                         DeliverResult::WindowFull => return Ok(false),
-                        result => result == DeliverResult::TooLarge,
+                        result => (result == DeliverResult::TooLarge).then_some(AckKind::Done),
                     }
                 }
-                None => {
-                    connection.cancel(packet_id);
-                    true
-                }
+                None => Some(connection.abandon(packet_id, resend.qos)),
             };
-            if is_gone {
-                self.acknowledge(packet_id, AckKind::Done);
+            if let Some(kind) = finished {
+                self.acknowledge(packet_id, kind);
+            }
+            if let Some(gap) = gap {
+                // Stored by the command that forgets the message.
+                self.acknowledged.gap = Some(gap.with(self.acknowledged.gap));
+                self.notify_of(gap);
             }
             self.resends.pop_front();
         }

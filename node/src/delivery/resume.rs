@@ -26,6 +26,8 @@ pub struct Resend {
     pub position: MessagePosition,
     /// Its QoS.
     pub qos: QoS,
+    /// If it is not stored, then retention has dropped it.
+    pub overdue: bool,
     /// The shared subscription that delivered the message, if any.
     shared: Option<Bytes>,
     subscriptions: Arc<ResumedSubscriptions>,
@@ -222,6 +224,7 @@ fn resends(session: &Session) -> VecDeque<Resend> {
             packet_id: in_flight.packet_id,
             position: in_flight.position,
             qos: qos_of(in_flight.qos),
+            overdue: in_flight.overdue,
             shared: in_flight.shared.clone(),
             subscriptions: Arc::clone(&subscriptions),
         })

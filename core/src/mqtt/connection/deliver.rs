@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 use bytes::{Bytes, BytesMut};
 
 use super::aliases::AliasUse;
+use super::effect::AckKind;
 use super::inflight::{Due, NotDue};
 use super::{Connection, properties};
 use crate::metadata::Metadata;
@@ -141,6 +142,18 @@ impl Connection {
     /// Releases a reserved packet identifier whose message will not be sent. No effect if it is already sent.
     pub fn cancel(&mut self, packet_id: u16) {
         self.inflight.cancel(packet_id);
+    }
+
+    /// Gives up a message of a former connection, and returns the acknowledgement that this stands for.
+    ///
+    /// The client may hold the identifier of a QoS 2 message, and would discard the next message with it as a duplicate. So
+    /// that exchange goes on as after a PUBREC, with [`release`](Self::release).
+    pub fn abandon(&mut self, packet_id: u16, qos: QoS) -> AckKind {
+        if qos == QoS::ExactlyOnce && self.inflight.pubrec(packet_id, false).is_ok() {
+            return AckKind::Received;
+        }
+        self.cancel(packet_id);
+        AckKind::Done
     }
 
     /// Appends the PUBLISH to `out`. Earlier [`Effect::Send`](super::Effect::Send)s must be written before it. Messages

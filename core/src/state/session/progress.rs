@@ -17,6 +17,7 @@ impl State {
     /// the end of its connection, remove an assigned message, so its node knows.
     pub(in crate::state) fn progress(&mut self, client_id: &Bytes, progress: &Progress) -> Result<Outcome, ApplyError> {
         let end = MessagePosition::end_of(self.position.revision);
+        let mark = (!progress.sent.is_empty()).then(|| self.mark_of(client_id)).flatten();
         self.change_session(client_id, Outcome::SessionChanged, |session| {
             let done: BTreeSet<u16> = progress.done.iter().copied().collect();
             let received: BTreeSet<u16> = progress.received.iter().copied().collect();
@@ -27,7 +28,7 @@ impl State {
             for position in &progress.settled {
                 take_assigned(session, *position);
             }
-            put_in_flight(session, &progress.sent);
+            put_in_flight(session, &progress.sent, mark);
             if let Some(window) = progress.window {
                 session.window = window.clamp(GROUP_WINDOW_MIN, GROUP_WINDOW_MAX);
             }
@@ -78,7 +79,7 @@ impl State {
     }
 }
 
-fn put_in_flight(session: &mut Session, sent: &[Sent]) {
+fn put_in_flight(session: &mut Session, sent: &[Sent], mark: Option<MessagePosition>) {
     if sent.is_empty() {
         return;
     }
@@ -98,6 +99,7 @@ fn put_in_flight(session: &mut Session, sent: &[Sent]) {
             qos: sent.qos,
             shared: text.flatten(),
             received: false,
+            overdue: !sent.shared && Some(sent.position) <= mark,
         });
     }
 }
