@@ -26,7 +26,7 @@ fn certificates_of_an_issuer_are_users_until_they_are_denied() {
     };
     put(
         "/roles/device",
-        json!({ "rules": ["allow write devices/%{cn}/#", "allow write clients/%c"] }),
+        json!({ "rules": ["allow write devices/%{cn}/#", "allow write clients/%c", "allow write users/%u"] }),
     );
     put(
         "/users/admin",
@@ -68,7 +68,7 @@ fn certificates_of_an_issuer_are_users_until_they_are_denied() {
         [true, true, false]
     );
     assert!(!may_write(&mut connect(&device, "8").unwrap(), "clients/8"));
-    assert!(ok("session show 7").contains("fleet:7"));
+    assert!(may_write(&mut client, "users/fleet:7"));
 
     let admins = [&staff, &fleet].map(|authority| authority.issue("admin", &[CLIENT]));
     assert!(may_write(&mut connect(&admins[0], "staff").unwrap(), "anything"));
