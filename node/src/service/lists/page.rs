@@ -28,7 +28,7 @@ pub type Row = (TopicName, TopicRecord);
 pub struct Page {
     /// The rows, in the order of the list.
     pub rows: Vec<Row>,
-    /// Whether the list continues after them. Exact, unless the page [was cut short](LocalPages::is_cut_short).
+    /// Whether the list continues after them. Exact, unless the page was cut short.
     pub more: bool,
 }
 
