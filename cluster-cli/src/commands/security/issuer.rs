@@ -159,7 +159,7 @@ fn set<T: Clone>(setting: &mut T, given: Option<&T>) {
     }
 }
 
-/// Names may be given as lists of sessions show them: with the name of the issuer in front.
+/// Names may be given as whole user names, with the name of the issuer in front.
 fn change_denied(denied: &mut Vec<String>, issuer: &str, deny: &[String], allow: &[String]) -> Result<(), CliError> {
     let prefix = format!("{issuer}:");
     let subject = |name: &String| name.strip_prefix(&prefix).unwrap_or(name).to_owned();
