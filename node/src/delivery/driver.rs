@@ -397,7 +397,8 @@ impl Driver {
                     match connection.deliver_reserved(packet_id, &outgoing, out) {
                         // The previous connection had more messages in flight than this one accepts at a time.
                         DeliverResult::WindowFull => return Ok(false),
-                        result => (result == DeliverResult::TooLarge).then_some(AckKind::Done),
+                        DeliverResult::TooLarge => Some(connection.abandon(packet_id, resend.qos)),
+                        _ => None,
                     }
                 }
                 None => Some(connection.abandon(packet_id, resend.qos)),

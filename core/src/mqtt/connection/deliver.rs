@@ -173,7 +173,8 @@ impl Connection {
 
     /// As [`Self::deliver`], with a packet identifier that was reserved, or restored with the session
     /// ([`Resumed`](super::Resumed)); restored ones are sent with DUP [MQTT-3.3.1-1], [MQTT-4.4.0-1]. The message has
-    /// the QoS of the reservation. If it is too large for the client, its identifier is released.
+    /// the QoS of the reservation. If it is too large for the client, a new identifier is released, and a restored one is
+    /// left to [`Self::abandon`].
     pub fn deliver_reserved(
         &mut self,
         packet_id: u16,
@@ -191,6 +192,7 @@ impl Connection {
         let result = self.publish(message, qos, Some(packet_id), dup, out);
         match result {
             DeliverResult::Sent { .. } => self.inflight.published(packet_id),
+            _ if dup => {}
             _ => self.inflight.cancel(packet_id),
         }
         result

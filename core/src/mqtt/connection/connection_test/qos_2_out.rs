@@ -253,6 +253,30 @@ fn resuming() {
     }
 }
 
+/// The client may have received the first PUBLISH, so only a PUBREL frees the packet identifier of QoS 2 [MQTT-4.3.3-10].
+#[test]
+fn abandoning_messages_of_a_former_connection() {
+    let in_flight = [(5, AtLeastOnce), (6, ExactlyOnce)].map(|(packet_id, qos)| InFlight {
+        packet_id,
+        qos,
+        received: false,
+    });
+    let resumed = Resumed {
+        in_flight: in_flight.to_vec(),
+        ..Resumed::default()
+    };
+    let (mut harness, _) = Harness::resumed(V5, resumed);
+    harness.connection.client.packet_bytes_max = 10;
+    for (packet_id, qos, kind) in [(5, AtLeastOnce, AckKind::Done), (6, ExactlyOnce, AckKind::Received)] {
+        let result = harness.deliver_reserved(packet_id, &Message::new().outgoing(qos));
+        assert_eq!(result, (DeliverResult::TooLarge, None));
+        assert_eq!(harness.connection.abandon(packet_id, qos), kind);
+    }
+    assert_eq!(harness.release(6), [pubrel(6)]);
+    assert_eq!(harness.pubcomp(6), [done(6)]);
+    assert_eq!(harness.connection.inflight_count(), 0);
+}
+
 /// A client may acknowledge a message of a former connection; the message is then not sent again [MQTT-4.3.3-6].
 #[test]
 fn acknowledged_before_redelivery() {
