@@ -212,9 +212,10 @@ pub struct IssuerSettings {
     /// The certificates of its CAs, as PEM. The listeners must trust them too (`tls_client_ca`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
-    /// The users that are refused: common names of certificates, or subjects of tokens.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub deny: Vec<String>,
+    /// The users that are refused: common names of certificates, or subjects of tokens. A `PUT` without this member keeps
+    /// the list, so that a program that does not know it admits nobody by accident.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deny: Option<Vec<String>>,
     /// The roles of all its users.
     #[serde(default)]
     pub roles: Vec<String>,

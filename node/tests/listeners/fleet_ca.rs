@@ -79,6 +79,14 @@ fn certificates_of_an_issuer_are_users_until_they_are_denied() {
     assert_eq!(client.end_reason(), ReasonCode::NotAuthorized);
     assert!(connect(&device, "7").is_err());
     assert!(may_write(&mut namesake, "devices/admin/state"));
+    // A program that does not know the list leaves it as it is.
+    let ca = std::fs::read_to_string(dir.path().join("ca.pem")).unwrap();
+    let token: Value = serde_json::from_str(&ok("-o json token create --allow admin")).unwrap();
+    ureq::put(format!("http://{http}/v1/security/issuers/fleet"))
+        .header("Authorization", format!("Bearer {}", token["token"].as_str().unwrap()))
+        .send_json(json!({ "ca": ca, "roles": ["device"] }))
+        .unwrap();
+    assert!(connect(&device, "7").is_err());
     ok("issuer set fleet --allow 7");
     let mut client = connect(&device, "7").unwrap();
 

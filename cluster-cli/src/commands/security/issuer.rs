@@ -108,7 +108,9 @@ impl Commands {
                     let ca = pem::read(file).and_then(|file| usable_authorities(&file));
                     settings.ca = Some(ca.map_err(|error| CliError::Usage(format!("{}: {error}", file.display())))?);
                 }
-                change_denied(&mut settings.deny, name, deny, allow)?;
+                if !deny.is_empty() || !allow.is_empty() {
+                    change_denied(settings.deny.get_or_insert_default(), name, deny, allow)?;
+                }
                 set(&mut settings.roles, Some(roles).filter(|roles| !roles.is_empty()));
                 set(
                     &mut settings.claim_roles,
@@ -134,13 +136,9 @@ impl Commands {
                     return output.json(&issuer);
                 }
                 output.table(HEADER, vec![row(&issuer)])?;
-                match issuer.settings.deny.is_empty() {
-                    true => Ok(()),
-                    false => output.table(
-                        ["DENIED"],
-                        issuer.settings.deny.into_iter().map(|name| [name]).collect(),
-                    ),
-                }
+                issuer.settings.deny.map_or(Ok(()), |deny| {
+                    output.table(["DENIED"], deny.into_iter().map(|name| [name]).collect())
+                })
             }
         }
     }
@@ -218,6 +216,6 @@ fn row(issuer: &Issuer) -> [String; 8] {
         joined(&settings.roles),
         joined(&settings.claim_roles),
         not_before.map_or_else(|| "-".to_owned(), format_utc),
-        settings.deny.len().to_string(),
+        settings.deny.as_ref().map_or(0, Vec::len).to_string(),
     ]
 }

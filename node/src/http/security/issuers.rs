@@ -29,21 +29,32 @@ pub(in crate::http) async fn get(caller: Caller, uri: Uri) -> Answer {
 
 pub(in crate::http) async fn put(caller: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
     Query::parse(uri.query(), &[])?;
-    let name = Arc::from(name_of_path(&uri)?);
+    let name: Arc<str> = Arc::from(name_of_path(&uri)?);
     let settings: api::IssuerSettings = read(&caller, &headers, body).await?;
     let (keys, ca) = trust_of(&settings)?;
-    if settings.deny.len() > ISSUER_DENIED_MAX {
+    if settings
+        .deny
+        .as_ref()
+        .is_some_and(|deny| deny.len() > ISSUER_DENIED_MAX)
+    {
         return Err(invalid(&format!(
             "deny: at most {ISSUER_DENIED_MAX} names; remove those that have expired."
         )));
     }
     let names = |names: &[String]| -> BTreeSet<Arc<str>> { names.iter().map(|name| name.as_str().into()).collect() };
+    let directory = caller.service.guard().rules().directory();
+    let denied_so_far = || directory.issuer(&name).map(|former| former.denied.clone());
     let issuer = Issuer {
         issuer: settings.issuer,
         audience: settings.audience,
         keys,
         ca,
-        denied: names(&settings.deny),
+        denied: settings
+            .deny
+            .as_deref()
+            .map(names)
+            .or_else(denied_so_far)
+            .unwrap_or_default(),
         roles: names(&settings.roles),
         claim_roles: names(&settings.claim_roles),
         not_before_us: settings.not_before,
@@ -88,7 +99,7 @@ pub(in crate::http) async fn delete(caller: Caller, uri: Uri, headers: HeaderMap
 }
 
 fn render(name: &str, issuer: &Issuer) -> api::Issuer {
-    let names = |names: &BTreeSet<Arc<str>>| names.iter().map(ToString::to_string).collect();
+    let names = |names: &BTreeSet<Arc<str>>| -> Vec<_> { names.iter().map(ToString::to_string).collect() };
     api::Issuer {
         name: name.to_owned(),
         settings: api::IssuerSettings {
@@ -96,7 +107,7 @@ fn render(name: &str, issuer: &Issuer) -> api::Issuer {
             audience: issuer.audience.clone(),
             keys: serde_json::from_str(&issuer.keys).unwrap_or_default(),
             ca: issuer.ca.clone(),
-            deny: names(&issuer.denied),
+            deny: Some(names(&issuer.denied)).filter(|deny| !deny.is_empty()),
             roles: names(&issuer.roles),
             claim_roles: names(&issuer.claim_roles),
             not_before: issuer.not_before_us,
