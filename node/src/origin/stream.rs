@@ -31,6 +31,13 @@ const USUAL_BYTES: usize = IN_FLIGHT_MAX * 2 * BATCH_BYTES_TARGET;
 /// while they are in flight, and delay the following ones.
 const SLOW_LINK_BYTES_PER_MS: usize = 1024;
 
+/// A `Progress` of at least this many messages goes ahead of the commands of other connections.
+const OVERTAKING_MESSAGES_MIN: usize = 32;
+/// Such commands take about half of a batch at most, so that writes always advance. Bytes.
+const OVERTAKING_BYTES_MAX: usize = BATCH_BYTES_TARGET / 2;
+/// What one message adds to a `Progress` at most, bytes.
+const PROGRESS_MESSAGE_BYTES: usize = 16;
+
 /// Why a command is refused that would otherwise overtake an earlier one.
 pub const FOLLOWS_DROPPED: &str = "an earlier command of this connection was dropped";
 
@@ -53,6 +60,19 @@ impl Queued {
     /// Whether it must not take effect without the earlier commands of one of these connections.
     fn is_of_any(&self, fences: &BTreeSet<u64>) -> bool {
         ordered_sender(&self.command).is_some_and(|fence| fences.contains(&fence))
+    }
+
+    /// The approximate size of a command that may overtake others; `None` for any other.
+    fn overtaking_bytes(&self) -> Option<usize> {
+        let Operation::Progress(progress) = &self.command.operation else {
+            return None;
+        };
+        let count = progress.sent.len() + progress.done.len() + progress.received.len() + progress.settled.len();
+        (count >= OVERTAKING_MESSAGES_MIN).then_some(count * PROGRESS_MESSAGE_BYTES)
+    }
+
+    fn fence(&self) -> Option<u64> {
+        self.command.sender.map(|sender| sender.fence)
     }
 
     fn give_up(self, reason: &str, counts: &WriteCounts) {
@@ -151,7 +171,10 @@ pub struct Stream {
     nonce: u64,
     state: StreamState,
     next_sequence: u64,
+    /// In the order of their deadlines.
     queue: VecDeque<Queued>,
+    /// Size of the commands that have overtaken others since the last batch was sealed.
+    overtaking_bytes: usize,
     /// Commands that came back to be judged again. They go before all others, once no more can come back.
     returned: VecDeque<Queued>,
     in_flight: VecDeque<InFlight>,
@@ -170,6 +193,7 @@ impl Stream {
             state: StreamState::Closed,
             next_sequence: 0,
             queue: VecDeque::new(),
+            overtaking_bytes: 0,
             returned: VecDeque::new(),
             in_flight: VecDeque::new(),
             moved_at: None,
@@ -190,9 +214,26 @@ impl Stream {
         self.state == StreamState::Fenced
     }
 
-    /// Appends commands to the waiting ones.
+    /// Adds commands to the waiting ones.
+    ///
+    /// A busy subscriber has one `Progress` under way, and gets its next messages only after that. Behind the writes of thousands of
+    /// publishers it would receive less, the more they publish. So it goes ahead, but never of a command of its own connection: a
+    /// worker's acknowledgement must not take effect without the result that it has published before.
     pub fn enqueue(&mut self, commands: Vec<Queued>) {
-        self.queue.extend(commands);
+        for mut queued in commands {
+            let has_room = self.overtaking_bytes < OVERTAKING_BYTES_MAX;
+            let Some(bytes) = queued.overtaking_bytes().filter(|_| has_room) else {
+                self.queue.push_back(queued);
+                continue;
+            };
+            let own = self.queue.iter().rposition(|earlier| earlier.fence() == queued.fence());
+            let place = own.map_or(0, |own| own + 1);
+            if let Some(overtaken) = self.queue.get(place) {
+                queued.deadline = queued.deadline.min(overtaken.deadline);
+                self.overtaking_bytes += bytes;
+            }
+            self.queue.insert(place, queued);
+        }
     }
 
     /// Seals the next batch, if one may be sent at `now`. `log_now_us` is the estimated log time at `now`; `rules` the
@@ -268,6 +309,7 @@ impl Stream {
             // All were refused.
             return self.next_batch(now, log_now_us, rules);
         }
+        self.overtaking_bytes = 0;
         let sequence = self.next_sequence;
         self.next_sequence += 1;
         let left_us = u64::try_from(deadline.saturating_duration_since(now).as_micros()).unwrap_or(u64::MAX);

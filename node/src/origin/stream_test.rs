@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use banyan_core::command::{
-    Batch, BatchId, ChangeSecurity, Command, Condition, Disconnect, Operation, Put, SecurityChange, Sender,
+    Batch, BatchId, ChangeSecurity, Command, Condition, Disconnect, Operation, Progress, Put, SecurityChange, Sender,
 };
 use banyan_core::metadata::Metadata;
 use banyan_core::state::{BatchOutcome, Disposition, OriginOpened, Outcome};
@@ -301,6 +301,46 @@ fn sent_by(fence: u64, operation: Operation, deadline: Instant) -> (Queued, ones
         key: None,
     };
     (queued, reply)
+}
+
+/// A `Progress` of connection `fence` that acknowledges `count` messages.
+fn progress_of(fence: u64, count: u16, deadline: Instant) -> Queued {
+    let progress = Progress {
+        done: (1..=count).collect(),
+        ..Progress::default()
+    };
+    sent_by(fence, progress.into(), deadline).0
+}
+
+/// The connections of the commands in the next batch.
+fn next_senders(stream: &mut Stream) -> Vec<u64> {
+    let batch = Batch::parse(stream.next_batch(Instant::now(), 0, 0).expect("a batch")).expect("readable");
+    let senders = batch.commands().flatten().filter_map(|command| command.sender);
+    senders.map(|sender| sender.fence).collect()
+}
+
+#[test]
+fn a_busy_subscriber_overtakes_the_writes_of_others_but_not_its_own() {
+    let (mut stream, deadline) = (open_stream(), later());
+    let write = |fence| sent_by(fence, command(deadline).0.command.operation, deadline).0;
+    stream.enqueue(vec![write(1), write(2), write(3)]);
+    stream.enqueue(vec![
+        progress_of(4, 1, later()),
+        progress_of(2, 100, later()),
+        progress_of(5, 100, later()),
+    ]);
+    assert_eq!(next_senders(&mut stream), [5, 1, 2, 2, 3, 4]);
+}
+
+#[test]
+fn writes_advance_beside_any_number_of_busy_subscribers() {
+    let (mut stream, deadline) = (open_stream(), later());
+    for count in [32, 1_000] {
+        stream.enqueue(vec![sent_by(1, command(deadline).0.command.operation, deadline).0]);
+        stream.enqueue((2..1_000).map(|fence| progress_of(fence, count, deadline)).collect());
+        assert!(next_senders(&mut stream).contains(&1), "{count} messages each");
+        stream = open_stream();
+    }
 }
 
 #[test]
