@@ -118,7 +118,13 @@ impl World {
         let result = self.connection.deliver_reserved(packet_id, &message, &mut out);
         match result {
             DeliverResult::Sent { packet_id: sent } => assert_eq!(sent, Some(packet_id)),
-            DeliverResult::TooLarge => assert!(self.open.remove(&packet_id)),
+            DeliverResult::TooLarge => {
+                // The connection leaves the identifier of a former connection to its driver.
+                if resumed().in_flight.iter().any(|message| message.packet_id == packet_id) {
+                    self.connection.cancel(packet_id);
+                }
+                assert!(self.open.remove(&packet_id));
+            }
             DeliverResult::WindowFull | DeliverResult::NotReserved => panic!("{result:?} of {packet_id}"),
             DeliverResult::NotConnected => assert!(self.closed),
         }
