@@ -1,4 +1,4 @@
-//! The backlog of a filter (kind 0x25): the stored messages that its subscribers wait for.
+//! The backlog of a filter (keys 0x23 0xFF): the stored messages that its subscribers wait for.
 //!
 //! | rest of the key | value |
 //! |---|---|
@@ -6,6 +6,9 @@
 //! | filter, 0x00, position | an *entry*: the size of the [message](super::message) at that position, 4 bytes; the log time since which it waits, 8 |
 //!
 //! The empty filter names the *common* backlog, for messages that match too many filters to enter the backlog of each.
+//!
+//! Backlogs share their kind with [groups](super::group), whose keys are text and never contain 0xFF. `banyanctl` 0.1 and 0.2 save rows
+//! of that kind without reading them, but refuse a kind that they do not know.
 
 use bytes::Bytes;
 
@@ -14,6 +17,9 @@ use super::{KeyKind, MessagePosition};
 use crate::command::DecodeError;
 use crate::command::wire::{FieldReader, put_position};
 use crate::topic::TopicFilter;
+
+/// The start of every key.
+pub const BACKLOG_PREFIX: [u8; 2] = [KeyKind::Group as u8, 0xFF];
 
 /// The filter of a backlog; `None` for the common one.
 pub type BacklogName = Option<TopicFilter>;
@@ -27,7 +33,7 @@ pub struct BacklogEntry {
     pub kept_at_us: u64,
 }
 
-/// A row of this kind.
+/// A row of a backlog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BacklogRow {
     /// Messages of the filter up to this position may be missing.
@@ -60,11 +66,11 @@ impl BacklogRow {
     /// The row is malformed.
     pub fn parse(key: &Bytes, value: &Bytes) -> Result<(BacklogName, Self), FormatError> {
         let malformed = || FormatError::new("backlog", "is malformed");
-        if KeyKind::of_key(key) != Some(KeyKind::Backlog) {
+        if !key.starts_with(&BACKLOG_PREFIX) {
             return Err(malformed());
         }
         let name_end = key.iter().position(|byte| *byte == 0);
-        let name = Some(key.slice(1..name_end.unwrap_or(key.len()))).filter(|text| !text.is_empty());
+        let name = Some(key.slice(BACKLOG_PREFIX.len()..name_end.unwrap_or(key.len()))).filter(|text| !text.is_empty());
         let name = name.map(TopicFilter::from_utf8).transpose().map_err(|_| malformed())?;
         let read = || {
             let mut value = FieldReader::new(value, 0..value.len());
@@ -98,11 +104,11 @@ fn entry_key(name: &BacklogName, position: MessagePosition) -> Bytes {
     key.into()
 }
 
-/// Kind and filter, with room for exactly `bytes` more.
+/// Prefix and filter, with room for exactly `bytes` more.
 fn key_with_room(name: &BacklogName, bytes: usize) -> Vec<u8> {
     let text = name.as_ref().map_or("", TopicFilter::as_str);
-    let mut key = Vec::with_capacity(1 + text.len() + bytes);
-    key.push(KeyKind::Backlog as u8);
+    let mut key = Vec::with_capacity(BACKLOG_PREFIX.len() + text.len() + bytes);
+    key.extend_from_slice(&BACKLOG_PREFIX);
     key.extend_from_slice(text.as_bytes());
     key
 }
@@ -128,13 +134,13 @@ mod tests {
             (
                 TopicFilter::parse("a/+").ok(),
                 entry,
-                b"\x25a/+\0\0\0\0\0\0\0\0\x01\0\0\0\x02",
+                b"\x23\xFFa/+\0\0\0\0\0\0\0\0\x01\0\0\0\x02",
                 b"\0\0\0\x03\0\0\0\0\0\0\0\x04",
             ),
             (
                 None,
                 BacklogRow::Mark(position),
-                b"\x25",
+                b"\x23\xFF",
                 b"\0\0\0\0\0\0\0\x01\0\0\0\x02",
             ),
         ];

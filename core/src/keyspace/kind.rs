@@ -32,12 +32,10 @@ pub enum KeyKind {
     Subscription = 0x21,
     /// The will of a session.
     Will = 0x22,
-    /// A group of a shared subscription.
+    /// A group of a shared subscription, or the backlog of a filter.
     Group = 0x23,
     /// A message stored for sessions that have not received it.
     Message = 0x24,
-    /// A stored message that the subscribers of a filter wait for.
-    Backlog = 0x25,
     /// The outcome of a command with an idempotency key.
     Receipt = 0x30,
     /// Databases and their documents.
@@ -48,7 +46,7 @@ pub enum KeyKind {
 
 impl KeyKind {
     /// Every kind, in key order.
-    pub const ALL: [Self; 20] = [
+    pub const ALL: [Self; 19] = [
         Self::Meta,
         Self::Origin,
         Self::Member,
@@ -65,7 +63,6 @@ impl KeyKind {
         Self::Will,
         Self::Group,
         Self::Message,
-        Self::Backlog,
         Self::Receipt,
         Self::Sync,
         Self::Secret,

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use super::interest::{BacklogSize, Contents};
 use super::{ApplyError, OpenError, Retention, State, StateView};
 use crate::feature::HAS_BACKLOGS;
-use crate::keyspace::backlog::{BacklogEntry, BacklogName, BacklogRow, entry_range};
+use crate::keyspace::backlog::{BACKLOG_PREFIX, BacklogEntry, BacklogName, BacklogRow, entry_range};
 use crate::keyspace::message::{message_key, message_of_key};
 use crate::keyspace::{FormatError, KeyKind, Message, MessagePosition};
 use crate::limits::TRIM_CHUNK_BYTES_MAX;
@@ -223,9 +223,9 @@ impl State {
 
     /// Summarises the backlogs of a state that is being opened.
     pub(super) fn open_backlogs(&mut self, view: &dyn ReadView) -> Result<(), OpenError> {
-        let (lower, upper) = KeyKind::Backlog.range();
+        let (_, upper) = KeyKind::Group.range();
         let mut current: (BacklogName, Contents) = Default::default();
-        for row in view.range(&lower, Some(&upper), Direction::Ascending) {
+        for row in view.range(&BACKLOG_PREFIX, Some(&upper), Direction::Ascending) {
             let (key, value) = row?;
             let (name, row) = BacklogRow::parse(&key, &value)?;
             if name != current.0 {

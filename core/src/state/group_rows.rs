@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use super::digest::RowSum;
 use super::{ApplyError, OpenError, Session, State};
+use crate::keyspace::backlog::BACKLOG_PREFIX;
 use crate::keyspace::group::{GroupKey, GroupRow, group_key, group_of_key, returned_key};
 use crate::keyspace::{FormatError, KeyKind, MessagePosition};
 use crate::store::Direction;
@@ -65,9 +66,9 @@ impl State {
                 }
             }
         }
-        let (lower, upper) = KeyKind::Group.range();
+        let (lower, _) = KeyKind::Group.range();
         let base = self.layer.base_view().clone();
-        for row in base.range(&lower, Some(&upper), Direction::Ascending) {
+        for row in base.range(&lower, Some(&BACKLOG_PREFIX), Direction::Ascending) {
             let (key, value) = row?;
             let (text, kind) = group_of_key(&key)?;
             let Some(group) = self.groups.get_mut(&text) else {

@@ -3,7 +3,7 @@
 //!
 //! | kinds | in the image | why |
 //! |---|---|---|
-//! | Origin, Security, Defaults, Catalog, Topic, Tombstone, Session, Subscription, Will, Group, Message, Backlog, Receipt, Sync | yes | the digest includes them |
+//! | Origin, Security, Defaults, Catalog, Topic, Tombstone, Session, Subscription, Will, Group, Message, Receipt, Sync | yes | the digest includes them |
 //! | Change, Expiry, TombstoneAge | no | [`push_indexed`] creates them from topics and tombstones |
 //! | Member | yes, but not in a new data directory | the digest includes it; the desired membership belongs to one cluster |
 //! | Secret | no | a backup must not give access to other servers; the digest leaves it out |
@@ -16,7 +16,7 @@ use bytes::Bytes;
 
 use super::digest::RowSum;
 use super::{Digest, StateView};
-use crate::keyspace::backlog::BacklogRow;
+use crate::keyspace::backlog::{BACKLOG_PREFIX, BacklogRow};
 use crate::keyspace::catalog::DefinedView;
 use crate::keyspace::change::change_key;
 use crate::keyspace::defaults::parse_defaults;
@@ -57,7 +57,6 @@ const fn part_of(kind: KeyKind) -> Part {
         | KeyKind::Will
         | KeyKind::Group
         | KeyKind::Message
-        | KeyKind::Backlog
         | KeyKind::Defaults
         | KeyKind::Catalog
         | KeyKind::Receipt
@@ -312,7 +311,7 @@ fn validate(key: &Bytes, value: &Bytes) -> Result<(), ImageError> {
         Some(KeyKind::Security) => drop(SecurityRow::parse(key, value)?),
         Some(KeyKind::Defaults) => drop(parse_defaults(key, value)?),
         Some(KeyKind::Catalog) => drop(DefinedView::parse(key, value)?),
-        Some(KeyKind::Backlog) => drop(BacklogRow::parse(key, value)?),
+        Some(KeyKind::Group) if key.starts_with(&BACKLOG_PREFIX) => drop(BacklogRow::parse(key, value)?),
         Some(_) => {}
     }
     Ok(())

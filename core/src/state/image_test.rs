@@ -42,6 +42,16 @@ fn an_image_is_the_whole_state() {
     verify_image(&mut harness.state, 100);
 }
 
+/// Its `banyanctl snapshot save` refuses rows of other kinds.
+#[test]
+fn waiting_messages_have_only_kinds_that_version_0_1_knows() {
+    let view = everything().state.view();
+    assert!(view.largest_backlogs().len() > 0);
+    for (key, _) in view.image_after(None, usize::MAX).unwrap() {
+        assert!(matches!(key[0], 0x02 | 0x08 | 0x10 | 0x11 | 0x20..=0x24), "{key:?}");
+    }
+}
+
 #[test]
 fn data_digest_ignores_origins_and_sessions() {
     let mut harness = everything();

@@ -152,7 +152,7 @@ impl State {
 const OF_TOPICS: [KeyKind; 2] = [KeyKind::Topic, KeyKind::Tombstone];
 
 /// Kinds of rows in the digest of sessions, which also covers the desired members, accounts, defaults, views, receipts and databases.
-const OF_SESSIONS: [KeyKind; 12] = [
+const OF_SESSIONS: [KeyKind; 11] = [
     KeyKind::Member,
     KeyKind::Security,
     KeyKind::Defaults,
@@ -162,7 +162,6 @@ const OF_SESSIONS: [KeyKind; 12] = [
     KeyKind::Will,
     KeyKind::Group,
     KeyKind::Message,
-    KeyKind::Backlog,
     KeyKind::Receipt,
     KeyKind::Sync,
 ];

@@ -1,7 +1,7 @@
 //! Invariants of every state between two entries.
 
 use super::*;
-use crate::keyspace::backlog::BacklogRow;
+use crate::keyspace::backlog::{BACKLOG_PREFIX, BacklogRow};
 use crate::keyspace::security::SecurityRow;
 
 /// All rows except those of origins and meta, with the indexes as they would be stored.
@@ -155,7 +155,7 @@ fn verify_backlogs(state: &State, view: &StateView) -> std::collections::BTreeMa
     opened.open_backlogs(view.read_view()).unwrap();
     assert_eq!(format!("{:?}", opened.interest.index), format!("{:?}", view.backlogs));
     assert_eq!(opened.interest.oldest(), state.interest.oldest());
-    let (lower, upper) = KeyKind::Backlog.range();
+    let (lower, upper) = (BACKLOG_PREFIX, KeyKind::Group.range().1);
     let mut entries = std::collections::BTreeMap::<_, Vec<_>>::new();
     for row in view.read_view().range(&lower, Some(&upper), Direction::Ascending) {
         let (key, value) = row.unwrap();
@@ -203,6 +203,8 @@ fn verify_rows(rows: &[(Bytes, Bytes)], revision_max: u64) -> (u64, u64) {
                 expiry_rows.push((time, Bytes::copy_from_slice(stored)));
             }
             KeyKind::TombstoneAge => age_rows.push((tombstone_age_of_key(key).unwrap(), value.clone())),
+            // Checked by `verify_backlogs`.
+            KeyKind::Group if key.starts_with(&BACKLOG_PREFIX) => {}
             KeyKind::Group => match group_of_key(key).unwrap().1 {
                 GroupKey::Group => drop(GroupRow::parse(value).unwrap()),
                 GroupKey::Returned(_) => assert!(value.is_empty()),
@@ -217,8 +219,8 @@ fn verify_rows(rows: &[(Bytes, Bytes)], revision_max: u64) -> (u64, u64) {
                     );
                 }
             }
-            // Checked by `verify_sessions` and `verify_backlogs`.
-            KeyKind::Session | KeyKind::Subscription | KeyKind::Will | KeyKind::Backlog => {}
+            // Checked by `verify_sessions`.
+            KeyKind::Session | KeyKind::Subscription | KeyKind::Will => {}
             KeyKind::Catalog => drop(crate::keyspace::catalog::DefinedView::parse(key, value).unwrap()),
             KeyKind::Defaults => drop(crate::keyspace::defaults::parse_defaults(key, value).unwrap()),
             // Checked by the tests of receipts and documents.
