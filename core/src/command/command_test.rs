@@ -325,6 +325,7 @@ fn security_changes() -> [SecurityChange; 11] {
                 not_before_us: Some(5),
                 ..Issuer::default()
             },
+            clears_denied: false,
         },
         SecurityChange::DeleteIssuer("idp".into()),
         SecurityChange::UseTokens(vec!["t".into()]),

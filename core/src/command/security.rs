@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::wire::{FieldReader, put_count, put_field};
 use super::{Condition, DecodeError};
-use crate::feature::{FeatureLevel, HAS_SECURITY};
+use crate::feature::{FeatureLevel, HAS_CA_ISSUERS, HAS_SECURITY};
 use crate::limits::{ISSUER_DENIED_MAX, ISSUER_KEYS_BYTES_MAX, SECURITY_LIST_MAX, SECURITY_TEXT_BYTES_MAX};
 use crate::security::{Bounds, Issuer, Mode, Rule, Token, User};
 
@@ -19,6 +19,7 @@ const DELETE_TOKEN: u8 = 8;
 const PUT_ISSUER: u8 = 9;
 const DELETE_ISSUER: u8 = 10;
 const USE_TOKENS: u8 = 11;
+const PUT_ISSUER_CLEARING: u8 = 12;
 
 /// A change of security, with a condition on what it changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -76,6 +77,8 @@ pub enum SecurityChange {
         name: Arc<str>,
         /// The issuer; its revisions are ignored.
         issuer: Issuer,
+        /// Whether an existing issuer forgets its denied names if `issuer` has none. Otherwise it keeps them.
+        clears_denied: bool,
     },
     /// Deletes an issuer.
     DeleteIssuer(Arc<str>),
@@ -88,6 +91,9 @@ impl SecurityChange {
     #[must_use]
     pub fn feature_level(&self) -> FeatureLevel {
         match self {
+            Self::PutIssuer {
+                clears_denied: true, ..
+            } => HAS_CA_ISSUERS,
             Self::PutIssuer { issuer, .. } => issuer.feature_level(),
             _ => HAS_SECURITY,
         }
@@ -121,7 +127,7 @@ impl SecurityChange {
             Self::DeleteUser(name) | Self::DeleteRole(name) | Self::DeleteToken(name) | Self::DeleteIssuer(name) => {
                 is_short(name)
             }
-            Self::PutIssuer { name, issuer } => {
+            Self::PutIssuer { name, issuer, .. } => {
                 let roles = issuer
                     .roles
                     .iter()
@@ -179,8 +185,20 @@ impl ChangeSecurity {
                 token.encode(out);
             }
             SecurityChange::DeleteToken(id) => put_name(DELETE_TOKEN, id, out),
-            SecurityChange::PutIssuer { name, issuer } => {
-                put_name(PUT_ISSUER, name, out);
+            SecurityChange::PutIssuer {
+                name,
+                issuer,
+                clears_denied,
+            } => {
+                put_name(
+                    if *clears_denied {
+                        PUT_ISSUER_CLEARING
+                    } else {
+                        PUT_ISSUER
+                    },
+                    name,
+                    out,
+                );
                 issuer.encode(out);
             }
             SecurityChange::DeleteIssuer(name) => put_name(DELETE_ISSUER, name, out),
@@ -216,9 +234,10 @@ impl ChangeSecurity {
                 token: Token::decode(reader)?,
             },
             DELETE_TOKEN => SecurityChange::DeleteToken(reader.text()?.into()),
-            PUT_ISSUER => SecurityChange::PutIssuer {
+            kind @ (PUT_ISSUER | PUT_ISSUER_CLEARING) => SecurityChange::PutIssuer {
                 name: reader.text()?.into(),
                 issuer: Issuer::decode(reader)?,
+                clears_denied: kind == PUT_ISSUER_CLEARING,
             },
             DELETE_ISSUER => SecurityChange::DeleteIssuer(reader.text()?.into()),
             USE_TOKENS => SecurityChange::UseTokens(reader.list(|reader| reader.text().map(Into::into))?),

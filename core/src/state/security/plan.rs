@@ -183,7 +183,11 @@ impl Directory {
                     is_new: false,
                 }
             }
-            SecurityChange::PutIssuer { name, issuer } => self.plan_issuer(name, issuer, revision)?,
+            SecurityChange::PutIssuer {
+                name,
+                issuer,
+                clears_denied,
+            } => self.plan_issuer(name, issuer, *clears_denied, revision)?,
             SecurityChange::DeleteIssuer(name) => {
                 if self.issuer(name).is_none() {
                     return Ok(None);
@@ -259,7 +263,13 @@ impl Directory {
         Ok(Planned::from(row).revoking(revokes).creating(former.is_none()))
     }
 
-    fn plan_issuer(&self, name: &Arc<str>, issuer: &Issuer, revision: u64) -> Result<Planned, SecurityRefusal> {
+    fn plan_issuer(
+        &self,
+        name: &Arc<str>,
+        issuer: &Issuer,
+        clears_denied: bool,
+        revision: u64,
+    ) -> Result<Planned, SecurityRefusal> {
         let former = self.issuer(name);
         let mut roles = issuer.roles.union(&issuer.claim_roles);
         if !roles.all(|role| self.role(role).is_some()) {
@@ -268,7 +278,9 @@ impl Directory {
         if former.is_none() && self.issuers().len() >= SECURITY_ISSUERS_MAX {
             return Err(SecurityRefusal::TooMany);
         }
+        let kept = former.filter(|_| issuer.denied.is_empty() && !clears_denied);
         let issuer = Issuer {
+            denied: kept.map_or(&issuer.denied, |former| &former.denied).clone(),
             created: former.map_or(revision, |former| former.created),
             revision,
             ..issuer.clone()

@@ -214,6 +214,27 @@ fn the_use_of_a_token_is_recorded_without_a_revision() {
 }
 
 #[test]
+fn an_issuer_keeps_its_denied_names_unless_they_are_replaced_or_cleared() {
+    let mut node = secured();
+    let mut denied_after = |names: &[&str], clears_denied| {
+        node.secure(SecurityChange::PutIssuer {
+            name: "idp".into(),
+            issuer: Issuer {
+                denied: names.iter().map(|name| (*name).into()).collect(),
+                ..Issuer::default()
+            },
+            clears_denied,
+        });
+        let denied = &node.state.directory().issuer("idp").unwrap().denied;
+        denied.iter().map(ToString::to_string).collect::<Vec<_>>()
+    };
+    assert_eq!(denied_after(&["a"], false), ["a"]);
+    assert_eq!(denied_after(&[], false), ["a"]);
+    assert_eq!(denied_after(&["b"], false), ["b"]);
+    assert!(denied_after(&[], true).is_empty());
+}
+
+#[test]
 fn an_issuer_gives_existing_roles() {
     let mut node = secured();
     let put = |role: &str| SecurityChange::PutIssuer {
@@ -222,6 +243,7 @@ fn an_issuer_gives_existing_roles() {
             claim_roles: [role.into()].into(),
             ..Issuer::default()
         },
+        clears_denied: false,
     };
     let refused = |refusal| Outcome::SecurityRefused(refusal);
     assert_eq!(

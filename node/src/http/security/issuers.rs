@@ -42,26 +42,29 @@ pub(in crate::http) async fn put(caller: Caller, uri: Uri, headers: HeaderMap, b
         )));
     }
     let names = |names: &[String]| -> BTreeSet<Arc<str>> { names.iter().map(|name| name.as_str().into()).collect() };
-    let directory = caller.service.guard().rules().directory();
-    let denied_so_far = || directory.issuer(&name).map(|former| former.denied.clone());
+    let clears_denied = settings.deny.as_ref().is_some_and(Vec::is_empty);
     let issuer = Issuer {
         issuer: settings.issuer,
         audience: settings.audience,
         keys,
         ca,
-        denied: settings
-            .deny
-            .as_deref()
-            .map(names)
-            .or_else(denied_so_far)
-            .unwrap_or_default(),
+        denied: settings.deny.as_deref().map(names).unwrap_or_default(),
         roles: names(&settings.roles),
         claim_roles: names(&settings.claim_roles),
         not_before_us: settings.not_before,
         created: 0,
         revision: 0,
     };
-    change(&caller, &headers, SecurityChange::PutIssuer { name, issuer }).await
+    change(
+        &caller,
+        &headers,
+        SecurityChange::PutIssuer {
+            name,
+            issuer,
+            clears_denied,
+        },
+    )
+    .await
 }
 
 /// The keys and the CAs of an issuer, as the cluster stores them.

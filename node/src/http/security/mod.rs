@@ -159,7 +159,7 @@ fn describe(change: &SecurityChange) -> String {
         SecurityChange::DeleteRole(name) => format!("role {name} deleted"),
         SecurityChange::AddToken { id, token } => format!("token {id} for {} created", token.user),
         SecurityChange::DeleteToken(id) => format!("token {id} deleted"),
-        SecurityChange::PutIssuer { name, issuer } => format!("issuer {name} set: {}", issuer.issuer),
+        SecurityChange::PutIssuer { name, issuer, .. } => format!("issuer {name} set: {}", issuer.issuer),
         SecurityChange::DeleteIssuer(name) => format!("issuer {name} deleted"),
         SecurityChange::UseTokens(ids) => format!("{} tokens used", ids.len()),
     }
