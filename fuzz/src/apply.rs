@@ -544,7 +544,7 @@ fn check_indexes(state: &mut State, rows: &[(Bytes, Bytes)]) {
     let view = state.view();
     assert_eq!((view.topic_count, view.tombstone_count), (topic_count, tombstone_count));
     assert_eq!(
-        state.next_expiry_us().expect("memory"),
+        state.next_expiry_us(u64::MAX).expect("memory"),
         expiries.first().map(|(time_us, _)| *time_us)
     );
     // Resumed at any position, the feed returns exactly the changes after it.

@@ -130,6 +130,7 @@ impl State {
             groups: Groups::default(),
             group_marks: GroupMarks::default(),
             interest: Interest::default(),
+            fronts: super::expire::Fronts::default(),
             trim_was_full: false,
             tombstone_bounds,
         };

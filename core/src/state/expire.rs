@@ -6,7 +6,7 @@ use super::rows::{Current, TopicKey};
 use super::{ApplyError, Change, ChangeKind, DeleteCause, Deletion, State};
 use crate::keyspace::expiry::{expiry_key, expiry_of_key};
 use crate::keyspace::record::FormatError;
-use crate::keyspace::tombstone::{tombstone_age_of_key, tombstone_key};
+use crate::keyspace::tombstone::{tombstone_age_key, tombstone_age_of_key, tombstone_key};
 use crate::keyspace::topic::topic_of_stored;
 use crate::keyspace::{KeyKind, Tombstone};
 use crate::limits::{
@@ -15,13 +15,44 @@ use crate::limits::{
 use crate::metadata::Metadata;
 use crate::store::{Direction, ReadView, StoreError};
 
+/// Where the indexes by expiry and by age begin. Both lose rows at their front, and the store passes over each deleted row until
+/// its own compaction. So a search from the start of an index would take longer with every chunk.
+#[derive(Debug)]
+pub(super) struct Fronts {
+    /// No key of the index by expiry is lower.
+    expiry: Bytes,
+    /// No tombstone has an earlier revision and ordinal.
+    tombstones: (u64, u32),
+    /// See [`State::compaction_was_full`].
+    compaction_was_full: bool,
+}
+
+impl Default for Fronts {
+    fn default() -> Self {
+        Self {
+            expiry: expiry_key(0, &[]),
+            tombstones: (0, 0),
+            compaction_was_full: false,
+        }
+    }
+}
+
 impl State {
+    /// Adds a row to the index by expiry.
+    pub(super) fn index_expiry(&mut self, time_us: u64, stored_topic: &[u8]) {
+        let key = expiry_key(time_us, stored_topic);
+        if key < self.fronts.expiry {
+            self.fronts.expiry = key.clone();
+        }
+        self.layer.put(key, Bytes::new());
+    }
+
     /// Deletes up to `limit` records whose expiry is at log time or before, earliest first, at one revision.
     ///
     /// The tombstone has the record's own timestamp: no client has written a later one, so a write newer than the
     /// record must win.
     pub(super) fn expire(&mut self, limit: u32, changes: &mut Vec<Change>) -> Result<(), ApplyError> {
-        let due = self.due_records(limit.min(EXPIRY_CHUNK_TOPICS_MAX))?;
+        let due = self.due_records(self.position.log_time_us, limit.min(EXPIRY_CHUNK_TOPICS_MAX))?;
         if due.is_empty() {
             return Ok(());
         }
@@ -57,30 +88,32 @@ impl State {
         Ok(())
     }
 
-    /// Keys of due rows in the expiry index, at most `limit`.
-    fn due_records(&self, limit: u32) -> Result<Vec<Bytes>, StoreError> {
-        let (lower, end) = KeyKind::Expiry.range();
-        let upper = match self.position.log_time_us.checked_add(1) {
-            Some(after_now) => expiry_key(after_now, &[]),
-            None => Bytes::copy_from_slice(&end),
+    /// Keys of the rows in the expiry index that are due at `time_us`, at most `limit`.
+    fn due_records(&mut self, time_us: u64, limit: u32) -> Result<Vec<Bytes>, StoreError> {
+        let upper = match time_us.checked_add(1) {
+            Some(later_us) => expiry_key(later_us, &[]),
+            None => Bytes::copy_from_slice(&KeyKind::Expiry.range().1),
         };
+        if limit == 0 || self.fronts.expiry >= upper {
+            return Ok(Vec::new());
+        }
         // Rows of this index are never in the hash table of hot rows.
         let view = self.layer.settled_view();
-        let due = view.range(&lower, Some(&upper), Direction::Ascending);
-        due.take(limit as usize).map(|row| row.map(|(key, _)| key)).collect()
+        let rows = view.range(&self.fronts.expiry, Some(&upper), Direction::Ascending);
+        let due = rows.take(limit as usize).map(|row| row.map(|(key, _)| key));
+        let due: Vec<Bytes> = due.collect::<Result<_, _>>()?;
+        self.fronts.expiry = due.first().map_or(upper, |first| Bytes::copy_from_slice(first));
+        Ok(due)
     }
 
-    /// Time of the next expiry, microseconds since the Unix epoch; log time may already be later.
+    /// Time of the next expiry unless it is after `until_us`, microseconds since the Unix epoch; log time may already be later.
     ///
     /// # Errors
     /// The store could not be read.
-    pub fn next_expiry_us(&self) -> Result<Option<u64>, StoreError> {
-        let (lower, upper) = KeyKind::Expiry.range();
-        let view = self.layer.settled_view();
-        let Some(row) = view.range(&lower, Some(&upper), Direction::Ascending).next() else {
+    pub fn next_expiry_us(&mut self, until_us: u64) -> Result<Option<u64>, StoreError> {
+        let Some(key) = self.due_records(until_us, 1)?.pop() else {
             return Ok(None);
         };
-        let (key, _) = row?;
         match expiry_of_key(&key) {
             Ok((time, _)) => Ok(Some(time)),
             Err(error) => Err(StoreError(error.to_string())),
@@ -112,8 +145,11 @@ impl State {
     /// topic. Afterwards, subscribers cannot resume from before these tombstones, and an older write that arrives late
     /// creates the topic again.
     pub(super) fn compact(&mut self, limit: u32) -> Result<(), ApplyError> {
-        for (stored, tombstone) in self.due_tombstones(limit.min(COMPACTION_CHUNK_TOMBSTONES_MAX))? {
+        let due = self.due_tombstones(limit.min(COMPACTION_CHUNK_TOMBSTONES_MAX))?;
+        self.fronts.compaction_was_full = due.len() == limit as usize;
+        for (stored, tombstone) in due {
             if !self.revise_deleted(&stored)? {
+                self.fronts.compaction_was_full = false;
                 break;
             }
             self.drop_tombstone(&stored, &tombstone);
@@ -121,6 +157,12 @@ impl State {
             self.position.compacted_revision = self.position.compacted_revision.max(tombstone.revision);
         }
         Ok(())
+    }
+
+    /// Whether the last compaction has dropped as many tombstones as it might, so that the next need not wait.
+    #[must_use]
+    pub const fn compaction_was_full(&self) -> bool {
+        self.fronts.compaction_was_full
     }
 
     /// The retention bounds of tombstones.
@@ -133,7 +175,7 @@ impl State {
     ///
     /// # Errors
     /// The store could not be read, or is damaged.
-    pub fn compaction_due(&self) -> Result<bool, StoreError> {
+    pub fn compaction_due(&mut self) -> Result<bool, StoreError> {
         match self.due_tombstones(1) {
             Ok(due) => Ok(!due.is_empty()),
             Err(ApplyError::Store(error)) => Err(error),
@@ -142,12 +184,13 @@ impl State {
     }
 
     /// Tombstones that have passed both bounds, with their stored topics, oldest first, at most `limit`.
-    pub(super) fn due_tombstones(&self, limit: u32) -> Result<Vec<(Bytes, Tombstone)>, ApplyError> {
+    pub(super) fn due_tombstones(&mut self, limit: u32) -> Result<Vec<(Bytes, Tombstone)>, ApplyError> {
         let mut due = Vec::new();
         if self.position.tombstone_count == 0 {
             return Ok(due);
         }
-        let (lower, upper) = KeyKind::TombstoneAge.range();
+        let front = self.fronts.tombstones;
+        let (lower, (_, upper)) = (tombstone_age_key(front.0, front.1), KeyKind::TombstoneAge.range());
         let stored = self
             .layer
             .base_view()
@@ -158,10 +201,13 @@ impl State {
             });
         let recent = self.recent.tombstones();
         let recent = recent
-            .starting_at((0, 0))
+            .starting_at(front)
             .map(|row| Ok(((row.revision, row.ordinal), row.stored.clone())));
         for row in stored.chain(recent) {
             let (position, stored) = row?;
+            if due.is_empty() {
+                self.fronts.tombstones = position;
+            }
             // Check this before reading the topic: the loop usually ends at the oldest row.
             if due.len() == limit as usize || !self.is_far_behind(position.0) {
                 break;

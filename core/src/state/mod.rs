@@ -204,6 +204,7 @@ pub struct State {
     changed: checkpoint::Changed,
     /// Derived from the rows of sessions, groups and backlogs.
     interest: interest::Interest,
+    fronts: expire::Fronts,
     /// See [`State::trim_was_full`].
     trim_was_full: bool,
     /// By the text of the subscription. Shared with views.

@@ -216,7 +216,7 @@ impl State {
                 self.layer.delete(expiry_key(time, key.stored()));
             }
             if let Some(time) = expires_at_us {
-                self.layer.put(expiry_key(time, key.stored()), Bytes::new());
+                self.index_expiry(time, key.stored());
             }
         }
         self.position.digest.replace_hash(old_hash, Some(new.row_hash()));

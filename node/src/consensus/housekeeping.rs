@@ -78,13 +78,13 @@ impl Housekeeper {
             self.round_us = now_us;
         }
         let now_us = self.round_us;
-        let state = self.shared.state.lock().await;
-        if state.next_expiry_us()?.is_some_and(|at| at <= now_us) {
+        let mut state = self.shared.state.lock().await;
+        if state.next_expiry_us(now_us)?.is_some() {
             entry.push_item(&Item::Expire {
                 limit: EXPIRY_CHUNK_TOPICS_MAX,
             });
         }
-        if is_new && state.compaction_due()? {
+        if (is_new || state.compaction_was_full()) && state.compaction_due()? {
             entry.push_item(&Item::Compact {
                 limit: COMPACTION_CHUNK_TOMBSTONES_MAX,
             });

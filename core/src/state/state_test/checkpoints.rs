@@ -28,10 +28,13 @@ fn assert_same(one: &mut State, mut other: State) {
 
 #[test]
 fn an_empty_store_opens_as_the_empty_state() {
-    let state = open(&MemoryStore::new());
+    let mut state = open(&MemoryStore::new());
     assert_eq!((state.applied(), state.revision(), state.log_time_us()), (None, 0, 0));
     assert_eq!((state.digest(), state.membership()), (Digest::default(), None));
-    assert_eq!((state.next_expiry_us(), state.compaction_due()), (Ok(None), Ok(false)));
+    assert_eq!(
+        (state.next_expiry_us(u64::MAX), state.compaction_due()),
+        (Ok(None), Ok(false))
+    );
 }
 
 #[test]

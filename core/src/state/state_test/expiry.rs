@@ -12,7 +12,7 @@ fn due_records_are_deleted_earliest_first() {
         });
     }
     node.run(put("e", "1"));
-    assert_eq!(node.state.next_expiry_us(), Ok(Some(START_US + 2_000_000)));
+    assert_eq!(node.state.next_expiry_us(u64::MAX), Ok(Some(START_US + 2_000_000)));
     assert_eq!(node.items(&[Item::Expire { limit: 10 }]).changes, []);
     assert_eq!(node.state.revision(), 5);
     node.now_us += 3_000_000;
@@ -30,10 +30,10 @@ fn due_records_are_deleted_earliest_first() {
     let first = seen(node.items(&[Item::Expire { limit: 2 }]));
     assert_eq!(first, [(6, 0, "a".into()), (6, 1, "b".into())]);
     assert_eq!(seen(node.items(&[Item::Expire { limit: 2 }])), [(7, 0, "c".into())]);
-    assert_eq!(node.state.next_expiry_us(), Ok(Some(START_US + 9_000_000)));
+    assert_eq!(node.state.next_expiry_us(u64::MAX), Ok(Some(START_US + 9_000_000)));
     assert_eq!(node.state.topic_count(), 2);
     node.run(delete("d"));
-    assert_eq!(node.state.next_expiry_us(), Ok(None));
+    assert_eq!(node.state.next_expiry_us(u64::MAX), Ok(None));
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn a_later_write_sets_the_expiry_anew() {
         expiry_s: Some(5),
         ..put("a", "2")
     });
-    assert_eq!(node.state.next_expiry_us(), Ok(Some(START_US + 5_000_000)));
+    assert_eq!(node.state.next_expiry_us(u64::MAX), Ok(Some(START_US + 5_000_000)));
     node.run(put("a", "3"));
-    assert_eq!(node.state.next_expiry_us(), Ok(None));
+    assert_eq!(node.state.next_expiry_us(u64::MAX), Ok(None));
 }
