@@ -38,10 +38,12 @@ impl SubscriptionRow {
     /// The stored form.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let mut out = vec![VERSION];
+        let mut out = Vec::with_capacity(128);
+        out.push(VERSION);
         out.extend_from_slice(&self.since.to_be_bytes());
         self.subscription.encode(&mut out);
-        Bytes::from(out)
+        // Kept in memory for every subscription of the cluster, so without spare room.
+        Bytes::copy_from_slice(&out)
     }
 
     /// Reads the stored form. Variable fields are slices of it.

@@ -130,6 +130,11 @@ impl Interest {
         });
     }
 
+    /// Moves a holder of `filter` from the position `old` to `new`.
+    pub(super) fn move_holder(&mut self, filter: &TopicFilter, old: MessagePosition, new: MessagePosition) {
+        self.change(Some(filter), |backlog| backlog.holders.replace(old, new));
+    }
+
     /// Replaces the cursor of a session or group; `None`: it holds no filter.
     pub(super) fn replace_cursor(&mut self, old: Option<MessagePosition>, new: Option<MessagePosition>) {
         if old != new {

@@ -47,6 +47,12 @@ impl Positions {
         true
     }
 
+    /// Replaces one element.
+    pub(super) fn replace(&mut self, old: MessagePosition, new: MessagePosition) {
+        self.remove(old);
+        self.add(new);
+    }
+
     pub(super) fn contains(&self, position: MessagePosition) -> bool {
         self.first() == Some(position) || self.rest.contains_key(&position)
     }

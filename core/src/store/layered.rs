@@ -203,15 +203,14 @@ impl<N> Layered<N> {
 
     /// Sets `key` to `value`. Stores both without copying: slices of a larger buffer keep that buffer in memory.
     pub fn put(&mut self, key: Bytes, value: Bytes) {
-        let is_new = matches!(self.ordered.get(&key), Some(LayerEntry::New(_))) && !self.is_hot(&key);
-        self.set(
-            key,
-            if is_new {
-                LayerEntry::New(value)
-            } else {
-                LayerEntry::Value(value)
-            },
-        );
+        if !self.is_hot(&key)
+            && let Some(LayerEntry::New(old) | LayerEntry::Value(old)) = self.ordered.get_mut(&key)
+        {
+            self.active_bytes = self.active_bytes + value.len() - old.len();
+            *old = value;
+            return self.notes.set(&key, hash_of_key(&key), None);
+        }
+        self.set(key, LayerEntry::Value(value));
     }
 
     /// Sets `key`, which must not have a value, to `value`. If it is deleted before its layer is sealed, neither the value

@@ -43,24 +43,21 @@ impl Interest {
     pub(super) fn replace_holders(&mut self, old: Option<&Session>, new: Option<&Session>) {
         let (old, new) = (old.filter(|old| old.waits), new.filter(|new| new.waits));
         self.replace_cursor(old.map(|old| old.cursor), new.map(|new| new.cursor));
-        let [old_cursor, new_cursor] = [old, new].map(|session| session.map(hold_cursor).unwrap_or_default());
-        let mut replace = |old: Option<&SubscriptionRow>, new: Option<&SubscriptionRow>| {
+        let [old_cursor, new_cursor] = [old.or(new), new].map(|session| session.map(hold_cursor).unwrap_or_default());
+        for_each_difference(old, new, |_, old, new| {
             // Added first, so that the filter stays in its tree.
-            if let Some((filter, wants, position)) = new.and_then(|new| holder(new, new_cursor)) {
+            if let Some((filter, wants, position)) = new.and_then(|new| holder(new, old_cursor)) {
                 self.subscribe(filter, wants, position);
             }
             if let Some((filter, wants, position)) = old.and_then(|old| holder(old, old_cursor)) {
                 self.unsubscribe(filter, wants, position);
             }
-        };
-        if old_cursor == new_cursor {
-            return for_each_difference(old, new, |_, old, new| replace(old, new));
-        }
-        for row in new.iter().flat_map(|new| new.subscriptions.values()) {
-            replace(None, Some(row));
-        }
-        for row in old.iter().flat_map(|old| old.subscriptions.values()) {
-            replace(Some(row), None);
+        });
+        let moved = new.filter(|_| old_cursor != new_cursor);
+        for row in moved.iter().flat_map(|new| new.subscriptions.values()) {
+            if let (Some((filter, _, from)), Some((_, _, to))) = (holder(row, old_cursor), holder(row, new_cursor)) {
+                self.move_holder(filter, from, to);
+            }
         }
     }
 }

@@ -22,7 +22,9 @@ impl State {
         let Some(client_id) = old.or(new.as_deref()).map(|session| session.client_id.clone()) else {
             return Ok(());
         };
-        self.touch_session(&client_id);
+        self.touched
+            .entry(client_id.clone())
+            .or_insert_with(|| old.map(Session::encode));
         for_each_difference(old, new.as_deref(), |filter, old, new| {
             let (old, new) = (old.map(SubscriptionRow::encode), new.map(SubscriptionRow::encode));
             self.replace_row(subscription_key(&client_id, filter), old, new);
