@@ -110,7 +110,7 @@ pub struct Driver {
     pub(super) room: Room,
     /// The next `Progress`.
     pub(super) next: Batch,
-    pending: Option<Pending>,
+    pending: Option<Box<Pending>>,
     /// Acknowledgements that are not in the state yet.
     acknowledged: Progress,
     acknowledged_at: Option<Instant>,
@@ -341,19 +341,19 @@ impl Driver {
             .window
             .as_mut()
             .map(|window| window.after(finished_count(&progress)));
-        self.pending = Some(Pending {
+        self.pending = Some(Box::new(Pending {
             messages,
             bytes,
             received: progress.received.clone(),
             settled: progress.settled.clone(),
-        });
+        }));
         step.propose = Some(progress);
         Ok(step)
     }
 
     /// Sends the messages of the pending `Progress` after its commit.
     pub fn committed(&mut self, connection: &mut Connection, effects: &mut Vec<Effect>, out: &mut BytesMut) {
-        let Some(Pending { messages, received, .. }) = self.pending.take() else {
+        let Some(Pending { messages, received, .. }) = self.pending.take().map(|pending| *pending) else {
             return;
         };
         self.send(messages, connection, out);

@@ -100,5 +100,9 @@ impl Replays {
     /// Clears the deadline of the rate: no messages are waiting for it.
     pub(super) fn rest(&mut self) {
         self.pace.rest();
+        if self.waiting.is_empty() {
+            // An emptied map still owns a node.
+            self.waiting = BTreeMap::new();
+        }
     }
 }

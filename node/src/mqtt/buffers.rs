@@ -4,10 +4,12 @@ use std::cell::RefCell;
 use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
-use std::task::{Poll, ready};
+use std::task::{Context, Poll, ready};
 
-use bytes::BytesMut;
-use tokio::io::{AsyncRead, ReadBuf};
+use bytes::{Buf, BytesMut};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use crate::net::BoxStream;
 
 /// Largest size of one read, bytes.
 pub(super) const READ_BYTES: usize = 16 * 1024;
@@ -27,15 +29,49 @@ thread_local! {
 ///
 /// Data is read into a buffer of the thread first, so that a waiting connection needs no buffer.
 pub(super) async fn read(reader: &mut (impl AsyncRead + Unpin), to: &mut BytesMut) -> io::Result<usize> {
-    poll_fn(|cx| {
-        READ.with_borrow_mut(|bytes| {
-            let mut bytes = ReadBuf::new(bytes);
-            ready!(Pin::new(&mut *reader).poll_read(cx, &mut bytes))?;
-            to.extend_from_slice(bytes.filled());
-            Poll::Ready(Ok(bytes.filled().len()))
-        })
+    poll_fn(|cx| poll_read(reader, to, cx)).await
+}
+
+fn poll_read(
+    reader: &mut (impl AsyncRead + Unpin),
+    to: &mut BytesMut,
+    cx: &mut Context<'_>,
+) -> Poll<io::Result<usize>> {
+    READ.with_borrow_mut(|bytes| {
+        let mut bytes = ReadBuf::new(bytes);
+        ready!(Pin::new(reader).poll_read(cx, &mut bytes))?;
+        to.extend_from_slice(bytes.filled());
+        Poll::Ready(Ok(bytes.filled().len()))
     })
-    .await
+}
+
+/// The result of a write or a read; `None` if the stream was not ready for it.
+type Transferred = Option<io::Result<usize>>;
+
+/// Writes from `from` and [reads](read) into `to`, until one of them or both have a result. Cancelling loses nothing.
+pub(super) fn exchange(
+    stream: &mut BoxStream,
+    from: &mut BytesMut,
+    mut to: Option<&mut BytesMut>,
+) -> impl Future<Output = (Transferred, Transferred)> {
+    let result_of = |poll| {
+        if let Poll::Ready(result) = poll {
+            Some(result)
+        } else {
+            None
+        }
+    };
+    poll_fn(move |cx| {
+        let written = (!from.is_empty()).then(|| Pin::new(&mut *stream).poll_write(cx, from));
+        let written = written.and_then(result_of);
+        if let Some(Ok(count)) = written {
+            from.advance(count);
+        }
+        match (written, to.as_mut().and_then(|to| result_of(poll_read(stream, to, cx)))) {
+            (None, None) => Poll::Pending,
+            results => Poll::Ready(results),
+        }
+    })
 }
 
 /// Allocates capacity for `buffer`, if it has none.
@@ -51,9 +87,7 @@ pub(super) fn give_back(buffer: &mut BytesMut) {
     if !buffer.is_empty() {
         return;
     }
-    // `reserve` reclaims the space of bytes that were already written.
-    buffer.reserve(WRITE_BYTES);
-    if buffer.capacity() <= SPARE_BYTES_MAX {
+    if buffer.try_reclaim(WRITE_BYTES) && buffer.capacity() <= SPARE_BYTES_MAX {
         SPARE.with_borrow_mut(|spare| {
             if spare.len() < SPARE_COUNT {
                 spare.push(std::mem::take(buffer));

@@ -75,11 +75,11 @@ pub struct MqttSettings {
 impl MqttSettings {
     /// Returns the same settings for a listener with this transport.
     #[must_use]
-    pub fn with_transport(&self, transport: ClientTransport) -> Self {
-        Self {
+    pub fn with_transport(&self, transport: ClientTransport) -> Arc<Self> {
+        Arc::new(Self {
             transport,
             ..self.clone()
-        }
+        })
     }
 
     /// Selects the MQTT settings from the settings of the node.
@@ -128,7 +128,12 @@ impl MqttSettings {
 }
 
 /// Serves MQTT on `listener` until `stop`. Then waits for pending writes of the clients, disconnects them and returns.
-pub async fn serve(mut listener: Box<dyn Listener>, service: Service, settings: MqttSettings, stop: CancellationToken) {
+pub async fn serve(
+    mut listener: Box<dyn Listener>,
+    service: Service,
+    settings: Arc<MqttSettings>,
+    stop: CancellationToken,
+) {
     let connections = TaskTracker::new();
     loop {
         let accepted = tokio::select! {
@@ -138,7 +143,7 @@ pub async fn serve(mut listener: Box<dyn Listener>, service: Service, settings: 
         match accepted {
             Ok((stream, peer)) => {
                 let (service, settings, stop) = (service.clone(), settings.clone(), stop.clone());
-                connections.spawn(serve_stream(stream, peer, service, settings, stop));
+                serve_stream(stream, peer, service, settings, stop, &connections);
             }
             Err(error) => {
                 // The process has no free file descriptors, or the connection was reset early. The listener continues
@@ -152,15 +157,16 @@ pub async fn serve(mut listener: Box<dyn Listener>, service: Service, settings: 
     connections.wait().await;
 }
 
-/// Serves MQTT on one connection until it ends, or until `stop` as in [`serve`].
-pub async fn serve_stream(
+/// Serves MQTT on one connection, in a new one of `tasks`, until it ends or until `stop` as in [`serve`].
+pub fn serve_stream(
     stream: BoxStream,
     peer: Peer,
     service: Service,
-    mut settings: MqttSettings,
+    mut settings: Arc<MqttSettings>,
     stop: CancellationToken,
+    tasks: &TaskTracker,
 ) {
-    let _permit = match settings.admission.enter(peer.address, Instant::now()) {
+    let permit = match settings.admission.enter(peer.address, Instant::now()) {
         Ok(permit) => permit,
         Err((refused, permit)) => {
             let (reason, detail) = match refused {
@@ -175,7 +181,7 @@ pub async fn serve_stream(
                 ),
                 Refused::Unanswered => return,
             };
-            settings.connection = Arc::new(ConnectionSettings {
+            Arc::make_mut(&mut settings).connection = Arc::new(ConnectionSettings {
                 refuse_all: Some((reason, detail)),
                 ..(*settings.connection).clone()
             });
@@ -183,8 +189,5 @@ pub async fn serve_stream(
             permit
         }
     };
-    let address = peer.address;
-    if let Err(error) = task::run(stream, peer, service, Arc::new(settings), stop).await {
-        tracing::debug!(%address, %error, "connection ended");
-    }
+    tasks.spawn(task::run(stream, peer, service, settings, stop, permit));
 }

@@ -64,7 +64,7 @@ impl Task {
             true => Consistency::Local,
             false => Consistency::Linearizable,
         };
-        self.subscribing.push(Box::pin(async move {
+        self.subscribing.get_or_insert_default().push(Box::pin(async move {
             let received = Instant::now();
             let condition = match &request.condition {
                 Some(text) => service.budgets().conditions.parse(text).await.map(Some),

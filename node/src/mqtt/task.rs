@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,11 +21,12 @@ use bytes::BytesMut;
 use futures_util::StreamExt;
 use futures_util::future::OptionFuture;
 use futures_util::stream::FuturesUnordered;
-use tokio::io::{AsyncWriteExt, ReadHalf, WriteHalf};
+use tokio::io::AsyncWriteExt;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::MqttSettings;
+use super::admission::AdmissionPermit;
 use super::buffers;
 use super::held::Held;
 use super::large_packets::LargePacket;
@@ -32,6 +34,7 @@ use super::requests::SessionRequest;
 use super::subscribe::Subscribing;
 use super::transaction::RunningTransaction;
 use super::turns::WaitingProgress;
+use crate::net::rarely::Rarely;
 use crate::net::{BoxStream, MessageTooLarge, Peer};
 use crate::security::{Access, Standing};
 use crate::service::clients::{Driver, LOST};
@@ -54,21 +57,20 @@ const SETTLE: Duration = Duration::from_millis(500);
 /// Time to acknowledge pending writes when the node stops or redirects the client.
 const DRAIN: Duration = Duration::from_secs(2);
 
-/// Serves one connection until it ends.
+/// Serves one connection until it ends, and holds its `permit` so long.
 ///
-/// # Errors
-/// The socket failed. A regular disconnect is not an error.
-pub async fn run(
+/// This is no `async fn`, whose future would keep room for the arguments beside the [`Task`] that they are moved into.
+pub(super) fn run(
     stream: BoxStream,
     peer: Peer,
     service: Service,
     settings: Arc<MqttSettings>,
     stop: CancellationToken,
-) -> io::Result<()> {
-    let (reader, writer) = tokio::io::split(stream);
+    permit: AdmissionPermit,
+) -> impl Future<Output = ()> {
     let connection = Connection::new(Arc::clone(&settings.connection), service.random(), 0);
     let mut task = Task {
-        writer,
+        stream,
         connection,
         peer,
         access: Access::nobody(),
@@ -88,19 +90,24 @@ pub async fn run(
         session_requests: BTreeMap::new(),
         waiting_progress: None,
         asked_count: 0,
-        subscribing: FuturesUnordered::new(),
+        subscribing: None,
         yielded: false,
         closing: false,
     };
-    let result = task.serve(reader, stop).await;
-    task.count();
-    // If no reason was recorded before, the connection was lost.
-    task.leave(LOST);
-    result
+    async move {
+        let result = task.serve(&stop).await;
+        task.count();
+        // If no reason was recorded before, the connection was lost.
+        task.leave(LOST);
+        if let Err(error) = result {
+            tracing::debug!(address = %task.peer.address, %error, "connection ended");
+        }
+        drop((task, permit));
+    }
 }
 
 pub(super) struct Task {
-    writer: WriteHalf<BoxStream>,
+    stream: BoxStream,
     pub(super) connection: Connection,
     /// The address of the client.
     pub(super) peer: Peer,
@@ -129,14 +136,19 @@ pub(super) struct Task {
     pub(super) session_requests: BTreeMap<u64, SessionRequest>,
     pub(super) waiting_progress: Option<Box<WaitingProgress>>,
     pub(super) asked_count: u64,
-    pub(super) subscribing: FuturesUnordered<Subscribing>,
+    /// `None` while there are none: an empty set owns memory.
+    pub(super) subscribing: Option<FuturesUnordered<Subscribing>>,
     /// A replay has more to read after other tasks have run.
     yielded: bool,
     closing: bool,
 }
 
 impl Task {
-    async fn serve(&mut self, mut reader: ReadHalf<BoxStream>, stop: CancellationToken) -> io::Result<()> {
+    async fn serve(&mut self, stop: &CancellationToken) -> io::Result<()> {
+        let stopped = pin!(stop.cancelled());
+        let mut stopped = Rarely::new(stopped);
+        // Postponing a timer is cheaper than making a new one, and each packet postpones the keep alive.
+        let mut timer = pin!(tokio::time::sleep_until(self.start));
         let mut draining: Option<Instant> = None;
         let mut settling: Option<Instant> = None;
         loop {
@@ -156,7 +168,7 @@ impl Task {
                 self.pump(if settling.is_some() { 0 } else { WRITE_BYTES_TARGET })?;
             }
             if self.closing {
-                return self.finish(reader).await;
+                return Box::pin(self.finish()).await;
             }
             // While a CONNECT is held, read only to detect that the client has disconnected: it may have reconnected by
             // then.
@@ -164,12 +176,9 @@ impl Task {
             let wants_read = (self.wants_read() || is_watched) && draining.is_none();
             self.rest();
             let deadline = self.deadline(draining.or(settling));
-            let wait_deadline = async {
-                match deadline {
-                    Some(deadline) => tokio::time::sleep_until(deadline).await,
-                    None => std::future::pending().await,
-                }
-            };
+            if let Some(deadline) = deadline.filter(|deadline| *deadline != timer.deadline()) {
+                timer.as_mut().reset(deadline);
+            }
             let driver = &mut self.driver;
             let wait_delivery = async {
                 match driver {
@@ -185,24 +194,19 @@ impl Task {
                 }
             };
             tokio::select! {
-                count = buffers::read(&mut reader, &mut self.read), if wants_read => {
-                    let count = count.inspect_err(|error| self.report_too_large(error))?;
-                    if count == 0 {
-                        return Ok(());
+                (written, read) = buffers::exchange(&mut self.stream, &mut self.write, wants_read.then_some(&mut self.read)) => {
+                    // A failed write fails again. First handle what the client has sent: a DISCONNECT cancels its will.
+                    let written = written.filter(|written| written.is_ok() || read.is_none());
+                    if let Some(written) = written.transpose()? {
+                        self.count_sent(written)?;
                     }
-                    self.service.traffic().received(count);
-                    self.large_packet.received(count);
-                }
-                written = self.writer.write_buf(&mut self.write), if !self.write.is_empty() => {
-                    let written = written?;
-                    if written == 0 {
-                        return Err(io::ErrorKind::WriteZero.into());
+                    if let Some(count) = read.transpose().inspect_err(|error| self.report_too_large(error))? {
+                        if count == 0 {
+                            return Ok(());
+                        }
+                        self.service.traffic().received(count);
+                        self.large_packet.received(count);
                     }
-                    self.service.traffic().sent(written);
-                    if let Some(driver) = &mut self.driver {
-                        driver.count_sent(written);
-                    }
-                    self.count();
                 }
                 answers = self.answers.take() => {
                     let is_late = answers.iter().any(|(id, _)| matches!(id, RequestId::Packet(_)));
@@ -223,7 +227,7 @@ impl Task {
                 }
                 () = self.large_packet.granted(), if self.large_packet.is_waiting() => {}
                 () = tokio::task::yield_now(), if self.yielded => {}
-                Some(prepared) = self.subscribing.next(), if !self.subscribing.is_empty() => {
+                Some(Some(prepared)) = OptionFuture::from(self.subscribing.as_mut().map(StreamExt::next)) => {
                     self.subscribe_prepared(*prepared);
                     self.take_bytes();
                 }
@@ -239,7 +243,7 @@ impl Task {
                     self.take_bytes();
                 }
                 () = wait_delivery => {}
-                () = wait_deadline => {
+                () = &mut timer, if deadline.is_some() => {
                     if let Some(driver) = &mut self.driver {
                         driver.end_leases(Instant::now());
                     }
@@ -251,9 +255,21 @@ impl Task {
                     self.check_stalled()?;
                     self.carry_out();
                 }
-                () = stop.cancelled(), if draining.is_none() => draining = Some(Instant::now() + DRAIN),
+                () = &mut stopped, if draining.is_none() => draining = Some(Instant::now() + DRAIN),
             }
         }
+    }
+
+    fn count_sent(&mut self, written: usize) -> io::Result<()> {
+        if written == 0 {
+            return Err(io::ErrorKind::WriteZero.into());
+        }
+        self.service.traffic().sent(written);
+        if let Some(driver) = &mut self.driver {
+            driver.count_sent(written);
+        }
+        self.count();
+        Ok(())
     }
 
     /// Ends the connection if the client holds memory that others wait for, and does not transfer it.
@@ -288,6 +304,7 @@ impl Task {
             // An empty `BTreeMap` that was used before still owns memory.
             self.session_requests = BTreeMap::new();
         }
+        self.subscribing.take_if(|subscribing| subscribing.is_empty());
         self.effects = Vec::new();
         buffers::give_back(&mut self.write);
         self.write_bytes = match self.write.is_empty() {
@@ -317,7 +334,7 @@ impl Task {
     /// Number of replays and requests to the cluster that are not finished.
     fn replay_count(&self) -> usize {
         let replays = self.driver.as_ref().map_or(0, |driver| driver.replay_count());
-        replays + self.subscribing.len() + self.session_requests.len()
+        replays + self.subscribing.as_ref().map_or(0, FuturesUnordered::len) + self.session_requests.len()
     }
 
     pub(super) fn now_ms(&self) -> u64 {
@@ -498,12 +515,12 @@ impl Task {
     }
 
     /// Sends the remaining data and closes the connection so that the client can read the last packet.
-    async fn finish(&mut self, mut reader: ReadHalf<BoxStream>) -> io::Result<()> {
+    async fn finish(&mut self) -> io::Result<()> {
         let farewell = async {
-            self.writer.write_all_buf(&mut self.write).await?;
-            self.writer.shutdown().await?;
+            self.stream.write_all_buf(&mut self.write).await?;
+            self.stream.shutdown().await?;
             // Closing with unread bytes would reset the connection and discard the last packet.
-            while buffers::read(&mut reader, &mut self.read).await? > 0 {
+            while buffers::read(&mut self.stream, &mut self.read).await? > 0 {
                 self.read.clear();
             }
             Ok(())
@@ -528,8 +545,8 @@ fn explanation(reason: ReasonCode) -> &'static str {
 mod tests {
     use super::*;
 
-    fn size_of_output<A, B, C, D, E, F>(_: impl Fn(A, B, C, D, E) -> F) -> usize {
-        size_of::<F>()
+    fn size_of_output<A, B, C, D, E, F, R>(_: impl Fn(A, B, C, D, E, F) -> R) -> usize {
+        size_of::<R>()
     }
 
     /// Each idle connection owns one of these.

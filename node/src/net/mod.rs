@@ -6,6 +6,7 @@
 //! | [`entrance`] | steps that a connection passes before it is served |
 //! | [`open_files`] | keeps file descriptors free for the node itself |
 //! | [`proxy`] | the header of the PROXY protocol |
+//! | [`rarely`] | waits for rare events at no cost to frequent ones |
 //! | [`throttle`] | lets other tasks run while many clients send |
 //! | [`tls`] | certificates from files, reloaded when they change; mutual TLS between nodes |
 //! | [`settled`] | layers over TCP that need no flushing |
@@ -14,6 +15,7 @@ pub mod counted;
 pub mod entrance;
 pub mod open_files;
 pub mod proxy;
+pub mod rarely;
 pub mod settled;
 pub mod throttle;
 pub mod tls;

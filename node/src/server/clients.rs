@@ -52,13 +52,8 @@ pub(super) fn serve_clients(
         let (service, stop) = (service.clone(), stop_clients.clone());
         let clients = clients.clone();
         ServeMqtt::new(move |stream, peer| {
-            clients.spawn(mqtt::serve_stream(
-                counted(stream, &connections.websocket),
-                peer,
-                service.clone(),
-                settings.clone(),
-                stop.clone(),
-            ));
+            let stream = counted(stream, &connections.websocket);
+            mqtt::serve_stream(stream, peer, service.clone(), settings.clone(), stop.clone(), &clients);
         })
     };
     let http_settings = HttpSettings {
