@@ -5,11 +5,11 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use axum::body::{Body, HttpBody};
-use axum::extract::{ConnectInfo, FromRequestParts, Request, State};
+use axum::extract::{ConnectInfo, FromRequestParts, Request};
 use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
 use axum::http::{Extensions, HeaderMap};
-use axum::middleware::Next;
+use axum::response::Response;
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{ChangeSync, Command, Operation, RequestKey, Transaction};
 use banyan_core::security::{Action, ClusterRight};
@@ -69,18 +69,23 @@ impl FromRequestParts<Http> for Caller {
     type Rejection = std::convert::Infallible;
 
     async fn from_request_parts(parts: &mut Parts, http: &Http) -> Result<Self, Self::Rejection> {
-        let access = parts.extensions.get::<Arc<Access>>().cloned();
-        Ok(Self {
-            http: http.clone(),
-            access: access.unwrap_or_else(Access::nobody),
-            address: address_of(&parts.extensions),
-            key: parts.extensions.get().copied(),
-            internal_name: None,
-        })
+        Ok(Self::of(http, &parts.extensions))
     }
 }
 
 impl Caller {
+    /// The client of the request with `extensions`, after [`authorize`].
+    pub(super) fn of(http: &Http, extensions: &Extensions) -> Self {
+        let access = extensions.get::<Arc<Access>>().cloned();
+        Self {
+            http: http.clone(),
+            access: access.unwrap_or_else(Access::nobody),
+            address: address_of(extensions),
+            key: extensions.get().copied(),
+            internal_name: None,
+        }
+    }
+
     /// A part of this node, with all rights.
     pub(super) fn internal(http: &Http, name: &str) -> Self {
         Self {
@@ -178,12 +183,12 @@ impl Caller {
     }
 }
 
-/// Lets a request pass to the handler of its route.
-pub(super) async fn authorize(State((http, needs)): State<(Http, Needs)>, mut request: Request, next: Next) -> Answer {
+/// Checks that `request` may pass to the handler of its route, and adds the access to it. `None` if the route needs nothing.
+pub(super) async fn authorize(http: &Http, needs: Needs, request: &mut Request) -> Result<Option<Authorized>, Failure> {
     if needs == Needs::Nothing {
-        return Ok(next.run(request).await);
+        return Ok(None);
     }
-    let in_url = token_in_url(&request)?;
+    let in_url = token_in_url(request)?;
     let peer = request.extensions().get::<Peer>();
     let login = Login {
         credentials: match &in_url {
@@ -202,37 +207,56 @@ pub(super) async fn authorize(State((http, needs)): State<(Http, Needs)>, mut re
         },
         is_exposed: peer.is_some_and(|peer| peer.is_exposed),
     };
-    let access = admit(&http, &login).await?;
+    let access = admit(http, &login).await?;
     if in_url.is_some() && !access.only_reads() {
         return Err(Failure::parameter(
             "access_token",
             "its rules allow more than read. URLs end up in logs and histories: make a token that only reads.",
         ));
     }
-    let judge = || {
-        let judged = match needs {
-            Needs::Nothing | Needs::ByHandler => Ok(()),
-            Needs::Cluster(right) => access.require(right),
-            Needs::Security => access.require_administrator(),
-        };
-        judged.map_err(|refused| Failure::refused(&access, &refused))
+    let authorized = Authorized {
+        access,
+        needs,
+        is_read: request.method().is_safe(),
+        is_couch: couch::serves(request.uri().path()),
     };
-    judge()?;
-    request.extensions_mut().insert(Arc::clone(&access));
-    let is_read = request.method().is_safe();
-    let is_couch = couch::serves(request.uri().path());
-    let response = next.run(request).await;
-    if is_read {
-        // The answer may have waited for a later state, and its rules. If they end this access, topics are missing in it.
-        if let Standing::Ended(ended) = access.standing() {
-            return Err(Failure::refused(&access, &ended.into()));
-        }
-        judge()?;
+    authorized.judge()?;
+    request.extensions_mut().insert(Arc::clone(&authorized.access));
+    Ok(Some(authorized))
+}
+
+/// A request that has passed [`authorize`].
+pub(super) struct Authorized {
+    access: Arc<Access>,
+    needs: Needs,
+    is_read: bool,
+    is_couch: bool,
+}
+
+impl Authorized {
+    fn judge(&self) -> Result<(), Failure> {
+        let judged = match self.needs {
+            Needs::Nothing | Needs::ByHandler => Ok(()),
+            Needs::Cluster(right) => self.access.require(right),
+            Needs::Security => self.access.require_administrator(),
+        };
+        judged.map_err(|refused| Failure::refused(&self.access, &refused))
     }
-    Ok(match is_couch && response.body().size_hint().exact().is_none() {
-        true => response.map(|body| until_ended(body, access)),
-        false => response,
-    })
+
+    /// Checks that the client may still receive `response`.
+    pub(super) fn confirm(self, response: Response) -> Answer {
+        if self.is_read {
+            // The answer may have waited for a later state, and its rules. If they end this access, topics are missing in it.
+            if let Standing::Ended(ended) = self.access.standing() {
+                return Err(Failure::refused(&self.access, &ended.into()));
+            }
+            self.judge()?;
+        }
+        Ok(match self.is_couch && response.body().size_hint().exact().is_none() {
+            true => response.map(|body| until_ended(body, self.access)),
+            false => response,
+        })
+    }
 }
 
 /// Aborts `body` when `access` has ended. A long response of `/couch` is read with the rights of its beginning.
@@ -281,7 +305,7 @@ async fn admit(http: &Http, login: &Login) -> Result<Arc<Access>, Failure> {
     let guard = http.service.guard();
     let admitted = match guard.admit_now(login) {
         Some(admitted) => admitted,
-        None => guard.admit_later(login).await,
+        None => Box::pin(guard.admit_later(login)).await,
     };
     admitted.map_err(|error| {
         let kind = match error {

@@ -10,8 +10,6 @@ use axum::body::{Body, HttpBody};
 use axum::extract::Request;
 use axum::http::header::{CONNECTION, CONTENT_ENCODING, CONTENT_LENGTH, EXPECT};
 use axum::http::{HeaderMap, HeaderValue, Version};
-use axum::middleware::Next;
-use axum::response::Response;
 use banyan_api::problem::ProblemKind;
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
@@ -84,36 +82,58 @@ async fn collect(body: Body, announced: u64, bytes_max: usize) -> Result<Option<
     Ok(Some(whole.freeze()))
 }
 
-/// Calls the route, then handles the unread part of the body. A short remainder is read. With a longer one the response
-/// announces that it is the last on this connection, and is sent while the client is still sending: [`super::linger`]
-/// makes sure that it arrives. With HTTP/2 more is read, and beyond that only the stream of the request is reset.
-pub(super) async fn finish(request: Request, next: Next) -> Response {
-    if request.body().is_end_stream() {
-        return next.run(request).await;
+/// The part of a request's body that its route may leave unread.
+pub(super) struct Remainder {
+    body: SharedBody,
+    expects_continue: bool,
+    is_http1: bool,
+    share: Option<Share>,
+}
+
+impl Remainder {
+    /// Shares the body with `request`, if it has one.
+    pub(super) fn watch(request: &mut Request) -> Option<Self> {
+        if request.body().is_end_stream() {
+            return None;
+        }
+        let body = SharedBody::new(std::mem::take(request.body_mut()));
+        *request.body_mut() = Body::new(body.clone());
+        Some(Self {
+            body,
+            expects_continue: request.headers().contains_key(EXPECT),
+            is_http1: request.version() < Version::HTTP_2,
+            share: request.extensions().get().map(Throttle::share),
+        })
     }
-    let expects_continue = request.headers().contains_key(EXPECT);
-    let is_http1 = request.version() < Version::HTTP_2;
-    let share = request.extensions().get().map(Throttle::share);
-    let (parts, body) = request.into_parts();
-    let rest = SharedBody::new(body);
-    let body = Body::new(rest.clone());
-    let mut response = next.run(Request::from_parts(parts, body)).await;
-    // Reading a body whose client waits for `100 Continue` would make the client send it.
-    let is_held_back = expects_continue && rest.0.lock().read == Read::Nothing;
-    let (bytes_max, timeout) = match is_http1 {
-        true => (DISCARD_BYTES_MAX, DISCARD_TIMEOUT),
-        false => (HTTP2_DISCARD_BYTES_MAX, HTTP2_DISCARD_TIMEOUT),
-    };
-    let is_finished = !is_held_back
-        && tokio::time::timeout(timeout, discard(rest, bytes_max, share))
-            .await
-            .unwrap_or(false);
-    if is_http1 && !is_finished {
-        response
-            .headers_mut()
-            .insert(CONNECTION, HeaderValue::from_static("close"));
+
+    pub(super) fn is_left(&self) -> bool {
+        self.body.0.lock().read != Read::All
     }
-    response
+
+    /// A short remainder is read. With a longer one the `response` announces that it is the last on this connection, and is
+    /// sent while the client is still sending: [`super::linger`] makes sure that it arrives. With HTTP/2 more is read, and beyond
+    /// that only the stream of the request is reset.
+    pub(super) async fn finish(self, response: &mut HeaderMap) {
+        let Self {
+            body: rest,
+            expects_continue,
+            is_http1,
+            share,
+        } = self;
+        // Reading a body whose client waits for `100 Continue` would make the client send it.
+        let is_held_back = expects_continue && rest.0.lock().read == Read::Nothing;
+        let (bytes_max, timeout) = match is_http1 {
+            true => (DISCARD_BYTES_MAX, DISCARD_TIMEOUT),
+            false => (HTTP2_DISCARD_BYTES_MAX, HTTP2_DISCARD_TIMEOUT),
+        };
+        let is_finished = !is_held_back
+            && tokio::time::timeout(timeout, discard(rest, bytes_max, share))
+                .await
+                .unwrap_or(false);
+        if is_http1 && !is_finished {
+            response.insert(CONNECTION, HeaderValue::from_static("close"));
+        }
+    }
 }
 
 /// Reads a body of up to `bytes_max` to its end. Returns whether the end was reached.

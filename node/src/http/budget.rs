@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use axum::body::{Body, BodyDataStream, HttpBody};
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::header::CONTENT_ENCODING;
 use axum::http::{HeaderName, HeaderValue};
 use axum::middleware::Next;
@@ -72,7 +72,7 @@ impl From<ConditionError> for Failure {
 }
 
 /// Calls the route.
-pub(super) async fn apply(State(http): State<Http>, request: Request, next: Next) -> Response {
+pub(super) async fn apply(http: &Http, request: Request, next: Next) -> Response {
     let budgets = http.service.budgets();
     if let Some(activity) = request.extensions().get::<Activity>() {
         activity.share(budgets);

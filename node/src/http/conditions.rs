@@ -2,10 +2,8 @@
 //!
 //! Entity tags are `"REVISION"` for the payload and `"REVISION.record"` for the record as JSON; a write accepts either.
 
-use axum::extract::Request;
 use axum::http::header::{IF_MATCH, IF_NONE_MATCH};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
-use axum::middleware::Next;
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::Condition;
 use banyan_core::security::Action;
@@ -13,7 +11,7 @@ use banyan_core::state::Outcome;
 use banyan_core::topic::TopicName;
 
 use super::access::Caller;
-use super::problem::{Answer, Failure};
+use super::problem::Failure;
 use crate::service::Consistency;
 
 /// Describes the valid values of these headers.
@@ -217,12 +215,6 @@ pub(super) fn refuse_tags(headers: &HeaderMap) -> Result<(), Failure> {
         )),
         Some(EntityTags::Any) | None => Ok(()),
     }
-}
-
-/// [`refuse_tags`] for whole routes.
-pub(super) async fn without_tags(request: Request, next: Next) -> Answer {
-    refuse_tags(request.headers())?;
-    Ok(next.run(request).await)
 }
 
 #[cfg(test)]

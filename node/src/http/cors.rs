@@ -9,14 +9,13 @@
 //!
 //! MQTT over WebSocket begins with a GET and has a rule of its own, `websocket_origins`.
 
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::header::{
     ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS,
     ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_METHOD,
     HOST, ORIGIN, VARY,
 };
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
-use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use banyan_api::problem::ProblemKind;
 
@@ -41,47 +40,64 @@ const RESPONSE_HEADERS: HeaderValue = HeaderValue::from_static(
 /// Seconds that a browser may cache the response to a preflight. Chromium's maximum.
 const PREFLIGHT_MAX_AGE_S: HeaderValue = HeaderValue::from_static("7200");
 
-/// Applies both rules to a request and its response.
-pub(super) async fn apply(State(http): State<Http>, request: Request, next: Next) -> Response {
-    let origins = &http.settings.cors_origins;
-    let headers = request.headers();
-    // In an open cluster `*` would give every page that a user opens full access.
-    let is_secure = http.service.guard().rules().are_enforced();
-    let listed = headers
-        .get(ORIGIN)
-        .filter(|_| {
-            is_listed(headers, origins, is_secure) || is_listed(headers, &http.service.member_origins(), is_secure)
-        })
-        .cloned();
-    // PouchDB sends all requests with credentials. `*` does not extend to them.
-    let allows_credentials = couch::serves(request.uri().path())
-        && (is_listed(headers, origins, false) || is_listed(headers, &http.service.member_origins(), false));
-    let is_preflight =
-        request.method() == Method::OPTIONS && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD);
-    let is_open = !is_secure && !http.service.guard().requires_credentials();
-    let names = request.extensions().get::<OwnNames>();
-    let foreign_host = names
-        .filter(|_| is_open && listed.is_none())
-        .and_then(|names| names.foreign_host(request.version(), headers, || http.service.member_origins()));
-    let mut response = if let Some(host) = foreign_host {
-        host_refusal(&host).into_response()
-    } else if listed.is_some() && is_preflight {
-        preflight()
-    } else if !request.method().is_safe() && listed.is_none() && !is_own_page(headers) {
-        refusal(headers).into_response()
-    } else {
-        next.run(request).await
-    };
-    let headers = response.headers_mut();
-    headers.append(VARY, HeaderValue::from_static("Origin"));
-    if let Some(origin) = listed {
-        headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
-        headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, RESPONSE_HEADERS);
-        if allows_credentials {
-            headers.insert(ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true"));
+/// The web page that has sent a request, if its origin is listed.
+pub(super) struct Page {
+    listed: Option<HeaderValue>,
+    allows_credentials: bool,
+}
+
+impl Page {
+    /// Applies both rules to `request`. Also returns the response if the request must not reach its route.
+    pub(super) fn judge(http: &Http, request: &Request) -> (Self, Option<Response>) {
+        let origins = &http.settings.cors_origins;
+        let headers = request.headers();
+        // In an open cluster `*` would give every page that a user opens full access.
+        let is_secure = http.service.guard().rules().are_enforced();
+        let listed = headers
+            .get(ORIGIN)
+            .filter(|_| {
+                is_listed(headers, origins, is_secure) || is_listed(headers, &http.service.member_origins(), is_secure)
+            })
+            .cloned();
+        // PouchDB sends all requests with credentials. `*` does not extend to them.
+        let allows_credentials = couch::serves(request.uri().path())
+            && (is_listed(headers, origins, false) || is_listed(headers, &http.service.member_origins(), false));
+        let is_preflight =
+            request.method() == Method::OPTIONS && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD);
+        let is_open = !is_secure && !http.service.guard().requires_credentials();
+        let names = request.extensions().get::<OwnNames>();
+        let foreign_host = names
+            .filter(|_| is_open && listed.is_none())
+            .and_then(|names| names.foreign_host(request.version(), headers, || http.service.member_origins()));
+        let response = if let Some(host) = foreign_host {
+            Some(host_refusal(&host).into_response())
+        } else if listed.is_some() && is_preflight {
+            Some(preflight())
+        } else if !request.method().is_safe() && listed.is_none() && !is_own_page(headers) {
+            Some(refusal(headers).into_response())
+        } else {
+            None
+        };
+        (
+            Self {
+                listed,
+                allows_credentials,
+            },
+            response,
+        )
+    }
+
+    /// Lets the page read the response with `headers`.
+    pub(super) fn annotate(self, headers: &mut HeaderMap) {
+        headers.append(VARY, HeaderValue::from_static("Origin"));
+        if let Some(origin) = self.listed {
+            headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
+            headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, RESPONSE_HEADERS);
+            if self.allows_credentials {
+                headers.insert(ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true"));
+            }
         }
     }
-    response
 }
 
 /// The response to a preflight.

@@ -230,6 +230,8 @@ pub(super) fn describe(record: &TopicRecord, view: View, headers: &mut HeaderMap
 /// Adds the headers of responses with the plain payload: its type and the user properties. They also prevent browsers
 /// from guessing the type and from running published content.
 pub(super) fn describe_payload(metadata: &Metadata, names: ControlNames, headers: &mut HeaderMap) {
+    // Room for these and those that follow, so that the map does not grow in steps.
+    headers.reserve(12);
     let content_type = metadata
         .content_type()
         .and_then(|text| HeaderValue::from_bytes(text.as_bytes()).ok());

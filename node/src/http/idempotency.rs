@@ -3,12 +3,12 @@
 //! This layer only computes the key. Handlers attach it to their commands ([`Caller::key`]), and apply decides.
 
 use axum::body::Body;
-use axum::extract::Request;
 use axum::http::HeaderName;
-use axum::middleware::Next;
+use axum::http::request::Parts;
 
+use super::Http;
 use super::access::Caller;
-use super::problem::{Answer, Failure};
+use super::problem::Failure;
 use super::{body, headers};
 use crate::request::{key, require_upgrade};
 
@@ -29,10 +29,9 @@ const SIGNIFICANT: [&str; 7] = [
 ];
 
 /// Adds the key to the extensions of a request that has the header.
-pub(super) async fn attach_key(caller: Caller, request: Request, next: Next) -> Answer {
-    let (mut parts, body) = request.into_parts();
+pub(super) async fn attach_key(http: &Http, parts: &mut Parts, body: &mut Body) -> Result<(), Failure> {
     let Some(name) = headers::single(&parts.headers, &IDEMPOTENCY_KEY)? else {
-        return Ok(next.run(Request::from_parts(parts, body)).await);
+        return Ok(());
     };
     if !(1..=KEY_BYTES_MAX).contains(&name.len()) {
         return Err(Failure::header(
@@ -40,8 +39,9 @@ pub(super) async fn attach_key(caller: Caller, request: Request, next: Next) -> 
             format_args!("write 1 to {KEY_BYTES_MAX} bytes, such as a random UUID."),
         ));
     }
+    let caller = Caller::of(http, &parts.extensions);
     require_upgrade(&caller.service, "Idempotency-Key").await?;
-    let body = body::read(&caller, &parts.headers, body).await?;
+    let bytes = body::read(&caller, &parts.headers, std::mem::take(body)).await?;
     let target = [
         parts.method.as_str(),
         parts.uri.path(),
@@ -57,8 +57,9 @@ pub(super) async fn attach_key(caller: Caller, request: Request, next: Next) -> 
                 .flat_map(|value| [header.as_bytes(), value.as_bytes()]),
         );
     }
-    fields.push(&body);
+    fields.push(&bytes);
     let key = key::of(&caller.access, &[name.as_bytes()], fields);
     parts.extensions.insert(key);
-    Ok(next.run(Request::from_parts(parts, Body::from(body))).await)
+    *body = Body::from(bytes);
+    Ok(())
 }

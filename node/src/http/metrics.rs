@@ -4,8 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use axum::extract::{Request, State};
 use axum::http::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE, VARY};
-use axum::http::{HeaderMap, Method};
-use axum::middleware::Next;
+use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use tokio::time::Instant;
 
@@ -16,7 +15,7 @@ use crate::metrics::exposition::{self, Format};
 use crate::metrics::families::Unit;
 use crate::metrics::{Families, Histogram};
 use crate::trace::OperationReport;
-use crate::trace::context::within;
+use crate::trace::SpanContext;
 
 /// Categories of requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,52 +89,71 @@ pub(super) struct HttpCounts {
     answers: [[AtomicU64; STATUSES.len()]; ABOUT.len()],
 }
 
-/// Counts each request when its answer begins.
-pub(super) async fn count(State(http): State<Http>, request: Request, next: Next) -> Response {
-    let begun = Instant::now();
-    let about = About::of(request.method(), request.uri().path());
-    let telemetry = http.service.telemetry();
-    let context = match about {
-        About::Read | About::Write => {
-            let header = request.headers().get("traceparent");
-            telemetry.begin_request(header.and_then(|header| header.to_str().ok()))
+/// A request that is counted when its answer begins.
+pub(super) struct Measured {
+    begun: Instant,
+    about: About,
+    /// Its place in a trace, if it is traced.
+    pub(super) context: Option<SpanContext>,
+    /// Only of the few requests that may be reported with it.
+    subject: Option<Uri>,
+}
+
+impl Measured {
+    pub(super) fn begin(http: &Http, request: &Request) -> Self {
+        let about = About::of(request.method(), request.uri().path());
+        let context = match about {
+            About::Read | About::Write => {
+                let header = request.headers().get("traceparent");
+                http.service
+                    .telemetry()
+                    .begin_request(header.and_then(|header| header.to_str().ok()))
+            }
+            _ => None,
+        };
+        Self {
+            begun: Instant::now(),
+            about,
+            context,
+            subject: (about == About::Read || context.is_some()).then(|| request.uri().clone()),
         }
-        _ => None,
-    };
-    // Few requests are reported with their subject, which is no longer available afterwards.
-    let subject = (about == About::Read || context.is_some()).then(|| request.uri().to_string());
-    let response = match context {
-        Some(context) => within(context, next.run(request)).await,
-        None => next.run(request).await,
-    };
-    let ended = Instant::now();
-    let status = response.status();
-    let report = OperationReport {
-        kind: if about == About::Read {
-            "http read"
-        } else {
-            "http write"
-        },
-        subject: subject.as_deref().unwrap_or_default(),
-        outcome: status.as_str(),
-        begun,
-        ended,
-        parts: &[],
-    };
-    match about {
-        About::Read => telemetry.end_request(&report, context),
-        // The write itself is reported if it is slow, with the parts of its duration.
-        _ => telemetry.end_request_unlogged(&report, context),
     }
-    let about = about as usize;
-    let class = usize::from(response.status().as_u16() / 100).saturating_sub(1);
-    if let Some(times) = http.counts.times.get(about) {
-        times.record(ended - begun);
+
+    pub(super) fn end(self, http: &Http, status: StatusCode) {
+        let Self {
+            begun,
+            about,
+            context,
+            subject,
+        } = self;
+        let (ended, telemetry) = (Instant::now(), http.service.telemetry());
+        let subject = subject.as_ref().and_then(Uri::path_and_query);
+        let report = OperationReport {
+            kind: if about == About::Read {
+                "http read"
+            } else {
+                "http write"
+            },
+            subject: subject.map_or("", |subject| subject.as_str()),
+            outcome: status.as_str(),
+            begun,
+            ended,
+            parts: &[],
+        };
+        match about {
+            About::Read => telemetry.end_request(&report, context),
+            // The write itself is reported if it is slow, with the parts of its duration.
+            _ => telemetry.end_request_unlogged(&report, context),
+        }
+        let about = about as usize;
+        let class = usize::from(status.as_u16() / 100).saturating_sub(1);
+        if let Some(times) = http.counts.times.get(about) {
+            times.record(ended - begun);
+        }
+        if let Some(count) = http.counts.answers.get(about).and_then(|answers| answers.get(class)) {
+            count.fetch_add(1, Ordering::Relaxed);
+        }
     }
-    if let Some(count) = http.counts.answers.get(about).and_then(|answers| answers.get(class)) {
-        count.fetch_add(1, Ordering::Relaxed);
-    }
-    response
 }
 
 /// `GET /metrics`

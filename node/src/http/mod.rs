@@ -3,6 +3,7 @@
 //! | file | responsibility |
 //! |---|---|
 //! | `routes` | the table of all routes, with the right that each needs |
+//! | `layers` | what every request passes on the way to its route |
 //! | `access` | who sends a request, and what it may do |
 //! | `serve`, `activity`, `linger` | connections: limits, timeouts, graceful close |
 //! | `budget`, `stream` | memory for the bodies of requests and responses |
@@ -64,6 +65,7 @@ mod gzip;
 mod headers;
 mod health;
 mod idempotency;
+mod layers;
 mod linger;
 mod list;
 mod members;
@@ -89,6 +91,7 @@ mod transactions;
 mod views;
 mod websocket;
 
+use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -158,7 +161,9 @@ impl Default for HttpSettings {
 
 /// State shared by all handlers. Cheap to clone.
 #[derive(Clone)]
-struct Http {
+struct Http(Arc<Shared>);
+
+struct Shared {
     service: Service,
     settings: Arc<HttpSettings>,
     list_streams: Arc<Semaphore>,
@@ -173,9 +178,17 @@ struct Http {
     shutdown: CancellationToken,
 }
 
+impl Deref for Http {
+    type Target = Shared;
+
+    fn deref(&self) -> &Shared {
+        &self.0
+    }
+}
+
 impl Http {
     fn new(service: Service, settings: HttpSettings, shutdown: CancellationToken) -> Self {
-        Self {
+        Self(Arc::new(Shared {
             service,
             list_streams: Arc::new(Semaphore::new(settings.list_streams_max)),
             document_streams: Arc::new(Semaphore::new(settings.list_streams_max)),
@@ -187,7 +200,7 @@ impl Http {
             sign_in: Arc::default(),
             counts: Arc::default(),
             shutdown,
-        }
+        }))
     }
 }
 
@@ -199,11 +212,7 @@ pub fn router(service: Service, settings: HttpSettings, shutdown: CancellationTo
     routes::router(&http)
         .fallback(fallback::path)
         .method_not_allowed_fallback(fallback::method)
-        .layer(axum::middleware::from_fn_with_state(http.clone(), budget::apply))
-        .layer(axum::middleware::from_fn_with_state(http.clone(), cors::apply))
-        .layer(axum::middleware::from_fn(couch::translate))
-        .layer(axum::middleware::from_fn(body::finish))
-        .layer(axum::middleware::from_fn_with_state(http.clone(), metrics::count))
+        .layer(axum::middleware::from_fn_with_state(http.clone(), layers::apply))
         .with_state(http)
 }
 

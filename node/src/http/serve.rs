@@ -2,6 +2,7 @@
 //! close. The first bytes select the version, with and without TLS.
 
 use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +25,7 @@ use super::activity::Activity;
 use super::budget::WaitingPlace;
 use super::linger::{LingeringStream, Unread};
 use super::problem::Failure;
+use crate::net::rarely::Rarely;
 use crate::net::throttle::Throttle;
 use crate::net::{BoxStream, Listener, Peer};
 use crate::simulation;
@@ -140,19 +142,21 @@ async fn connection(
             };
             let mut response = responding.await?;
             complete_headers(&mut response);
-            // `body::finish` sets this header if part of the request is unread.
+            // `Remainder::finish` sets this header if part of the request is unread.
             let is_last = response.headers().get(CONNECTION).is_some_and(|value| value == "close");
             unread.set(is_last);
             Ok::<_, Infallible>(response.map(|body| open.until_sent(body)))
         }
     });
     let builder = builder();
-    let mut connection = std::pin::pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
+    let mut connection = pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
+    let stalled = pin!(activity.stalled(peer.address));
+    let ceased = pin!(shutdown.run_until_cancelled(activity.ceased(HEADER_TIMEOUT)));
     let ended = tokio::select! {
         biased;
         ended = connection.as_mut() => ended,
-        () = activity.stalled(peer.address) => Err("the client does not read".into()),
-        _ = shutdown.run_until_cancelled(activity.ceased(HEADER_TIMEOUT)) => {
+        () = Rarely::new(stalled) => Err("the client does not read".into()),
+        _ = Rarely::new(ceased) => {
             connection.as_mut().graceful_shutdown();
             // Requests that were sent before the client received GOAWAY are still answered.
             let abandoned = async {

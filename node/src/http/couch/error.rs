@@ -3,10 +3,8 @@
 use std::io;
 
 use axum::body::Body;
-use axum::extract::Request;
 use axum::http::HeaderValue;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
-use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use banyan_api::problem::{Problem, ProblemKind};
 use banyan_core::state::{Outcome, SyncRefusal};
@@ -34,10 +32,8 @@ pub(super) struct CouchError {
 }
 
 /// Gives CouchDB's form to the problems of the layers around the handlers, such as wrong credentials.
-pub(in crate::http) async fn translate(request: Request, next: Next) -> Response {
-    let is_couch = super::serves(request.uri().path());
-    let mut response = next.run(request).await;
-    match response.extensions_mut().remove::<Box<Problem>>().filter(|_| is_couch) {
+pub(in crate::http) fn translate(mut response: Response) -> Response {
+    match response.extensions_mut().remove::<Box<Problem>>() {
         Some(problem) => CouchError::from(Failure(problem)).replace_body(response),
         None => response,
     }

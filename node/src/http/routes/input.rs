@@ -4,20 +4,17 @@
 //! run. The rest is named in the response header `Banyan-Ignored`.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use axum::body::{Body, HttpBody};
-use axum::extract::Request;
+use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName};
-use axum::middleware::Next;
 use banyan_core::spelling;
 use serde::de::IgnoredAny;
 
-use crate::http::access::Caller;
+use crate::http::Http;
 use crate::http::body;
-use crate::http::headers::name_ignored;
 use crate::http::openapi::Description;
-use crate::http::problem::{Answer, Failure};
+use crate::http::problem::Failure;
 use crate::request::names;
 
 /// Largest unwanted body whose names are examined, bytes.
@@ -44,23 +41,17 @@ pub(super) struct Taken {
     is_transaction: bool,
 }
 
-/// Checks the input before the handler runs, and names what has had no effect.
-pub(super) async fn check(taken: Arc<Taken>, caller: Caller, request: Request, next: Next) -> Answer {
-    let (parts, mut body) = request.into_parts();
+/// Checks the input before the handler runs. Returns the names of what has no effect.
+pub(super) async fn check(taken: &Taken, http: &Http, parts: &Parts, body: &mut Body) -> Result<Vec<String>, Failure> {
     taken.check_parameters(parts.uri.query().unwrap_or_default())?;
     let mut ignored = taken.check_headers(&parts.headers)?;
     if !taken.has_body && !body.is_end_stream() {
-        let unwanted = body::read(&caller, &parts.headers, std::mem::take(&mut body)).await?;
+        let unwanted = Box::pin(body::read(http, &parts.headers, std::mem::take(body))).await?;
         if taken.check_body(&unwanted)? {
             ignored.push("body");
         }
     }
-    let ignored = names::listed(ignored);
-    let mut response = next.run(Request::<Body>::from_parts(parts, body)).await;
-    if response.status().is_success() {
-        name_ignored(response.headers_mut(), ignored.iter().map(String::as_str));
-    }
-    Ok(response)
+    Ok(names::listed(ignored))
 }
 
 /// The header with the meaning of the member of a message that `name` was meant to be.

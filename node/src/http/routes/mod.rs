@@ -19,14 +19,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::Router;
+use axum::extract::{Request, State};
 use axum::handler::Handler;
 use axum::http::Method;
-use axum::middleware::{from_fn, from_fn_with_state};
+use axum::middleware::{Next, from_fn_with_state};
 use axum::routing::{MethodFilter, MethodRouter, on};
 use banyan_core::security::ClusterRight;
 
 use super::access::{Needs, authorize};
+use super::headers::name_ignored;
 use super::openapi::Description;
+use super::problem::Answer;
 use super::{Http, conditions, couch, idempotency};
 
 /// One method of one path.
@@ -74,29 +77,57 @@ impl Route {
         self
     }
 
-    /// The handler behind the checks that apply to it. The layer that is added last runs first.
+    /// The handler behind the checks that apply to it.
     fn guarded(self, http: &Http) -> MethodRouter<Http> {
-        let mut handler = self.handler;
-        if self
-            .description
-            .as_ref()
-            .is_some_and(|description| description.takes(&parameters::IDEMPOTENCY_KEY))
-        {
-            handler = handler.route_layer(from_fn_with_state(http.clone(), idempotency::attach_key));
-        }
         let has_entity_tags = self.path.starts_with("/v1/topics")
             || self.path.starts_with("/v1/security/")
             || self.path == views::VIEW
             || couch::serves(self.path);
-        if let Some(description) = self.description.filter(|_| !self.method.is_safe()) {
-            let taken = Arc::new(input::Taken::of(self.path, &description, has_entity_tags));
-            let check = move |caller, request, next| input::check(Arc::clone(&taken), caller, request, next);
-            handler = handler.route_layer(from_fn_with_state(http.clone(), check));
+        let description = self.description.as_ref();
+        let of_write = description.filter(|_| !self.method.is_safe());
+        let checks = Checks {
+            http: http.clone(),
+            needs: self.needs,
+            has_entity_tags,
+            input: of_write.map(|description| input::Taken::of(self.path, description, has_entity_tags)),
+            takes_key: description.is_some_and(|description| description.takes(&parameters::IDEMPOTENCY_KEY)),
+        };
+        self.handler
+            .route_layer(from_fn_with_state(Arc::new(checks), Checks::apply))
+    }
+}
+
+/// The checks of one route, in their order. They are one layer for the reason given in [`super::layers`].
+struct Checks {
+    http: Http,
+    needs: Needs,
+    has_entity_tags: bool,
+    input: Option<input::Taken>,
+    takes_key: bool,
+}
+
+impl Checks {
+    async fn apply(State(checks): State<Arc<Self>>, mut request: Request, next: Next) -> Answer {
+        let authorized = authorize(&checks.http, checks.needs, &mut request).await?;
+        let (mut parts, mut body) = request.into_parts();
+        if !checks.has_entity_tags {
+            conditions::refuse_tags(&parts.headers)?;
         }
-        if !has_entity_tags {
-            handler = handler.route_layer(from_fn(conditions::without_tags));
+        let ignored = match &checks.input {
+            Some(taken) => input::check(taken, &checks.http, &parts, &mut body).await?,
+            None => Vec::new(),
+        };
+        if checks.takes_key {
+            idempotency::attach_key(&checks.http, &mut parts, &mut body).await?;
         }
-        handler.route_layer(from_fn_with_state((http.clone(), self.needs), authorize))
+        let mut response = next.run(Request::from_parts(parts, body)).await;
+        if response.status().is_success() {
+            name_ignored(response.headers_mut(), ignored.iter().map(String::as_str));
+        }
+        match authorized {
+            Some(authorized) => authorized.confirm(response),
+            None => Ok(response),
+        }
     }
 }
 
