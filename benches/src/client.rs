@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use banyan_core::mqtt::packet::{
     Ack, Connect, Disconnect, Packet, ProtocolVersion, QoS, RetainHandling, Subscribe, SubscribeFilter, UserProperties,
+    Will,
 };
 use banyan_core::mqtt::{DecodeError, DecodeLimits, ReasonCode, decode_as_client, encode};
 use bytes::{Bytes, BytesMut};
@@ -91,7 +92,7 @@ impl Client {
         client_id: &str,
         session: Session,
     ) -> Result<Self, ClientError> {
-        let handshake = Self::handshake(address, version, client_id, session, Login::default());
+        let handshake = Self::handshake(address, connect_packet(version, client_id, session));
         timeout(CONNECT_TIMEOUT, handshake)
             .await
             .map_err(|_| ClientError::Timeout)?
@@ -99,23 +100,33 @@ impl Client {
 
     /// As [`connect`](Self::connect) with MQTT 5.0 and `login`; waits as long as it takes.
     pub(crate) async fn log_in(address: &str, client_id: &str, login: Login) -> Result<Self, ClientError> {
-        Self::handshake(address, ProtocolVersion::V5, client_id, Session::CLEAN, login).await
+        let connect = Connect {
+            user_name: login.user_name,
+            password: login.password,
+            ..connect_packet(ProtocolVersion::V5, client_id, Session::CLEAN)
+        };
+        Self::handshake(address, connect).await
     }
 
-    async fn handshake(
+    /// As [`connect_session`](Self::connect_session) with MQTT 5.0 and `will`; waits as long as it takes.
+    pub(crate) async fn connect_device(
         address: &str,
-        version: ProtocolVersion,
         client_id: &str,
         session: Session,
-        login: Login,
+        will: Option<Will>,
     ) -> Result<Self, ClientError> {
+        let connect = connect_packet(ProtocolVersion::V5, client_id, session);
+        Self::handshake(address, Connect { will, ..connect }).await
+    }
+
+    async fn handshake(address: &str, connect: Connect) -> Result<Self, ClientError> {
         let mut client = Self {
             socket: Socket::connect(address).await?,
-            version,
+            version: connect.version,
             receive_maximum: u16::MAX,
             session_present: false,
         };
-        client.send(&connect_packet(version, client_id, session, login));
+        client.send(&Packet::Connect(Box::new(connect)));
         loop {
             client.flush()?;
             client.wait().await?;
@@ -210,8 +221,8 @@ impl Client {
     }
 }
 
-fn connect_packet(version: ProtocolVersion, client_id: &str, session: Session, login: Login) -> Packet {
-    Packet::Connect(Box::new(Connect {
+fn connect_packet(version: ProtocolVersion, client_id: &str, session: Session) -> Connect {
+    Connect {
         version,
         is_bridge: false,
         clean_start: session.clean_start,
@@ -227,9 +238,9 @@ fn connect_packet(version: ProtocolVersion, client_id: &str, session: Session, l
         authentication_method: None,
         authentication_data: None,
         will: None,
-        user_name: login.user_name,
-        password: login.password,
-    }))
+        user_name: None,
+        password: None,
+    }
 }
 
 /// A successful acknowledgement without optional fields.

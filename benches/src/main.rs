@@ -7,6 +7,7 @@
 //! | `fanout` | a few publishers, many subscribers |
 //! | `connect` | connections per second, and memory of idle ones |
 //! | `offline` | persistent sessions that were offline, and how fast they receive missed messages |
+//! | `fleet` | devices with persistent sessions, in any number |
 //! | `compare` | Banyan and other systems, started and measured in turns |
 //! | `load` | publishers under a common load: start, end |
 //! | `publisher` | the loop of one connection: window, latencies, reconnecting |
@@ -29,6 +30,7 @@ mod client;
 mod compare;
 mod connect;
 mod fanout;
+mod fleet;
 mod load;
 mod message;
 mod offline;
@@ -67,6 +69,10 @@ enum Command {
     /// Publish messages for offline persistent sessions, then resume them all at once and measure how fast they receive
     /// everything.
     Offline(offline::Options),
+    /// Connect devices with persistent sessions, which subscribe to `devices/NUMBER/cmd` and `fleet/all`.
+    ///
+    /// A later run resumes the same sessions. They expire after a day.
+    Fleet(fleet::Options),
     /// Start Banyan and other systems on this machine, and measure them in turns.
     ///
     /// Mosquitto, Redis, NATS JetStream and etcd take part if they are installed. All run with default settings, those
@@ -96,6 +102,10 @@ fn main() -> ExitCode {
             Command::Offline(options) => {
                 let report = tasks.block_on(&runtime, offline::run(options))?;
                 Ok((pretty(&report)?, report.missing == 0))
+            }
+            Command::Fleet(options) => {
+                let report = tasks.block_on(&runtime, fleet::run(options))?;
+                Ok((pretty(&report)?, report.connected > 0))
             }
             Command::Compare(options) => Ok((tasks.block_on(&runtime, compare::run(options))?, true)),
         }

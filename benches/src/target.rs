@@ -48,13 +48,6 @@ pub(crate) struct Answer {
     pub(crate) refused: Option<Cow<'static, str>>,
 }
 
-impl Answer {
-    /// The acknowledgement of write `id`.
-    pub(crate) fn success(id: u16) -> Self {
-        Self { id, refused: None }
-    }
-}
-
 /// Retained QoS 1 messages.
 #[derive(Debug, Clone)]
 pub(crate) struct Mqtt {

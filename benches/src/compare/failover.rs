@@ -6,7 +6,7 @@ use serde::Serialize;
 use tokio::time::{sleep, sleep_until};
 
 use super::idle::wait_until_idle;
-use super::measurement::{PAYLOAD_BYTES, Shape};
+use super::measurement::{Request, Shape};
 use super::options::{Candidate, Common};
 use super::rounds::alternate;
 use super::session::Session;
@@ -79,7 +79,7 @@ async fn kill_leader(system: &mut System, options: &Common) -> Result<Kill, Stri
         sleep_until((begin + BEFORE_KILL).into()).await;
         victim.process.kill();
     };
-    let (measured, ()) = tokio::join!(system.run(&load, PAYLOAD_BYTES), kill);
+    let (measured, ()) = tokio::join!(system.run(Request::Write, &load), kill);
     let restarted = victim.process.restart();
     system.members.insert(leader, victim);
     restarted.map_err(|error| error.to_string())?;

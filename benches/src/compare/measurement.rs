@@ -28,9 +28,22 @@ const ATTEMPTS_MAX: u32 = 5;
 /// Part of all processors that other programs may use without a note. The idle systems take a few percent.
 const OTHERS_CPU_NOTED: f64 = 0.15;
 
+/// What a load asks of a system.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Request {
+    /// A write; to Banyan over MQTT.
+    Write,
+    /// A write; to Banyan over HTTP.
+    Put,
+    /// A read; from Banyan over HTTP.
+    Get,
+}
+
 /// The shape of a load.
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct Shape {
+    pub(super) request: Request,
     pub(super) connections: u32,
     /// Writes in flight per connection.
     pub(super) inflight: u16,
@@ -45,12 +58,23 @@ pub(super) struct Shape {
 impl Shape {
     /// The usual load: enough in flight to keep a cluster busy.
     pub(super) const FULL: Self = Self {
+        request: Request::Write,
         connections: 8,
         inflight: 16,
         topics: 10_000,
         order: TopicOrder::ASCENDING,
         rate: None,
     };
+
+    /// The load of HTTP clients, which wait for each answer.
+    pub(super) const fn of_http(request: Request) -> Self {
+        Self {
+            request,
+            connections: 128,
+            inflight: 1,
+            ..Self::FULL
+        }
+    }
 
     /// This load on `addresses`, from `begin` to `end`.
     pub(super) fn load(&self, addresses: Vec<String>, begin: Instant, end: End) -> Load {
@@ -148,7 +172,7 @@ async fn attempt(
         let others = machine_after.others_since(machine_before, times.iter().sum());
         (times, others)
     };
-    let (measured, (cpu_times, others_cpu)) = tokio::join!(system.run(&load, PAYLOAD_BYTES), cpu_times);
+    let (measured, (cpu_times, others_cpu)) = tokio::join!(system.run(shape.request, &load), cpu_times);
     let record = &measured.record;
     let writes = record.acknowledged_in_time;
     if writes == 0 {

@@ -11,7 +11,7 @@
 //! | `launcher` | how each system is started |
 //! | `system` | how it is written to, and which server leads it |
 //! | `process` | server processes, their ports and their end |
-//! | `redis`, `nats`, `etcd` | the protocols of the other systems, as far as a write needs them |
+//! | `requests`, `nats`, `etcd` | the protocols beside MQTT, as far as a measurement needs them |
 //! | `http` | requests that find the leader |
 //! | `cpu`, `probe`, `bare` | CPU time of a process; speed of disk and network; the least that three members take |
 //! | `spread`, `text`, `plot` | medians and ratios; tables; pictures |
@@ -34,7 +34,7 @@ mod options;
 mod plot;
 mod probe;
 mod process;
-mod redis;
+mod requests;
 mod rounds;
 mod session;
 mod sessions;
@@ -45,6 +45,7 @@ mod text;
 mod throughput;
 mod topics;
 
+use measurement::{Request, Shape};
 pub(crate) use options::Options;
 use options::Work;
 
@@ -53,8 +54,11 @@ pub(crate) async fn run(options: Options) -> Result<String, String> {
     let work = options.work.unwrap_or(Work::Write);
     let common = options.common.validated(&work)?;
     let systems = common.candidates()?;
+    let throughput = async |shape| text(&throughput::run(&common, &systems, shape).await?, common.json);
     match &work {
-        Work::Write => text(&throughput::run(&common, &systems).await?, common.json),
+        Work::Write => throughput(Shape::FULL).await,
+        Work::Put => throughput(Shape::of_http(Request::Put)).await,
+        Work::Get => throughput(Shape::of_http(Request::Get)).await,
         Work::Fleet(fleet) => text(&fleet::run(&common, &systems, fleet).await?, common.json),
         Work::Single => text(&single::run(&common, &systems).await?, common.json),
         Work::Topics(topics) => text(&topics::run(&common, &systems, topics).await?, common.json),

@@ -5,7 +5,6 @@ use std::time::Duration;
 use bytes::{Buf, BytesMut};
 use tokio::time::timeout;
 
-use super::redis::next_line;
 use crate::client::ClientError;
 use crate::message::{TOPIC_DIGITS, Template, write_digits};
 use crate::socket::Socket;
@@ -198,7 +197,7 @@ fn next_operation(received: &mut BytesMut) -> Result<Option<Operation>, ClientEr
             Some("-ERR") => return Err(ClientError::Other(line.to_owned())),
             _ => Operation::Other,
         };
-        let _complete = next_line(received);
+        received.advance(line_end + 2);
         return Ok(Some(operation));
     };
     let mut fields = message.split(' ');

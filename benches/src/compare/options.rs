@@ -30,6 +30,10 @@ pub(crate) struct Options {
 pub(super) enum Work {
     /// Writes per second, latency and CPU time under full load (the default).
     Write,
+    /// HTTP: PUT on 128 connections with one request in flight each, beside SET of Redis.
+    Put,
+    /// HTTP: the same with GET.
+    Get,
     /// Thousands of devices with one message in flight each, and the workers of a shared subscription.
     Fleet(FleetOptions),
     /// Latency of one write at a time, in relation to disk and network.
@@ -50,6 +54,7 @@ impl Work {
         match self {
             Self::Write | Self::Single | Self::Topics(_) | Self::Latency(_) => Kind::value_variants(),
             Self::Fleet(_) | Self::Sessions(_) => &[Kind::Banyan, Kind::Mosquitto],
+            Self::Put | Self::Get => &[Kind::Banyan, Kind::Redis],
             Self::Failover => &[Kind::Banyan, Kind::Etcd],
         }
     }
@@ -57,7 +62,7 @@ impl Work {
     /// The systems and rounds that are measured unless options select others: about ten minutes at most.
     fn defaults(&self) -> (&'static [Kind], u32) {
         match self {
-            Self::Write | Self::Single => (Kind::value_variants(), 12),
+            Self::Write | Self::Single | Self::Put | Self::Get => (self.systems(), 12),
             Self::Topics(_) => (&[Kind::Banyan, Kind::Mosquitto], 6),
             Self::Fleet(_) | Self::Sessions(_) => (&[Kind::Banyan, Kind::Mosquitto], 6),
             Self::Failover => (&[Kind::Banyan], 20),
@@ -73,7 +78,7 @@ pub(super) struct Common {
     /// the PATH].
     #[arg(long, global = true, value_name = "LABEL=PATH", value_parser = parse_build)]
     banyan: Vec<Build>,
-    /// Systems to compare, separated by commas [default: all; fleet, topics, sessions: banyan,mosquitto; failover: banyan].
+    /// Systems to compare, separated by commas [default: all; put, get: banyan,redis; fleet, topics, sessions: banyan,mosquitto; failover: banyan].
     /// Those that are not installed are skipped.
     #[arg(long, global = true, value_delimiter = ',', value_enum)]
     systems: Vec<Kind>,

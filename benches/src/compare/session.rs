@@ -56,10 +56,10 @@ impl Session {
         })
     }
 
-    /// Index of the system that the others are compared with: Mosquitto, or else the first.
+    /// Index of the system that the others are compared with: Mosquitto, or else Redis, or else the first.
     pub(super) fn reference(&self) -> usize {
-        let mosquitto = |system: &System| system.kind == Kind::Mosquitto;
-        self.systems.iter().position(mosquitto).unwrap_or(0)
+        let index_of = |kind| self.systems.iter().position(|system| system.kind == kind);
+        index_of(Kind::Mosquitto).or(index_of(Kind::Redis)).unwrap_or(0)
     }
 }
 

@@ -9,9 +9,10 @@ use tokio::time::{sleep, timeout};
 use super::etcd::Etcd;
 use super::http;
 use super::launcher::NATS_NAME;
+use super::measurement::{PAYLOAD_BYTES, Request};
 use super::nats::Nats;
 use super::process::{self, Process};
-use super::redis::Redis;
+use super::requests::Requests;
 use crate::client::ClientError;
 use crate::load::{self, Load, Measured};
 use crate::target::{Mqtt, Target, Writer};
@@ -91,15 +92,27 @@ impl System {
         self.members.iter().map(|member| member.address.clone()).collect()
     }
 
-    /// Puts `load` on the system, with `payload_bytes` in each write.
-    pub(super) async fn run(&self, load: &Load, payload_bytes: usize) -> Measured {
-        let never = std::future::pending();
-        match self.kind {
-            Kind::Banyan | Kind::Mosquitto => load::run(mqtt(payload_bytes), load, never).await,
-            Kind::Redis => load::run(Redis::new(PREFIX, payload_bytes), load, never).await,
-            Kind::Nats => load::run(Nats::new(payload_bytes), load, never).await,
-            Kind::Etcd => load::run(Etcd::new(PREFIX, payload_bytes), load, never).await,
+    /// The addresses that take `request`.
+    pub(super) fn addresses_for(&self, request: Request) -> Vec<String> {
+        match self.kind == Kind::Banyan && request != Request::Write {
+            true => self.members.iter().map(|member| member.http.clone()).collect(),
+            false => self.addresses(),
         }
+    }
+
+    /// Puts `load` on the system. Only Banyan and Redis take other requests than writes.
+    pub(super) async fn run(&self, request: Request, load: &Load) -> Measured {
+        let never = std::future::pending();
+        let requests = match (self.kind, request) {
+            (Kind::Banyan, Request::Put) => Requests::http("PUT", PREFIX, PAYLOAD_BYTES),
+            (Kind::Banyan, Request::Get) => Requests::http("GET", PREFIX, 0),
+            (Kind::Redis, Request::Get) => Requests::redis_get(PREFIX),
+            (Kind::Redis, _) => Requests::redis_set(PREFIX, PAYLOAD_BYTES),
+            (Kind::Banyan | Kind::Mosquitto, _) => return load::run(mqtt(PAYLOAD_BYTES), load, never).await,
+            (Kind::Nats, _) => return load::run(Nats::new(PAYLOAD_BYTES), load, never).await,
+            (Kind::Etcd, _) => return load::run(Etcd::new(PREFIX, PAYLOAD_BYTES), load, never).await,
+        };
+        load::run(requests, load, never).await
     }
 
     /// All members, the leader first.
@@ -158,7 +171,7 @@ impl System {
         let attempt = async {
             match self.kind {
                 Kind::Banyan | Kind::Mosquitto => write_once(&mqtt(1), address).await,
-                Kind::Redis => write_once(&Redis::new(PREFIX, 1), address).await,
+                Kind::Redis => write_once(&Requests::redis_set(PREFIX, 1), address).await,
                 Kind::Nats => {
                     Nats::create_stream(address, self.members.len()).await?;
                     write_once(&Nats::new(1), address).await

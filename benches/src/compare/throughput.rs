@@ -1,13 +1,14 @@
-//! `compare write`: writes as fast as they are acknowledged. Rate, latency and CPU time of each system.
+//! `compare write`, `put` and `get`: requests as fast as they are answered. Rate, latency and CPU time of each system.
 
 use serde::Serialize;
 
-use super::measurement::{Measurement, PAYLOAD_BYTES, Shape, measure, median, notes};
+use super::measurement::{Measurement, PAYLOAD_BYTES, Request, Shape, measure, median, notes};
 use super::options::{Candidate, Common};
 use super::rounds::alternate;
 use super::session::Session;
 use super::spread::Spread;
 use super::text::{readable, table};
+use super::topics::fill;
 
 /// All measurements of one system.
 #[derive(Debug, Serialize)]
@@ -29,14 +30,25 @@ pub(super) struct Report {
 }
 
 /// Measures all systems in turns.
-pub(super) async fn run(options: &Common, systems: &[Candidate]) -> Result<Report, String> {
+pub(super) async fn run(options: &Common, systems: &[Candidate], shape: Shape) -> Result<Report, String> {
     let session = Session::start(options, systems).await?;
     let systems = &session.systems;
+    for system in systems.iter().filter(|_| shape.request == Request::Get) {
+        fill(system, shape.topics).await?;
+    }
     let rounds = alternate(
         systems.len(),
         options.rounds(),
         &session.interruption,
-        async |index| measure(&systems[index], systems[index].addresses(), &Shape::FULL, options).await,
+        async |index| {
+            measure(
+                &systems[index],
+                systems[index].addresses_for(shape.request),
+                &shape,
+                options,
+            )
+            .await
+        },
         |index, measured| format!("{} {}/s", systems[index].label, readable(measured.writes_per_s)),
     )
     .await?;
@@ -55,7 +67,7 @@ pub(super) async fn run(options: &Common, systems: &[Candidate]) -> Result<Repor
             rounds,
         });
     Ok(Report {
-        load: Shape::FULL,
+        load: shape,
         payload_bytes: PAYLOAD_BYTES,
         seconds: options.seconds.as_secs_f64(),
         reference: systems[reference].label.clone(),
@@ -75,13 +87,18 @@ impl std::fmt::Display for Report {
             self.systems.first().map_or(0, |series| series.rounds.len()),
             self.seconds,
         )?;
+        let unit = if self.load.request == Request::Get {
+            "read"
+        } else {
+            "write"
+        };
         let header = [
             "",
-            "writes/s",
+            &format!("{unit}s/s"),
             &format!("/ {}", self.reference),
             "p50 ms",
             "p99 ms",
-            "CPU µs/write",
+            &format!("CPU µs/{unit}"),
             "of each server",
             "generator",
         ];

@@ -7,7 +7,7 @@ use std::time::Instant;
 use serde::Serialize;
 
 use super::idle::wait_until_idle;
-use super::measurement::{Measurement, PAYLOAD_BYTES, Shape, measure, notes};
+use super::measurement::{Measurement, Request, Shape, measure, notes};
 use super::options::{Candidate, Common};
 use super::rounds::alternate;
 use super::session::Session;
@@ -136,11 +136,11 @@ pub(super) async fn run(options: &Common, candidates: &[Candidate], topics: &Top
 }
 
 /// Writes every topic once. Writes that fail leave a topic without a value, which does not matter if they are few.
-async fn fill(system: &System, topics: u32) -> Result<(), String> {
+pub(super) async fn fill(system: &System, topics: u32) -> Result<(), String> {
     eprintln!("filling {}", system.label);
     let shape = Shape { topics, ..Shape::FULL };
     let load = shape.load(system.addresses(), Instant::now(), End::Count(topics.into()));
-    let record = system.run(&load, PAYLOAD_BYTES).await.record;
+    let record = system.run(Request::Write, &load).await.record;
     wait_until_idle(system).await;
     if record.failures() == 0 {
         return Ok(());
