@@ -49,11 +49,13 @@ impl State {
     /// Adds the message at `position` to the backlog `name`.
     pub(super) fn add_to_backlog(&mut self, name: &BacklogName, position: MessagePosition, mut entry: BacklogEntry) {
         self.interest.change(name.as_ref(), |backlog| {
+            let mut contents = backlog.contents();
             // A superseded record may become a row long after later messages, although it has waited longer.
-            if let Some((_, later)) = backlog.contents.first.filter(|(first, _)| position < *first) {
+            if let Some((_, later)) = contents.first.filter(|(first, _)| position < *first) {
                 entry.kept_at_us = entry.kept_at_us.min(later.kept_at_us);
             }
-            backlog.contents.add(position, entry);
+            contents.add(position, entry);
+            backlog.set_contents(contents);
         });
         let (key, value) = BacklogRow::Entry(position, entry).encode(name);
         self.replace_row(key, None, Some(value));
@@ -134,7 +136,7 @@ impl State {
         allowance: &mut Allowance,
     ) -> Result<(), ApplyError> {
         let backlog = self.interest.backlog(name).expect("the indexes name existing backlogs");
-        let (old, received_through) = (backlog.contents, backlog.received_through());
+        let (old, received_through) = (backlog.contents(), backlog.received_through());
         let view = (old.count > 1).then(|| self.layer.settled_view());
         let second = old.first.and_then(|(first, _)| first.next());
         // Opened only when the second entry is needed.
@@ -173,7 +175,7 @@ impl State {
             },
             0,
         );
-        self.interest.change(name.as_ref(), |backlog| backlog.contents = new);
+        self.interest.change(name.as_ref(), |backlog| backlog.set_contents(new));
         if let Some(mark) = new.mark.filter(|_| new.mark != old.mark) {
             self.groups_missed(name, mark);
         }
@@ -230,7 +232,7 @@ impl State {
             let (name, row) = BacklogRow::parse(&key, &value)?;
             if name != current.0 {
                 self.interest
-                    .change(current.0.as_ref(), |backlog| backlog.contents = current.1);
+                    .change(current.0.as_ref(), |backlog| backlog.set_contents(current.1));
                 current = (name.as_ref().map(TopicFilter::detach), Contents::default());
             }
             match row {
@@ -239,7 +241,7 @@ impl State {
             }
         }
         self.interest
-            .change(current.0.as_ref(), |backlog| backlog.contents = current.1);
+            .change(current.0.as_ref(), |backlog| backlog.set_contents(current.1));
         Ok(())
     }
 }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::digest::RowSum;
+use super::session::Kept;
 use super::{ApplyError, OpenError, Session, State};
 use crate::keyspace::backlog::BACKLOG_PREFIX;
 use crate::keyspace::group::{GroupKey, GroupRow, group_key, group_of_key, returned_key};
@@ -59,7 +60,9 @@ impl State {
     /// Builds the groups of a state that is being opened, from its sessions and the rows of groups.
     pub(super) fn open_groups(&mut self) -> Result<(), OpenError> {
         let sessions = self.sessions.by_client();
-        for session in sessions.values() {
+        for kept in sessions.values() {
+            // Members of groups are never packed.
+            let Kept::Open(session) = kept else { continue };
             for row in session.subscriptions.values() {
                 if let SubscriptionFilter::Shared(filter) = &row.subscription.filter {
                     self.group_join(filter, session, row.subscription.options.qos);

@@ -54,22 +54,34 @@ pub(super) struct Backlog {
     holders: Positions,
     /// Number of holders with [`Wants::Every`].
     every_count: u32,
-    pub(super) contents: Contents,
+    /// `None` while it has no rows, like the backlogs of most devices.
+    contents: Option<Box<Contents>>,
 }
 
 impl Backlog {
+    pub(super) fn contents(&self) -> Contents {
+        self.contents.as_deref().copied().unwrap_or_default()
+    }
+
+    pub(super) fn set_contents(&mut self, contents: Contents) {
+        match contents == Contents::default() {
+            true => self.contents = None,
+            false => **self.contents.get_or_insert_default() = contents,
+        }
+    }
+
     /// No holder needs a message up to here.
     pub(super) fn received_through(&self) -> MessagePosition {
         self.holders.first().unwrap_or(MessagePosition::END)
     }
 
     fn waits_for(&self, position: MessagePosition) -> bool {
-        self.received_through() < position && self.contents.mark < Some(position)
+        self.received_through() < position && self.contents().mark < Some(position)
     }
 
     /// Whether it has a row that no holder needs.
     fn has_surplus(&self) -> bool {
-        let Contents { first, mark, .. } = self.contents;
+        let Contents { first, mark, .. } = self.contents();
         let mut rows = first.map(|(position, _)| position).into_iter().chain(mark);
         rows.any(|position| position <= self.received_through())
     }
@@ -211,13 +223,13 @@ impl Interest {
             None => &mut self.common,
             Some(Some(backlog)) => backlog,
             Some(None) => created.insert(Box::new(Backlog {
-                name: filter.cloned(),
+                name: filter.map(TopicFilter::detach),
                 ..Backlog::default()
             })),
         };
-        let (old, had_surplus) = (backlog.contents, backlog.has_surplus());
+        let (old, had_surplus) = (backlog.contents(), backlog.has_surplus());
         let result = change(backlog);
-        let (new, name) = (backlog.contents, &backlog.name);
+        let (new, name) = (backlog.contents(), &backlog.name);
         match (had_surplus, backlog.has_surplus()) {
             (false, true) => drop(self.surplus.insert(name.clone())),
             (true, false) => drop(self.surplus.remove(name)),

@@ -33,8 +33,8 @@ impl StateView {
                 latest.remove(&text);
                 continue;
             };
-            let session = self.sessions.get(client_id);
-            receivers.extend(session.and_then(|session| receiver(session, &text)));
+            let session = self.session(client_id);
+            receivers.extend(session.and_then(|session| receiver(&session, &text)));
             latest.insert(text, client_id.clone());
         }
         receivers

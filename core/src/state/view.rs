@@ -11,6 +11,7 @@ use super::digest::RowSum;
 use super::group::Groups;
 use super::interest::BacklogIndex;
 use super::recent::RecentRows;
+use super::session::Kept;
 use super::waiting::damaged;
 use super::{AppliedId, Digest, Members, Session, State};
 use crate::keyspace::catalog::Catalog;
@@ -62,7 +63,7 @@ pub struct StateView {
     pub(super) databases: super::Databases,
     pub(super) jobs: super::Jobs,
     pub(super) membership: Option<Bytes>,
-    pub(super) sessions: OrdMap<Bytes, Arc<Session>>,
+    pub(super) sessions: OrdMap<Bytes, Kept>,
     pub(super) groups: Groups,
     pub(super) backlogs: BacklogIndex,
     pub(super) recent_changes: RecentRows,
@@ -288,7 +289,8 @@ impl StateView {
     /// The session of the client.
     #[must_use]
     pub fn session(&self, client_id: &[u8]) -> Option<Arc<Session>> {
-        self.sessions.get(client_id).cloned()
+        let (client_id, kept) = self.sessions.get_key_value(client_id)?;
+        Some(kept.session(client_id))
     }
 
     /// Up to `count` sessions after `after`, in the order of client identifiers.
@@ -296,7 +298,10 @@ impl StateView {
     pub fn sessions_after(&self, after: Option<&[u8]>, count: usize) -> Vec<Arc<Session>> {
         let lower = after.map_or(Bound::Unbounded, Bound::Excluded);
         let sessions = self.sessions.range::<_, [u8]>((lower, Bound::Unbounded));
-        sessions.take(count).map(|(_, session)| Arc::clone(session)).collect()
+        sessions
+            .take(count)
+            .map(|(client_id, kept)| kept.session(client_id))
+            .collect()
     }
 
     /// The digest, recomputed from all rows. Equal to [`digest`](Self::digest) unless data is damaged.

@@ -3,6 +3,7 @@
 //! | file | concept |
 //! |---|---|
 //! | `table` | all sessions, with indexes of connected and due ones |
+//! | `kept` | a session in memory: packed while it has no connection |
 //! | `replace` | replaces a session: rows, digest, and all derived data |
 //! | `holders` | the filters whose messages a session waits for, and from where |
 //! | `connect` | connects a client: resumes or creates a session, and closes the older connection |
@@ -29,6 +30,7 @@ mod due;
 mod end;
 mod holders;
 mod inbound;
+mod kept;
 mod open;
 mod progress;
 mod replace;
@@ -36,4 +38,5 @@ mod subscribe;
 mod table;
 mod will;
 
+pub(super) use kept::Kept;
 pub(super) use table::Sessions;

@@ -7,13 +7,14 @@ use bytes::Bytes;
 use hashbrown::HashTable;
 use imbl::OrdMap;
 
+use super::Kept;
 use crate::keyspace::Session;
 
 /// The sessions in memory. All indexes are derived from the sessions.
 #[derive(Debug, Default)]
 pub(in crate::state) struct Sessions {
     /// By client identifier. Shared with views.
-    by_client: OrdMap<Bytes, Arc<Session>>,
+    by_client: OrdMap<Bytes, Kept>,
     /// Fences of current connections, with their clients: looked up for every message.
     by_fence: HashTable<(u64, Bytes)>,
     /// Fences from which only the end of the connection is still accepted.
@@ -31,17 +32,25 @@ const fn hash(fence: u64) -> u64 {
 
 impl Sessions {
     /// All sessions, by client identifier. O(1).
-    pub(in crate::state) fn by_client(&self) -> OrdMap<Bytes, Arc<Session>> {
+    pub(in crate::state) fn by_client(&self) -> OrdMap<Bytes, Kept> {
         self.by_client.clone()
     }
 
     pub(in crate::state) fn get(&self, client_id: &[u8]) -> Option<Arc<Session>> {
-        self.by_client.get(client_id).cloned()
+        let (client_id, kept) = self.by_client.get_key_value(client_id)?;
+        Some(kept.session(client_id))
     }
 
     /// For changes that do not affect the indexes.
-    pub(super) fn get_mut(&mut self, client_id: &[u8]) -> Option<&mut Session> {
-        self.by_client.get_mut(client_id).map(Arc::make_mut)
+    pub(super) fn get_mut(&mut self, client_id: &Bytes) -> Option<&mut Session> {
+        let kept = self.by_client.get_mut(client_id)?;
+        if let Kept::Packed(_) = kept {
+            *kept = Kept::Open(kept.session(client_id));
+        }
+        match kept {
+            Kept::Open(session) => Some(Arc::make_mut(session)),
+            Kept::Packed(_) => unreachable!("it was just unpacked"),
+        }
     }
 
     /// The client whose current connection has this fence.
@@ -81,7 +90,7 @@ impl Sessions {
         }
         self.replace_connection(old, new.map(Arc::as_ref));
         match (old, new) {
-            (_, Some(new)) => drop(self.by_client.insert(new.client_id.clone(), Arc::clone(new))),
+            (_, Some(new)) => drop(self.by_client.insert(new.client_id.clone(), Kept::of(new))),
             (Some(old), None) => drop(self.by_client.remove(&old.client_id)),
             (None, None) => {}
         }
@@ -123,8 +132,8 @@ impl Sessions {
         by_fence.sort();
         (
             self.by_client
-                .values()
-                .map(|session| Session::clone(session))
+                .iter()
+                .map(|(client_id, kept)| Session::clone(&kept.session(client_id)))
                 .collect::<Vec<_>>(),
             by_fence,
             self.late.clone(),

@@ -60,7 +60,8 @@ impl Places {
 
     fn of(w: &World) -> Self {
         let mut places = Self::default();
-        for (_, session) in w.h.state.sessions.by_client() {
+        for (client_id, kept) in &w.h.state.sessions.by_client() {
+            let session = kept.session(client_id);
             for (position, text) in session.assigned.keys() {
                 places.put(*position, text, "assigned");
             }

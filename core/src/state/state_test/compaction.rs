@@ -3,6 +3,31 @@
 use super::*;
 
 #[test]
+fn a_chunk_does_not_read_the_tombstones_of_earlier_ones_again() {
+    let mut node = Harness::new();
+    node.state.tombstone_bounds = TombstoneBounds {
+        age_us: 0,
+        revisions: 0,
+    };
+    for number in 0..205 {
+        node.run(put(&number.to_string(), "1"));
+        node.run(delete(&number.to_string()));
+    }
+    node.checkpoint();
+    let rows_read: Vec<u64> = (0..20)
+        .map(|_| {
+            let before = node.state.layer.settled_view().rows_read();
+            node.items(&[Item::Compact { limit: 10 }]);
+            assert!(node.state.compaction_was_full());
+            node.state.layer.settled_view().rows_read() - before
+        })
+        .collect();
+    assert!(rows_read[19] <= rows_read[1], "{rows_read:?}");
+    node.items(&[Item::Compact { limit: 10 }]);
+    assert!(!node.state.compaction_was_full() && node.state.view().tombstone_count == 0);
+}
+
+#[test]
 fn a_tombstone_goes_when_both_bounds_are_passed() {
     let mut node = Harness::new();
     node.state.tombstone_bounds = TombstoneBounds {

@@ -37,6 +37,20 @@ fn due_records_are_deleted_earliest_first() {
 }
 
 #[test]
+fn a_record_expires_although_later_ones_were_searched_before() {
+    let mut node = Harness::new();
+    for (text, expiry_s) in [("late", 9), ("early", 2)] {
+        node.run(Put {
+            expiry_s: Some(expiry_s),
+            ..put(text, "1")
+        });
+        let due_us = START_US + u64::from(expiry_s) * 1_000_000;
+        assert_eq!(node.state.next_expiry_us(due_us - 1), Ok(None));
+        assert_eq!(node.state.next_expiry_us(u64::MAX), Ok(Some(due_us)));
+    }
+}
+
+#[test]
 fn the_interval_counts_from_the_commit() {
     let mut node = Harness::new();
     node.run(Put {

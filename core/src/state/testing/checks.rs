@@ -160,7 +160,7 @@ fn verify_backlogs(state: &State, view: &StateView) -> std::collections::BTreeMa
     for row in view.read_view().range(&lower, Some(&upper), Direction::Ascending) {
         let (key, value) = row.unwrap();
         let (name, row) = BacklogRow::parse(&key, &value).unwrap();
-        let contents = |state: &State| state.interest.backlog(&name).unwrap().contents;
+        let contents = |state: &State| state.interest.backlog(&name).unwrap().contents();
         assert_eq!(contents(state), contents(&opened));
         if let BacklogRow::Entry(position, entry) = row {
             entries.entry(position).or_default().push(entry.bytes);
