@@ -63,7 +63,7 @@ def resume(programs: Path) -> None:
         say(f"one, behind a million writes: {metric('banyan_state_rows_read_total') - before:.0f} rows read")
     pairs = [[returning_cpu_us(programs, count) for count in (1_000, 16_000)] for _ in range(3)]
     for few, many in pairs:
-        say(f"CPU of all nodes, with 5,000 writes/s, for each of 1,000 at once: {few:.0f} µs; of 16,000: {many:.0f} µs")
+        say(f"CPU of all nodes with 5,000 writes/s, each of 1,000 at once: {few:.0f} µs; of 16,000: {many:.0f} µs")
     say(f"ratio {spread([many / few for few, many in pairs])}")
 
 
@@ -136,7 +136,8 @@ def offline(programs: Path) -> None:
             cluster.nodes[2].terminate()
             cluster.nodes[2].wait()
             cluster.nodes[2] = cluster.start(2)
-            say(f"  a node is ready {until(lambda: is_ready(HTTP + 2)):.1f} s after its start, with {memory_mib()[2]} MiB")
+            seconds = until(lambda: is_ready(HTTP + 2))
+            say(f"  a node is ready {seconds:.1f} s after its start, with {memory_mib()[2]} MiB")
 
 
 class Cluster:
@@ -177,8 +178,8 @@ class Cluster:
     @contextmanager
     def writing(self, per_s: int, nodes: list[int] | range = NODES) -> Iterator[dict[str, Any]]:
         """Writes to 10 topics during the block."""
-        at = ",".join(map(address, nodes))
-        with self.beside(f"write --json --addresses {at} --rate {per_s} --topics 10 --warmup 0 --seconds 3600") as report:
+        load = f"--addresses {','.join(map(address, nodes))} --rate {per_s} --topics 10 --warmup 0 --seconds 3600"
+        with self.beside(f"write --json {load}") as report:
             time.sleep(1.5)
             yield report
 
