@@ -56,10 +56,9 @@ impl Session {
         })
     }
 
-    /// Index of the system that the others are compared with: Mosquitto, or else Redis, or else the first.
-    pub(super) fn reference(&self) -> usize {
-        let index_of = |kind| self.systems.iter().position(|system| system.kind == kind);
-        index_of(Kind::Mosquitto).or(index_of(Kind::Redis)).unwrap_or(0)
+    /// Index of the system that the others are compared with: that of `kind`, or else the first.
+    pub(super) fn reference(&self, kind: Kind) -> usize {
+        self.systems.iter().position(|system| system.kind == kind).unwrap_or(0)
     }
 }
 

@@ -8,6 +8,7 @@ use super::options::{Candidate, Common};
 use super::rounds::alternate;
 use super::session::Session;
 use super::spread::{Spread, median};
+use super::system::Kind;
 use super::text::{readable, table};
 use crate::offline;
 
@@ -68,7 +69,7 @@ pub(super) async fn run(options: &Common, systems: &[Candidate], sessions: &Sess
         },
     )
     .await?;
-    let reference = session.reference();
+    let reference = session.reference(Kind::Mosquitto);
     let rates = |index: usize, rate: fn(&offline::Report) -> f64| rounds[index].iter().map(rate).collect::<Vec<_>>();
     let ratio = |index, rate| Spread::of_ratios(&rates(index, rate), &rates(reference, rate));
     let series = systems.iter().enumerate().map(|(index, system)| Series {

@@ -7,6 +7,7 @@ use super::options::{Candidate, Common};
 use super::rounds::alternate;
 use super::session::Session;
 use super::spread::Spread;
+use super::system::Kind;
 use super::text::{readable, table};
 use super::topics::fill;
 
@@ -56,7 +57,10 @@ pub(super) async fn run(options: &Common, systems: &[Candidate], shape: Shape) -
         .iter()
         .map(|rounds| rounds.iter().map(|round| round.writes_per_s).collect())
         .collect();
-    let reference = session.reference();
+    let reference = session.reference(match shape.request {
+        Request::Write => Kind::Mosquitto,
+        Request::Put | Request::Get => Kind::Redis,
+    });
     let series = systems
         .iter()
         .zip(rounds)
