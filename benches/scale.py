@@ -84,7 +84,8 @@ def returning_cpu_us(programs: Path, count: int) -> float:
 def idle(programs: Path) -> None:
     """the log of idle devices at one node, beside 10 writes a second"""
     with started(programs) as cluster, cluster.writing(10), ExitStack() as stack:
-        for first, count in ((0, 6_000), (6_000, 12_000)):
+        # With 20,000 open files, a node accepts 17,500 clients.
+        for first, count in ((0, 6_000), (6_000, 11_000)):
             stack.enter_context(cluster.staying(0, first, count))
             time.sleep(10)
             say(f"{first + count:,}: {rate(lambda: metric('banyan_log_written_bytes_total'), 30):,.0f} bytes/s")
