@@ -17,7 +17,8 @@ fn a_chunk_does_not_read_the_tombstones_of_earlier_ones_again() {
     let rows_read: Vec<u64> = (0..20)
         .map(|_| {
             let before = node.state.layer.settled_view().rows_read();
-            node.items(&[Item::Compact { limit: 10 }]);
+            // Not through the harness, whose checks read all rows.
+            node.state.compact(10).unwrap();
             assert!(node.state.compaction_was_full());
             node.state.layer.settled_view().rows_read() - before
         })
