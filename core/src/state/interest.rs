@@ -50,7 +50,8 @@ impl Contents {
 /// The holders of a filter, and the messages that they wait for.
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
-    name: BacklogName,
+    /// Its filter, if that has a wildcard. Otherwise the filter equals the one topic that it matches.
+    wildcard_filter: Option<Box<TopicFilter>>,
     holders: Positions,
     /// Number of holders with [`Wants::Every`].
     every_count: u32,
@@ -188,7 +189,8 @@ impl Interest {
         let (mut names, mut match_count) = (Vec::new(), 0);
         let has_too_many = self.filters.any_match(topic, &mut |(), backlog| {
             if backlog.waits_for(position) && (!is_superseded || backlog.every_count > 0) {
-                names.push(backlog.name.clone());
+                let filter = backlog.wildcard_filter.as_deref().cloned();
+                names.push(Some(filter.unwrap_or_else(|| TopicFilter::from(topic))));
             }
             match_count += 1;
             match_count > MESSAGE_BACKLOGS_MAX
@@ -223,24 +225,29 @@ impl Interest {
             None => &mut self.common,
             Some(Some(backlog)) => backlog,
             Some(None) => created.insert(Box::new(Backlog {
-                name: filter.map(TopicFilter::detach),
+                wildcard_filter: filter
+                    .filter(|filter| !filter.is_exact())
+                    .map(|filter| Box::new(filter.detach())),
                 ..Backlog::default()
             })),
         };
         let (old, had_surplus) = (backlog.contents(), backlog.has_surplus());
         let result = change(backlog);
-        let (new, name) = (backlog.contents(), &backlog.name);
-        match (had_surplus, backlog.has_surplus()) {
-            (false, true) => drop(self.surplus.insert(name.clone())),
-            (true, false) => drop(self.surplus.remove(name)),
-            _ => {}
+        let (new, has_surplus) = (backlog.contents(), backlog.has_surplus());
+        if (old, had_surplus) != (new, has_surplus) {
+            let name = filter.map(TopicFilter::detach);
+            match (had_surplus, has_surplus) {
+                (false, true) => drop(self.surplus.insert(name.clone())),
+                (true, false) => drop(self.surplus.remove(&name)),
+                _ => {}
+            }
+            if old.first != new.first {
+                let age = |contents: Contents| contents.first.map(|(_, entry)| (entry.kept_at_us, name.clone()));
+                age(old).map(|age| self.by_age.remove(&age));
+                self.by_age.extend(age(new));
+            }
+            self.index.replace(&name, old, new);
         }
-        if old.first != new.first {
-            let age = |contents: Contents| contents.first.map(|(_, entry)| (entry.kept_at_us, name.clone()));
-            age(old).map(|age| self.by_age.remove(&age));
-            self.by_age.extend(age(new));
-        }
-        self.index.replace(name, old, new);
         let is_used = backlog.holders.first().is_some() || new != Contents::default();
         match (filter, created) {
             (Some(filter), Some(created)) if is_used => drop(self.filters.insert(filter, (), created)),

@@ -7,17 +7,27 @@ use crate::keyspace::MessagePosition;
 /// A multiset of positions. It allocates nothing while all are equal, as for the one subscriber of a device's filter.
 #[derive(Debug, Default)]
 pub(super) struct Positions {
-    /// The least position, and how often it occurs.
-    first: Option<(MessagePosition, u32)>,
-    rest: BTreeMap<MessagePosition, u32>,
+    /// The least position, unless `first_count` is 0.
+    first: MessagePosition,
+    first_count: u32,
+    /// The other positions, and how often each occurs; `None` instead of an empty map.
+    #[expect(
+        clippy::box_collection,
+        reason = "there is a multiset for each device, and most have no map"
+    )]
+    rest: Option<Box<BTreeMap<MessagePosition, u32>>>,
 }
 
 impl Positions {
     pub(super) fn add(&mut self, position: MessagePosition) {
-        match &mut self.first {
-            Some((first, count)) if *first == position => *count += 1,
-            Some((first, _)) if *first < position => *self.rest.entry(position).or_insert(0) += 1,
-            first => self.rest.extend(first.replace((position, 1))),
+        match self.first() {
+            None => (self.first, self.first_count) = (position, 1),
+            Some(first) if first == position => self.first_count += 1,
+            Some(first) if first < position => *self.rest.get_or_insert_default().entry(position).or_insert(0) += 1,
+            Some(first) => {
+                self.rest.get_or_insert_default().insert(first, self.first_count);
+                (self.first, self.first_count) = (position, 1);
+            }
         }
     }
 
@@ -27,23 +37,21 @@ impl Positions {
     /// If there is none.
     pub(super) fn remove(&mut self, position: MessagePosition) -> bool {
         let is_first = self.first() == Some(position);
-        let count = match &mut self.first {
-            Some((_, count)) if is_first => Some(count),
-            _ => self.rest.get_mut(&position),
+        let count = match is_first {
+            true => Some(&mut self.first_count),
+            false => self.rest.as_mut().and_then(|rest| rest.get_mut(&position)),
         };
         let count = count.unwrap_or_else(|| panic!("no element at {position:?}"));
         *count -= 1;
         if *count > 0 {
             return false;
         }
+        let rest = self.rest.as_deref_mut();
         match is_first {
-            true => self.first = self.rest.pop_first(),
-            false => drop(self.rest.remove(&position)),
+            true => (self.first, self.first_count) = rest.and_then(BTreeMap::pop_first).unwrap_or_default(),
+            false => drop(rest.and_then(|rest| rest.remove(&position))),
         }
-        if self.rest.is_empty() {
-            // An emptied map still owns a node.
-            self.rest = BTreeMap::new();
-        }
+        self.rest.take_if(|rest| rest.is_empty());
         true
     }
 
@@ -54,11 +62,11 @@ impl Positions {
     }
 
     pub(super) fn contains(&self, position: MessagePosition) -> bool {
-        self.first() == Some(position) || self.rest.contains_key(&position)
+        self.first() == Some(position) || self.rest.as_ref().is_some_and(|rest| rest.contains_key(&position))
     }
 
     pub(super) fn first(&self) -> Option<MessagePosition> {
-        self.first.map(|(position, _)| position)
+        (self.first_count > 0).then_some(self.first)
     }
 }
 

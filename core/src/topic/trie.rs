@@ -17,10 +17,18 @@ pub struct FilterTrie<K: Ord + Clone, T> {
 #[derive(Debug, Clone)]
 struct Branch<K, T> {
     literals: SmallMap<Box<str>, Branch<K, T>>,
-    single: Option<Box<Branch<K, T>>>,
     /// Filters that end here.
     here: SmallMap<K, T>,
-    /// Filters that end here with `#`.
+    /// `None` while there are none, as in the branches of most devices.
+    wildcards: Option<Box<Wildcards<K, T>>>,
+}
+
+/// The filters that continue a branch with a wildcard.
+#[derive(Debug, Clone)]
+struct Wildcards<K, T> {
+    /// With `+`.
+    single: Branch<K, T>,
+    /// With `#`.
     multi: SmallMap<K, T>,
 }
 
@@ -28,14 +36,22 @@ impl<K, T> Branch<K, T> {
     fn new() -> Self {
         Self {
             literals: SmallMap::default(),
-            single: None,
             here: SmallMap::default(),
-            multi: SmallMap::default(),
+            wildcards: None,
         }
     }
 
+    fn wildcards_or_insert(&mut self) -> &mut Wildcards<K, T> {
+        self.wildcards.get_or_insert_with(|| {
+            Box::new(Wildcards {
+                single: Self::new(),
+                multi: SmallMap::default(),
+            })
+        })
+    }
+
     fn is_empty(&self) -> bool {
-        self.literals.is_empty() && self.single.is_none() && self.here.is_empty() && self.multi.is_empty()
+        self.literals.is_empty() && self.here.is_empty() && self.wildcards.is_none()
     }
 }
 
@@ -54,7 +70,7 @@ impl<K: Ord + Clone, T> FilterTrie<K, T> {
         let mut multi = false;
         for level in filter.levels() {
             match level {
-                FilterLevel::Single => branch = branch.single.get_or_insert_with(|| Box::new(Branch::new())),
+                FilterLevel::Single => branch = &mut branch.wildcards_or_insert().single,
                 FilterLevel::Multi => multi = true,
                 FilterLevel::Literal(text) => {
                     if branch.literals.get(text).is_none() {
@@ -64,7 +80,10 @@ impl<K: Ord + Clone, T> FilterTrie<K, T> {
                 }
             }
         }
-        let subscribers = if multi { &mut branch.multi } else { &mut branch.here };
+        let subscribers = match multi {
+            true => &mut branch.wildcards_or_insert().multi,
+            false => &mut branch.here,
+        };
         let replaced = subscribers.insert(key, value);
         self.len += usize::from(replaced.is_none());
         replaced
@@ -105,8 +124,8 @@ impl<K: Ord + Clone, T> FilterTrie<K, T> {
         let mut branch = &self.root;
         for level in filter.levels() {
             branch = match level {
-                FilterLevel::Multi => return branch.multi.get(key),
-                FilterLevel::Single => branch.single.as_deref()?,
+                FilterLevel::Multi => return branch.wildcards.as_ref()?.multi.get(key),
+                FilterLevel::Single => &branch.wildcards.as_ref()?.single,
                 FilterLevel::Literal(text) => branch.literals.get(text)?,
             };
         }
@@ -118,8 +137,8 @@ impl<K: Ord + Clone, T> FilterTrie<K, T> {
         let mut branch = &mut self.root;
         for level in filter.levels() {
             branch = match level {
-                FilterLevel::Multi => return branch.multi.get_mut(key),
-                FilterLevel::Single => branch.single.as_deref_mut()?,
+                FilterLevel::Multi => return branch.wildcards.as_mut()?.multi.get_mut(key),
+                FilterLevel::Single => &mut branch.wildcards.as_mut()?.single,
                 FilterLevel::Literal(text) => branch.literals.get_mut(text)?,
             };
         }
@@ -152,12 +171,14 @@ fn remove_below<'a, K: Ord, T>(
 ) -> Option<T> {
     match levels.next() {
         None => branch.here.remove(key),
-        Some(FilterLevel::Multi) => branch.multi.remove(key),
-        Some(FilterLevel::Single) => {
-            let next = branch.single.as_mut()?;
-            let removed = remove_below(next, levels, key);
-            if next.is_empty() {
-                branch.single = None;
+        Some(wildcard @ (FilterLevel::Multi | FilterLevel::Single)) => {
+            let Wildcards { single, multi } = branch.wildcards.as_deref_mut()?;
+            let removed = match wildcard {
+                FilterLevel::Multi => multi.remove(key),
+                _ => remove_below(single, levels, key),
+            };
+            if single.is_empty() && multi.is_empty() {
+                branch.wildcards = None;
             }
             removed
         }
@@ -183,8 +204,9 @@ fn any_below<K, T>(
     reserved: bool,
     accept: &mut dyn FnMut(&K, &T) -> bool,
 ) -> bool {
+    let wildcards = branch.wildcards.as_deref().filter(|_| !reserved);
     // `a/#` matches `a` itself and everything below (§4.7.1.2).
-    if !reserved && branch.multi.any(&mut *accept) {
+    if wildcards.is_some_and(|wildcards| wildcards.multi.any(&mut *accept)) {
         return true;
     }
     let Some(rest) = rest else {
@@ -199,10 +221,7 @@ fn any_below<K, T>(
     {
         return true;
     }
-    match &branch.single {
-        Some(next) if !reserved => any_below(next, below, false, accept),
-        _ => false,
-    }
+    wildcards.is_some_and(|wildcards| any_below(&wildcards.single, below, false, accept))
 }
 
 /// Whether `accept` returns true for a subscription below `branch` that covers `levels`, the rest of a filter. `reserved`
@@ -213,7 +232,8 @@ fn any_covering_below<K, T>(
     reserved: bool,
     accept: &mut dyn FnMut(&K, &T) -> bool,
 ) -> bool {
-    if !reserved && branch.multi.any(&mut *accept) {
+    let wildcards = branch.wildcards.as_deref().filter(|_| !reserved);
+    if wildcards.is_some_and(|wildcards| wildcards.multi.any(&mut *accept)) {
         return true;
     }
     let [level, rest @ ..] = levels else {
@@ -227,10 +247,7 @@ fn any_covering_below<K, T>(
     {
         return true;
     }
-    match &branch.single {
-        Some(next) if !reserved => any_covering_below(next, rest, false, accept),
-        _ => false,
-    }
+    wildcards.is_some_and(|wildcards| any_covering_below(&wildcards.single, rest, false, accept))
 }
 
 #[cfg(test)]
