@@ -41,7 +41,7 @@ impl StateView {
         bytes_max: usize,
     ) -> Result<Option<Waiting>, StoreError> {
         let has_backlogs = self.position.trimmed_through == MessagePosition::END;
-        let Some(first) = after.next().filter(|_| has_backlogs && filters.len() <= FILTERS_MAX) else {
+        let Some(first) = after.next().filter(|_| has_backlogs) else {
             return Ok(None);
         };
         let Some(changes) = self.latest_changes(filters, after)? else {
@@ -86,15 +86,18 @@ impl StateView {
         Ok(Some(waiting))
     }
 
-    /// As [`changes_of`](Self::changes_of); `None` if `filter` has too many topics.
-    pub(super) fn changes_by_topic(
+    /// As [`changes_of`](Self::changes_of), for the topics that match one of `filters`; `None` if these are too many.
+    ///
+    /// # Errors
+    /// The store could not be read, or is damaged.
+    pub fn changes_by_topic(
         &self,
-        filter: &TopicFilter,
+        filters: &[TopicFilter],
         after: MessagePosition,
         rows_max: usize,
         bytes_max: usize,
     ) -> Result<Option<MatchingChanges>, StoreError> {
-        let Some(changes) = self.latest_changes(std::slice::from_ref(filter), after)? else {
+        let Some(changes) = self.latest_changes(filters, after)? else {
             return Ok(None);
         };
         let (mut matching, mut bytes) = (MatchingChanges::default(), 0);
@@ -111,6 +114,9 @@ impl StateView {
 
     /// The latest changes after `after` of the topics that match one of `filters`; `None` if too many would have to be examined.
     fn latest_changes(&self, filters: &[TopicFilter], after: MessagePosition) -> Result<Option<Changes>, StoreError> {
+        if filters.len() > FILTERS_MAX {
+            return Ok(None);
+        }
         let (mut changes, mut count, mut bytes) = (Changes::new(), 0, 0);
         for filter in filters {
             let plan = FilterPlan::new(filter);

@@ -396,7 +396,8 @@ impl StateView {
                 let is_full = rows.len() >= rows_max || bytes >= bytes_max;
                 if is_full || examined >= EXAMINED_POSITIONS_MAX {
                     if rows.is_empty()
-                        && let Some(changes) = self.changes_by_topic(filter, position, rows_max, bytes_max)?
+                        && let Some(changes) =
+                            self.changes_by_topic(std::slice::from_ref(filter), position, rows_max, bytes_max)?
                     {
                         return Ok(changes);
                     }

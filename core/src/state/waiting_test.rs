@@ -182,7 +182,7 @@ impl World {
             let all = |read: Option<MatchingChanges>| read.unwrap().rows;
             assert_eq!(
                 all(view
-                    .changes_by_topic(filter, *cursor, rows_max.max(1), bytes_max.max(1))
+                    .changes_by_topic(std::slice::from_ref(filter), *cursor, rows_max.max(1), bytes_max.max(1))
                     .unwrap()),
                 all(view.changes_of(filter, *cursor, rows_max.max(1), bytes_max.max(1)).ok())
             );

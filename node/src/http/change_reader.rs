@@ -20,8 +20,9 @@ use crate::service::feeds::ChangeWatch;
 
 /// Rows read before the task yields to others.
 const CHUNK_ROWS: usize = 256;
-
-/// Approximate size of those, bytes.
+/// A reader that is more revisions behind than this tries to read by topic.
+const NEAR_REVISIONS: u64 = 1_024;
+/// Approximate size of a chunk, bytes.
 const CHUNK_BYTES: usize = 256 * 1024;
 /// Other tasks continue on another thread while more than this is rendered, bytes.
 const INLINE_BYTES_MAX: usize = 64 * 1024;
@@ -48,6 +49,8 @@ pub(super) struct ChangeReader {
     pub(super) condition: Option<Condition>,
     /// Set when it first waits. It remains sufficient, because `readable` only shrinks.
     watch: Option<ChangeWatch>,
+    /// It has too many topics to read by topic.
+    is_wide: bool,
     /// Everything up to this position was read.
     pub(super) position: Position,
 }
@@ -68,6 +71,7 @@ impl ChangeReader {
             shown,
             condition: None,
             watch: None,
+            is_wide: false,
             position,
         }
     }
@@ -151,7 +155,7 @@ impl ChangeReader {
                 return Ok((bytes, true));
             }
             let (rows, may_be_more) = blocking::read(view.may_block() || self.condition.is_some(), || {
-                let (rows, may_be_more) = view.changes_within(self.message_position(), chunk_rows, CHUNK_BYTES)?;
+                let (rows, may_be_more) = self.read_chunk(view, chunk_rows)?;
                 let rows = Vec::from_iter(rows.into_iter().map(|row| (self.selects(&row), row)));
                 Ok::<_, StoreError>((rows, may_be_more))
             })?;
@@ -184,6 +188,26 @@ impl ChangeReader {
             };
         }
         Ok((bytes, false))
+    }
+
+    /// The next changes, which include those of its topics, and whether more may follow. Far behind, a reader of a few topics reads
+    /// only these, so that the traffic of others costs it nothing.
+    fn read_chunk(&mut self, view: &StateView, rows_max: usize) -> Result<(Vec<ChangeRow>, bool), StoreError> {
+        let after = self.message_position();
+        let is_far_behind = view.revision.saturating_sub(after.revision) > NEAR_REVISIONS;
+        // A watch that has the positions of the next changes is cheaper still.
+        let is_watched = self.watch.as_ref().is_some_and(|watch| watch.after(after).is_some());
+        if let Some(filters) = self
+            .readable
+            .filters()
+            .filter(|_| is_far_behind && !is_watched && !self.is_wide)
+        {
+            match view.changes_by_topic(filters, after, rows_max, CHUNK_BYTES)? {
+                Some(changes) => return Ok((changes.rows, changes.next.is_some())),
+                None => self.is_wide = true,
+            }
+        }
+        view.changes_within(after, rows_max, CHUNK_BYTES)
     }
 
     fn selects(&self, row: &ChangeRow) -> bool {

@@ -146,3 +146,30 @@ fn event_stream_resumes_from_last_event_id() {
     .collect();
     assert_eq!(resumed[2], "id: 0.2.0");
 }
+
+#[test]
+fn small_subtree_is_read_without_the_changes_of_others() {
+    let node = Node::start();
+    let others = |first: usize| node.put_all((first..first + 5_000).map(|id| format!("other/{id}")), "1");
+    node.put("site/b", "1");
+    node.put("site/c", "1");
+    others(0);
+    node.put("site/a", "1");
+    node.call("DELETE", "/v1/topics/site/c", &[], b"");
+    others(5_000);
+    let (mut since, mut seen) = ("0".to_owned(), Vec::new());
+    let rows = node.rows_read_by(|| {
+        for more in [true, false] {
+            let page = node
+                .get(&format!("/v1/changes?filter=site/%23&since={since}&limit=2"))
+                .json();
+            assert_eq!(page["more"], more);
+            since = page["next"].as_str().unwrap().to_owned();
+            let items = page["items"].as_array().unwrap().iter();
+            seen.extend(items.map(|item| (item["topic"].as_str().unwrap().to_owned(), item["deleted"] == true)));
+        }
+    });
+    let expected = [("site/b", false), ("site/a", false), ("site/c", true)];
+    assert_eq!(seen, expected.map(|(topic, deleted)| (topic.to_owned(), deleted)));
+    assert!(rows < 100.0, "{rows} rows");
+}
