@@ -169,6 +169,61 @@ fn a_session_begins_where_its_cursor_stands_and_goes_live_without_gap_or_double(
     assert_eq!(drain(&outbox), live(3..=6));
 }
 
+/// `count` persistent sessions at the beginning of the log. `filter` returns the filter for an id.
+fn returning(broker: &Broker, count: u64, filter: impl Fn(u64) -> String) -> Vec<Arc<Outbox>> {
+    let session = |id| {
+        let outbox = Outbox::persistent(id, Bytes::new(), &Access::free(), 1 << 20, Arc::clone(broker.backlog()));
+        broker.register(&outbox);
+        broker.attach(&outbox, [(&TopicFilter::parse(&filter(id)).unwrap(), OPTIONS, 0)], []);
+        outbox
+    };
+    (1..=count).map(session).collect()
+}
+
+#[test]
+fn many_returning_sessions_share_few_reads() {
+    let (mut writer, broker) = (Writer::new(), Broker::new());
+    let batches: Vec<_> = (1..=6_000).map(|id| writer.write_to(&format!("site/{id}"))).collect();
+    broker.dispatch_batches(&batches);
+    let sessions = returning(&broker, 3_000, |id| format!("+/{}", 2 * id));
+    let (view, mut turns, mut reads) = (writer.state.view(), Turns::default(), 0);
+    while broker.feed_lagging(&mut turns, || view.clone()).unwrap() {
+        reads += 1;
+    }
+    assert!(reads <= 3, "{reads} reads");
+    for outbox in sessions {
+        assert_eq!((drain(&outbox), outbox.is_behind()), (live([2 * outbox.id()]), false));
+    }
+}
+
+#[test]
+fn long_read_ends_early_if_all_sessions_need_all_of_it() {
+    let (mut writer, broker) = (Writer::new(), Broker::new());
+    let batches: Vec<_> = (0..1_100).map(|_| writer.write_anew()).collect();
+    broker.dispatch_batches(&batches);
+    let sessions = returning(&broker, 400, |_| "#".to_owned());
+    let view = writer.state.view();
+    assert!(broker.feed_lagging(&mut Turns::default(), || view.clone()).unwrap());
+    sessions
+        .iter()
+        .for_each(|outbox| assert_eq!(drain(outbox), live(1..=256)));
+    feed(&broker, &mut writer);
+    sessions
+        .iter()
+        .for_each(|outbox| assert_eq!(drain(outbox), live(257..=1_100)));
+}
+
+#[test]
+fn connections_are_visited_in_turn() {
+    let (broker, mut next) = (Broker::new(), 0);
+    returning(&broker, 3, |_| "#".to_owned());
+    let mut visit = |count_max| {
+        let visited = broker.connections_in_turn(&mut next, count_max);
+        visited.iter().map(|outbox| outbox.id()).collect::<Vec<_>>()
+    };
+    assert_eq!([visit(2), visit(2), visit(9)], [vec![1, 2], vec![3, 1], vec![2, 3, 1]]);
+}
+
 #[test]
 fn a_session_that_reads_too_slowly_falls_behind_and_misses_nothing() {
     let mut writer = Writer::new();

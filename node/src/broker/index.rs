@@ -437,15 +437,17 @@ impl Index {
     }
 
     /// Like [`match_live`](Self::match_live), for connections that are behind. If the topic has changed since,
-    /// subscriptions that need only the latest value receive nothing.
-    pub(super) fn match_behind(&mut self, message: Message, is_latest: bool) {
+    /// subscriptions that need only the latest value receive nothing. Returns the number of matching subscriptions.
+    pub(super) fn match_behind(&mut self, message: Message, is_latest: bool) -> usize {
         let is_state = message.is_state();
         let wanted = |subscription: &Subscription| match subscription.outbox.is_persistent() {
             true => is_latest || !subscription.options.latest,
             false => is_latest && is_state,
         };
         find_matches(&self.behind, &message, &wanted, &mut self.matches);
+        let count = self.matches.len();
         self.shares.add(message, &mut self.matches);
+        count
     }
 
     /// Handles `message` for connections that are behind and cannot read it from storage. Returns the number of those

@@ -1,8 +1,9 @@
 //! Fills the outboxes that are behind from stored state.
 //!
-//! One scan serves all connections: it reads a chunk from the position of the connection that has waited longest, and
+//! One scan serves all connections: it reads a chunk from the position of the connection whose turn it is, and
 //! adds it to every outbox whose position is within the chunk. Connections at similar positions therefore meet and
-//! continue together. A connection whose outbox is full is skipped until it has room.
+//! continue together. A connection whose outbox is full is skipped until it has room. Each chunk visits all lagging connections, so it
+//! has as many rows as there are connections in the queue: the time for a row does not grow with their number.
 //!
 //! That scan reads the messages of all topics. A persistent session whose filters have few topics reads them *by topic* instead, alone,
 //! so that it does not matter how much others have written meanwhile. Most returning devices catch up so before their CONNACK.
@@ -15,7 +16,7 @@
 //! The state may be ahead of the dispatcher. A session that ends with its connection gets its events from the dispatcher
 //! alone, so it reads only as far as that has got: no value overtakes an event.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,10 +33,12 @@ use super::{Broker, ConnectionId, Message, Outbox};
 use crate::blocking;
 use crate::budget::SMALL_BYTES_MAX;
 
-/// Messages per read.
+/// Messages per read for a few connections.
 const CHUNK_ROWS: usize = 256;
-/// Approximate bytes per read.
-const CHUNK_BYTES: usize = 256 * 1024;
+/// Messages per read for many.
+const CHUNK_ROWS_MAX: usize = 16 * 1024;
+/// Approximate bytes that a read may have for each of its messages.
+const ROW_BYTES: usize = 1024;
 
 /// Longest time that a round may hold its view, which prevents old data from being reclaimed.
 const ROUND_MAX: Duration = Duration::from_secs(30);
@@ -43,14 +46,15 @@ const ROUND_MAX: Duration = Duration::from_secs(30);
 /// The connections that a read serves.
 type Ids = RangeInclusive<ConnectionId>;
 
-/// A connection that can be filled: when it was last served, its position, its id.
-type Turn = (u64, MessagePosition, ConnectionId);
-
-/// When each connection that is behind was last served. The one that has waited longest is next.
+/// The order in which connections are served. Each that has room gets a chunk before any gets another turn.
 #[derive(Default)]
 pub struct Turns {
-    served: BTreeMap<ConnectionId, u64>,
-    count: u64,
+    /// The connections that had room when the queue was last empty, by position.
+    queue: VecDeque<ConnectionId>,
+    /// Their number at that time.
+    queued_count: usize,
+    /// The connections that have received a chunk since.
+    served: BTreeSet<ConnectionId>,
     /// The views of connections that need only the latest values and have not read them all.
     rounds: BTreeMap<ConnectionId, Round>,
     /// The connections that have too many topics to read by topic.
@@ -70,8 +74,7 @@ impl Broker {
     /// # Errors
     /// The state could not be read.
     pub fn feed_lagging(&self, turns: &mut Turns, take_view: impl Fn() -> StateView) -> Result<bool, StoreError> {
-        let Some((_, after, id)) = self.next_turn(turns) else {
-            turns.end_rounds(&self.index.lock());
+        let Some((after, id)) = turns.next(&self.index.lock()) else {
             return Ok(false);
         };
         let round = turns.round_of(id, after, take_view);
@@ -89,7 +92,8 @@ impl Broker {
         let (ids, waiting) = match by_topic.filter(|waiting| waiting.next != Some(after)) {
             Some(waiting) => (id..=id, waiting),
             None => {
-                let waiting = blocking::read(view.may_block(), || view.waiting_after(after, CHUNK_ROWS, CHUNK_BYTES))?;
+                let rows = turns.queued_count.clamp(CHUNK_ROWS, CHUNK_ROWS_MAX);
+                let waiting = blocking::read(view.may_block(), || view.waiting_after(after, rows, rows * ROW_BYTES))?;
                 (0..=ConnectionId::MAX, waiting)
             }
         };
@@ -100,7 +104,6 @@ impl Broker {
         });
         turns.served(&index, ids.clone(), after, end);
         self.join(&mut index, ids, view.revision);
-        turns.end_rounds(&index);
         Ok(true)
     }
 
@@ -140,7 +143,7 @@ impl Broker {
             .filters_of(id)
             .map(|(filter, _)| filter.clone())
             .collect();
-        let read = || view.waiting_by_topic(&filters, after, CHUNK_ROWS, CHUNK_BYTES);
+        let read = || view.waiting_by_topic(&filters, after, CHUNK_ROWS, CHUNK_ROWS * ROW_BYTES);
         let Some(mut waiting) = blocking::read(view.may_block(), read)? else {
             return Ok(None);
         };
@@ -150,16 +153,6 @@ impl Broker {
             waiting.rows.truncate(large);
         }
         Ok(Some(waiting))
-    }
-
-    fn next_turn(&self, turns: &Turns) -> Option<Turn> {
-        let index = self.index.lock();
-        let wanting = index.lagging().filter_map(|outbox| {
-            let after = outbox.refill_from()?;
-            let served = turns.served.get(&outbox.id()).copied().unwrap_or(0);
-            Some((served, after, outbox.id()))
-        });
-        wanting.min()
     }
 
     /// Returns the connections to the dispatcher that have all they may read of a state at `stored`. If it has advanced
@@ -210,10 +203,28 @@ impl Broker {
 }
 
 impl Turns {
+    /// The position and id of the next connection to serve.
+    fn next(&mut self, index: &Index) -> Option<(MessagePosition, ConnectionId)> {
+        let turn_of = |outbox: &Arc<Outbox>| Some((outbox.refill_from()?, outbox.id()));
+        while let Some(id) = self.queue.pop_front() {
+            let turn = index.lagging_slots(id..=id).find_map(|(outbox, _)| turn_of(outbox));
+            if turn.is_some() && !self.served.contains(&id) {
+                return turn;
+            }
+        }
+        self.served.clear();
+        self.end_rounds(index);
+        let mut turns: Vec<_> = index.lagging().filter_map(turn_of).collect();
+        turns.sort_unstable();
+        self.queued_count = turns.len();
+        self.queue = turns.iter().skip(1).map(|(_, id)| *id).collect();
+        turns.first().copied()
+    }
+
     /// The view in which the connection `id` continues after `after`.
     fn round_of(&self, id: ConnectionId, after: MessagePosition, take_view: impl Fn() -> StateView) -> Round {
         let now = Instant::now();
-        let continues = |round: &&Round| after.revision < round.view.revision;
+        let continues = |round: &&Round| after.revision < round.view.revision && now < round.began + ROUND_MAX;
         self.rounds
             .get(&id)
             .filter(continues)
@@ -226,17 +237,15 @@ impl Turns {
 
     /// Records that those of `ids` were served that are between `after` and `end`, or at it.
     fn served(&mut self, index: &Index, ids: Ids, after: MessagePosition, end: MessagePosition) {
-        self.count += 1;
         for (outbox, _) in index.lagging_slots(ids) {
             if outbox.refill_from().is_some_and(|at| after <= at && at <= end) {
-                self.served.insert(outbox.id(), self.count);
+                self.served.insert(outbox.id());
             }
         }
     }
 
     /// Drops the views that are too old, and removes the connections that are no longer behind.
     fn end_rounds(&mut self, index: &Index) {
-        self.served.retain(|id, _| index.is_lagging(*id));
         self.wide.retain(|id| index.is_lagging(*id));
         let now = Instant::now();
         self.rounds
@@ -260,12 +269,18 @@ fn feed(
     view: &StateView,
     mut needs_round: impl FnMut(ConnectionId),
 ) -> MessagePosition {
-    let end = waiting
+    let mut end = waiting
         .next
         .unwrap_or(MessagePosition::end_of(view.revision))
         .max(after);
-    for row in &waiting.rows {
-        index.match_behind(Message::of_change(&row.change, view.log_time_us), row.is_latest);
+    // A long chunk ends early if most of it is for most connections: the lists would grow with the square of their number.
+    let (mut matches, matches_max) = (0, CHUNK_ROWS * waiting.rows.len());
+    for (number, row) in waiting.rows.iter().enumerate() {
+        if number >= CHUNK_ROWS && matches >= matches_max {
+            end = row.change.position().previous();
+            break;
+        }
+        matches += index.match_behind(Message::of_change(&row.change, view.log_time_us), row.is_latest);
     }
     let (mut shares, dispatched) = (std::mem::take(&mut index.shares), index.dispatched_revision);
     for (outbox, slot) in index.lagging_slots(ids) {

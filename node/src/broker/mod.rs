@@ -148,6 +148,15 @@ impl Broker {
         self.connections.lock().values().cloned().collect()
     }
 
+    /// Up to `count_max` connections: those from `next` on, then the first ones. Moves `next` behind them.
+    pub fn connections_in_turn(&self, next: &mut ConnectionId, count_max: usize) -> Vec<Arc<Outbox>> {
+        let connections = self.connections.lock();
+        let in_turn = connections.range(*next..).chain(connections.range(..*next));
+        let outboxes: Vec<_> = in_turn.take(count_max).map(|(_, outbox)| Arc::clone(outbox)).collect();
+        *next = outboxes.last().map_or(0, |last| last.id() + 1);
+        outboxes
+    }
+
     /// Number of connected clients.
     #[must_use]
     pub fn client_count(&self) -> usize {

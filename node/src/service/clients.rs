@@ -92,6 +92,11 @@ impl Service {
 
 /// Interval at which connections with expired credentials are looked for, and others are closed at a limited rate.
 const RULES_INTERVAL: Duration = Duration::from_millis(250);
+/// Connections that are examined in each such interval. Until its turn, a client with expired credentials stays connected, but can
+/// do nothing.
+const RULES_CONNECTIONS_MAX: usize = 2_500;
+/// Time after a change of the rules in which all connections are examined, including those that were being opened at the change.
+const AFTER_CHANGE: Duration = Duration::from_secs(1);
 /// Interval at which repeated refusals are logged, and uses of tokens recorded.
 const MINUTE: Duration = Duration::from_secs(60);
 /// Interval at which existing connections are judged while the cluster observes its rules.
@@ -113,10 +118,12 @@ impl Service {
         let mut observed = Instant::now();
         // Connections that come again, because their credentials may have become valid since they were looked at.
         let mut stale: Vec<Arc<Outbox>> = Vec::new();
+        let (mut next, mut changed_at) = (0, Instant::now());
         loop {
             tokio::select! {
-                changed = directory.changed() => if changed.is_err() {
-                    return;
+                changed = directory.changed() => match changed {
+                    Ok(()) => changed_at = Instant::now(),
+                    Err(_) => return,
                 },
                 _ = tick.tick(), if mode == Mode::Enforce || self.guard().requires_credentials() || !stale.is_empty() => {}
                 _ = minute.tick() => {
@@ -151,7 +158,11 @@ impl Service {
                     outbox.close(ReasonCode::AdministrativeAction);
                 }
             }
-            for outbox in self.0.broker.connections() {
+            let count_max = match is_changed || changed_at.elapsed() < AFTER_CHANGE {
+                true => usize::MAX,
+                false => RULES_CONNECTIONS_MAX,
+            };
+            for outbox in self.0.broker.connections_in_turn(&mut next, count_max) {
                 match outbox.access().standing() {
                     Standing::Ended(Ended::Revoked) => outbox.close(ReasonCode::NotAuthorized),
                     Standing::Ended(Ended::Expired) => outbox.close(ReasonCode::MaximumConnectTime),
