@@ -3,7 +3,7 @@
 //! ```text
 //! outbox, replays ──► collect ─┬──► PUBLISH
 //!                              └──► Progress{cursor, sent} ──► committed ──► PUBLISH
-//! PUBACK, PUBCOMP ──► Progress{done}, with the next one within 100 ms, or once a member of a group has 32
+//! PUBACK, PUBCOMP ──► Progress{done}, with the next one, or within 1 s; from a member of a group within 100 ms, or once it has 32
 //! PUBREC ──► Progress{received} at once ──► committed ──► PUBREL
 //! ```
 //!
@@ -46,8 +46,11 @@ use crate::broker::{Delivery, Item, Message, Outbox};
 pub(super) const PAUSED: u64 = u64::MAX;
 /// In place of the revision of the rules: the client has shown another credential, and nothing was judged by it yet.
 pub(super) const RENEWED: u64 = u64::MAX - 1;
-/// Longest delay of an acknowledgement to combine it with others.
-const ACK_DELAY: Duration = Duration::from_millis(100);
+/// Longest delay of an acknowledgement, to record it with others or with the next message. What a client has acknowledged this
+/// shortly before its node dies is sent again.
+const ACK_DELAY: Duration = Duration::from_secs(1);
+/// The same for a member of a group, whose window opens only when its acknowledgements are recorded.
+const MEMBER_ACK_DELAY: Duration = Duration::from_millis(100);
 
 /// An idle session records its cursor when it disconnects, if that is more revisions behind than one read of storage covers.
 const CURSOR_LAG_MAX: u64 = 256;
@@ -192,12 +195,16 @@ impl Driver {
         if self.rules == PAUSED {
             return self.room.deadline();
         }
-        let acks = self.acknowledged_at.filter(|_| self.pending.is_none());
-        let acks = acks.map(|at| at + ACK_DELAY);
+        let acks = self.acknowledgements_due().filter(|_| self.pending.is_none());
         [acks, self.replays.deadline(), self.room.deadline()]
             .into_iter()
             .flatten()
             .min()
+    }
+
+    fn acknowledgements_due(&self) -> Option<Instant> {
+        let delay = self.window.as_ref().map_or(ACK_DELAY, |_| MEMBER_ACK_DELAY);
+        self.acknowledged_at.map(|at| at + delay)
     }
 
     /// Size of the messages that wait for the commit of a `Progress`.
@@ -310,7 +317,7 @@ impl Driver {
         } = std::mem::take(&mut self.next);
         let is_urgent = !self.acknowledged.received.is_empty()
             || self.window.is_some() && finished_count(&self.acknowledged) >= URGENT_COUNT
-            || self.acknowledged_at.is_some_and(|at| Instant::now() >= at + ACK_DELAY);
+            || self.acknowledgements_due().is_some_and(|due| Instant::now() >= due);
         if progress == Progress::default() && !is_urgent {
             // Without a `Progress`, the batch contains only messages that are not in the log.
             self.send(messages, connection, out);

@@ -53,7 +53,7 @@ use subscriber::Subscriber;
 const RECEIVE_MAXIMUM: u16 = 3;
 const QOS: [QoS; 3] = [QoS::AtMostOnce, QoS::AtLeastOnce, QoS::ExactlyOnce];
 /// How long acknowledgements may be delayed to be sent together.
-const ACK_DELAY: Duration = Duration::from_millis(100);
+const ACK_DELAY: Duration = Duration::from_secs(1);
 /// Rounds after which everything must have arrived.
 const ROUNDS_MAX: usize = 300;
 
