@@ -57,11 +57,15 @@ impl State {
             return Ok(());
         }
         let revision = self.next_revision();
-        for (ordinal, row) in (0_u32..).zip(due) {
-            let (time, stored) = expiry_of_key(&row)?;
+        let parse = |row: &Bytes| {
+            let (time, stored) = expiry_of_key(row)?;
             let topic =
                 topic_of_stored(stored).ok_or(FormatError::new("index by expiry", "contains an invalid topic"))?;
-            let key = TopicKey::of(&topic);
+            Ok((time, TopicKey::of(&topic), topic))
+        };
+        let due: Vec<_> = due.iter().map(parse).collect::<Result<_, FormatError>>()?;
+        self.layer.preload(due.iter().map(|(_, key, _)| key.hash).collect());
+        for (ordinal, (time, key, topic)) in (0_u32..).zip(due) {
             let current = self.current(&key)?;
             let Current::Record(record) = &current else {
                 return Err(FormatError::new("index by expiry", "contains a topic without a value").into());

@@ -353,8 +353,12 @@ impl Intake {
     /// expected sequences are reset, and the origins resend.
     fn on_written(&mut self, entry: WrittenEntry) {
         if let Some(since) = self.housekeeping_since.take_if(|_| entry.waiting.origins.is_empty()) {
-            // A pause as long as the entry took leaves most of the time to clients, and more of it the busier the node is.
-            self.housekeeping_continues_at = entry.applied.then(|| Instant::now() + since.elapsed());
+            // If clients wait, a pause as long as the entry took leaves most of the time to them, and more of it the busier the node is.
+            let pause = match self.in_flight.is_empty() {
+                true => Duration::ZERO,
+                false => since.elapsed(),
+            };
+            self.housekeeping_continues_at = entry.applied.then(|| Instant::now() + pause);
         }
         if entry.applied {
             for written in entry.waiting.members {
