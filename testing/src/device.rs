@@ -157,6 +157,18 @@ impl Device {
         self.client.flush()
     }
 
+    /// Handles the next message, if one comes within a turn, and dies before it has answered. It keeps its state, as on a disk, for
+    /// [`reconnect`](Self::reconnect).
+    pub fn crash(&mut self) {
+        let count = self.log.received.len();
+        while self.log.received.len() == count
+            && self.client.flush().is_ok()
+            && let Ok(packet) = self.client.receive(TURN)
+            && self.handle(packet).is_ok()
+        {}
+        self.client.cut();
+    }
+
     /// Packet identifiers ascend and skip those in use (§2.2.1).
     fn free_packet_id(&mut self) -> u16 {
         loop {

@@ -3,7 +3,7 @@
 //! `BANYAN_MESSAGES` is the number of events; the default is 6,000.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use std::time::Duration;
 use banyan_core::mqtt::packet::{ProtocolVersion, QoS};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::device::{Device, DeviceOptions};
-use banyan_testing::{OnDrop, number_from_environment};
+use banyan_testing::{OnDrop, number_from_environment, wait};
 
 use crate::one_at_a_time;
 
@@ -57,12 +57,14 @@ fn deliveries(qos: QoS) -> BTreeMap<u64, usize> {
         Device::start(options, addresses.clone(), number % addresses.len()).counting_after((number * each) as u64)
     };
     let clients: Vec<_> = (0..WORKERS + PUBLISHERS).map(start).collect();
-    let (stop, victim, (sender, arrivals)) = (AtomicBool::new(false), AtomicUsize::new(usize::MAX), mpsc::channel());
+    let (stop, (sender, arrivals)) = (AtomicBool::new(false), mpsc::channel());
+    let [must_crash, has_crashed, node_is_dead] = &[false; 3].map(AtomicBool::new);
+    let wait_for = |what, flag: &AtomicBool| wait::until(what, PATIENCE, || flag.load(Ordering::Relaxed).then_some(()));
     let (mut counts, mut total) = (BTreeMap::new(), 0);
     thread::scope(|scope| {
         let _stop = OnDrop(|| stop.store(true, Ordering::Relaxed));
         for (number, mut client) in clients.into_iter().enumerate() {
-            let (sender, stop, victim) = (sender.clone(), &stop, &victim);
+            let (sender, stop) = (sender.clone(), &stop);
             scope.spawn(move || {
                 let mut reported = 0;
                 while !stop.load(Ordering::Relaxed) {
@@ -71,18 +73,24 @@ fn deliveries(qos: QoS) -> BTreeMap<u64, usize> {
                     } else {
                         ((number + 1) * each) as u64
                     });
+                    let is_victim = number == 0 && must_crash.swap(false, Ordering::Relaxed);
+                    if is_victim {
+                        client.crash();
+                        has_crashed.store(true, Ordering::Relaxed);
+                    }
                     let received = &client.log().received;
                     received[reported..]
                         .iter()
                         .for_each(|serial| sender.send(*serial).expect("the test waits"));
                     reported = received.len();
-                    if victim.load(Ordering::Relaxed) == number {
-                        victim.store(usize::MAX, Ordering::Relaxed);
-                        // A message of QoS 2 stays with its session, so only with QoS 1 may the worker be gone for good.
-                        match qos {
-                            QoS::ExactlyOnce => client.reconnect(),
-                            _ => return,
+                    match qos {
+                        _ if !is_victim => {}
+                        // A message of QoS 2 stays with its session, so the worker must return: after the node's death.
+                        QoS::ExactlyOnce => {
+                            wait_for("death of a node", node_is_dead);
+                            client.reconnect();
                         }
+                        _ => return,
                     }
                 }
             });
@@ -92,9 +100,11 @@ fn deliveries(qos: QoS) -> BTreeMap<u64, usize> {
             *counts.entry(serial).or_insert(0) += 1;
             total += 1;
             if total == each {
-                victim.store(0, Ordering::Relaxed);
+                must_crash.store(true, Ordering::Relaxed);
             } else if total == 2 * each {
+                wait_for("crash of a worker", has_crashed);
                 cluster.kill(cluster.wait_for_leader());
+                node_is_dead.store(true, Ordering::Relaxed);
             }
         }
     });

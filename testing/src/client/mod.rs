@@ -427,6 +427,11 @@ impl Client {
         }
     }
 
+    /// Ends the connection without a DISCONNECT.
+    pub fn cut(&self) {
+        let _gone_either_way = self.stream.shutdown(std::net::Shutdown::Both);
+    }
+
     /// Sends DISCONNECT and closes the connection.
     pub fn disconnect(mut self) {
         let _gone_either_way = self.send(&Packet::Disconnect(Disconnect::default()));
