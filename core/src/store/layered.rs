@@ -217,13 +217,10 @@ impl<N> Layered<N> {
     /// nor the deletion is written to the store.
     pub fn put_new(&mut self, key: Bytes, value: Bytes) {
         debug_assert_eq!(self.get(&key), Ok(None), "a new key must not have a value");
-        // If this layer contains the key as removed, the layers below may still have a value.
-        let entry = if self.ordered.contains_key(&key) || self.is_hot(&key) {
-            LayerEntry::Value(value)
-        } else {
-            LayerEntry::New(value)
-        };
-        self.set(key, entry);
+        // If this layer contains the key as removed, the layers below may still have a value. That is too rare to search for it first.
+        if self.set(key.clone(), LayerEntry::New(value.clone())) {
+            self.set(key, LayerEntry::Value(value));
+        }
     }
 
     /// As [`put`](Self::put), for rows that are written repeatedly and rarely read in order. `hash` is [`hash_of_key`]
@@ -251,17 +248,19 @@ impl<N> Layered<N> {
 
     /// Removes `key`, whether it exists or not.
     pub fn delete(&mut self, key: Bytes) {
-        if let Some(LayerEntry::New(value)) = self.ordered.get(&key)
-            && !self.is_hot(&key)
+        if !self.is_hot(&key)
+            && let Some(entry) = self.ordered.remove(&key)
         {
-            self.active_bytes -= key.len() + value.len() + ENTRY_OVERHEAD_BYTES;
-            self.ordered.remove(&key);
-            return;
+            self.active_bytes -= entry_bytes(key.len(), entry.value());
+            if let LayerEntry::New(_) = entry {
+                return;
+            }
         }
         self.set(key, LayerEntry::Removed);
     }
 
-    fn set(&mut self, key: Bytes, entry: LayerEntry) {
+    /// Returns whether this layer contained the key.
+    fn set(&mut self, key: Bytes, entry: LayerEntry) -> bool {
         let (hash, key_bytes) = (hash_of_key(&key), key.len());
         let at = self.hot.find(&key, hash);
         self.set_note(at, &key, hash, None);
@@ -271,9 +270,10 @@ impl<N> Layered<N> {
             Some(at) => Some(self.hot.replace(at, entry.into_value())),
             None => self.ordered.insert(key, entry).map(LayerEntry::into_value),
         };
-        if let Some(replaced) = replaced {
+        if let Some(replaced) = &replaced {
             self.active_bytes -= entry_bytes(key_bytes, replaced.as_ref());
         }
+        replaced.is_some()
     }
 
     fn is_hot(&self, key: &Bytes) -> bool {
