@@ -27,6 +27,8 @@ use crate::topic::{SubscriptionFilter, TopicFilter};
 
 /// Opening a range takes as long as removing this many entries.
 const RANGE_COST: u32 = 4;
+/// Entries that `Trim` reads ahead for each that it has removed from a backlog.
+const READ_AHEAD: u64 = 2;
 
 /// The work that is left to a `Trim`.
 struct Allowance {
@@ -137,20 +139,11 @@ impl State {
     ) -> Result<(), ApplyError> {
         let backlog = self.interest.backlog(name).expect("the indexes name existing backlogs");
         let (old, received_through) = (backlog.contents(), backlog.received_through());
-        let view = (old.count > 1).then(|| self.layer.settled_view());
-        let second = old.first.and_then(|(first, _)| first.next());
-        // Opened only when the second entry is needed.
-        let rest = view
-            .iter()
-            .zip(second)
-            .flat_map(|(view, second)| entries_of(view, name, second));
-        let mut new = Contents { first: None, ..old };
-        for found in old.first.map(Ok).into_iter().chain(rest).take(old.count as usize) {
-            let (position, entry) = found?;
+        let (mut new, mut ahead) = (old, Vec::new().into_iter());
+        while let Some((position, entry)) = new.first {
             let is_received = position <= received_through;
             let is_too_much = self.waiting_bytes() > retention.keep_bytes && 2 * new.bytes > old.bytes;
             if !allowance.is_left() || !(is_received || is_too_much || self.is_too_old(entry.kept_at_us, retention)) {
-                new.first = Some((position, entry));
                 break;
             }
             allowance.spend(1, entry.bytes as usize);
@@ -160,6 +153,14 @@ impl State {
             new.count -= 1;
             new.bytes -= u64::from(entry.bytes);
             new.mark = new.mark.max(Some(position));
+            if let Some(next) = position.next().filter(|_| ahead.len() == 0 && new.count > 0) {
+                // Read ahead in growing pieces. While a view is open, each deletion copies a path of the layer.
+                let count = new.count.min(READ_AHEAD * (old.count - new.count));
+                let view = self.layer.settled_view();
+                let entries = entries_of(&view, name, next).take(count as usize);
+                ahead = entries.collect::<Result<Vec<_>, _>>()?.into_iter();
+            }
+            new.first = ahead.next();
         }
         new.mark = new.mark.filter(|mark| *mark > received_through);
         if new.mark != old.mark {
@@ -168,7 +169,7 @@ impl State {
             self.replace_row(key, value(old.mark), value(new.mark));
         }
         allowance.spend(
-            if view.is_some() {
+            if old.count > 1 {
                 RANGE_COST
             } else {
                 u32::from(old.count == 0)

@@ -202,6 +202,7 @@ impl State {
         // Sessions may still wait for messages after `trimmed_through`, and for those in a backlog.
         if self.interest.held.remove(position)
             && position <= self.position.trimmed_through
+            && self.position.held_bytes > 0
             && let Some(row) = self.layer.get(&message_key(position))?
             && Message::backlog_count(&row) == 0
         {
