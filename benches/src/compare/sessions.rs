@@ -1,6 +1,9 @@
 //! `compare sessions`: how fast messages are queued for offline sessions, and received when all return at once.
 
+use std::time::Duration;
+
 use serde::Serialize;
+use tokio::time::sleep;
 
 use super::idle::wait_until_idle;
 use super::measurement::PAYLOAD_BYTES;
@@ -14,6 +17,8 @@ use crate::offline;
 
 /// Seconds until a round is aborted.
 const TIMEOUT_S: f64 = 600.0;
+/// Banyan begins to remove received messages within this time. That must not slow down the next system.
+const CLEAN_UP_DELAY: Duration = Duration::from_millis(2_200);
 
 /// Arguments of `compare sessions`.
 #[derive(Debug, Clone, clap::Args)]
@@ -57,6 +62,7 @@ pub(super) async fn run(options: &Common, systems: &[Candidate], sessions: &Sess
             let report = offline::run(sessions.offline(systems[index].addresses()))
                 .await
                 .map_err(|error| format!("{}: {error}", systems[index].label))?;
+            sleep(CLEAN_UP_DELAY).await;
             wait_until_idle(&systems[index]).await;
             match report.missing {
                 0 => Ok(report),

@@ -17,6 +17,8 @@ use crate::compare::measurement::PAYLOAD_BYTES;
 
 /// Clients that connect at a time: fewer than the backlog of Mosquitto's listener.
 const CONNECTING_MAX: usize = 90;
+/// Without this limit, the backlog of workers that pause could wait in their sockets instead of the broker.
+const RECEIVE_MAXIMUM: u16 = 4_096;
 /// Longest wait for a message that was published.
 const STALL_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -38,7 +40,7 @@ impl Connecting {
         let session = Session {
             clean_start: !self.is_persistent,
             expiry_s: self.is_persistent.then_some(3_600),
-            receive_maximum: None,
+            receive_maximum: Some(RECEIVE_MAXIMUM),
         };
         let (places, mut tasks) = (Rc::new(Semaphore::new(CONNECTING_MAX)), JoinSet::new());
         for number in 0..count {

@@ -110,6 +110,19 @@ impl Series {
         self.rounds.iter().map(|round| round.work[&work].per_s).collect()
     }
 
+    /// Empty for work without workers.
+    fn published(&self, work: Work) -> String {
+        if self
+            .rounds
+            .iter()
+            .all(|round| round.published_per_s.contains_key(&work))
+        {
+            self.median(|round| round.published_per_s[&work])
+        } else {
+            String::new()
+        }
+    }
+
     fn median(&self, value: impl Fn(&Figures) -> f64) -> String {
         readable(median(self.rounds.iter().map(value)))
     }
@@ -128,17 +141,26 @@ impl std::fmt::Display for Report {
             first.rounds.len()
         )?;
         let reference = format!("/ {}", self.series[first.reference].system);
-        let header = ["", "sessions", "system", "per second", &reference, "CPU µs each"];
+        let header = [
+            "",
+            "sessions",
+            "system",
+            "per second",
+            &reference,
+            "CPU µs each",
+            "published/s",
+        ];
         let works = first.rounds.iter().take(1).flat_map(|round| round.work.keys());
         let rows = works.flat_map(|work| {
             self.series.iter().map(move |series| {
                 [
-                    format!("{work:?}").to_lowercase(),
+                    work.to_string(),
                     series.sessions.to_owned(),
                     series.system.clone(),
                     series.median(|round| round.work[work].per_s),
                     Spread::of_ratios(&series.rates(*work), &self.series[series.reference].rates(*work)).to_string(),
                     series.median(|round| round.work[work].cpu_us),
+                    series.published(*work),
                 ]
             })
         });
@@ -148,13 +170,8 @@ impl std::fmt::Display for Report {
                 series.system.clone(),
                 series.sessions.to_owned(),
                 series.median(|round| round.device_kib),
-                series.median(|round| round.published_per_s),
             ]
         });
-        write!(
-            out,
-            "{}",
-            table(["", "sessions", "KiB per device", "events published/s"], rows)
-        )
+        write!(out, "{}", table(["", "sessions", "KiB per device"], rows))
     }
 }

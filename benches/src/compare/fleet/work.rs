@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use banyan_core::mqtt::packet::{ProtocolVersion, Publish};
+use banyan_core::mqtt::packet::ProtocolVersion;
+use clap::ValueEnum;
 use serde::Serialize;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::FleetOptions;
 use super::devices::{self, Connecting, Counts, Running, message};
@@ -20,9 +21,11 @@ use crate::report::rounded;
 
 /// Commands that the back end publishes at a time.
 const COMMANDS_AT_ONCE: u64 = 500;
+/// Interval at which the size of a backlog is checked.
+const BACKLOG_POLL: Duration = Duration::from_millis(20);
 
 /// A kind of work, in the order in which it is done.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, clap::ValueEnum)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Work {
     /// Each device connects for the first time, and subscribes to `cmd/ID` and `all`.
@@ -37,6 +40,16 @@ pub(super) enum Work {
     Reconnect,
     /// Each device publishes events; counts those that the workers of a shared subscription receive.
     Events,
+    /// As `events`, after the workers have paused for twice the time of a measurement.
+    Backlog,
+    /// As `backlog`, with retained messages.
+    StateBacklog,
+}
+
+impl std::fmt::Display for Work {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str(self.to_possible_value().ok_or(std::fmt::Error)?.get_name())
+    }
 }
 
 /// The result of one kind of work.
@@ -51,8 +64,8 @@ pub(super) struct Figure {
 #[derive(Debug, Clone, Default, Serialize)]
 pub(super) struct Figures {
     pub(super) work: BTreeMap<Work, Figure>,
-    /// Events that were published per second while the workers received.
-    pub(super) published_per_s: f64,
+    /// Messages that were published per second while workers received.
+    pub(super) published_per_s: BTreeMap<Work, f64>,
     /// Memory of all servers for each connected device.
     pub(super) device_kib: f64,
 }
@@ -115,7 +128,7 @@ pub(super) async fn measure(
     for work in options.work() {
         wait_until_idle(system).await;
         let figure = fleet.run(work).await;
-        let figure = figure.map_err(|error| format!("{}, {work:?}: {error}", system.label))?;
+        let figure = figure.map_err(|error| format!("{}, {work}: {error}", system.label))?;
         fleet.figures.work.insert(work, figure);
     }
     Ok(fleet.figures)
@@ -142,23 +155,42 @@ impl Fleet<'_> {
                 self.deliver(COMMANDS_AT_ONCE, COMMANDS_AT_ONCE, topic).await
             }
             Work::State => {
-                let own = |number| message(format!("state/{number}"), true);
-                Ok(self.publish(own, &Rc::default()).await?.0)
-            }
-            Work::Events => {
-                let filters = |_| vec!["$share/g/event/#".to_owned()];
-                let workers = self
-                    .connecting
-                    .all("worker", self.options.workers.into(), filters)
-                    .await?;
                 let counts = Rc::default();
-                let workers = Running::start(workers, |_| None, &counts);
-                let own = |number| message(format!("event/{number}"), false);
-                let (published, received) = self.publish(own, &counts).await?;
-                self.figures.published_per_s = published.per_s;
-                workers.stop().await.map(|_| received)
+                let devices = self.publish("state", true, &counts);
+                sleep(self.common.warmup).await;
+                let (acknowledged, _) = self.during(sleep(self.common.seconds), &counts).await;
+                self.devices = devices.stop().await?;
+                Ok(acknowledged)
             }
+            Work::Events | Work::Backlog | Work::StateBacklog => self.share(work).await,
         }
+    }
+
+    /// Devices publish, and the workers of a shared subscription receive.
+    async fn share(&mut self, work: Work) -> Result<Figure, ClientError> {
+        let filters = |_| vec![format!("$share/g/{work}/#")];
+        let (name, count) = (format!("{work}-worker"), self.options.workers.into());
+        let workers = self.connecting.all(&name, count, filters).await?;
+        let counts = Rc::default();
+        let devices = self.publish(&work.to_string(), work == Work::StateBacklog, &counts);
+        let pauses = work != Work::Events;
+        if pauses {
+            sleep(2 * self.common.seconds).await;
+        }
+        let workers = Running::start(workers, |_| None, &counts);
+        if !pauses {
+            sleep(self.common.warmup).await;
+        }
+        // The measurement of a backlog ends with that backlog.
+        let caught_up = async {
+            while !pauses || counts.received.get() + u64::from(self.options.devices) < counts.acknowledged.get() {
+                sleep(BACKLOG_POLL).await;
+            }
+        };
+        let (published, received) = self.during(timeout(self.common.seconds, caught_up), &counts).await;
+        self.figures.published_per_s.insert(work, published.per_s);
+        self.devices = devices.stop().await?;
+        workers.stop().await.map(|_| received)
     }
 
     fn memory_kib(&self) -> Result<f64, ClientError> {
@@ -204,21 +236,19 @@ impl Fleet<'_> {
         Ok(figure)
     }
 
-    /// Each device publishes its `own` message again and again. Returns the figures of acknowledged and of received messages.
-    async fn publish(
-        &mut self,
-        own: impl Fn(usize) -> Publish,
-        counts: &Rc<Counts>,
-    ) -> Result<(Figure, Figure), ClientError> {
-        let devices = Running::start(std::mem::take(&mut self.devices), |number| Some(own(number)), counts);
-        sleep(self.common.warmup).await;
+    /// Each device publishes to its own topic below `parent`, again and again.
+    fn publish(&mut self, parent: &str, retain: bool, counts: &Rc<Counts>) -> Running {
+        let own = |number| Some(message(format!("{parent}/{number}"), retain));
+        Running::start(std::mem::take(&mut self.devices), own, counts)
+    }
+
+    /// The figures of the messages that are acknowledged, and of those that are received, until `time` is over.
+    async fn during(&self, time: impl Future, counts: &Counts) -> (Figure, Figure) {
         let [acknowledged, received] = [&counts.acknowledged, &counts.received].map(|count| {
             let (watch, before) = (Stopwatch::start(self.system), count.get());
             move || watch.stop(count.get() - before)
         });
-        sleep(self.common.seconds).await;
-        let figures = (acknowledged(), received());
-        self.devices = devices.stop().await?;
-        Ok(figures)
+        time.await;
+        (acknowledged(), received())
     }
 }
