@@ -10,6 +10,7 @@ use imbl::shared_ptr::DefaultSharedPtr;
 
 use super::Direction;
 use super::hot::{RowsInOrder, SealedRows};
+use super::layer_key::LayerKey;
 
 /// A changed key with its value; `None` if it is removed.
 pub(super) type LayerRow<'a> = (&'a Bytes, Option<&'a Bytes>);
@@ -41,7 +42,7 @@ impl LayerEntry {
     }
 }
 
-pub(super) type OrderedRows = OrdMap<Bytes, LayerEntry>;
+pub(super) type OrderedRows = OrdMap<LayerKey, LayerEntry>;
 
 /// A layer that no longer changes. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -54,7 +55,7 @@ impl Layer {
     /// `None` if this layer does not contain `key`, `Some(None)` if it removes it.
     pub(super) fn get(&self, key: &[u8], hash: u64) -> Option<Option<&Bytes>> {
         match self {
-            Self::Ordered(rows) => rows.get(key).map(LayerEntry::value),
+            Self::Ordered(rows) => rows.get(&LayerKey::new(key)).map(LayerEntry::value),
             Self::Hashed(rows) => rows.get(key, hash).map(|row| row.value.as_ref()),
         }
     }
@@ -63,8 +64,8 @@ impl Layer {
     pub(super) fn range(&self, lower: &[u8], upper: Option<&[u8]>) -> LayerRange<'_> {
         match self {
             Self::Ordered(rows) => {
-                let upper = upper.map_or(Bound::Unbounded, Bound::Excluded);
-                LayerRange::Ordered(rows.range::<_, [u8]>((Bound::Included(lower), upper)))
+                let upper = upper.map(LayerKey::new).map_or(Bound::Unbounded, Bound::Excluded);
+                LayerRange::Ordered(rows.range((Bound::Included(LayerKey::new(lower)), upper)))
             }
             Self::Hashed(rows) => LayerRange::Hashed(rows.range(lower, upper)),
         }
@@ -80,14 +81,14 @@ impl Layer {
 
 /// A range of a [`Layer`].
 pub(super) enum LayerRange<'a> {
-    Ordered(RangedIter<'a, Bytes, LayerEntry, DefaultSharedPtr>),
+    Ordered(RangedIter<'a, LayerKey, LayerEntry, DefaultSharedPtr>),
     Hashed(RowsInOrder<'a>),
 }
 
 impl<'a> LayerRange<'a> {
     pub(super) fn next(&mut self, direction: Direction) -> Option<LayerRow<'a>> {
         match self {
-            Self::Ordered(rows) => step(rows, direction).map(|(key, entry)| (key, entry.value())),
+            Self::Ordered(rows) => step(rows, direction).map(|(key, entry)| (&key.bytes, entry.value())),
             Self::Hashed(rows) => step(rows, direction).map(|row| (&row.key, row.value.as_ref())),
         }
     }

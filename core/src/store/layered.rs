@@ -36,6 +36,7 @@ use bytes::Bytes;
 use super::counted::ReadCount;
 use super::hot::{HotRows, SealedRows, hash_of_key};
 use super::layer::{Layer, LayerEntry, OrderedRows};
+use super::layer_key::LayerKey;
 use super::merge::{LayerRows, Merge};
 use super::notes::Notes;
 use super::{Direction, RangeIter, ReadView, Store, StoreError, WriteBatch, preloaded};
@@ -141,7 +142,7 @@ impl<N> Layered<N> {
     /// As [`Layer::get`], for all layers.
     fn change(&self, key: &[u8], hash: u64) -> Option<Option<&Bytes>> {
         (self.hot.get(key, hash).map(|row| row.value.as_ref()))
-            .or_else(|| self.ordered.get(key).map(LayerEntry::value))
+            .or_else(|| self.ordered.get(&LayerKey::new(key)).map(LayerEntry::value))
             .or_else(|| self.below.iter().find_map(|layer| layer.get(key, hash)))
     }
 
@@ -204,7 +205,7 @@ impl<N> Layered<N> {
     /// Sets `key` to `value`. Stores both without copying: slices of a larger buffer keep that buffer in memory.
     pub fn put(&mut self, key: Bytes, value: Bytes) {
         if !self.is_hot(&key)
-            && let Some(LayerEntry::New(old) | LayerEntry::Value(old)) = self.ordered.get_mut(&key)
+            && let Some(LayerEntry::New(old) | LayerEntry::Value(old)) = self.ordered.get_mut(&LayerKey::new(&key[..]))
         {
             self.active_bytes = self.active_bytes + value.len() - old.len();
             *old = value;
@@ -217,9 +218,20 @@ impl<N> Layered<N> {
     /// nor the deletion is written to the store.
     pub fn put_new(&mut self, key: Bytes, value: Bytes) {
         debug_assert_eq!(self.get(&key), Ok(None), "a new key must not have a value");
+        if self.is_hot(&key) {
+            return self.set(key, LayerEntry::Value(value));
+        }
+        // A key without a value has no note.
+        self.active_bytes += entry_bytes(key.len(), Some(&value));
+        let key = LayerKey::new(key);
         // If this layer contains the key as removed, the layers below may still have a value. That is too rare to search for it first.
-        if self.set(key.clone(), LayerEntry::New(value.clone())) {
-            self.set(key, LayerEntry::Value(value));
+        if self
+            .ordered
+            .insert(key.clone(), LayerEntry::New(value.clone()))
+            .is_some()
+        {
+            self.active_bytes -= entry_bytes(key.bytes.len(), None);
+            self.ordered.insert(key, LayerEntry::Value(value));
         }
     }
 
@@ -249,7 +261,7 @@ impl<N> Layered<N> {
     /// Removes `key`, whether it exists or not.
     pub fn delete(&mut self, key: Bytes) {
         if !self.is_hot(&key)
-            && let Some(entry) = self.ordered.remove(&key)
+            && let Some(entry) = self.ordered.remove(&LayerKey::new(&key[..]))
         {
             self.active_bytes -= entry_bytes(key.len(), entry.value());
             if let LayerEntry::New(_) = entry {
@@ -259,8 +271,7 @@ impl<N> Layered<N> {
         self.set(key, LayerEntry::Removed);
     }
 
-    /// Returns whether this layer contained the key.
-    fn set(&mut self, key: Bytes, entry: LayerEntry) -> bool {
+    fn set(&mut self, key: Bytes, entry: LayerEntry) {
         let (hash, key_bytes) = (hash_of_key(&key), key.len());
         let at = self.hot.find(&key, hash);
         self.set_note(at, &key, hash, None);
@@ -268,16 +279,18 @@ impl<N> Layered<N> {
         let replaced = match at {
             // A hot row is never new: this layer already contains its key.
             Some(at) => Some(self.hot.replace(at, entry.into_value())),
-            None => self.ordered.insert(key, entry).map(LayerEntry::into_value),
+            None => self
+                .ordered
+                .insert(LayerKey::new(key), entry)
+                .map(LayerEntry::into_value),
         };
         if let Some(replaced) = &replaced {
             self.active_bytes -= entry_bytes(key_bytes, replaced.as_ref());
         }
-        replaced.is_some()
     }
 
     fn is_hot(&self, key: &Bytes) -> bool {
-        self.hot.find(key, hash_of_key(key)).is_some()
+        !self.hot.rows().is_empty() && self.hot.find(key, hash_of_key(key)).is_some()
     }
 
     /// Moves the hot rows to the ordered rows.
@@ -286,7 +299,7 @@ impl<N> Layered<N> {
         for row in self.hot.drain() {
             let key_bytes = row.key.len();
             let entry = row.value.map_or(LayerEntry::Removed, LayerEntry::Value);
-            if let Some(replaced) = self.ordered.insert(row.key, entry) {
+            if let Some(replaced) = self.ordered.insert(LayerKey::new(row.key), entry) {
                 self.active_bytes -= entry_bytes(key_bytes, replaced.value());
             }
         }

@@ -9,6 +9,7 @@
 mod counted;
 mod hot;
 mod layer;
+mod layer_key;
 mod layered;
 mod memory;
 mod merge;
