@@ -10,16 +10,21 @@
 //! Backlogs share their kind with [groups](super::group), whose keys are text and never contain 0xFF. `banyanctl` 0.1 and 0.2 save rows
 //! of that kind without reading them, but refuse a kind that they do not know.
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 
 use super::record::FormatError;
 use super::{KeyKind, MessagePosition};
-use crate::command::DecodeError;
-use crate::command::wire::{FieldReader, put_position};
+use crate::command::wire::put_position;
 use crate::topic::TopicFilter;
 
 /// The start of every key.
 pub const BACKLOG_PREFIX: [u8; 2] = [KeyKind::Group as u8, 0xFF];
+
+const POSITION_BYTES: usize = 8 + 4;
+/// Size of the value of a mark, and of an entry.
+pub const VALUE_BYTES: usize = 12;
+
+const MALFORMED: FormatError = FormatError::new("backlog", "is malformed");
 
 /// The filter of a backlog; `None` for the common one.
 pub type BacklogName = Option<TopicFilter>;
@@ -46,16 +51,25 @@ impl BacklogRow {
     /// Key and value in the backlog `name`.
     #[must_use]
     pub fn encode(self, name: &BacklogName) -> (Bytes, Bytes) {
-        let mut value = Vec::with_capacity(12);
+        let mut row = Vec::new();
+        self.put(name, &mut row);
+        let mut row = Bytes::from(row);
+        (row.split_to(row.len() - VALUE_BYTES), row)
+    }
+
+    /// Appends the key and then the value to `out`.
+    pub fn put(self, name: &BacklogName, out: &mut Vec<u8>) {
+        let text = name.as_ref().map_or(&[][..], |filter| filter.as_bytes());
+        out.reserve(BACKLOG_PREFIX.len() + text.len() + 1 + POSITION_BYTES + VALUE_BYTES);
+        out.extend_from_slice(&BACKLOG_PREFIX);
+        out.extend_from_slice(text);
         match self {
-            Self::Mark(position) => {
-                put_position(&mut value, position);
-                (key_with_room(name, 0).into(), value.into())
-            }
+            Self::Mark(position) => put_position(out, position),
             Self::Entry(position, entry) => {
-                value.extend_from_slice(&entry.bytes.to_be_bytes());
-                value.extend_from_slice(&entry.kept_at_us.to_be_bytes());
-                (entry_key(name, position), value.into())
+                out.push(0);
+                put_position(out, position);
+                out.extend_from_slice(&entry.bytes.to_be_bytes());
+                out.extend_from_slice(&entry.kept_at_us.to_be_bytes());
             }
         }
     }
@@ -65,52 +79,48 @@ impl BacklogRow {
     /// # Errors
     /// The row is malformed.
     pub fn parse(key: &Bytes, value: &Bytes) -> Result<(BacklogName, Self), FormatError> {
-        let malformed = || FormatError::new("backlog", "is malformed");
         if !key.starts_with(&BACKLOG_PREFIX) {
-            return Err(malformed());
+            return Err(MALFORMED);
         }
         let name_end = key.iter().position(|byte| *byte == 0);
         let name = Some(key.slice(BACKLOG_PREFIX.len()..name_end.unwrap_or(key.len()))).filter(|text| !text.is_empty());
-        let name = name.map(TopicFilter::from_utf8).transpose().map_err(|_| malformed())?;
-        let read = || {
-            let mut value = FieldReader::new(value, 0..value.len());
-            let row = match name_end {
-                None => Self::Mark(value.position()?),
-                Some(end) => {
-                    let mut key = FieldReader::new(key, end + 1..key.len());
-                    let (position, bytes, kept_at_us) = (key.position()?, value.u32()?, value.u64()?);
-                    key.finish()?;
-                    Self::Entry(position, BacklogEntry { bytes, kept_at_us })
-                }
-            };
-            value.finish().map(|()| row)
+        let name = name.map(TopicFilter::from_utf8).transpose().map_err(|_| MALFORMED)?;
+        let row = match name_end {
+            None if value.len() == POSITION_BYTES => Self::Mark(position_at_end(value)?),
+            Some(end) if key.len() == end + 1 + POSITION_BYTES => {
+                let (position, entry) = parse_entry(key, value)?;
+                Self::Entry(position, entry)
+            }
+            _ => return Err(MALFORMED),
         };
-        Ok((name, read().map_err(|_: DecodeError| malformed())?))
+        Ok((name, row))
     }
+}
+
+/// Decodes a row of an [`entry_range`].
+///
+/// # Errors
+/// The row is malformed.
+pub fn parse_entry(key: &[u8], mut value: &[u8]) -> Result<(MessagePosition, BacklogEntry), FormatError> {
+    if value.len() != VALUE_BYTES {
+        return Err(MALFORMED);
+    }
+    let (bytes, kept_at_us) = (value.get_u32(), value.get_u64());
+    Ok((position_at_end(key)?, BacklogEntry { bytes, kept_at_us }))
+}
+
+fn position_at_end(bytes: &[u8]) -> Result<MessagePosition, FormatError> {
+    let mut bytes = &bytes.last_chunk::<POSITION_BYTES>().ok_or(MALFORMED)?[..];
+    let (revision, ordinal) = (bytes.get_u64(), bytes.get_u32());
+    Ok(MessagePosition { revision, ordinal })
 }
 
 /// The bounds `lower <= key < upper` of the entries of the backlog `name` from `first` on.
 #[must_use]
 pub fn entry_range(name: &BacklogName, first: MessagePosition) -> (Bytes, Bytes) {
-    let mut upper = key_with_room(name, 1);
-    upper.push(1);
-    (entry_key(name, first), upper.into())
-}
-
-fn entry_key(name: &BacklogName, position: MessagePosition) -> Bytes {
-    let mut key = key_with_room(name, 1 + 12);
-    key.push(0);
-    put_position(&mut key, position);
-    key.into()
-}
-
-/// Prefix and filter, with room for exactly `bytes` more.
-fn key_with_room(name: &BacklogName, bytes: usize) -> Vec<u8> {
-    let text = name.as_ref().map_or("", TopicFilter::as_str);
-    let mut key = Vec::with_capacity(BACKLOG_PREFIX.len() + text.len() + bytes);
-    key.extend_from_slice(&BACKLOG_PREFIX);
-    key.extend_from_slice(text.as_bytes());
-    key
+    let (lower, _) = BacklogRow::Entry(first, BacklogEntry::default()).encode(name);
+    let upper = [&lower[..lower.len() - 1 - POSITION_BYTES], &[1]].concat();
+    (lower, upper.into())
 }
 
 #[cfg(test)]

@@ -30,7 +30,7 @@ pub fn change_of_key(key: &[u8]) -> Result<(u64, u32), FormatError> {
 
 /// `kind`, revision and ordinal.
 pub(super) fn position_key(kind: KeyKind, revision: u64, ordinal: u32) -> Bytes {
-    Bytes::copy_from_slice(&position_bytes(kind, revision, ordinal))
+    Bytes::from_owner(position_bytes(kind, revision, ordinal))
 }
 
 /// As [`position_key`], without an allocation.

@@ -21,6 +21,7 @@
 
 use bytes::{BufMut, Bytes};
 
+use super::buffer::shared_buffer;
 use super::change::{position_key, position_of_key};
 use super::record::FormatError;
 use super::{KeyKind, MessagePosition, TopicRecord};
@@ -123,18 +124,19 @@ impl Message {
         } = self.content.parts();
         let length = |field: &[u8]| u16::try_from(field.len()).expect("topic, publisher and metadata are limited");
         let topic = self.topic.as_bytes();
-        let mut bytes = Vec::with_capacity(HEADER_BYTES + topic.len() + publisher.len() + metadata.len() + rest.len());
-        bytes.put_slice(&[VERSION, kind, flags | self.backlog_count << BACKLOGS_SHIFT]);
-        bytes.put_u64(self.kept_at_us);
-        bytes.put_u64(number);
-        for field in [topic, publisher, metadata] {
-            bytes.put_u16(length(field));
-        }
-        debug_assert_eq!(bytes.len(), HEADER_BYTES);
-        for field in [topic, publisher, metadata, rest] {
-            bytes.put_slice(field);
-        }
-        Bytes::from(bytes)
+        let row_bytes = HEADER_BYTES + topic.len() + publisher.len() + metadata.len() + rest.len();
+        shared_buffer(row_bytes, |mut bytes| {
+            bytes.put_slice(&[VERSION, kind, flags | self.backlog_count << BACKLOGS_SHIFT]);
+            bytes.put_u64(self.kept_at_us);
+            bytes.put_u64(number);
+            for field in [topic, publisher, metadata] {
+                bytes.put_u16(length(field));
+            }
+            debug_assert_eq!(row_bytes - bytes.len(), HEADER_BYTES);
+            for field in [topic, publisher, metadata, rest] {
+                bytes.put_slice(field);
+            }
+        })
     }
 
     /// The storage time of the message in the row `bytes`, without decoding the rest.
@@ -155,6 +157,18 @@ impl Message {
     #[must_use]
     pub fn backlog_count(bytes: &[u8]) -> u8 {
         bytes.get(2).map_or(0, |flags| flags >> BACKLOGS_SHIFT)
+    }
+
+    /// A copy of the row `bytes` with one backlog less.
+    ///
+    /// # Panics
+    /// If its [`backlog_count`](Self::backlog_count()) is 0.
+    #[must_use]
+    pub fn with_one_backlog_less(bytes: &[u8]) -> Bytes {
+        shared_buffer(bytes.len(), |copy| {
+            copy.copy_from_slice(bytes);
+            copy[2] -= 1 << BACKLOGS_SHIFT;
+        })
     }
 
     /// Decodes the stored form without copying.

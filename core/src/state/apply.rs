@@ -293,13 +293,11 @@ impl State {
     /// Processes the changes and events of an operation: stores messages and assigns them to members of shared groups.
     pub(super) fn published(&mut self, changes: &[Change], assigned: &mut Vec<Assigned>) -> Result<(), ApplyError> {
         for change in changes {
-            let mut is_needed = change.qos() > 0 && self.interest.wants(&change.topic);
+            let mut is_shared = false;
             for text in self.groups.matching(&change.topic) {
-                is_needed |= self.offer(&text, change, assigned)?;
+                is_shared |= self.offer(&text, change, assigned)?;
             }
-            if is_needed {
-                self.keep(change);
-            }
+            self.keep(change, is_shared);
         }
         Ok(())
     }

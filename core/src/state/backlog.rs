@@ -13,14 +13,17 @@
 //! Messages that a lower level has stored have no entries. `Trim` first adds them, and moves
 //! [`trimmed_through`](crate::keyspace::meta::Position::trimmed_through) along; at the last of them it becomes [`MessagePosition::END`].
 
+use std::collections::VecDeque;
+
 use bytes::Bytes;
 
-use super::interest::{BacklogSize, Contents};
+use super::interest::{Awaiting, BacklogSize, Contents};
+use super::waiting::damaged;
 use super::{ApplyError, OpenError, Retention, State, StateView};
 use crate::feature::HAS_BACKLOGS;
-use crate::keyspace::backlog::{BACKLOG_PREFIX, BacklogEntry, BacklogName, BacklogRow, entry_range};
+use crate::keyspace::backlog::{BACKLOG_PREFIX, BacklogEntry, BacklogName, BacklogRow, entry_range, parse_entry};
 use crate::keyspace::message::{message_key, message_of_key};
-use crate::keyspace::{FormatError, KeyKind, Message, MessagePosition};
+use crate::keyspace::{FormatError, KeyKind, Message, MessageContent, MessagePosition};
 use crate::limits::TRIM_CHUNK_BYTES_MAX;
 use crate::store::{Direction, ReadView, StoreError};
 use crate::topic::{SubscriptionFilter, TopicFilter};
@@ -29,6 +32,10 @@ use crate::topic::{SubscriptionFilter, TopicFilter};
 const RANGE_COST: u32 = 4;
 /// Entries that `Trim` reads ahead for each that it has removed from a backlog.
 const READ_AHEAD: u64 = 2;
+/// So many messages of a backlog are read as one range, if they have at least every second revision.
+const RUN_ENTRIES: usize = 256;
+/// The most that such a range reads, bytes.
+const RUN_BYTES_MAX: usize = 256 * 1024;
 
 /// The work that is left to a `Trim`.
 struct Allowance {
@@ -48,18 +55,30 @@ impl Allowance {
 }
 
 impl State {
-    /// Adds the message at `position` to the backlog `name`.
-    pub(super) fn add_to_backlog(&mut self, name: &BacklogName, position: MessagePosition, mut entry: BacklogEntry) {
-        self.interest.change(name.as_ref(), |backlog| {
+    /// Adds the message at `position` to a backlog.
+    pub(super) fn add_to_backlog(&mut self, backlog: Awaiting, position: MessagePosition, mut entry: BacklogEntry) {
+        let name = match backlog {
+            Awaiting::Tail(tail) => return self.append(tail, position, entry),
+            Awaiting::Named(name) => name,
+        };
+        let tail = self.interest.change(name.as_ref(), |backlog| {
+            if backlog.begins_before(position) {
+                let begin = || self.appended.begin(name.as_ref().map(TopicFilter::detach));
+                return Some(*backlog.tail.get_or_insert_with(begin));
+            }
             let mut contents = backlog.contents();
             // A superseded record may become a row long after later messages, although it has waited longer.
-            if let Some((_, later)) = contents.first.filter(|(first, _)| position < *first) {
+            if let Some((_, later)) = contents.first {
                 entry.kept_at_us = entry.kept_at_us.min(later.kept_at_us);
             }
             contents.add(position, entry);
             backlog.set_contents(contents);
+            None
         });
-        let (key, value) = BacklogRow::Entry(position, entry).encode(name);
+        if let Some(tail) = tail {
+            return self.append(tail, position, entry);
+        }
+        let (key, value) = BacklogRow::Entry(position, entry).encode(&name);
         self.replace_row(key, None, Some(value));
     }
 
@@ -70,6 +89,7 @@ impl State {
             bytes: TRIM_CHUNK_BYTES_MAX,
         };
         self.enter_former_messages(&mut allowance)?;
+        self.write_appended();
         while allowance.is_left()
             && let Some((name, keep_bytes)) = self.next_to_trim(retention)
         {
@@ -88,6 +108,15 @@ impl State {
     /// Whether [`trim_backlogs`](Self::trim_backlogs) has work.
     pub(super) fn backlogs_due(&self, retention: Retention) -> bool {
         self.position.trimmed_through < MessagePosition::END || self.next_to_trim(retention).is_some()
+    }
+
+    /// Whether a `Trim` would only remove received messages from backlogs, so that no limit of `retention` depends on it.
+    #[must_use]
+    pub fn trim_can_wait(&self, retention: Retention) -> bool {
+        let oldest = self.interest.oldest();
+        self.position.trimmed_through == MessagePosition::END
+            && self.waiting_bytes() <= retention.keep_bytes
+            && !oldest.is_some_and(|(kept_at_us, _)| self.is_too_old(*kept_at_us, retention))
     }
 
     /// Begins to use backlogs at once if the level permits and no message lacks its entries.
@@ -139,7 +168,7 @@ impl State {
     ) -> Result<(), ApplyError> {
         let backlog = self.interest.backlog(name).expect("the indexes name existing backlogs");
         let (old, received_through) = (backlog.contents(), backlog.received_through());
-        let (mut new, mut ahead) = (old, Vec::new().into_iter());
+        let (mut new, mut ahead, mut run) = (old, Vec::new().into_iter(), VecDeque::new());
         while let Some((position, entry)) = new.first {
             let is_received = position <= received_through;
             let is_too_much = self.waiting_bytes() > retention.keep_bytes && 2 * new.bytes > old.bytes;
@@ -149,7 +178,15 @@ impl State {
             allowance.spend(1, entry.bytes as usize);
             let (key, value) = BacklogRow::Entry(position, entry).encode(name);
             self.replace_row(key, Some(value), None);
-            self.leave_backlog(position)?;
+            while run.pop_front_if(|(other, _)| *other < position).is_some() {}
+            if run.is_empty() {
+                run = self.read_run(position, ahead.as_slice())?;
+            }
+            let row = match run.pop_front_if(|(at, _)| *at == position) {
+                Some((_, row)) => Some(row),
+                None => self.layer.get(&message_key(position))?,
+            };
+            self.leave_backlog(position, row)?;
             new.count -= 1;
             new.bytes -= u64::from(entry.bytes);
             new.mark = new.mark.max(Some(position));
@@ -183,22 +220,30 @@ impl State {
         Ok(())
     }
 
-    /// Updates the row of a message after one of its entries was removed.
-    fn leave_backlog(&mut self, position: MessagePosition) -> Result<(), ApplyError> {
-        let row = self.layer.get(&message_key(position))?;
+    /// The rows of all messages from `first` on, if most of them belong to the entries `ahead`; otherwise none. The store reads a
+    /// range several times as fast as its single rows.
+    fn read_run(
+        &self,
+        first: MessagePosition,
+        ahead: &[(MessagePosition, BacklogEntry)],
+    ) -> Result<VecDeque<(MessagePosition, Bytes)>, StoreError> {
+        match ahead.get(RUN_ENTRIES) {
+            Some(&(last, _)) if last.revision - first.revision <= 2 * RUN_ENTRIES as u64 => {
+                let (rows, _) =
+                    self.read_positions(|reader| reader.message_rows(first, last, 2 * RUN_ENTRIES, RUN_BYTES_MAX))?;
+                Ok(rows.into())
+            }
+            _ => Ok(VecDeque::new()),
+        }
+    }
+
+    /// Updates the `row` of a message after one of its entries was removed.
+    fn leave_backlog(&mut self, position: MessagePosition, row: Option<Bytes>) -> Result<(), ApplyError> {
         let Some(row) = row.filter(|row| Message::backlog_count(row) > 0) else {
             return Err(FormatError::new("backlog", "contains a message that is not stored").into());
         };
-        let backlog_count = Message::backlog_count(&row) - 1;
-        let stays = backlog_count > 0 || self.interest.held.contains(position);
-        let message = stays.then(|| Message::parse(&row)).transpose()?;
-        let new = message.map(|message| {
-            Message {
-                backlog_count,
-                ..message
-            }
-            .encode()
-        });
+        let stays = Message::backlog_count(&row) > 1 || self.interest.held.contains(position);
+        let new = stays.then(|| Message::with_one_backlog_less(&row));
         self.replace_message(position, Some(row), new);
         Ok(())
     }
@@ -218,7 +263,14 @@ impl State {
             allowance.spend(1, row.len());
             self.replace_message(position, Some(row), None);
             self.position.trimmed_through = position;
-            self.store_message(position, message);
+            let backlogs = self.interest.waiting(
+                &message.topic,
+                position,
+                matches!(message.content, MessageContent::Put(_)),
+            );
+            if !backlogs.is_empty() || self.interest.held.contains(position) {
+                self.store_message(position, message, backlogs);
+            }
         }
         self.position.trimmed_through = MessagePosition::END;
         Ok(())
@@ -256,10 +308,7 @@ pub(super) fn entries_of<'a>(
     let (lower, upper) = entry_range(name, first);
     view.range(&lower, Some(&upper), Direction::Ascending).map(|row| {
         let (key, value) = row?;
-        match BacklogRow::parse(&key, &value) {
-            Ok((_, BacklogRow::Entry(position, entry))) => Ok((position, entry)),
-            _ => Err(StoreError(format!("{key:?} is not an entry of a backlog"))),
-        }
+        parse_entry(&key, &value).map_err(damaged)
     })
 }
 

@@ -44,23 +44,23 @@ impl StateView {
         let Some(first) = after.next().filter(|_| has_backlogs) else {
             return Ok(None);
         };
-        let Some(changes) = self.latest_changes(filters, after)? else {
+        let Some(mut changes) = self.latest_changes(filters, after)? else {
             return Ok(None);
         };
-        let mut found: BTreeMap<_, _> = changes
-            .into_iter()
-            .map(|(position, row)| (position, Some(row)))
-            .collect();
+        let mut found: Vec<_> = changes.keys().copied().collect();
         let names = filters.iter().cloned().map(Some).chain([None]);
         for name in names.filter(|_| !self.backlogs.by_size.is_empty()) {
             // Starting at the mark skips the deleted rows before it.
             let first = self.backlogs.marks.get(&name).map_or(first, |mark| first.max(*mark));
             for entry in entries_of(&self.view, &name, first).take(rows_max.max(1)) {
-                found.entry(entry?.0).or_default();
+                found.push(entry?.0);
             }
         }
+        found.sort();
+        found.dedup();
         let (mut waiting, mut bytes) = (Waiting::default(), 0);
-        for (position, latest) in found {
+        for position in found {
+            let latest = changes.remove(&position);
             let record = latest.as_ref().and_then(|latest| latest.record.as_ref());
             // The row of a deletion contains more than its tombstone.
             let row = match record {

@@ -130,6 +130,7 @@ impl State {
             groups: Groups::default(),
             group_marks: GroupMarks::default(),
             interest: Interest::default(),
+            appended: super::appended::Appended::default(),
             fronts: super::expire::Fronts::default(),
             trim_was_full: false,
             tombstone_bounds,
@@ -149,6 +150,7 @@ impl State {
     /// # Panics
     /// If another checkpoint is in progress.
     pub fn freeze(&mut self) -> FrozenState {
+        self.write_appended();
         self.layer
             .put(Bytes::from_static(&POSITION_KEY), self.position.encode());
         for node_id in std::mem::take(&mut self.changed.origins) {

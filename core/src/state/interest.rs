@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 
 use imbl::{OrdMap, OrdSet};
 
+use super::appended::TailId;
 use super::positions::Positions;
 use crate::keyspace::MessagePosition;
 use crate::keyspace::backlog::{BacklogEntry, BacklogName};
@@ -55,6 +56,8 @@ pub(super) struct Backlog {
     holders: Positions,
     /// Number of holders with [`Wants::Every`].
     every_count: u32,
+    /// Its entries that `contents` does not count yet.
+    pub(super) tail: Option<TailId>,
     /// `None` while it has no rows, like the backlogs of most devices.
     contents: Option<Box<Contents>>,
 }
@@ -76,6 +79,11 @@ impl Backlog {
         self.holders.first().unwrap_or(MessagePosition::END)
     }
 
+    /// Whether an entry at `position` would follow its first one.
+    pub(super) fn begins_before(&self, position: MessagePosition) -> bool {
+        self.contents().first.is_some_and(|(first, _)| first < position)
+    }
+
     fn waits_for(&self, position: MessagePosition) -> bool {
         self.received_through() < position && self.contents().mark < Some(position)
     }
@@ -86,6 +94,14 @@ impl Backlog {
         let mut rows = first.map(|(position, _)| position).into_iter().chain(mark);
         rows.any(|position| position <= self.received_through())
     }
+}
+
+/// A backlog that waits for a message.
+#[derive(Debug)]
+pub(super) enum Awaiting {
+    /// The entry can be appended to this tail, without searching the backlog again.
+    Tail(TailId),
+    Named(BacklogName),
 }
 
 /// The size of a backlog.
@@ -180,24 +196,22 @@ impl Interest {
     }
 
     /// The backlogs that wait for the message of `topic` at `position`, at most [`MESSAGE_BACKLOGS_MAX`].
-    pub(super) fn waiting(
-        &self,
-        topic: &TopicName,
-        position: MessagePosition,
-        is_superseded: bool,
-    ) -> Vec<BacklogName> {
-        let (mut names, mut match_count) = (Vec::new(), 0);
+    pub(super) fn waiting(&self, topic: &TopicName, position: MessagePosition, is_superseded: bool) -> Vec<Awaiting> {
+        let (mut backlogs, mut match_count) = (Vec::new(), 0);
         let has_too_many = self.filters.any_match(topic, &mut |(), backlog| {
             if backlog.waits_for(position) && (!is_superseded || backlog.every_count > 0) {
-                let filter = backlog.wildcard_filter.as_deref().cloned();
-                names.push(Some(filter.unwrap_or_else(|| TopicFilter::from(topic))));
+                backlogs.push(match (backlog.tail, backlog.wildcard_filter.as_deref()) {
+                    (Some(tail), _) if backlog.begins_before(position) => Awaiting::Tail(tail),
+                    (_, Some(filter)) => Awaiting::Named(Some(filter.clone())),
+                    (_, None) => Awaiting::Named(Some(TopicFilter::from(topic))),
+                });
             }
             match_count += 1;
             match_count > MESSAGE_BACKLOGS_MAX
         });
         match has_too_many {
-            true => Vec::from_iter(self.common.waits_for(position).then_some(None)),
-            false => names,
+            true => Vec::from_iter(self.common.waits_for(position).then_some(Awaiting::Named(None))),
+            false => backlogs,
         }
     }
 

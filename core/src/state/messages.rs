@@ -16,6 +16,7 @@
 
 use bytes::Bytes;
 
+use super::interest::Awaiting;
 use super::rows::TopicKey;
 use super::{ApplyError, Change, ChangeKind, DeleteCause, State};
 use crate::feature::HAS_BACKLOGS;
@@ -90,11 +91,25 @@ impl State {
         self.position.message_bytes - self.position.held_bytes
     }
 
-    /// Stores a new change if a session needs it, unless the topic's record already contains it.
-    pub(super) fn keep(&mut self, change: &Change) {
+    /// Stores a new change if a session needs it, or a group (`is_shared`), unless the topic's record already contains it.
+    pub(super) fn keep(&mut self, change: &Change, is_shared: bool) {
+        // A record contains its message until it is superseded.
+        if change.qos() == 0 || matches!(change.kind, ChangeKind::Put { .. }) {
+            return;
+        }
+        let position = change.position();
+        let mut backlogs = Vec::new();
+        let is_needed = if self.has_backlogs_at(position) {
+            backlogs = self.interest.waiting(&change.topic, position, false);
+            !backlogs.is_empty() || is_shared && self.interest.held.contains(position)
+        } else {
+            is_shared || self.interest.wants(&change.topic)
+        };
+        if !is_needed {
+            return;
+        }
         let content = match &change.kind {
-            // The record contains the message until it is superseded.
-            ChangeKind::Put { .. } => return,
+            ChangeKind::Put { record, .. } => MessageContent::Put(record.clone()),
             ChangeKind::Delete(deletion) => MessageContent::Delete {
                 timestamp_us: deletion.timestamp_us,
                 publisher: deletion.publisher.clone(),
@@ -111,7 +126,7 @@ impl State {
                 retain: *retain,
             },
         };
-        self.put_message(change.position(), &change.topic, content);
+        self.put_message(position, &change.topic, content, backlogs);
     }
 
     /// The record of `topic`, which has `head`, is about to be superseded: moves its message into a row if a session
@@ -122,58 +137,69 @@ impl State {
         key: &TopicKey,
         head: &RecordHead,
     ) -> Result<(), ApplyError> {
-        if self.is_needed(topic, head) {
+        let position = head.position();
+        let is_held = self.interest.held.contains(position);
+        if !is_held && !self.may_be_awaited(head) {
+            return Ok(());
+        }
+        let mut backlogs = Vec::new();
+        let is_awaited = if self.position.feature_level >= HAS_BACKLOGS {
+            backlogs = self.interest.waiting(topic, position, true);
+            !backlogs.is_empty()
+        } else {
+            self.interest.wants_every(topic)
+        };
+        if !self.has_backlogs_at(position) {
+            backlogs.clear();
+        }
+        if is_held || is_awaited {
             let record = self.record(key)?;
-            self.put_message(head.position(), topic, MessageContent::Put(record));
+            self.put_message(position, topic, MessageContent::Put(record), backlogs);
         }
         Ok(())
     }
 
-    fn is_needed(&self, topic: &TopicName, head: &RecordHead) -> bool {
-        let position = head.position();
-        if self.interest.held.contains(position) {
-            return true;
-        }
-        // Ordered by cost, cheapest check first.
+    /// The checks that are cheaper than a search of the filters.
+    fn may_be_awaited(&self, head: &RecordHead) -> bool {
         let is_expired = head.expires_at_us.is_some_and(|time| time <= self.position.log_time_us);
-        head.qos > 0
-            && self.low_water().is_some_and(|low_water| position > low_water)
-            && !is_expired
-            && match self.position.feature_level >= HAS_BACKLOGS {
-                true => !self.interest.waiting(topic, position, true).is_empty(),
-                false => self.interest.wants_every(topic),
-            }
+        head.qos > 0 && self.low_water().is_some_and(|low_water| head.position() > low_water) && !is_expired
     }
 
-    fn put_message(&mut self, position: MessagePosition, topic: &TopicName, content: MessageContent) {
+    /// Whether a message at `position` gets its entries in backlogs when it is stored.
+    fn has_backlogs_at(&self, position: MessagePosition) -> bool {
+        self.position.feature_level >= HAS_BACKLOGS && position <= self.position.trimmed_through
+    }
+
+    fn put_message(
+        &mut self,
+        position: MessagePosition,
+        topic: &TopicName,
+        content: MessageContent,
+        backlogs: Vec<Awaiting>,
+    ) {
         let message = Message {
             kept_at_us: self.position.log_time_us,
             topic: topic.clone(),
             content,
             backlog_count: 0,
         };
-        self.store_message(position, message);
+        self.store_message(position, message, backlogs);
     }
 
-    /// Writes the row of a message, and its entries in the backlogs that wait for it.
-    pub(super) fn store_message(&mut self, position: MessagePosition, mut message: Message) {
-        let mut names = Vec::new();
-        if self.position.feature_level >= HAS_BACKLOGS && position <= self.position.trimmed_through {
-            let is_superseded = matches!(message.content, MessageContent::Put(_));
-            names = self.interest.waiting(&message.topic, position, is_superseded);
-            if names.is_empty() && !self.interest.held.contains(position) {
-                return;
-            }
-        }
-        message.backlog_count = names.len() as u8;
+    /// Writes the row of a message, and its entries in the `backlogs` that wait for it.
+    pub(super) fn store_message(&mut self, position: MessagePosition, mut message: Message, backlogs: Vec<Awaiting>) {
+        message.backlog_count = backlogs.len() as u8;
         let row = message.encode();
         let entry = BacklogEntry {
             bytes: row.len() as u32,
             kept_at_us: message.kept_at_us,
         };
         self.replace_message(position, None, Some(row));
-        for name in &names {
-            self.add_to_backlog(name, position, entry);
+        for backlog in backlogs {
+            self.add_to_backlog(backlog, position, entry);
+        }
+        if self.appended.is_full() {
+            self.write_appended();
         }
     }
 

@@ -29,6 +29,7 @@
 //! | `session` | the connections, subscriptions and cursors of sessions; wills |
 //! | `messages` | storing messages until all sessions have received them |
 //! | `backlog`, `trim` | dropping them, filter by filter; at lower feature levels, oldest first |
+//! | `appended` | new entries of backlogs, until they are written together |
 //! | `waiting`, `by_topic` | reading stored messages: of all topics by position, and of a few filters |
 //! | `interest`, `positions` | filters and cursors of all waiting sessions, summarised |
 //! | `group`, `group_rows` | the members of a shared subscription, and its rows |
@@ -80,6 +81,7 @@
 //!     is completed.
 //! 17. A command whose key has a receipt changes nothing, and gets the stored outcome.
 
+mod appended;
 mod apply;
 mod backlog;
 mod by_topic;
@@ -204,6 +206,7 @@ pub struct State {
     changed: checkpoint::Changed,
     /// Derived from the rows of sessions, groups and backlogs.
     interest: interest::Interest,
+    appended: appended::Appended,
     fronts: expire::Fronts,
     /// See [`State::trim_was_full`].
     trim_was_full: bool,

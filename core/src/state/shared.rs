@@ -396,7 +396,7 @@ impl State {
     }
 
     /// Reads by position in the current state, including hot rows.
-    fn read_positions<R>(
+    pub(super) fn read_positions<R>(
         &self,
         read: impl FnOnce(&PositionReader<'_>) -> Result<R, StoreError>,
     ) -> Result<R, StoreError> {

@@ -101,6 +101,7 @@ impl State {
     /// rows written since the last view.
     #[must_use]
     pub fn view(&mut self) -> StateView {
+        self.write_appended();
         let Position {
             applied,
             revision,

@@ -15,14 +15,14 @@ use bytes::Bytes;
 use super::recent::RecentRows;
 use super::{Change, ChangeKind, ChangeRow, DeleteCause, Deletion, StateView};
 use crate::command::Event;
-use crate::keyspace::change::{change_key, change_of_key};
+use crate::keyspace::change::{change_key, change_of_key, position_bytes};
 use crate::keyspace::message::{message_key, message_of_key};
 use crate::keyspace::record::FormatError;
 use crate::keyspace::tombstone::tombstone_key;
 use crate::keyspace::topic::{stored_topic, topic_of_stored};
 use crate::keyspace::{KeyKind, Message, MessageContent, MessagePosition, Tombstone, TopicRecord, topic_key};
 use crate::metadata::Metadata;
-use crate::store::{Direction, LayeredView, ReadView, StoreError};
+use crate::store::{Direction, LayeredView, RangeIter, ReadView, StoreError};
 use crate::topic::{TopicFilter, TopicName};
 
 /// A chunk of waiting messages.
@@ -81,7 +81,7 @@ impl PositionReader<'_> {
         &self,
         first: MessagePosition,
     ) -> impl Iterator<Item = Result<ChangeRow, StoreError>> + use<'_> {
-        self.index_from(first).filter_map(|row| {
+        self.index_between(first, MessagePosition::END).filter_map(|row| {
             row.and_then(|(position, stored)| self.change_row(position, &stored))
                 .transpose()
         })
@@ -126,16 +126,12 @@ impl PositionReader<'_> {
         let Some(first) = position.next() else {
             return Ok(waiting);
         };
-        let (_, upper) = KeyKind::Message.range();
-        let mut messages = self
-            .view
-            .range(&message_key(first), Some(&upper), Direction::Ascending)
-            .map(|row| {
-                let (key, value) = row?;
-                Ok::<_, StoreError>((message_of_key(&key).map_err(damaged)?, value))
-            });
-        let mut index = self.index_from(first);
-        let mut message = messages.next().transpose()?;
+        // The store passes over deleted rows one by one, and the index behind a backlog of superseded writes has little else. So its
+        // range ends where the messages alone would end this read.
+        let (messages, last) =
+            self.message_rows(first, through.unwrap_or(MessagePosition::END), rows_max, bytes_max)?;
+        let (mut messages, mut index) = (messages.into_iter(), self.index_between(first, last));
+        let mut message = messages.next();
         let mut change = index.next().transpose()?;
         let (mut rows, mut bytes) = (0, 0);
         loop {
@@ -144,14 +140,11 @@ impl PositionReader<'_> {
                 (Some((one, _)), Some((other, _))) => *one.min(other),
                 (Some((position, _)), None) | (None, Some((position, _))) => *position,
             };
-            if through.is_some_and(|through| here > through) {
-                return Ok(waiting);
-            }
             let stored_change = take_at(&mut change, here);
             let mut looked_at = 0;
             let found = if let Some(row) = take_at(&mut message, here) {
                 looked_at += row.len();
-                message = messages.next().transpose()?;
+                message = messages.next();
                 Some(self.kept(here, &row)?)
             } else if let Some(stored) = &stored_change {
                 looked_at += stored.len();
@@ -178,6 +171,34 @@ impl PositionReader<'_> {
         }
     }
 
+    /// The rows of messages from `first` to `last`, until there are `rows_max` or `bytes_max`, and the position at which they end.
+    pub(super) fn message_rows(
+        &self,
+        first: MessagePosition,
+        last: MessagePosition,
+        rows_max: usize,
+        bytes_max: usize,
+    ) -> Result<(Vec<(MessagePosition, Bytes)>, MessagePosition), StoreError> {
+        let (mut rows, mut bytes) = (Vec::new(), 0);
+        for row in self.rows_between(KeyKind::Message, first, last) {
+            let (key, row) = row?;
+            let position = message_of_key(&key).map_err(damaged)?;
+            bytes += row.len();
+            rows.push((position, row));
+            if rows.len() >= rows_max || bytes >= bytes_max {
+                return Ok((rows, position));
+            }
+        }
+        Ok((rows, last))
+    }
+
+    /// The rows from `first` to `last` of a kind whose keys are positions.
+    fn rows_between(&self, kind: KeyKind, first: MessagePosition, last: MessagePosition) -> RangeIter<'_> {
+        let [lower, upper] =
+            [first, last.next().unwrap_or(last)].map(|at| position_bytes(kind, at.revision, at.ordinal));
+        self.view.range(&lower, Some(&upper), Direction::Ascending)
+    }
+
     /// The message at `position`, if it is stored.
     pub(super) fn message_at(&self, position: MessagePosition) -> Result<Option<Change>, StoreError> {
         if let Some(row) = self.view.get(&message_key(position))? {
@@ -192,26 +213,26 @@ impl PositionReader<'_> {
         Ok(row.flatten().map(|row| WaitingRow::from(row).change))
     }
 
-    /// Rows of the index of changes from `first` on, including stale ones.
-    fn index_from(&self, first: MessagePosition) -> impl Iterator<Item = Result<IndexRow, StoreError>> + use<'_> {
+    /// Rows of the index of changes from `first` to `last`, including stale ones.
+    fn index_between(
+        &self,
+        first: MessagePosition,
+        last: MessagePosition,
+    ) -> impl Iterator<Item = Result<IndexRow, StoreError>> + use<'_> {
         let MessagePosition { revision, ordinal } = first;
-        let (_, upper) = KeyKind::Change.range();
-        let stored = self
-            .view
-            .range(&change_key(revision, ordinal), Some(&upper), Direction::Ascending)
-            .map(|row| {
-                let (key, stored) = row?;
-                let (revision, ordinal) = change_of_key(&key).map_err(damaged)?;
-                Ok((MessagePosition { revision, ordinal }, stored))
-            });
+        let stored = self.rows_between(KeyKind::Change, first, last).map(|row| {
+            let (key, stored) = row?;
+            let (revision, ordinal) = change_of_key(&key).map_err(damaged)?;
+            Ok((MessagePosition { revision, ordinal }, stored))
+        });
         let recent = self.recent.starting_at((revision, ordinal)).map(|row| {
             let position = MessagePosition {
                 revision: row.revision,
                 ordinal: row.ordinal,
             };
-            Ok((position, row.stored.clone()))
+            (position, row.stored.clone())
         });
-        stored.chain(recent)
+        stored.chain(recent.take_while(move |(position, _)| *position <= last).map(Ok))
     }
 
     /// The change of a row in the index; `None` if the topic has changed since.
@@ -383,7 +404,7 @@ impl StateView {
             for (examined, row) in after
                 .next()
                 .into_iter()
-                .flat_map(|first| reader.index_from(first))
+                .flat_map(|first| reader.index_between(first, MessagePosition::END))
                 .enumerate()
             {
                 let (position, stored) = row?;

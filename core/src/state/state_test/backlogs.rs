@@ -76,6 +76,43 @@ fn messages_that_their_subscribers_have_received_are_not_stored_for_others() {
 }
 
 #[test]
+fn long_backlog_is_trimmed_around_the_messages_of_others_whenever_views_are_taken() {
+    let digests = [false, true].map(|takes_views| {
+        let mut h = Harness::new();
+        h.verifies = false;
+        session(&mut h, "device", &["cmd/1", "data/2"]);
+        let back_end = session(&mut h, "back end", &["data/#"]);
+        for round in 0..100 {
+            publish(&mut h, "data/1", 200);
+            h.batch(&[event("cmd/1"), event("data/2")]);
+            if takes_views {
+                drop(h.state.view());
+            } else if round == 10 {
+                h.checkpoint();
+            }
+        }
+        receive_all(&mut h, back_end);
+        trim(&mut h, 10_000, u64::MAX);
+        assert_eq!(
+            (backlogs(&mut h), h.state.message_count()),
+            ("data/2 100, cmd/1 100".to_owned(), 200)
+        );
+        h.state.digest()
+    });
+    assert_eq!(digests[0], digests[1]);
+}
+
+#[test]
+fn trim_can_wait_only_within_the_limits() {
+    let mut h = Harness::new();
+    session(&mut h, "device", &["cmd/1"]);
+    publish(&mut h, "cmd/1", 100);
+    let limits = [(u64::MAX, u64::MAX), (KEEP_BYTES, u64::MAX), (u64::MAX, 0)];
+    let can_wait = limits.map(|(keep_bytes, keep_us)| h.state.trim_can_wait(Retention { keep_bytes, keep_us }));
+    assert_eq!(can_wait, [true, false, false]);
+}
+
+#[test]
 fn size_limit_shortens_the_largest_backlogs_and_marks_only_them() {
     let mut h = Harness::new();
     session(&mut h, "device", &["cmd/1"]);
