@@ -17,6 +17,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::Instant;
 
 use super::state_machine::{SharedState, StateMachine};
+use super::trim_pace::TrimPace;
 use super::types::{NodeId, TypeConfig};
 
 /// Ticks in a row at which housekeeping yields to long entries.
@@ -40,6 +41,7 @@ pub struct Housekeeper {
     skipped_ticks: u32,
     /// Log time at which the current round began.
     round_us: u64,
+    trim_pace: TrimPace,
 }
 
 impl Housekeeper {
@@ -57,6 +59,7 @@ impl Housekeeper {
             node_lost,
             skipped_ticks: 0,
             round_us: 0,
+            trim_pace: TrimPace::default(),
         }
     }
 
@@ -94,7 +97,14 @@ impl Housekeeper {
                 limit: SESSION_CHUNK_MAX,
             });
         }
-        if (is_new || state.trim_was_full()) && state.trim_due(self.retention)? {
+        let continues = state.trim_was_full();
+        if (is_new || continues)
+            && state.trim_due(self.retention)?
+            && (continues
+                || !state.trim_can_wait(self.retention)
+                || !self.trim_pace.waits(now_us, state.message_bytes()))
+        {
+            self.trim_pace.reset();
             entry.push_item(&Item::Trim {
                 limit: TRIM_CHUNK_MESSAGES_MAX,
                 keep_bytes: self.retention.keep_bytes,

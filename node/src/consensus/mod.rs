@@ -16,7 +16,7 @@
 //! | [`founding`] | the membership of a cluster that begins with a state |
 //! | `submissions` | the queue in front of the intake, bounded in bytes |
 //! | [`intake`] | the leader's end of the origin streams: from batches to log entries |
-//! | [`housekeeping`] | the leader's periodic work |
+//! | [`housekeeping`], `trim_pace` | the leader's periodic work |
 //! | [`members`] | admission and removal of members, and the leader's steps towards the desired membership |
 //! | `opening` | opening the state, and checking that it fits the log |
 //! | [`observe`] | counters and status of a replica |
@@ -60,6 +60,7 @@ pub mod state_machine;
 mod submissions;
 pub mod timings;
 mod topic_cache;
+mod trim_pace;
 pub mod types;
 pub mod unfinished;
 pub mod wire;
