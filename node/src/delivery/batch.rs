@@ -10,10 +10,10 @@ use bytes::BytesMut;
 
 use crate::broker::{Delivery, Marker, send_retained};
 
-/// Largest number of messages in one `Progress`, and of subscriptions whose replay it advances.
+/// Largest number of messages in one `Progress` unless a group's window is wider, and of subscriptions whose replay it advances.
 const MESSAGES_MAX: usize = 1_024;
-/// Largest total size of the messages in one `Progress`, bytes.
-const BYTES_MAX: usize = 256 * 1024;
+/// Size that the messages of a `Progress` may have for each of that number, bytes.
+const MESSAGE_BYTES: usize = 256;
 
 /// The messages that the state records before they are sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -115,9 +115,11 @@ pub(super) struct Batch {
 
 impl Batch {
     /// Whether it contains as much as one command should; `replayed` is the number of subscriptions whose replay it
-    /// advances.
-    pub(super) fn is_full(&self, replayed: usize) -> bool {
-        self.messages.len().max(replayed) >= MESSAGES_MAX || self.bytes >= BYTES_MAX
+    /// advances. A member of a group may fill its `window`: otherwise a few members would receive less during one commit than
+    /// thousands of devices publish, and never catch up.
+    pub(super) fn is_full(&self, replayed: usize, window: usize) -> bool {
+        let messages_max = window.max(MESSAGES_MAX);
+        replayed >= MESSAGES_MAX || self.messages.len() >= messages_max || self.bytes >= messages_max * MESSAGE_BYTES
     }
 
     /// Counts `bytes` towards the size of the batch.

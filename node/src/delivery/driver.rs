@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use banyan_core::command::{Progress, ReplayFrom};
 use banyan_core::keyspace::{Gap, MessagePosition};
+use banyan_core::limits::GROUP_WINDOW_MIN;
 use banyan_core::mqtt::connection::deliver::DeliverResult;
 use banyan_core::mqtt::connection::effect::{AckKind, Effect};
 use banyan_core::mqtt::connection::{Connection, NewSubscription};
@@ -315,8 +316,11 @@ impl Driver {
             messages,
             bytes,
         } = std::mem::take(&mut self.next);
+        // A `Progress` of acknowledgements alone would keep the next messages waiting for its commit. They can be collected as soon
+        // as the socket has taken the last ones.
+        let awaits_socket = self.recording == Recording::All && out.len() >= bytes_target;
         let is_urgent = !self.acknowledged.received.is_empty()
-            || self.window.is_some() && finished_count(&self.acknowledged) >= URGENT_COUNT
+            || self.window.is_some() && finished_count(&self.acknowledged) >= URGENT_COUNT && !awaits_socket
             || self.acknowledgements_due().is_some_and(|due| Instant::now() >= due);
         if progress == Progress::default() && !is_urgent {
             // Without a `Progress`, the batch contains only messages that are not in the log.
@@ -348,6 +352,9 @@ impl Driver {
             .window
             .as_mut()
             .map(|window| window.after(finished_count(&progress)));
+        if let Some(window) = progress.window.filter(|window| *window > GROUP_WINDOW_MIN) {
+            connection.widen_window(window);
+        }
         self.pending = Some(Box::new(Pending {
             messages,
             bytes,
@@ -437,7 +444,9 @@ impl Driver {
             && out.len() < bytes_target
             && self.is_up_to_date()
             && !self.room.is_waiting()
-            && !self.next.is_full(replayed.len())
+            && !self
+                .next
+                .is_full(replayed.len(), self.window.as_ref().map_or(0, Window::size))
         {
             if self.conditions.as_deref_mut().is_some_and(Conditions::ends_turn) {
                 collected = Ok(Collected::Yield);

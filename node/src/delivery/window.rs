@@ -32,9 +32,19 @@ impl Window {
         }
     }
 
+    pub(super) fn size(&self) -> usize {
+        self.size.into()
+    }
+
     /// Returns the size for a `Progress` that finishes `count` messages.
     pub(super) fn after(&mut self, count: usize) -> u16 {
-        let needed = u16::try_from((count * COMMITS).next_power_of_two()).unwrap_or(u16::MAX);
+        // A member that finishes most of its window during one commit was held back by it, and may be much faster.
+        let commits = if 2 * count > self.size() {
+            COMMITS * COMMITS
+        } else {
+            COMMITS
+        };
+        let needed = u16::try_from((count * commits).next_power_of_two()).unwrap_or(u16::MAX);
         let (needed, now) = (needed.clamp(GROUP_WINDOW_MIN, GROUP_WINDOW_MAX), Instant::now());
         if needed >= self.size || now >= self.needed_at + UNUSED_MAX {
             (self.size, self.needed_at) = (needed.max(self.size / 2), now);
@@ -51,8 +61,8 @@ mod tests {
     async fn window_widens_at_once_and_narrows_slowly() {
         let mut window = Window::new();
         assert_eq!(
-            [1, 32, 128, 0, 50_000].map(|count| window.after(count)),
-            [128, 128, 512, 512, 4_096]
+            [1, 32, 64, 128, 0, 300, 50_000].map(|count| window.after(count)),
+            [128, 128, 256, 512, 512, 4_096, 4_096]
         );
         for expected in [2_048, 1_024, 512, 256, 128, 128] {
             tokio::time::advance(UNUSED_MAX).await;

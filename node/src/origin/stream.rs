@@ -33,8 +33,10 @@ const SLOW_LINK_BYTES_PER_MS: usize = 1024;
 
 /// A `Progress` of at least this many messages goes ahead of the commands of other connections.
 const OVERTAKING_MESSAGES_MIN: usize = 32;
-/// Such commands take about half of a batch at most, so that writes always advance. Bytes.
-const OVERTAKING_BYTES_MAX: usize = BATCH_BYTES_TARGET / 2;
+/// Such commands take half of each batch at most, on average, so that writes always advance. Bytes.
+const OVERTAKING_BYTES_PER_BATCH: usize = BATCH_BYTES_TARGET / 2;
+/// The most that they take at once: the members of a group get their messages from the same entry, and answer at the same time.
+const OVERTAKING_BYTES_MAX: usize = 4 * OVERTAKING_BYTES_PER_BATCH;
 /// What one message adds to a `Progress` at most, bytes.
 const PROGRESS_MESSAGE_BYTES: usize = 16;
 
@@ -173,7 +175,7 @@ pub struct Stream {
     next_sequence: u64,
     /// In the order of their deadlines.
     queue: VecDeque<Queued>,
-    /// Size of the commands that have overtaken others since the last batch was sealed.
+    /// Size of the commands that have overtaken others, less their share of the batches since.
     overtaking_bytes: usize,
     /// Commands that came back to be judged again. They go before all others, once no more can come back.
     returned: VecDeque<Queued>,
@@ -309,7 +311,7 @@ impl Stream {
             // All were refused.
             return self.next_batch(now, log_now_us, rules);
         }
-        self.overtaking_bytes = 0;
+        self.overtaking_bytes = self.overtaking_bytes.saturating_sub(OVERTAKING_BYTES_PER_BATCH);
         let sequence = self.next_sequence;
         self.next_sequence += 1;
         let left_us = u64::try_from(deadline.saturating_duration_since(now).as_micros()).unwrap_or(u64::MAX);

@@ -113,11 +113,8 @@ impl Connection {
             let client_id = format!("{}{:016x}", self.settings.assigned_client_id_prefix, self.nonce);
             self.client.client_id = Bytes::from(client_id);
         }
-        let inflight_max = connect
-            .receive_maximum
-            .unwrap_or(u16::MAX)
-            .min(self.settings.inflight_count_max);
-        self.inflight = Inflight::new(inflight_max);
+        let receive_maximum = connect.receive_maximum.unwrap_or(u16::MAX);
+        self.inflight = Inflight::new(receive_maximum, self.settings.inflight_count_max);
         let aliases_max = connect
             .topic_alias_maximum
             .unwrap_or(0)

@@ -122,6 +122,11 @@ impl Connection {
         self.is_connected() && (qos == QoS::AtMostOnce || self.inflight.has_room())
     }
 
+    /// Permits `count` messages in flight from now on, as far as the client's Receive Maximum does.
+    pub fn widen_window(&mut self, count: u16) {
+        self.inflight.widen(count);
+    }
+
     /// Number of QoS 1 and 2 messages without an acknowledgement from the client, plus reserved packet identifiers.
     #[must_use]
     pub fn inflight_count(&self) -> usize {

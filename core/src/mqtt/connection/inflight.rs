@@ -87,6 +87,8 @@ pub(super) struct Inflight {
     sent_count: usize,
     /// Send quota: the lower of the client's Receive Maximum and our own limit, 1 to 65,535 [MQTT-4.9.0-1].
     count_max: u16,
+    /// The client's Receive Maximum.
+    receive_maximum: u16,
     /// The part of the quota that is in use; grows with acknowledgements.
     window: u16,
     /// The last packet identifier reserved.
@@ -94,16 +96,23 @@ pub(super) struct Inflight {
 }
 
 impl Inflight {
-    /// Creates a window for at most `count_max` messages; 0 counts as 1.
-    pub(super) fn new(count_max: u16) -> Self {
-        let count_max = count_max.max(1);
+    /// Creates a window for at most `receive_maximum` messages, and `own_max`; 0 counts as 1.
+    pub(super) fn new(receive_maximum: u16, own_max: u16) -> Self {
+        let count_max = receive_maximum.min(own_max).max(1);
         Self {
             messages: BTreeMap::new(),
             sent_count: 0,
             count_max,
+            receive_maximum,
             window: count_max.min(WINDOW_AT_FIRST),
             last_packet_id: 0,
         }
+    }
+
+    /// Makes room for `count` messages at once, beyond our own limit but within the client's.
+    pub(super) fn widen(&mut self, count: u16) {
+        self.window = self.window.max(count.min(self.receive_maximum));
+        self.count_max = self.count_max.max(self.window);
     }
 
     /// Restores the messages in flight of the session's former connection. They can exceed the current window. Entries

@@ -20,7 +20,7 @@ fn in_flight(packet_id: u16, qos: QoS, received: bool) -> InFlight {
 /// [MQTT-3.3.4-9]: sent and reserved messages together never exceed Receive Maximum.
 #[test]
 fn never_more_than_the_window() {
-    let mut inflight = Inflight::new(2);
+    let mut inflight = Inflight::new(2, u16::MAX);
     assert_eq!(send(&mut inflight, AtLeastOnce), Some(1));
     assert_eq!(inflight.reserve(AtLeastOnce), Some(2));
     assert_eq!(inflight.reserve(AtLeastOnce), None);
@@ -37,7 +37,7 @@ fn never_more_than_the_window() {
 /// Shows [MQTT-4.3.2-1]; 3.1.1 [MQTT-2.3.1-4].
 #[test]
 fn identifiers_wrap_and_skip() {
-    let mut inflight = Inflight::new(3);
+    let mut inflight = Inflight::new(3, u16::MAX);
     assert_eq!(send(&mut inflight, AtLeastOnce), Some(1));
     for expected in 2..=u16::MAX {
         assert_eq!(send(&mut inflight, AtLeastOnce), Some(expected));
@@ -56,7 +56,7 @@ fn fill(inflight: &mut Inflight) -> Vec<u16> {
 /// The window starts small and doubles each time the client acknowledges all of it, up to the quota.
 #[test]
 fn the_window_opens_with_acknowledgements() {
-    let mut inflight = Inflight::new(200);
+    let mut inflight = Inflight::new(200, u16::MAX);
     let mut counts = Vec::new();
     for _ in 0..4 {
         let sent = fill(&mut inflight);
@@ -68,7 +68,7 @@ fn the_window_opens_with_acknowledgements() {
 
 #[test]
 fn all_identifiers_can_be_in_flight() {
-    let mut inflight = Inflight::new(u16::MAX);
+    let mut inflight = Inflight::new(u16::MAX, u16::MAX);
     let mut sent = fill(&mut inflight);
     while sent.len() < usize::from(u16::MAX) {
         sent.iter().for_each(|packet_id| inflight.puback(*packet_id).unwrap());
@@ -81,7 +81,7 @@ fn all_identifiers_can_be_in_flight() {
 /// [MQTT-4.3.3-3], [MQTT-4.3.3-5]: the identifier is in use until PUBCOMP, or PUBREC with a failure.
 #[test]
 fn qos_2_takes_its_identifier_until_the_end() {
-    let mut inflight = Inflight::new(2);
+    let mut inflight = Inflight::new(2, u16::MAX);
     let packet_id = send(&mut inflight, ExactlyOnce).unwrap();
     assert_eq!(inflight.puback(packet_id), Err(AckError::Unexpected));
     assert_eq!(inflight.pubcomp(packet_id), Err(AckError::Unexpected));
@@ -104,7 +104,7 @@ fn qos_2_takes_its_identifier_until_the_end() {
 /// A reserved message is not sent yet, so it cannot be acknowledged.
 #[test]
 fn reserved_messages_cannot_be_acknowledged() {
-    let mut inflight = Inflight::new(2);
+    let mut inflight = Inflight::new(2, u16::MAX);
     let packet_id = inflight.reserve(ExactlyOnce).unwrap();
     assert_eq!(inflight.puback(packet_id), Err(AckError::Unknown));
     assert_eq!(inflight.pubrec(packet_id, false), Err(AckError::Unknown));
@@ -115,7 +115,7 @@ fn reserved_messages_cannot_be_acknowledged() {
 /// [MQTT-4.4.0-1]: messages are sent again with the same identifiers, within the window of this connection (§4.9).
 #[test]
 fn restored_messages_are_due_within_the_window() {
-    let mut inflight = Inflight::new(2);
+    let mut inflight = Inflight::new(2, u16::MAX);
     let restored = [
         in_flight(7, AtLeastOnce, false),
         in_flight(9, ExactlyOnce, true),
@@ -149,4 +149,14 @@ fn restored_messages_are_due_within_the_window() {
     assert_eq!(inflight.puback(7), Ok(()));
     assert_eq!((inflight.len(), inflight.sent_count), (1, 1));
     assert_eq!(inflight.reserve(AtLeastOnce), Some(9));
+}
+
+#[test]
+fn widened_window_exceeds_our_limit_but_never_that_of_the_client() {
+    let mut inflight = Inflight::new(300, 100);
+    for (count, expected) in [(1, 64), (200, 200), (4_096, 300)] {
+        inflight.widen(count);
+        while send(&mut inflight, AtLeastOnce).is_some() {}
+        assert_eq!(inflight.len(), expected);
+    }
 }

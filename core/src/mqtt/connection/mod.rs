@@ -160,7 +160,7 @@ impl Connection {
             subscriptions: Subscriptions::default(),
             held: None,
             is_transacting: false,
-            inflight: Inflight::new(1),
+            inflight: Inflight::new(1, 1),
             outbound_aliases: OutboundAliases::new(0),
             unknown_acks: 0,
             rights: None,

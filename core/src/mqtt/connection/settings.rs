@@ -16,7 +16,7 @@ pub struct ConnectionSettings {
     /// Maximum. 3.1.1 has no such field: at this number of unconfirmed messages the connection stops reading instead.
     pub receive_maximum: u16,
     /// Maximum number of QoS 1 and 2 PUBLISHes to the client that wait for its PUBACK or PUBCOMP; the client's own
-    /// Receive Maximum applies if it is lower.
+    /// Receive Maximum applies if it is lower. [`widen_window`](super::Connection::widen_window) raises it for one connection.
     pub inflight_count_max: u16,
     /// Maximum number of topic aliases in each direction. Advertised as Topic Alias Maximum.
     pub topic_alias_maximum: u16,
