@@ -3,9 +3,9 @@
 use std::hint::black_box;
 
 use banyan_core::metadata::Metadata;
-use banyan_core::mqtt::packet::{Ack, Packet, ProtocolVersion, Publish, QoS};
-use banyan_core::mqtt::{DecodeLimits, PublishTemplate, decode, encode};
 use banyan_core::topic::TopicName;
+use banyan_mqtt::packet::{Ack, Packet, ProtocolVersion, Publish, QoS};
+use banyan_mqtt::{DecodeLimits, PublishTemplate, decode, encode};
 use bytes::{Bytes, BytesMut};
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 

@@ -4,11 +4,11 @@
 use std::io;
 use std::time::Duration;
 
-use banyan_core::mqtt::packet::{
+use banyan_mqtt::packet::{
     Ack, Connect, Disconnect, Packet, ProtocolVersion, QoS, RetainHandling, Subscribe, SubscribeFilter, UserProperties,
     Will,
 };
-use banyan_core::mqtt::{DecodeError, DecodeLimits, ReasonCode, decode_as_client, encode};
+use banyan_mqtt::{DecodeError, DecodeLimits, ReasonCode, decode_as_client, encode};
 use bytes::{Bytes, BytesMut};
 use tokio::net::TcpStream;
 use tokio::time::timeout;

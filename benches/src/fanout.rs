@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use banyan_core::metadata::Metadata;
-use banyan_core::mqtt::packet::{Packet, ProtocolVersion, Publish, QoS};
+use banyan_mqtt::packet::{Packet, ProtocolVersion, Publish, QoS};
 use bytes::{BufMut, Bytes, BytesMut};
 use hdrhistogram::Histogram;
 use serde::Serialize;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use banyan_core::metadata::Metadata;
-use banyan_core::mqtt::packet::{Packet, QoS, Will};
+use banyan_mqtt::packet::{Packet, QoS, Will};
 use serde::Serialize;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};

@@ -1,7 +1,7 @@
 //! Writes that differ only in topic number, identifier and serial number: encoded once, copied and patched.
 
 use banyan_core::metadata::Metadata;
-use banyan_core::mqtt::packet::{Packet, ProtocolVersion, Publish, QoS};
+use banyan_mqtt::packet::{Packet, ProtocolVersion, Publish, QoS};
 use bytes::{Bytes, BytesMut};
 
 /// Digits of the topic number: `PREFIX/0001234`.
@@ -82,7 +82,7 @@ impl Message {
             payload: vec![b'.'; payload_bytes].into(),
         };
         let mut packet = BytesMut::new();
-        banyan_core::mqtt::encode(&Packet::Publish(Box::new(publish)), version, &mut packet);
+        banyan_mqtt::encode(&Packet::Publish(Box::new(publish)), version, &mut packet);
         let properties_bytes = match version {
             ProtocolVersion::V3 => 0,
             ProtocolVersion::V5 => 1, // their length, 0
@@ -135,7 +135,7 @@ pub(crate) fn write_digits(mut number: u64, out: &mut [u8]) {
 
 #[cfg(test)]
 mod tests {
-    use banyan_core::mqtt::{DecodeLimits, decode};
+    use banyan_mqtt::{DecodeLimits, decode};
 
     use super::*;
 

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use banyan_core::metadata::Metadata;
-use banyan_core::mqtt::packet::{Packet, ProtocolVersion, Publish, QoS};
+use banyan_mqtt::packet::{Packet, ProtocolVersion, Publish, QoS};
 use bytes::Bytes;
 use serde::Serialize;
 use tokio::sync::Semaphore;

@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 
-use banyan_core::mqtt::Packet;
-use banyan_core::mqtt::packet::{Ack, ProtocolVersion};
+use banyan_mqtt::Packet;
+use banyan_mqtt::packet::{Ack, ProtocolVersion};
 
 use crate::client::{Client, ClientError};
 use crate::message::Message;

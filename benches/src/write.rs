@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use banyan_core::mqtt::packet::ProtocolVersion;
+use banyan_mqtt::packet::ProtocolVersion;
 
 use crate::load::{self, End, Load, TopicOrder};
 use crate::message::{DOCUMENT_BYTES_MIN, TOPICS_MAX};

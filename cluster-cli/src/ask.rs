@@ -4,8 +4,9 @@ use std::io::{IsTerminal, Write};
 use std::path::Path;
 
 use banyan_core::limits::PACKET_BYTES_LIMIT;
-use banyan_node::settings::files::secret::surprise_in;
-use banyan_node::settings::files::text::{self, MARK};
+use banyan_runtime::files::secret::surprise_in;
+use banyan_runtime::files::text;
+use banyan_runtime::files::text::MARK;
 
 use crate::complain;
 use crate::error::CliError;

@@ -4,8 +4,8 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use banyan_node::settings::files::private;
-use banyan_node::settings::files::text::{self, SMALL_BYTES_MAX, TextError};
+use banyan_runtime::files::text::{SMALL_BYTES_MAX, TextError};
+use banyan_runtime::files::{private, text};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 

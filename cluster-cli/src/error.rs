@@ -86,9 +86,9 @@ impl From<Problem> for CliError {
     }
 }
 
-impl From<banyan_node::offline::OfflineError> for CliError {
-    fn from(error: banyan_node::offline::OfflineError) -> Self {
-        use banyan_node::offline::OfflineError;
+impl From<banyan_backup::offline::OfflineError> for CliError {
+    fn from(error: banyan_backup::offline::OfflineError) -> Self {
+        use banyan_backup::offline::OfflineError;
         match error {
             OfflineError::Refused(_) | OfflineError::Exists(_) => Self::Usage(error.to_string()),
             error => Self::Failed(error.to_string()),
@@ -96,8 +96,8 @@ impl From<banyan_node::offline::OfflineError> for CliError {
     }
 }
 
-impl From<banyan_node::certificates::CertificateError> for CliError {
-    fn from(error: banyan_node::certificates::CertificateError) -> Self {
+impl From<banyan_security::certificates::CertificateError> for CliError {
+    fn from(error: banyan_security::certificates::CertificateError) -> Self {
         Self::Usage(error.to_string())
     }
 }

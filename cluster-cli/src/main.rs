@@ -21,7 +21,7 @@ use std::ffi::OsString;
 use std::io::IsTerminal;
 use std::process::ExitCode;
 
-use banyan_node::logging::escape;
+use banyan_runtime::escape;
 use clap::{Args, Parser};
 
 use crate::client::{Client, ClientOptions};

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use banyan_node::logging::escape;
+use banyan_runtime::escape;
 use clap::ValueEnum;
 use comfy_table::{ContentArrangement, Table, presets};
 use serde::Serialize;

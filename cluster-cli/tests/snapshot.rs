@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::Arc;
 
+use banyan_backup::BackupWriter;
 use banyan_core::command::{
     BatchBuilder, BatchId, Command as CoreCommand, Condition, EntryBuilder, Item, Operation, Put,
 };
@@ -14,7 +15,6 @@ use banyan_core::metadata::Metadata;
 use banyan_core::state::{State, founding_id};
 use banyan_core::store::MemoryStore;
 use banyan_core::topic::TopicName;
-use banyan_node::backup::BackupWriter;
 use bytes::Bytes;
 
 /// A snapshot of 200 topics, in several sections.

@@ -12,10 +12,10 @@
 
 use std::sync::{Arc, LazyLock};
 
+use banyan_backup::{BackupError, BackupReader, BackupWriter};
 use banyan_core::command::{BatchBuilder, BatchId, EntryBuilder, Item};
 use banyan_core::state::{State, founding_id, push_indexed};
 use banyan_core::store::MemoryStore;
-use banyan_node::backup::{BackupError, BackupReader, BackupWriter};
 
 use crate::choices::Choices;
 use crate::seeds;

@@ -11,7 +11,7 @@
 use std::sync::LazyLock;
 
 use banyan_core::security::{Directory, Issuer};
-use banyan_node::security::{Credentials, verify_jwt};
+use banyan_security::{Credentials, verify_jwt};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use ring::signature::{Ed25519KeyPair, KeyPair};

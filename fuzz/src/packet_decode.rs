@@ -10,13 +10,13 @@
 //! - A decoded packet can be encoded and decodes to the same packet again; [`encoded_len`] returns its length.
 //! - A PUBLISH encoded from a shared template equals one encoded alone.
 
-use banyan_core::mqtt::codec::READ_BYTES;
-use banyan_core::mqtt::packet::Publish;
-use banyan_core::mqtt::{
+use banyan_core::topic::TopicName;
+use banyan_mqtt::codec::READ_BYTES;
+use banyan_mqtt::packet::Publish;
+use banyan_mqtt::{
     DecodeError, DecodeLimits, Packet, ProtocolVersion, PublishTemplate, TopicAlias, decode, decode_as_client, encode,
     encoded_len,
 };
-use banyan_core::topic::TopicName;
 use bytes::BytesMut;
 
 use crate::choices::Choices;

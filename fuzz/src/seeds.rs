@@ -10,13 +10,13 @@ use banyan_core::command::{
 use banyan_core::keyspace::meta::Position;
 use banyan_core::keyspace::{OriginRow, RecordFields, Tombstone};
 use banyan_core::metadata::{Metadata, MetadataBuilder};
-use banyan_core::mqtt::packet::{
+use banyan_core::state::AppliedId;
+use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_mqtt::packet::{
     Ack, Auth, ConnAck, Connect, Disconnect, Publish, RetainHandling, SubAck, Subscribe, SubscribeFilter, UnsubAck,
     Unsubscribe, Will,
 };
-use banyan_core::mqtt::{Packet, ProtocolVersion, QoS, ReasonCode, encode};
-use banyan_core::state::AppliedId;
-use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_mqtt::{Packet, ProtocolVersion, QoS, ReasonCode, encode};
 use bytes::{Bytes, BytesMut};
 
 /// Environment variable with the folder that [`write`] writes to.

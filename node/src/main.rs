@@ -19,16 +19,19 @@ use std::time::Duration;
 use banyan_core::state::TombstoneBounds;
 use banyan_core::store::seed_key_hashes;
 use banyan_function::ChildProcesses;
-use banyan_node::components::{Components, Random, SystemClock, SystemRandom};
-use banyan_node::net::Tcp;
 use banyan_node::playground::{self, STOP_WHEN_STDIN_CLOSES};
-use banyan_node::settings::data_dir::DataDir;
-use banyan_node::settings::files::private;
-use banyan_node::settings::{self, Settings, flags};
-use banyan_node::storage::disk::SystemDisk;
-use banyan_node::storage::lsm::{LsmIndexStores, LsmStores};
-use banyan_node::storage::os_error::remedy_in;
-use banyan_node::{blocking, logging, server};
+use banyan_node::{logging, server};
+use banyan_runtime::blocking;
+use banyan_runtime::clock::SystemClock;
+use banyan_runtime::files::private;
+use banyan_runtime::net::Tcp;
+use banyan_runtime::random::{Random, SystemRandom};
+use banyan_service::components::Components;
+use banyan_settings::{Settings, flags};
+use banyan_storage::data_dir::DataDir;
+use banyan_storage::disk::SystemDisk;
+use banyan_storage::lsm::{LsmIndexStores, LsmStores};
+use banyan_storage::os_error::remedy_in;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, value_parser};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
@@ -140,7 +143,7 @@ fn check_config(arguments: &ArgMatches) -> Result<(), Failure> {
         .subcommand()
         .and_then(|(_, check)| check.get_one::<PathBuf>("file"));
     let file = file.ok_or_else(|| Failure::new(USAGE, "no settings file given"))?;
-    settings::check_file(file).map_err(|error| Failure {
+    banyan_settings::check_file(file).map_err(|error| Failure {
         exit_code: USAGE,
         message: error.to_string(),
     })?;
@@ -203,10 +206,10 @@ fn run_node(matches: &ArgMatches) -> Result<(), Failure> {
     result
 }
 
-fn load_settings(file: Option<&Path>, matches: &ArgMatches) -> Result<settings::Draft, Failure> {
+fn load_settings(file: Option<&Path>, matches: &ArgMatches) -> Result<banyan_settings::Draft, Failure> {
     let environment = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.to_string_lossy().into_owned())));
-    settings::load(file, environment, matches).map_err(|error| Failure {
+    banyan_settings::load(file, environment, matches).map_err(|error| Failure {
         exit_code: USAGE,
         message: error.to_string(),
     })

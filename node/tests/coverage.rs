@@ -171,7 +171,7 @@ fn carried(text: &str) -> BTreeSet<(&'static str, String)> {
 fn tests() -> BTreeMap<String, String> {
     let root = root();
     let mut found = BTreeMap::new();
-    for folder in ["core/src", "node/src", "node/tests"] {
+    for folder in ["crates", "node"] {
         for file in files(&root.join(folder)) {
             let name = file.strip_prefix(&root).expect("beneath the root").with_extension("");
             let name = name.to_string_lossy().replace('\\', "/");

@@ -11,11 +11,10 @@
 use std::fs;
 use std::time::Duration;
 
-use banyan_testing::banyanctl;
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::evidence::{Evidence, read_state};
 use banyan_testing::load::{Load, LoadOptions};
-use banyan_testing::wait;
+use banyan_testing::{banyanctl, wait};
 
 /// Longest time without any acknowledged write while a majority is up.
 const PATIENCE: Duration = Duration::from_secs(30);

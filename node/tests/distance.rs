@@ -8,7 +8,7 @@
 use std::time::{Duration, Instant};
 
 use banyan_api::cluster::ClusterStatus;
-use banyan_core::mqtt::packet::QoS;
+use banyan_mqtt::packet::QoS;
 use banyan_testing::cluster::Cluster;
 use banyan_testing::slow_link::SlowLink;
 use banyan_testing::{client, wait};

@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use banyan_api::drain::Drain;
 use banyan_api::problem::Problem;
-use banyan_core::mqtt::packet::QoS;
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::packet::QoS;
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, ClientError, ConnectOptions, message};
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::wait;

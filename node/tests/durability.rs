@@ -21,14 +21,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-use banyan_core::mqtt::QoS;
+use banyan_mqtt::QoS;
 use banyan_testing::client::{Client, ConnectOptions, message};
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::evidence::{Evidence, read_state};
 use banyan_testing::load::{self, Load, LoadOptions};
-use banyan_testing::number_from_environment;
 use banyan_testing::observer::Observer;
-use banyan_testing::wait;
+use banyan_testing::{number_from_environment, wait};
 
 /// Longest time without any acknowledged write while a majority is up.
 const PATIENCE: Duration = Duration::from_secs(30);

@@ -1,12 +1,11 @@
 //! Checkpoints that are written directly as tables. Those of the other tests are small, and go through the store's journal.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::{Path, PathBuf};
-use std::thread;
 use std::time::Duration;
+use std::{fs, thread};
 
-use banyan_core::mqtt::QoS;
+use banyan_mqtt::QoS;
 use banyan_testing::client::{Client, ConnectOptions, message};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::wait;

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
 use std::time::Duration;
 
-use banyan_core::mqtt::QoS;
+use banyan_mqtt::QoS;
 use banyan_testing::client::{Client, ConnectOptions, message};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::wait;

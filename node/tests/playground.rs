@@ -161,7 +161,7 @@ fn refuses_a_directory_made_for_another_cluster_or_in_use() {
     assert_eq!(code, Some(2), "{said}");
     assert!(said.contains("--nodes 5 --peer 9000"), "{said}");
 
-    let _lock = banyan_node::settings::data_dir::lock(dir.path()).unwrap();
+    let _lock = banyan_storage::data_dir::lock(dir.path()).unwrap();
     let (code, said) = playground(&["--nodes", "5", "--peer", "9000"]);
     assert_eq!(code, Some(3), "{said}");
     assert!(said.contains("in use by process"), "{said}");

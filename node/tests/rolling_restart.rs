@@ -28,7 +28,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use banyan_api::drain::Drain;
-use banyan_core::mqtt::packet::{ProtocolVersion, QoS};
+use banyan_mqtt::packet::{ProtocolVersion, QoS};
 use banyan_testing::client::{Client, ClientError, ConnectOptions, SubscribeOptions, message};
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::device::{Device, DeviceLog, DeviceOptions};

@@ -27,7 +27,7 @@ use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use banyan_core::mqtt::packet::{ProtocolVersion, QoS};
+use banyan_mqtt::packet::{ProtocolVersion, QoS};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::device::{Device, DeviceLog, DeviceOptions};
 use banyan_testing::{OnDrop, number_from_environment, wait};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use banyan_node::metrics::process::memory_bytes_max;
+use banyan_runtime::metrics::process::memory_bytes_max;
 use banyan_testing::client::{Client, ConnectOptions};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::packets::state;

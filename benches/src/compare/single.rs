@@ -9,8 +9,9 @@ use super::options::{Candidate, Common};
 use super::rounds::alternate;
 use super::session::Session;
 use super::spread::{Spread, median};
+use super::system::System;
 use super::text::{readable, table};
-use super::{bare, probe, system::System};
+use super::{bare, probe};
 
 /// Duration of each probe.
 const PROBE: Duration = Duration::from_millis(500);

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use banyan_core::mqtt::packet::ProtocolVersion;
+use banyan_mqtt::packet::ProtocolVersion;
 use tokio::time::{sleep, timeout};
 
 use super::etcd::Etcd;

@@ -5,7 +5,7 @@
 
 use std::io::{self, ErrorKind};
 
-use banyan_core::mqtt::ProtocolVersion;
+use banyan_mqtt::ProtocolVersion;
 
 use super::Broker;
 use super::connection::{Connection, End};

@@ -4,9 +4,9 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
 
-use banyan_core::mqtt::codec::encode;
-use banyan_core::mqtt::packet::{Connect, Disconnect, Publish, RetainHandling, Subscribe, SubscribeFilter};
-use banyan_core::mqtt::{Packet, ProtocolVersion, QoS, ReasonCode};
+use banyan_mqtt::codec::encode;
+use banyan_mqtt::packet::{Connect, Disconnect, Publish, RetainHandling, Subscribe, SubscribeFilter};
+use banyan_mqtt::{Packet, ProtocolVersion, QoS, ReasonCode};
 use bytes::BytesMut;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use banyan_core::mqtt::ProtocolVersion;
+use banyan_mqtt::ProtocolVersion;
 use bytes::Bytes;
 use clap::Args;
 use percent_encoding::percent_decode_str;

@@ -2,8 +2,8 @@
 
 use std::io::{self, ErrorKind, Read};
 
-use banyan_core::mqtt::codec::{DecodeLimits, decode_as_client};
-use banyan_core::mqtt::{Packet, ProtocolVersion};
+use banyan_mqtt::codec::{DecodeLimits, decode_as_client};
+use banyan_mqtt::{Packet, ProtocolVersion};
 use bytes::BytesMut;
 
 /// Size of one read, bytes.

@@ -4,10 +4,10 @@ use std::collections::HashSet;
 use std::fs::File;
 use std::io::{self, BufWriter, Seek, Write};
 
-use banyan_core::mqtt::codec::encode;
-use banyan_core::mqtt::packet::Publish;
-use banyan_core::mqtt::{Packet, ProtocolVersion};
-use banyan_node::components::{Clock, SystemClock};
+use banyan_mqtt::codec::encode;
+use banyan_mqtt::packet::Publish;
+use banyan_mqtt::{Packet, ProtocolVersion};
+use banyan_runtime::clock::{Clock, SystemClock};
 use bytes::BytesMut;
 use xxhash_rust::xxh3::xxh3_128;
 

@@ -9,18 +9,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use banyan_api::problem::Problem;
+use banyan_runtime::net::proxies::Proxy;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::de::DeserializeOwned;
+use ureq::http::{Method, Request, Response, StatusCode};
+use ureq::{Agent, AsSendBody, Body};
+
 use self::incoming::Incoming;
 pub(crate) use self::options::{ClientOptions, is_exposed};
 pub(crate) use self::retry::Retrying;
-
-use banyan_api::problem::Problem;
-use banyan_node::settings::proxies::Proxy;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use serde::de::DeserializeOwned;
-use ureq::AsSendBody;
-use ureq::http::{Method, Request, Response, StatusCode};
-use ureq::{Agent, Body};
-
 use crate::error::CliError;
 
 /// Time limit for connecting to a node before the next one is tried.

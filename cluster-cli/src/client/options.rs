@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use banyan_node::settings::files::text::MARK;
-use banyan_node::settings::files::{pem, secret};
+use banyan_runtime::files::text::MARK;
+use banyan_runtime::files::{pem, secret};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use clap::Args;

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use banyan_node::certificates::{Authority, Purpose};
-use banyan_node::components::{Clock, SystemClock};
+use banyan_runtime::clock::{Clock, SystemClock};
+use banyan_security::certificates::{Authority, Purpose};
 use clap::{Args, Subcommand};
 
 use crate::error::CliError;

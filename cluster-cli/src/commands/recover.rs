@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use banyan_api::timestamp::format_utc;
-use banyan_node::offline::recover::{Holdings, Recovery, resume};
-use banyan_node::settings::Address;
-use banyan_node::settings::files::private;
+use banyan_backup::offline::recover::{Holdings, Recovery, resume};
+use banyan_runtime::files::private;
+use banyan_settings::Address;
 use clap::Args;
 use serde::Serialize;
 use serde_json::json;
@@ -127,7 +127,7 @@ impl Recover {
     }
 
     fn report(&self, holdings: &Holdings) -> Report {
-        let member = |member: &banyan_node::consensus::replica::ClusterMember| {
+        let member = |member: &banyan_consensus::replica::ClusterMember| {
             let role = if member.voter { "" } else { " (learner)" };
             format!("{}@{}{role}", member.node_id, member.peer_address)
         };

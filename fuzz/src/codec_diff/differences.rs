@@ -4,7 +4,7 @@
 //! rely on our error. A rule that explains a refusal of theirs names the valid part of the packet that they refuse.
 
 use banyan_core::limits::{METADATA_BYTES_MAX, USER_PROPERTIES_COUNT_MAX};
-use banyan_core::mqtt::{DecodeError, ProtocolVersion};
+use banyan_mqtt::{DecodeError, ProtocolVersion};
 
 use super::layout::Layout;
 use super::reading::{Field, Reading, Value};

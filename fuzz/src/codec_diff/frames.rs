@@ -3,7 +3,7 @@
 //! Input: form u8 | form 0: a raw first byte and body | form 1: a packet built field by field, mostly valid, then
 //! possibly damaged.
 
-use banyan_core::mqtt::ProtocolVersion;
+use banyan_mqtt::ProtocolVersion;
 
 use super::{CONNECT, Frame, Side};
 use crate::choices::Choices;

@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use banyan_core::mqtt::ProtocolVersion;
+use banyan_mqtt::ProtocolVersion;
 
 use super::{CONNECT, Frame};
 

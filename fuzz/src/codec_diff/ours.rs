@@ -1,10 +1,10 @@
 //! A packet of Banyan's codec as a [`Reading`].
 
 use banyan_core::metadata::Metadata;
-use banyan_core::mqtt::packet::{
+use banyan_mqtt::packet::{
     Ack, Auth, ConnAck, Connect, Disconnect, Packet, ProtocolVersion, Publish, Subscribe, UserProperties, Will,
 };
-use banyan_core::mqtt::{DecodeError, DecodeLimits, ReasonCode, decode, decode_as_client};
+use banyan_mqtt::{DecodeError, DecodeLimits, ReasonCode, decode, decode_as_client};
 use bytes::{Bytes, BytesMut};
 
 use super::reading::{Reading, Value};

@@ -1,7 +1,7 @@
 //! The reading of `mqtt-protocol-core`. Its decoders take the body of a packet; choosing the decoder, and checking that
 //! it reads the whole body, follows the library's own connections.
 
-use banyan_core::mqtt::ProtocolVersion;
+use banyan_mqtt::ProtocolVersion;
 use mqtt_protocol_core::mqtt::packet::{Properties, Property, v3_1_1, v5_0};
 use mqtt_protocol_core::mqtt::result_code::MqttError;
 

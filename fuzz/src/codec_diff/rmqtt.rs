@@ -1,6 +1,6 @@
 //! The reading of `rmqtt-codec`: whole packets, through its decoders for each version.
 
-use banyan_core::mqtt::ProtocolVersion;
+use banyan_mqtt::ProtocolVersion;
 use bytes::BytesMut;
 use rmqtt_codec::types::Publish;
 use rmqtt_codec::v5::{UserProperties, UserProperty};

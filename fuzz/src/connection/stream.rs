@@ -1,8 +1,8 @@
 //! A stream of bytes, whole and in pieces.
 
 use banyan_core::command::Operation;
-use banyan_core::mqtt::connection::{AckKind, Connection, Effect, ProposeResult, SubscribeResult, UnsubscribeResult};
 use banyan_core::state::Outcome;
+use banyan_mqtt::connection::{AckKind, Connection, Effect, ProposeResult, SubscribeResult, UnsubscribeResult};
 use bytes::BytesMut;
 
 use super::{connect_bytes, registered, settings};

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use banyan_node::storage::log::EntryId;
+use banyan_storage::log::EntryId;
 
 use super::format::{header, optional_ids, slot_file, write_record};
 use super::{DIR, Files, PAGE, id};

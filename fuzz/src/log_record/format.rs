@@ -1,6 +1,6 @@
 //! The formats of the log's files, implemented again from their documentation.
 
-use banyan_node::storage::log::EntryId;
+use banyan_storage::log::EntryId;
 
 use super::{PAGE, SALT};
 

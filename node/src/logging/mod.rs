@@ -1,22 +1,22 @@
 //! Writes log lines to standard error, as text or JSON. All fields are [escaped](escape) here, so any of them may contain a
 //! client's text.
 
-pub mod escape;
+mod former_targets;
 
 use std::{fmt, io};
 
+use banyan_runtime::escape;
+use banyan_settings::LogFormat;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::fmt::FormatFields;
 use tracing_subscriber::fmt::format::{DefaultFields, Writer};
 
-use crate::settings::LogFormat;
-
 /// Writes this process's log to standard error. Only the first call has an effect.
 ///
 /// `filter` was validated with the settings; an invalid one logs from `info` up.
 pub fn start(format: LogFormat, filter: &str) {
-    let filter = EnvFilter::try_new(filter).unwrap_or_else(|_| EnvFilter::new("info"));
+    let filter = EnvFilter::try_new(former_targets::translate(filter)).unwrap_or_else(|_| EnvFilter::new("info"));
     let builder = tracing_subscriber::fmt().with_env_filter(filter);
     let _already_started = match format {
         LogFormat::Text => builder

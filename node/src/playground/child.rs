@@ -7,6 +7,7 @@ use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
+use banyan_settings::keys;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -14,7 +15,6 @@ use tokio::process::{Child, Command};
 use tokio_util::sync::CancellationToken;
 
 use super::plan::{NodePlan, PlaygroundPlan};
-use crate::settings::keys;
 
 /// Time that a node has to stop after SIGTERM, before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(8);

@@ -22,13 +22,14 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use banyan_storage::data_dir;
+use banyan_storage::data_dir::DataDirError;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::settings::data_dir::{self, DataDirError};
-use child::Ended;
-use plan::{NodePlan, PlaygroundPlan};
+use self::child::Ended;
+use self::plan::{NodePlan, PlaygroundPlan};
 
 /// Flag of a node: shut down when standard input closes. This is how children notice that the playground has ended.
 pub const STOP_WHEN_STDIN_CLOSES: &str = "stop-when-stdin-closes";

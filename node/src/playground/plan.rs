@@ -3,11 +3,11 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use banyan_runtime::files::text;
 use serde::{Deserialize, Serialize};
 
 use super::secure::Certificates;
 use super::{Options, PlaygroundError};
-use crate::settings::files::text;
 
 /// File with the layout of a playground directory.
 const LAYOUT_FILE: &str = "playground.toml";

@@ -4,6 +4,11 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use banyan_runtime::clock::{Clock, SystemClock};
+use banyan_runtime::files::{private, secret};
+use banyan_runtime::random::SystemRandom;
+use banyan_security::certificates::{Authority, Purpose};
+use banyan_security::recovery;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use tokio::time::Instant;
@@ -11,10 +16,6 @@ use tokio::time::Instant;
 use super::PlaygroundError;
 use super::child::status_of;
 use super::plan::PlaygroundPlan;
-use crate::certificates::{Authority, Purpose};
-use crate::components::{Clock, SystemClock, SystemRandom};
-use crate::security::recovery;
-use crate::settings::files::{private, secret};
 
 /// The user that the playground creates.
 pub(super) const ADMIN: &str = "admin";

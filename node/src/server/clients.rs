@@ -4,20 +4,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Extension;
+use banyan_runtime::blocking;
+use banyan_runtime::net::counted::counted;
+use banyan_security::OwnNames;
+use banyan_service::drain::ClientTransport;
+use banyan_service::{Service, sys_topics};
+use banyan_settings::Settings;
+use banyan_storage::disk::Disk;
+use banyan_transport::http::{HttpSettings, ServeMqtt};
+use banyan_transport::jobs::JobParts;
+use banyan_transport::{http, jobs, mqtt};
 use futures_util::FutureExt;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::listeners::ClientListeners;
-use crate::http::{HttpSettings, ServeMqtt};
-use crate::jobs::{self, JobParts};
-use crate::net::counted::counted;
-use crate::security::{OwnNames, recovery};
-use crate::service::Service;
-use crate::service::drain::ClientTransport;
-use crate::settings::Settings;
-use crate::storage::disk::Disk;
-use crate::{blocking, http, mqtt, status};
 
 /// Serves the clients of `listeners`, runs jobs, and publishes the status topics. The returned tasks end after `stop_clients` is
 /// cancelled and all clients are disconnected.
@@ -35,7 +36,8 @@ pub(super) fn serve_clients(
         service.clone().record_history().boxed(),
         service.clone().follow_documents().boxed(),
         service.clone().spread_jobs().boxed(),
-        recovery::follow_requests(service.clone(), Arc::clone(disk), settings.data_dir.clone()).boxed(),
+        super::lost_administrator::follow_requests(service.clone(), Arc::clone(disk), settings.data_dir.clone())
+            .boxed(),
         Arc::clone(service.views()).run().boxed(),
     ];
     for chore in chores {
@@ -43,7 +45,7 @@ pub(super) fn serve_clients(
     }
     if settings.sys_interval_s > 0 {
         let interval = Duration::from_secs(settings.sys_interval_s);
-        clients.spawn(status::run(service.clone(), interval, stop_clients.clone()));
+        clients.spawn(sys_topics::run(service.clone(), interval, stop_clients.clone()));
     }
     let mqtt_settings = mqtt::MqttSettings::new(settings);
     let connections = listeners.connections;

@@ -1,11 +1,12 @@
 //! The checks of a data directory at the start: whether it fits the settings, and may still be used.
 
+use banyan_service::components::Components;
+use banyan_settings::{Entry, Settings};
+use banyan_storage::disk::Disk;
+use banyan_storage::diverged;
+
 use super::founding::{Founding, Record};
 use super::{RunError, files, join};
-use crate::alarms::diverged;
-use crate::components::Components;
-use crate::settings::{Entry, Settings};
-use crate::storage::disk::Disk;
 
 /// Checks that the data directory fits the settings, and joins the cluster of the settings at the first start. Returns the
 /// node's id.
@@ -69,7 +70,7 @@ pub(super) fn refuse_diverged(settings: &Settings, disk: &dyn Disk) -> Result<()
         Some(reason) => Err(RunError::DataDirectory(format!(
             "{} must not be used any more: {reason}; {}",
             settings.data_dir.display(),
-            crate::fatal::NEVER_AGAIN
+            banyan_storage::fatal::NEVER_AGAIN
         ))),
     }
 }

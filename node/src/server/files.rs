@@ -10,10 +10,11 @@
 
 use std::path::Path;
 
+use banyan_runtime::files::text;
+use banyan_storage::disk::Disk;
+use banyan_storage::os_error::{remedy, remedy_in};
+
 use super::RunError;
-use crate::settings::files::text;
-use crate::storage::disk::Disk;
-use crate::storage::os_error::{remedy, remedy_in};
 
 pub(super) const NODE_ID: &str = "node-id";
 pub(super) const CLUSTER_ID: &str = "cluster-id";

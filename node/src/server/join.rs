@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
+use banyan_consensus::wire;
+use banyan_peer::{ClusterIds, HandshakeRefusal, JoinError, Question, Topic};
+use banyan_runtime::net::Net;
+use banyan_service::components::Components;
+use banyan_service::members::{JoinAnswer, JoinQuestion};
+use banyan_settings::join_token::JoinToken;
+use banyan_settings::{Address, Settings};
 use tokio::time::Instant;
 
 use super::listeners::Listeners;
 use super::{RunError, files};
-use crate::components::Components;
-use crate::consensus::wire;
-use crate::net::Net;
-use crate::peer::{ClusterIds, HandshakeRefusal, JoinError, Question, Topic};
-use crate::service::members::{JoinAnswer, JoinQuestion};
-use crate::settings::join_token::JoinToken;
-use crate::settings::{Address, Settings};
 
 /// Time after which a node that no member has admitted gives up.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);

@@ -3,23 +3,23 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use banyan_runtime::net::counted::CountedListener;
+use banyan_runtime::net::entrance::{Entrance, PickConfig};
+use banyan_runtime::net::open_files::ClientFiles;
+use banyan_runtime::net::throttle::Throttle;
+use banyan_runtime::net::tls::TlsError;
+use banyan_runtime::net::tls::clients::ClientConfigs;
+use banyan_runtime::net::tls::peers::{PeerConfigs, SecuredNet};
+use banyan_runtime::net::tls::reload::Reloading;
+use banyan_runtime::net::{Listener, Net};
+use banyan_runtime::simulation;
+use banyan_service::components::Components;
+use banyan_service::metrics::ConnectionGauges;
+use banyan_settings::{Address, ClientListener, Settings};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::RunError;
-use crate::components::Components;
-use crate::net::counted::CountedListener;
-use crate::net::entrance::{Entrance, PickConfig};
-use crate::net::open_files::ClientFiles;
-use crate::net::throttle::Throttle;
-use crate::net::tls::TlsError;
-use crate::net::tls::clients::ClientConfigs;
-use crate::net::tls::peers::{PeerConfigs, SecuredNet};
-use crate::net::tls::reload::Reloading;
-use crate::net::{Listener, Net};
-use crate::service::metrics::ConnectionGauges;
-use crate::settings::{Address, ClientListener, Settings};
-use crate::simulation;
 
 /// Shares of 64 KiB that clients read between two turns of other tasks: one for each of the largest packets that the input
 /// budget admits at a time, and some milliseconds of work.

@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use banyan_consensus::Replica;
+use banyan_peer::{Lane, Peers};
+use banyan_service::members::ADDRESS_REQUEST;
 use bytes::Bytes;
 use tokio::time::Instant;
-
-use crate::consensus::Replica;
-use crate::peer::{Lane, Peers};
-use crate::service::members::ADDRESS_REQUEST;
 
 /// Interval at which a node checks whether it must leave.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);

@@ -16,9 +16,11 @@
 mod clients;
 mod enter;
 mod files;
+mod first_administrator;
 mod founding;
 mod join;
 mod listeners;
+mod lost_administrator;
 mod membership;
 mod part_settings;
 mod peer_requests;
@@ -28,35 +30,32 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_alarms::{Alarms, Watched};
+use banyan_broker::Broker;
+use banyan_consensus::Replica;
+use banyan_consensus::peer_requests::ReplicaRequests;
+use banyan_delivery::session::observer::Observer;
+use banyan_delivery::session::{Registry, TakeView, backlog, housekeeping};
+use banyan_mqtt::reason::ReasonCode;
+use banyan_origin::Origin;
+use banyan_peer::{ClusterIdentity, Peers};
+use banyan_runtime::trace::Telemetry;
+use banyan_service::Service;
+use banyan_service::components::Components;
+use banyan_service::events::PeerEvents;
+use banyan_service::peer_requests::ServiceRequests;
+use banyan_settings::Settings;
+use banyan_storage::disk::Disk;
+use banyan_storage::fatal::Fatal;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-
-pub use self::run::{RunError, run};
-
-use crate::alarms::{Alarms, Watched};
-use crate::broker::Broker;
-use crate::components::Components;
-use crate::consensus::Replica;
-use crate::consensus::peer_requests::ReplicaRequests;
-use crate::fatal::Fatal;
-use crate::origin::{self, Origin};
-use crate::peer::{self, ClusterIdentity, Peers};
-use crate::security::first;
-use crate::service::Service;
-use crate::service::events::PeerEvents;
-use crate::service::peer_requests::ServiceRequests;
-use crate::session::observer::Observer;
-use crate::session::{Registry, TakeView, backlog, housekeeping};
-use crate::settings::Settings;
-use crate::storage::disk::Disk;
-use crate::trace::Telemetry;
 
 use self::founding::Founder;
 use self::listeners::{Addresses, ClientListeners, Listeners};
 use self::part_settings::{alarm_settings, replica_settings, service_settings, telemetry_settings, write_timeout};
 use self::peer_requests::PeerRequests;
+pub use self::run::{RunError, run};
 
 /// Time limit for disconnecting the clients when the node stops.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(4);
@@ -90,7 +89,7 @@ struct Replicating {
     parts: Parts,
     listeners: Listeners,
     /// Starts once the node can be a member: its stream needs a leader.
-    pending: origin::Pending,
+    pending: banyan_origin::Pending,
 }
 
 /// The node handles the requests of other nodes. It can write once its cluster is founded.
@@ -132,7 +131,8 @@ impl Opened {
             Arc::clone(&listeners.peer_net),
             Arc::clone(&components.random),
         );
-        let telemetry = Telemetry::start(&telemetry_settings(&settings), &components).map_err(RunError::Tracing)?;
+        let telemetry = Telemetry::start(&telemetry_settings(&settings), &components.clock, &components.random)
+            .map_err(RunError::Tracing)?;
         // Before the replica, which passes every applied entry to them.
         let (origin, pending) = Origin::new(node_id, write_timeout(&settings), telemetry);
         let alarms = Alarms::new(node_id, alarm_settings(&settings), Arc::clone(&components.clock));
@@ -145,7 +145,7 @@ impl Opened {
         let replica = Replica::open(
             replica_settings(&settings, components.random.next_u64()),
             &settings.data_dir,
-            &components,
+            &components.of_replica(),
             peers.clone(),
             Arc::new(observer),
             origin.rejections(peers.clone()),
@@ -205,7 +205,7 @@ impl Replicating {
         });
         let reload = watch::Sender::new(());
         listeners.certificates.follow(&reload, &stop_peers);
-        tokio::spawn(peer::serve(
+        tokio::spawn(banyan_peer::serve(
             listeners.peer,
             settings.node_id,
             peers.identity().clone(),
@@ -225,7 +225,7 @@ impl Replicating {
         let founding = founder.run_or_stop(Arc::clone(&listeners.peer_net), parts.fatal.clone());
         tokio::spawn(stop_peers.clone().run_until_cancelled_owned(founding));
         let first_password =
-            first::awaited_password(settings, &parts.components, &replica.view(), &replica.directory())
+            first_administrator::awaited_password(settings, &parts.components, &replica.view(), &replica.directory())
                 .map_err(RunError::Settings)?;
         pending.start(Arc::clone(replica), peers.clone(), &parts.components.random);
         Ok(Connected {
@@ -281,7 +281,7 @@ impl Connected {
         );
         requests.service.set_service(service.clone());
         if let Some(password) = first_password {
-            tokio::spawn(first::create_administrator(service.clone(), password));
+            tokio::spawn(first_administrator::create_administrator(service.clone(), password));
         }
 
         let addresses = listeners.addresses();

@@ -3,20 +3,20 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use banyan_alarms::AlarmSettings;
+use banyan_alarms::space::SpaceSettings;
+use banyan_consensus::timings::Timings;
+use banyan_consensus::{ReplicaSettings, checkpoint};
 use banyan_core::limits::TOPIC_CACHE_BYTES_DEFAULT;
 use banyan_core::state::Retention;
+use banyan_runtime::metrics::process;
+use banyan_runtime::trace::TelemetrySettings;
+use banyan_security::GuardSettings;
+use banyan_service::{Identity, ServiceSettings};
+use banyan_settings::{Address, Settings};
+use banyan_storage::log::LogSettings;
 
 use super::listeners::{Addresses, ClientListeners};
-use crate::alarms::AlarmSettings;
-use crate::alarms::space::SpaceSettings;
-use crate::consensus::timings::Timings;
-use crate::consensus::{ReplicaSettings, checkpoint};
-use crate::metrics::process;
-use crate::security::GuardSettings;
-use crate::service::{Identity, ServiceSettings};
-use crate::settings::{Address, Settings};
-use crate::storage::log::LogSettings;
-use crate::trace::TelemetrySettings;
 
 /// Block cache of the state store.
 const CACHE_BYTES: u64 = 64 * 1024 * 1024;

@@ -11,15 +11,15 @@
 
 use std::sync::Arc;
 
+use banyan_consensus::peer_requests::ReplicaRequests;
+use banyan_origin::Origin;
+use banyan_peer::{DataLossCheck, Lane, PeerHandler, PeerStream};
+use banyan_service::events::PeerEvents;
+use banyan_service::peer_requests::ServiceRequests;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
 use super::founding::Founder;
-use crate::consensus::peer_requests::ReplicaRequests;
-use crate::origin::Origin;
-use crate::peer::{DataLossCheck, Lane, PeerHandler, PeerStream};
-use crate::service::events::PeerEvents;
-use crate::service::peer_requests::ServiceRequests;
 
 /// The layers of a node that other nodes communicate with.
 pub(super) struct PeerRequests {

@@ -2,15 +2,15 @@
 
 use std::path::PathBuf;
 
+use banyan_consensus::replica::ReplicaOpenError;
+use banyan_service::components::Components;
+use banyan_settings::Settings;
+use banyan_storage::fatal::FatalError;
+use banyan_storage::os_error::remedy_in;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::{Server, enter};
-use crate::components::Components;
-use crate::consensus::replica::ReplicaOpenError;
-use crate::fatal::FatalError;
-use crate::settings::Settings;
-use crate::storage::os_error::remedy_in;
 
 /// The reason why a node did not start, or stopped by itself.
 #[derive(Debug, thiserror::Error)]

@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use banyan_api::cluster::{Alarm, ClusterStatus};
 use banyan_api::problem::Problem;
-use banyan_core::mqtt::packet::{ProtocolVersion, QoS};
-use banyan_core::mqtt::reason::ReasonCode;
-use banyan_node::components::Components;
-use banyan_node::settings::Settings;
-use banyan_node::storage::disk::{Disk, DiskFile, DiskLock, Space, SystemDisk};
+use banyan_mqtt::packet::{ProtocolVersion, QoS};
+use banyan_mqtt::reason::ReasonCode;
+use banyan_service::components::Components;
+use banyan_settings::Settings;
+use banyan_storage::disk::{Disk, DiskFile, DiskLock, Space, SystemDisk};
 use banyan_testing::client::message;
 use banyan_testing::packets::{event, state};
 use banyan_testing::{banyanctl, wait};

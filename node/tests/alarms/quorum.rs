@@ -1,7 +1,7 @@
 //! A node that loses the quorum reports it at once, on every interface.
 
 use banyan_api::cluster::ClusterStatus;
-use banyan_core::mqtt::packet::ProtocolVersion;
+use banyan_mqtt::packet::ProtocolVersion;
 use banyan_testing::client::{Client, ClientError, ConnectOptions, SubscribeOptions};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::packets::payload_of;

@@ -16,8 +16,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use banyan_core::mqtt::packet::QoS;
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::packet::QoS;
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{Client, ConnectOptions, message};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::wait;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use banyan_api::changes::ChangesPage;
 use banyan_api::list::ListPage;
 use banyan_core::metadata::MetadataBuilder;
-use banyan_core::mqtt::packet::{Ack, Packet, Publish, QoS, Will};
+use banyan_mqtt::packet::{Ack, Packet, Publish, QoS, Will};
 use banyan_testing::client::{
     ANSWER_TIMEOUT, Client, ClientError, ConnectOptions, SubscribeOptions, message, user_properties,
 };

@@ -7,7 +7,7 @@
 use std::net::SocketAddr;
 
 use banyan_core::metadata::{Metadata, MetadataBuilder};
-use banyan_core::mqtt::packet::{Publish, QoS, Will};
+use banyan_mqtt::packet::{Publish, QoS, Will};
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, ConnectOptions, SubscribeOptions, message};
 use bytes::Bytes;
 

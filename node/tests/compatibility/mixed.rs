@@ -10,11 +10,10 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use banyan_core::feature::FeatureLevel;
-use banyan_node::settings::Settings;
-use banyan_testing::banyanctl;
+use banyan_settings::Settings;
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::load::{Load, LoadOptions};
-use banyan_testing::wait;
+use banyan_testing::{banyanctl, wait};
 use tokio::runtime::Runtime;
 
 use crate::in_process::Node;

@@ -1,8 +1,8 @@
 //! CONNECT and CONNACK, wills, 3.1.1 sessions, and 3.1 clients.
 
 use banyan_core::metadata::Metadata;
-use banyan_core::mqtt::packet::{Packet, ProtocolVersion, QoS, Will};
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::packet::{Packet, ProtocolVersion, QoS, Will};
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, ClientError, ConnectOptions, message};
 use banyan_testing::packets::{VERSIONS, event, payload_of, state};
 use bytes::Bytes;

@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::Duration;
 
-use banyan_core::mqtt::packet::{Packet, ProtocolVersion, Publish, QoS};
+use banyan_mqtt::packet::{Packet, ProtocolVersion, Publish, QoS};
 use banyan_testing::client::{ConnectOptions, message};
 use banyan_testing::packets::{VERSIONS, event, filters, payload_of, puback, state, subscribe_packet};
 

@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use banyan_core::feature::DELIVERS_EMPTY_RETAINED;
-use banyan_core::mqtt::packet::{ProtocolVersion, QoS, Will};
 use banyan_core::topic::TopicName;
+use banyan_mqtt::packet::{ProtocolVersion, QoS, Will};
 use banyan_testing::client::{Client, ConnectOptions, message, user_properties};
 use banyan_testing::packets::{VERSIONS, event, payload_of, topic_of};
 use banyan_testing::wait;

@@ -1,6 +1,6 @@
 //! Errors: the exact bytes of the response, nothing after them, and the client can read them before the close.
 
-use banyan_core::mqtt::packet::ProtocolVersion;
+use banyan_mqtt::packet::ProtocolVersion;
 use banyan_testing::client::ConnectOptions;
 
 use crate::in_process::Node;

@@ -29,7 +29,7 @@ mod subscribe;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
-use banyan_core::mqtt::packet::{Packet, Publish, QoS};
+use banyan_mqtt::packet::{Packet, Publish, QoS};
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, ConnectOptions, SubscribeOptions};
 use banyan_testing::packets::ack;
 
@@ -161,7 +161,7 @@ fn at(filter: &str, qos: QoS) -> SubscribeOptions {
 
 /// A session that outlives its connection, in either version.
 fn kept(mut options: ConnectOptions) -> ConnectOptions {
-    use banyan_core::mqtt::packet::ProtocolVersion;
+    use banyan_mqtt::packet::ProtocolVersion;
     options.connect.clean_start = false;
     options.connect.session_expiry_s = (options.connect.version == ProtocolVersion::V5).then_some(600);
     options

@@ -3,8 +3,8 @@
 use std::thread;
 use std::time::Duration;
 
-use banyan_core::mqtt::packet::{Packet, Publish, QoS};
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::packet::{Packet, Publish, QoS};
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{Client, ConnectOptions, message};
 use banyan_testing::packets::{VERSIONS, event};
 use bytes::Bytes;

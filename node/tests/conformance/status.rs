@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use banyan_core::mqtt::packet::QoS;
+use banyan_mqtt::packet::QoS;
 use banyan_testing::client::{ConnectOptions, message};
 use banyan_testing::packets::{payload_of, state, topic_of, with_id};
 

@@ -1,7 +1,7 @@
 //! SUBSCRIBE, UNSUBSCRIBE, and shared subscriptions.
 
-use banyan_core::mqtt::packet::{Packet, ProtocolVersion, QoS, Unsubscribe};
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::packet::{Packet, ProtocolVersion, QoS, Unsubscribe};
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{SubscribeOptions, message};
 use banyan_testing::packets::{self, VERSIONS, event, filters, payload_of};
 use bytes::Bytes;

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{Scope, ScopedJoinHandle};
 use std::time::Duration;
 
-use banyan_core::mqtt::packet::{Packet, QoS};
+use banyan_mqtt::packet::{Packet, QoS};
 use banyan_testing::client::{Client, ClientError, ConnectOptions, message};
 use banyan_testing::wait::let_run;
 use tempfile::TempDir;

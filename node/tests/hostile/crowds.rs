@@ -5,7 +5,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
 
-use banyan_core::mqtt::packet::QoS;
+use banyan_mqtt::packet::QoS;
 use banyan_testing::client::{Client, ConnectOptions, message};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::{programs, wait};

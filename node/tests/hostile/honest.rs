@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::{Scope, ScopedJoinHandle};
 use std::time::{Duration, Instant};
 
-use banyan_core::mqtt::packet::QoS;
+use banyan_mqtt::packet::QoS;
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, ClientError, ConnectOptions, SubscribeOptions, message};
 use banyan_testing::cluster::READY_TIMEOUT;
 use banyan_testing::wait::{self, let_run};

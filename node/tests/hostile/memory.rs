@@ -1,10 +1,9 @@
 //! Memory limits of the nodes, and their actual memory use.
 
-use std::fmt;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use std::{fmt, fs};
 
 use banyan_testing::cluster::Cluster;
 use banyan_testing::wait::let_run;

@@ -3,8 +3,8 @@
 use std::io::{BufRead, BufReader};
 use std::time::Duration;
 
-use banyan_node::http::HttpSettings;
 use banyan_testing::wait;
+use banyan_transport::http::HttpSettings;
 
 use crate::support::{Answer, Node};
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use banyan_core::keyspace::MessagePosition;
 use banyan_core::topic::TopicFilter;
-use banyan_node::http::HttpSettings;
 use banyan_testing::wait::until;
+use banyan_transport::http::HttpSettings;
 use futures_util::FutureExt;
 use serde_json::Value;
 use tokio::time::Instant;

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use banyan_node::http::{self, HttpSettings};
-use banyan_node::net::{Net, Tcp};
+use banyan_runtime::net::{Net, Tcp};
+use banyan_transport::http;
+use banyan_transport::http::HttpSettings;
 use bytes::Bytes;
 use h2::RecvStream;
 use h2::client::SendRequest;

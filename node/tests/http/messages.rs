@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use banyan_api::messages::MessageLine;
-use banyan_node::http::HttpSettings;
 use banyan_testing::wait::until;
+use banyan_transport::http::HttpSettings;
 use serde_json::json;
 
 use crate::support::Node;

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use banyan_core::mqtt::packet::QoS;
+use banyan_mqtt::packet::QoS;
 use banyan_testing::client::{Client, ConnectOptions, message};
 use banyan_testing::wait;
 use serde_json::json;

@@ -21,7 +21,7 @@ fn every_route_is_described_and_every_link_resolves() {
     let node = Node::start();
     let (document, page) = (node.get("/openapi.json").json(), node.get("/docs"));
     let described = BTreeSet::from_iter(operations(&document).map(|(method, path, _)| format!("{method} {path}")));
-    let routes = banyan_node::http::routes()
+    let routes = banyan_transport::http::routes()
         .filter(|(method, path)| method != "OPTIONS" && *path != "/v1/topics/" && !path.starts_with("/couch"));
     assert_eq!(
         described,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use banyan_node::settings::{PageOrigin, Settings};
+use banyan_settings::{PageOrigin, Settings};
 use banyan_testing::wait::until;
 
 use crate::support::{Answer, Node};

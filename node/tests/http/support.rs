@@ -5,11 +5,12 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use banyan_core::state::TombstoneBounds;
-use banyan_node::components::Components;
-use banyan_node::http::{self, HttpSettings};
-use banyan_node::net::{Net, Tcp};
-use banyan_node::settings::Settings;
+use banyan_runtime::net::{Net, Tcp};
+use banyan_service::components::Components;
+use banyan_settings::Settings;
 use banyan_testing::ports::reserve;
+use banyan_transport::http;
+use banyan_transport::http::HttpSettings;
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use crate::endpoint::{Answer, Endpoint};
@@ -94,7 +95,7 @@ impl Node {
     }
 
     /// Its service.
-    pub(crate) fn service(&self) -> &banyan_node::service::Service {
+    pub(crate) fn service(&self) -> &banyan_service::Service {
         self.node.service()
     }
 

@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
-use banyan_core::mqtt::packet::QoS;
+use banyan_mqtt::packet::QoS;
 use banyan_testing::client::{Client, ConnectOptions, SubscribeOptions, message};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::wait;

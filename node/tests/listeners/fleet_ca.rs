@@ -1,7 +1,7 @@
 //! A certificate authority as an issuer: its devices log in without a user each.
 
-use banyan_core::mqtt::reason::ReasonCode;
-use banyan_node::net::tls::clients::ClientCertificates;
+use banyan_mqtt::reason::ReasonCode;
+use banyan_runtime::net::tls::clients::ClientCertificates;
 use banyan_testing::banyanctl;
 use banyan_testing::client::{Client, ConnectOptions};
 use banyan_testing::packets::state;

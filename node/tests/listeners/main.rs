@@ -29,7 +29,7 @@ mod websocket;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use banyan_core::mqtt::packet::{ProtocolVersion, QoS};
+use banyan_mqtt::packet::{ProtocolVersion, QoS};
 use banyan_testing::client::{Client, ConnectOptions, SubscribeOptions, message};
 
 /// Checks what every transport must carry: a small and a large message, in both directions and both protocol versions.

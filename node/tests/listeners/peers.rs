@@ -4,11 +4,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_core::mqtt::packet::QoS;
-use banyan_node::net::tls::TlsFiles;
-use banyan_node::net::tls::peers::{PeerConfigs, SecuredNet};
-use banyan_node::net::tls::reload::Reloading;
-use banyan_node::net::{Net, Tcp};
+use banyan_mqtt::packet::QoS;
+use banyan_runtime::net::tls::TlsFiles;
+use banyan_runtime::net::tls::peers::{PeerConfigs, SecuredNet};
+use banyan_runtime::net::tls::reload::Reloading;
+use banyan_runtime::net::{Net, Tcp};
 use banyan_testing::client::{Client, ConnectOptions, message};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::wait;

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use banyan_node::settings::ClientListener;
+use banyan_settings::ClientListener;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 

@@ -1,7 +1,7 @@
 //! Clients of a node that is removed, and membership changes whose leader dies.
 
-use banyan_core::mqtt::QoS;
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::QoS;
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::banyanctl;
 use banyan_testing::client::{Client, ClientError, ConnectOptions, SubscribeOptions, message};
 

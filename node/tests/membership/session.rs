@@ -2,11 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use banyan_testing::banyanctl;
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::evidence::{Evidence, read_state};
 use banyan_testing::load::{Load, LoadOptions, WriterLog};
-use banyan_testing::{number_from_environment, wait};
+use banyan_testing::{banyanctl, number_from_environment, wait};
 
 use super::*;
 

@@ -2,8 +2,8 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use banyan_core::mqtt::packet::{Ack, ProtocolVersion, Publish};
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::packet::{Ack, ProtocolVersion, Publish};
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{Client, ConnectOptions, SubscribeOptions, number_property};
 use banyan_testing::packets::{event, number, state, with_properties};
 

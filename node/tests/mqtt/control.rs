@@ -2,10 +2,9 @@
 
 use banyan_core::command::{Condition, Operation, Put};
 use banyan_core::feature::HAS_TRANSACTIONS;
-use banyan_core::mqtt::packet::{Publish, QoS, Will};
-use banyan_core::mqtt::reason::ReasonCode;
-use banyan_node::security::Access;
-use banyan_node::settings;
+use banyan_mqtt::packet::{Publish, QoS, Will};
+use banyan_mqtt::reason::ReasonCode;
+use banyan_security::Access;
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, ConnectOptions, SubscribeOptions, property, user_properties};
 use banyan_testing::packets::{event, state, transaction, with_properties};
 use banyan_testing::wait;
@@ -105,9 +104,9 @@ fn a_write_id_that_an_earlier_version_has_stored_is_not_delivered() {
 fn listed_names_belong_to_the_clients() {
     let load = |names: &str| {
         let environment = [("BANYAN_DATA_DIR", "unused"), ("BANYAN_PLAIN_USER_PROPERTIES", names)];
-        let flags = clap::Command::new("banyan").args(settings::flags::arguments());
+        let flags = clap::Command::new("banyan").args(banyan_settings::flags::arguments());
         let environment = environment.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        settings::load(None, environment, &flags.get_matches_from(["banyan"]))
+        banyan_settings::load(None, environment, &flags.get_matches_from(["banyan"]))
     };
     let error = load("write_id").expect_err("an unknown name").to_string();
     assert!(error.contains("`write_id`") && error.contains("write-id"), "{error}");

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use banyan_core::mqtt::packet::{Packet, Publish};
+use banyan_mqtt::packet::{Packet, Publish};
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, ConnectOptions};
 use banyan_testing::packets::{self, event, puback, state, topic_of};
 use banyan_testing::wait;

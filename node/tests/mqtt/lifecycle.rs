@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use banyan_core::mqtt::packet::{Packet, ProtocolVersion};
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::packet::{Packet, ProtocolVersion};
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, ClientError, ConnectOptions};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::packets::{VERSIONS, event, state};

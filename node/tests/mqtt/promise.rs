@@ -12,10 +12,9 @@ use std::time::{Duration, Instant};
 
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, ConnectOptions, SubscribeOptions, number_property};
-use banyan_testing::number_from_environment;
 use banyan_testing::packets::{self, number, payload_of, state, topic_of};
 use banyan_testing::publisher::Publisher;
-use banyan_testing::wait;
+use banyan_testing::{number_from_environment, wait};
 
 use crate::in_process::Node;
 
@@ -181,7 +180,7 @@ impl Subscriber<'_> {
         client.send(&packet).expect("sent");
         loop {
             match client.receive(ANSWER_TIMEOUT).expect("a packet") {
-                banyan_core::mqtt::packet::Packet::SubAck(suback) => {
+                banyan_mqtt::packet::Packet::SubAck(suback) => {
                     assert_eq!(suback.packet_id, packet_id);
                     assert!(!suback.reasons[0].is_failure(), "{suback:?}");
                     let revision = number_property(&suback.user_properties, "revision").expect("R");

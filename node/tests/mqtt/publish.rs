@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use banyan_core::feature::KEEPS_PAYLOAD_FORMAT_0;
 use banyan_core::metadata::MetadataBuilder;
-use banyan_core::mqtt::packet::{ProtocolVersion, QoS};
+use banyan_mqtt::packet::{ProtocolVersion, QoS};
 use banyan_testing::client::{SubscribeOptions, message};
 use banyan_testing::packets::{self, VERSIONS, event, payload_of, state};
 use banyan_testing::wait;

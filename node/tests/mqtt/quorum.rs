@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use banyan_api::cluster::ClusterStatus;
-use banyan_core::mqtt::packet::{Packet, ProtocolVersion};
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::packet::{Packet, ProtocolVersion};
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, ClientError, ConnectOptions, SubscribeOptions};
 use banyan_testing::packets::{VERSIONS, state, topic_of};
 use banyan_testing::wait;

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use banyan_core::mqtt::packet::{Packet, QoS, RetainHandling};
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::packet::{Packet, QoS, RetainHandling};
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{ANSWER_TIMEOUT, ConnectOptions, SubscribeOptions, number_property};
 use banyan_testing::packets::{event, filters, number, payload_of, puback, topic_of, with_id};
 use banyan_testing::wait;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use banyan_core::mqtt::packet::{Packet, ProtocolVersion, QoS, RetainHandling};
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::packet::{Packet, ProtocolVersion, QoS, RetainHandling};
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{ConnectOptions, SubscribeOptions, message};
 use banyan_testing::packets::{VERSIONS, event, filters, payload_of, state, topic_of};
 

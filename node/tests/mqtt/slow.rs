@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use banyan_core::mqtt::packet::{Packet, QoS};
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::packet::{Packet, QoS};
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{ANSWER_TIMEOUT, ConnectOptions, SubscribeOptions};
 use banyan_testing::packets::{event, payload_of, state, topic_of};
 use banyan_testing::wait;

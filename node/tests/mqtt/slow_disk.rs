@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use banyan_core::keyspace::KeyKind;
 use banyan_core::store::{Direction, RangeIter, ReadView, Replacement, Store, StoreError, WriteBatch};
-use banyan_node::components::{Components, Stores};
-use banyan_node::storage::StoreOpenError;
-use banyan_node::storage::lsm::LsmStores;
+use banyan_service::components::Components;
+use banyan_storage::lsm::LsmStores;
+use banyan_storage::{StoreOpenError, Stores};
 use banyan_testing::packets::state;
 use banyan_testing::wait;
 use bytes::Bytes;

@@ -2,8 +2,8 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use banyan_core::mqtt::packet::{QoS, RetainHandling};
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::packet::{QoS, RetainHandling};
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{ConnectOptions, SubscribeOptions};
 use banyan_testing::packets::{event, filters, payload_of, state, with_id};
 

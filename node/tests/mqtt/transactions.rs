@@ -1,9 +1,9 @@
 //! Transactions by request and response, and messages that count once.
 
 use banyan_core::feature::HAS_TRANSACTIONS;
-use banyan_core::mqtt::packet::{Packet, Publish, QoS};
-use banyan_core::mqtt::reason::ReasonCode;
 use banyan_core::timestamp::parse_timestamp_us;
+use banyan_mqtt::packet::{Packet, Publish, QoS};
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, ConnectOptions, message, number_property, property};
 use banyan_testing::packets::{event, number, state, transaction, with_properties};
 use banyan_testing::wait;

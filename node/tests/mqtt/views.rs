@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use banyan_core::mqtt::packet::{Packet, Publish, QoS, RetainHandling};
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::packet::{Packet, Publish, QoS, RetainHandling};
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, ConnectOptions, SubscribeOptions};
 use banyan_testing::packets::{filters, number, payload_of, state, topic_of, with_id};
 use serde_json::{Value, json};

@@ -1,6 +1,6 @@
 //! The user property `where` of SUBSCRIBE.
 
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{ConnectOptions, SubscribeOptions};
 use banyan_testing::packets::{event, filters, with_id};
 

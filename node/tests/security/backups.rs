@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::Path;
 
-use banyan_node::offline::OfflineError;
-use banyan_node::offline::accounts::Accounts;
-use banyan_node::offline::restore::{Restore, Restored};
-use banyan_node::settings::InitialMember;
+use banyan_backup::offline::OfflineError;
+use banyan_backup::offline::accounts::Accounts;
+use banyan_backup::offline::restore::{Restore, Restored};
+use banyan_settings::InitialMember;
 use banyan_testing::client::Client;
 use banyan_testing::cluster::Cluster;
 use serde_json::json;

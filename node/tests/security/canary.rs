@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use banyan_api::list::ListPage;
-use banyan_core::mqtt::packet::QoS;
+use banyan_mqtt::packet::QoS;
 use banyan_testing::client::Client;
 use banyan_testing::cluster::Cluster;
 use banyan_testing::{OnDrop, number_from_environment};

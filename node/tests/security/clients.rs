@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use banyan_core::metadata::Metadata;
-use banyan_core::mqtt::packet::{QoS, SubAck, Will};
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::packet::{QoS, SubAck, Will};
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{Client, ClientError, ConnectOptions, SubscribeOptions};
 use banyan_testing::packets::{event, state, topic_of};
 use bytes::Bytes;

@@ -9,7 +9,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use banyan_core::mqtt::packet::QoS;
+use banyan_mqtt::packet::QoS;
 use banyan_testing::client::{Client, ClientError, ConnectOptions, SubscribeOptions};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::packets::{number, state, topic_of};

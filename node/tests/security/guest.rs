@@ -9,8 +9,8 @@ use std::time::Duration;
 use banyan_api::changes::{ChangeItem, ChangesPage, FeedLine};
 use banyan_api::list::ListPage;
 use banyan_core::metadata::Metadata;
-use banyan_core::mqtt::packet::{Packet, ProtocolVersion, Publish, QoS, RetainHandling, Will};
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::packet::{Packet, ProtocolVersion, Publish, QoS, RetainHandling, Will};
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{Client, ClientError, ConnectOptions, SubscribeOptions, message};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::packets::{ack, number, payload_of, puback, topic_of, with_properties};
@@ -207,7 +207,7 @@ impl Guest {
 
     /// Sends requests of all kinds.
     pub(crate) fn act(&self, random: &mut StdRng, topics: &Topics, secrets: &Secrets) {
-        let routes: Vec<_> = banyan_node::http::routes().collect();
+        let routes: Vec<_> = banyan_transport::http::routes().collect();
         for _ in 0..ACTIONS {
             match random.random_range(0..12) {
                 10.. => self.query_view(random),

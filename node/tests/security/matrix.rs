@@ -8,9 +8,9 @@
 
 use std::collections::BTreeSet;
 
-use banyan_core::mqtt::encode;
-use banyan_core::mqtt::packet::{Ack, Packet, ProtocolVersion};
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::encode;
+use banyan_mqtt::packet::{Ack, Packet, ProtocolVersion};
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{Client, ClientError, SubscribeOptions};
 use banyan_testing::packets::{event, state, topic_of};
 use bytes::BytesMut;
@@ -437,7 +437,7 @@ fn each_request_needs_the_documented_right() {
 
 #[test]
 fn every_route_is_in_the_matrix() {
-    let routes = banyan_node::http::routes().filter(|(_, path)| *path != WITHOUT_TOPIC);
+    let routes = banyan_transport::http::routes().filter(|(_, path)| *path != WITHOUT_TOPIC);
     let routes: BTreeSet<_> = routes.map(|(method, path)| (method.to_string(), path)).collect();
     let tested: BTreeSet<_> = REQUESTS
         .iter()

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use banyan_node::settings::PageOrigin;
+use banyan_settings::PageOrigin;
 use banyan_testing::client::Client;
 use banyan_testing::cluster::Cluster;
 use banyan_testing::wait;

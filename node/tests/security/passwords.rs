@@ -3,8 +3,8 @@
 use std::io::Read;
 use std::time::Duration;
 
-use banyan_core::mqtt::reason::ReasonCode;
-use banyan_node::settings::Settings;
+use banyan_mqtt::reason::ReasonCode;
+use banyan_settings::Settings;
 use banyan_testing::client::Client;
 use banyan_testing::wait::until;
 use serde_json::{Value, json};
@@ -155,7 +155,7 @@ fn connections_end_without_rules_if_the_node_requires_credentials() {
 #[test]
 fn the_will_of_a_replaced_password_is_not_published() {
     use banyan_core::metadata::Metadata;
-    use banyan_core::mqtt::packet::{QoS, Will};
+    use banyan_mqtt::packet::{QoS, Will};
     let node = with_ana(secured());
     let mut options = login("a", ANA);
     options.connect.will = Some(Will {

@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 
-use banyan_node::settings::PageOrigin;
+use banyan_settings::PageOrigin;
 
 use crate::in_process::Node;
 use crate::{By, enforce, get};

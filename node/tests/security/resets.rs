@@ -1,6 +1,6 @@
 //! A subscriber's copy is replaced when the subscriber may read other topics than before.
 
-use banyan_core::mqtt::packet::RetainHandling;
+use banyan_mqtt::packet::RetainHandling;
 use banyan_testing::client::{Client, SubscribeOptions};
 use banyan_testing::packets::{filters, number, topic_of, with_id};
 use serde_json::json;

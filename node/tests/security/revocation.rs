@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use banyan_core::mqtt::packet::Publish;
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::packet::Publish;
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, ClientError};
 use banyan_testing::packets::state;
 use banyan_testing::wait::until;

@@ -1,6 +1,6 @@
 //! Sessions belong to their users.
 
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, ClientError, ConnectOptions};
 use banyan_testing::wait::until;
 use serde_json::json;

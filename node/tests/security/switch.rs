@@ -9,7 +9,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{Client, ClientError, ConnectOptions};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::packets::{VERSIONS, event, payload_of};

@@ -1,6 +1,6 @@
 //! Rights within transactions, and the owners of idempotency keys.
 
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::Client;
 use banyan_testing::packets::{payload_of, transaction};
 use serde_json::{Value, json};

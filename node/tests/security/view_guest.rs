@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use banyan_core::mqtt::packet::ProtocolVersion;
+use banyan_mqtt::packet::ProtocolVersion;
 use banyan_testing::client::{Client, SubscribeOptions};
 use banyan_testing::packets::topic_of;
 use rand::Rng;

@@ -1,7 +1,7 @@
 //! A view grants nothing: a row needs the right to its topic, groups and counts the right to the whole filter.
 
-use banyan_core::mqtt::packet::Packet;
-use banyan_core::mqtt::reason::ReasonCode::{GrantedQoS1, NotAuthorized};
+use banyan_mqtt::packet::Packet;
+use banyan_mqtt::reason::ReasonCode::{GrantedQoS1, NotAuthorized};
 use banyan_testing::client::{ANSWER_TIMEOUT, Client};
 use banyan_testing::packets::{filters, payload_of, topic_of};
 use banyan_testing::wait;

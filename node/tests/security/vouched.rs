@@ -2,8 +2,8 @@
 
 use std::time::{Duration, SystemTime};
 
-use banyan_core::mqtt::packet::{Auth, Packet};
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::packet::{Auth, Packet};
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{Client, ConnectOptions};
 use banyan_testing::wait::until;
 use base64::Engine;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{Client, ConnectOptions};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::packets::event;

@@ -1,6 +1,6 @@
 //! Takeover, clean start, expiry, and disconnection by an operator.
 
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{Client, ConnectOptions};
 use banyan_testing::packets::event;
 

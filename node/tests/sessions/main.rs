@@ -35,8 +35,8 @@ use std::time::Duration;
 
 use banyan_api::session::Session;
 use banyan_core::feature::FeatureLevel;
-use banyan_core::mqtt::packet::{Disconnect, Packet, Publish};
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::packet::{Disconnect, Packet, Publish};
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, ClientError, ConnectOptions};
 use banyan_testing::wait::until;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use banyan_api::backlog::Backlogs;
 use banyan_api::cluster::ClusterStatus;
-use banyan_core::mqtt::packet::{Packet, Publish, QoS};
+use banyan_mqtt::packet::{Packet, Publish, QoS};
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, ConnectOptions, SubscribeOptions, message};
 use banyan_testing::packets::{ack, event, payload_of, state, topic_of, with_id};
 use banyan_testing::wait::until;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use banyan_api::group::Groups;
-use banyan_core::mqtt::packet::{Ack, Packet, QoS};
+use banyan_mqtt::packet::{Ack, Packet, QoS};
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, ClientError, ConnectOptions, message};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::packets::{event, payload_of, topic_of};

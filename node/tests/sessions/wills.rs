@@ -4,8 +4,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use banyan_core::metadata::Metadata;
-use banyan_core::mqtt::packet::{QoS, Will};
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::packet::{QoS, Will};
+use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{Client, ConnectOptions};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::packets::{payload_of, topic_of};

@@ -8,7 +8,7 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-use banyan_core::mqtt::packet::{ProtocolVersion, QoS};
+use banyan_mqtt::packet::{ProtocolVersion, QoS};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::device::{Device, DeviceOptions};
 use banyan_testing::{OnDrop, number_from_environment, wait};

@@ -6,9 +6,9 @@ use std::net::TcpListener;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 
+use banyan_backup::BackupReader;
 use banyan_core::feature::FeatureLevel;
 use banyan_core::state::ImageSum;
-use banyan_node::backup::BackupReader;
 use banyan_testing::banyanctl::{Ran, run_at};
 use bytes::{BufMut, Bytes};
 use xxhash_rust::xxh3::xxh3_128;

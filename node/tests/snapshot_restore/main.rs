@@ -2,7 +2,7 @@
 //! cluster of its own after the majority was lost.
 //!
 //! The operators' commands are thin wrappers around the functions used here: the HTTP request, and
-//! `banyan_node::offline`.
+//! `banyan_backup::offline`.
 
 #![allow(
     clippy::disallowed_methods,
@@ -19,15 +19,15 @@ use std::path::{Path, PathBuf};
 use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::Duration;
 
-use banyan_core::mqtt::packet::QoS;
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_backup::offline::OfflineError;
+use banyan_backup::offline::accounts::Accounts;
+use banyan_backup::offline::recover::Recovery;
+use banyan_backup::offline::restore::{Restore, Restored};
+use banyan_backup::{BackupReader, Header};
 use banyan_core::topic::TopicName;
-use banyan_node::backup::{BackupReader, Header};
-use banyan_node::offline::OfflineError;
-use banyan_node::offline::accounts::Accounts;
-use banyan_node::offline::recover::Recovery;
-use banyan_node::offline::restore::{Restore, Restored};
-use banyan_node::settings::InitialMember;
+use banyan_mqtt::packet::QoS;
+use banyan_mqtt::reason::ReasonCode;
+use banyan_settings::InitialMember;
 use banyan_testing::client::{Client, ConnectOptions, SubscribeOptions, message};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::evidence::read_state;

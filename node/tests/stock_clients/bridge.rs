@@ -5,8 +5,8 @@ use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::process::{Child, Command, Stdio};
 
-use banyan_core::mqtt::ReasonCode;
-use banyan_core::mqtt::packet::{Packet, ProtocolVersion, QoS};
+use banyan_mqtt::ReasonCode;
+use banyan_mqtt::packet::{Packet, ProtocolVersion, QoS};
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, ClientError, ConnectOptions, SubscribeOptions, message};
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::ports::ReservedPort;

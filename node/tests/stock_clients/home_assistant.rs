@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-use banyan_core::mqtt::ReasonCode;
-use banyan_core::mqtt::packet::{Ack, Packet, QoS, Subscribe};
+use banyan_mqtt::ReasonCode;
+use banyan_mqtt::packet::{Ack, Packet, QoS, Subscribe};
 use banyan_testing::client::{Client, ConnectOptions, SubscribeOptions, message};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::publisher::Publisher;

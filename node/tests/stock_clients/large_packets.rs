@@ -3,8 +3,8 @@
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-use banyan_core::mqtt::packet::{Packet, ProtocolVersion, QoS};
-use banyan_core::mqtt::{ReasonCode, encode};
+use banyan_mqtt::packet::{Packet, ProtocolVersion, QoS};
+use banyan_mqtt::{ReasonCode, encode};
 use banyan_testing::client::{Client, ClientError, ConnectOptions, message};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::packets::state;

@@ -16,8 +16,8 @@ mod large_packets;
 
 use std::time::Duration;
 
-use banyan_core::mqtt::ReasonCode;
-use banyan_core::mqtt::packet::{Publish, SubAck};
+use banyan_mqtt::ReasonCode;
+use banyan_mqtt::packet::{Publish, SubAck};
 use banyan_testing::client::{Client, SubscribeOptions};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::wait;

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use banyan_broker::{Broker, Turns};
+use banyan_consensus::changes::{ChangeBatch, ChangeRing};
 use banyan_core::command::{BatchBuilder, BatchId, Command, Connect, EntryBuilder, Event, Item};
 use banyan_core::state::{AppliedId, Disposition, Outcome, Session, State, StateView};
 use banyan_core::store::MemoryStore;
-use banyan_node::broker::{Broker, Turns};
-use banyan_node::changes::{ChangeBatch, ChangeRing};
-use banyan_node::delivery::{AppliedState, Context};
-use banyan_node::session::Registry;
+use banyan_delivery::session::Registry;
+use banyan_delivery::{AppliedState, Context};
 use bytes::Bytes;
 
 const START_US: u64 = 1_000_000_000;

@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use banyan_core::command::{Command, Disconnect, Operation, Sender, SessionSubscription, StoredOptions, Subscribe};
-use banyan_core::mqtt::connection::{
+use banyan_core::state::Outcome;
+use banyan_core::topic::SubscriptionFilter;
+use banyan_delivery::session::LOST;
+use banyan_delivery::{DeliverySettings, Driver, attach};
+use banyan_mqtt::connection::{
     Authenticated, Connection, ConnectionSettings, Effect, NewSubscription, ProposeResult, RegisterResult,
     SubscribeRequest, SubscribeResult,
 };
-use banyan_core::mqtt::{ReasonCode, encode};
-use banyan_core::state::Outcome;
-use banyan_core::topic::SubscriptionFilter;
-use banyan_node::delivery::{DeliverySettings, Driver, attach};
-use banyan_node::security::Access;
-use banyan_node::session::LOST;
+use banyan_mqtt::{ReasonCode, encode};
+use banyan_security::Access;
 use bytes::BytesMut;
 
 use crate::RECEIVE_MAXIMUM;
@@ -243,7 +243,7 @@ impl Link {
         }
         let settings = DeliverySettings {
             outbox_bytes_max: OUTBOX_BYTES_MAX,
-            queued: banyan_node::budget::Budget::new(1 << 30),
+            queued: banyan_budget::Budget::new(1 << 30),
             replay_rate_max: 0,
             view_lease: std::time::Duration::MAX,
         };

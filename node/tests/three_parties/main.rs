@@ -37,17 +37,17 @@ mod subscriber;
 use std::cell::RefCell;
 use std::time::Duration;
 
-use banyan_core::mqtt::packet::{Connect, Packet, ProtocolVersion, QoS};
-use banyan_core::mqtt::{DecodeLimits, encode};
+use banyan_mqtt::packet::{Connect, Packet, ProtocolVersion, QoS};
+use banyan_mqtt::{DecodeLimits, encode};
 use banyan_testing::number_from_environment;
 use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
 
-use cluster::{Cluster, Question};
-use link::Link;
-use publisher::Publisher;
-use subscriber::Subscriber;
+use self::cluster::{Cluster, Question};
+use self::link::Link;
+use self::publisher::Publisher;
+use self::subscriber::Subscriber;
 
 /// QoS 1 and 2 messages that a client may have unacknowledged, in either direction.
 const RECEIVE_MAXIMUM: u16 = 3;
@@ -209,7 +209,7 @@ impl Wire {
         let limits = DecodeLimits {
             packet_bytes_max: u32::MAX,
         };
-        banyan_core::mqtt::decode_as_client(&mut self.inbox, self.version, &limits).expect("readable")
+        banyan_mqtt::decode_as_client(&mut self.inbox, self.version, &limits).expect("readable")
     }
 }
 

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use banyan_core::metadata::Metadata;
-use banyan_core::mqtt::ReasonCode;
-use banyan_core::mqtt::packet::{Ack, Packet, Publish, QoS};
+use banyan_mqtt::ReasonCode;
+use banyan_mqtt::packet::{Ack, Packet, Publish, QoS};
 use bytes::Bytes;
 
 use crate::{ClientId, Name, RECEIVE_MAXIMUM, Wire};

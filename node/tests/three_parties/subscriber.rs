@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use banyan_core::mqtt::ReasonCode;
-use banyan_core::mqtt::packet::{Ack, Packet, Publish, QoS, RetainHandling, Subscribe, SubscribeFilter};
+use banyan_mqtt::ReasonCode;
+use banyan_mqtt::packet::{Ack, Packet, Publish, QoS, RetainHandling, Subscribe, SubscribeFilter};
 use bytes::Bytes;
 
 use crate::{Name, PUBLISHERS, RECEIVE_MAXIMUM, Wire};

@@ -4,9 +4,9 @@ use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::ops::Range;
 
-use banyan_core::mqtt::codec::{DecodeLimits, decode, encode};
-use banyan_core::mqtt::packet::SubAck;
-use banyan_core::mqtt::{Packet, ProtocolVersion, QoS, ReasonCode};
+use banyan_mqtt::codec::{DecodeLimits, decode, encode};
+use banyan_mqtt::packet::SubAck;
+use banyan_mqtt::{Packet, ProtocolVersion, QoS, ReasonCode};
 use banyan_testing::client::message;
 use banyan_testing::ports::ReservedPort;
 use bytes::BytesMut;

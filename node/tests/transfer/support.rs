@@ -3,7 +3,7 @@
 use std::process::{Child, Command, Stdio};
 
 use banyan_core::metadata::MetadataBuilder;
-use banyan_core::mqtt::packet::Publish;
+use banyan_mqtt::packet::Publish;
 use banyan_testing::banyanctl::{Ran, run_at, run_with_input};
 use banyan_testing::client::{Client, ConnectOptions};
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};

@@ -1,7 +1,7 @@
 //! A planted bug of recovery: damage in the middle of the log is taken for its end. The simulator leaves the log that
 //! such a recovery would leave: valid, but shorter.
 
-use banyan_node::storage::disk::MemoryDisk;
+use banyan_storage::disk::MemoryDisk;
 use rand::Rng;
 use rand::rngs::StdRng;
 

@@ -10,9 +10,8 @@ use super::progress::ProgressBar;
 use super::summary::Summary;
 use super::{RunOptions, parse_seeds};
 use crate::apart::{self, SeedReport};
-use crate::report;
 use crate::run::{self, Outcome, Pulse};
-use crate::trace;
+use crate::{report, trace};
 
 /// Interval at which the progress of seeds is checked.
 const LOOK_EVERY: Duration = Duration::from_secs(5);

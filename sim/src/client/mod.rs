@@ -1,6 +1,6 @@
 //! Clients that execute exactly the given calls: they never resend, reconnect or reorder by themselves.
 //!
-//! They use a stream opened through a [`Net`](banyan_node::net::Net), so the same code runs on simulated links and
+//! They use a stream opened through a [`Net`](banyan_runtime::net::Net), so the same code runs on simulated links and
 //! against real processes. Every wait has a deadline. The client of `banyan-testing` blocks its thread on a socket, which
 //! would stop the simulation.
 

@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use banyan_core::limits::RECEIVE_MAXIMUM;
 use banyan_core::metadata::{Metadata, MetadataBuilder};
-use banyan_core::mqtt::packet::{
+use banyan_mqtt::packet::{
     Ack, Connect, Disconnect, Packet, Publish, RetainHandling, SubAck, Subscribe, SubscribeFilter, UserProperties, Will,
 };
-use banyan_core::mqtt::{DecodeError, DecodeLimits, ProtocolVersion, QoS, ReasonCode, decode_as_client, encode};
-use banyan_node::net::{BoxStream, Net};
+use banyan_mqtt::{DecodeError, DecodeLimits, ProtocolVersion, QoS, ReasonCode, decode_as_client, encode};
+use banyan_runtime::net::{BoxStream, Net};
 use bytes::{Bytes, BytesMut};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::time::{Instant, timeout, timeout_at};

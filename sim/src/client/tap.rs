@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use banyan_node::net::{BoxStream, Listener, Net};
+use banyan_runtime::net::{BoxStream, Listener, Net};
 use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 

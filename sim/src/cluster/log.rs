@@ -3,9 +3,8 @@
 //! Every node that applies an index must have the same entry there. The collector reads each entry from the first node
 //! that has applied it, and compares its id with those of other nodes later.
 
+use banyan_storage::log::{EntryId, EntryKind, LogEntry};
 use bytes::Bytes;
-
-use banyan_node::storage::log::{EntryId, EntryKind, LogEntry};
 
 use super::{Cluster, members};
 use crate::history::{CommittedEntry, CommittedLog, LogIdSeen};

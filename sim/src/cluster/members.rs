@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use banyan_consensus::types::{LogId, StoredMembership};
+use banyan_consensus::wire;
 use banyan_core::keyspace::member::MemberGoal;
-use banyan_node::consensus::types::{LogId, StoredMembership};
-use banyan_node::consensus::wire;
 use banyan_node::server::Server;
-use banyan_node::storage::log::{EntryKind, LogEntry};
+use banyan_storage::log::{EntryKind, LogEntry};
 use openraft::async_runtime::watch::WatchReceiver;
 
 use super::Cluster;

@@ -4,13 +4,13 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
 
+use banyan_consensus::replica::ReplicaOpenError;
 use banyan_core::state::TombstoneBounds;
-use banyan_node::components::Components;
-use banyan_node::consensus::replica::ReplicaOpenError;
-use banyan_node::fatal::FatalError;
 use banyan_node::server::{RunError, Server};
-use banyan_node::settings::join_token::JoinToken;
-use banyan_node::settings::{Address, Entry, InitialMember, Settings};
+use banyan_service::components::Components;
+use banyan_settings::join_token::JoinToken;
+use banyan_settings::{Address, Entry, InitialMember, Settings};
+use banyan_storage::fatal::FatalError;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;

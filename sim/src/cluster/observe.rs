@@ -6,14 +6,13 @@ use std::sync::Arc;
 use banyan_core::keyspace::Selection;
 use banyan_core::state::{Digest, State};
 use banyan_core::store::Direction;
-use banyan_node::storage::disk::MemoryDisk;
-use banyan_node::storage::log::{Log, LogSettings};
+use banyan_storage::disk::MemoryDisk;
+use banyan_storage::log::{Log, LogSettings};
 use openraft::async_runtime::watch::WatchReceiver;
 
-use super::Cluster;
 use super::log::seen;
-use super::members;
 use super::node::SimNode;
+use super::{Cluster, members};
 use crate::history::{
     DurableLog, FinalState, LogIdSeen, NodeObservation, ObservedValue, RulesSeen, Serial, SnapshotSeen, Time,
 };

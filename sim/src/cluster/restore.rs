@@ -2,10 +2,10 @@
 
 use std::error::Error;
 
+use banyan_consensus::founding::encode_members;
 use banyan_core::keyspace::meta::{MEMBERSHIP_KEY, POSITION_KEY};
 use banyan_core::state::{ImageSum, StateView, founding_id, founding_position, push_indexed};
 use banyan_core::store::{Store, WriteBatch};
-use banyan_node::consensus::founding::encode_members;
 use bytes::Bytes;
 use rand::Rng;
 

@@ -1,6 +1,6 @@
 //! The wall clock of a node.
 
-use banyan_node::components::Clock;
+use banyan_runtime::clock::Clock;
 use parking_lot::Mutex;
 
 /// The time of healthy clocks when a run begins, microseconds since the Unix epoch.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_node::storage::disk::{Disk, DiskFile, DiskLock, MemoryDisk, Space};
+use banyan_storage::disk::{Disk, DiskFile, DiskLock, MemoryDisk, Space};
 use parking_lot::Mutex;
 use rand::Rng;
 use rand::rngs::StdRng;

@@ -8,8 +8,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use banyan_node::net::{BoxStream, Listener, Net, Peer};
-use banyan_node::peer::Lane;
+use banyan_peer::Lane;
+use banyan_runtime::net::{BoxStream, Listener, Net, Peer};
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use rand::Rng;

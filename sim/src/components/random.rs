@@ -1,6 +1,6 @@
 //! Seeded randomness.
 
-use banyan_node::components::Random;
+use banyan_runtime::random::Random;
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{RngCore, SeedableRng};

@@ -11,8 +11,7 @@ use std::sync::Arc;
 use banyan_core::keyspace::meta::{POSITION_KEY, Position};
 use banyan_core::state::{founding_id, founding_position};
 use banyan_core::store::{Direction, MemoryStore, RangeIter, ReadView, Replacement, Store, StoreError, WriteBatch};
-use banyan_node::components::{IndexStores, Stores};
-use banyan_node::storage::StoreOpenError;
+use banyan_storage::{IndexStores, StoreOpenError, Stores};
 use bytes::Bytes;
 use parking_lot::Mutex;
 

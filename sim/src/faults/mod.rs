@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | [`latency`] N1 | slow links, spikes | turmoil's latency of a link |
 //! | [`loss`] N2 | messages in flight on a link are lost | a partition of zero length: turmoil's TCP does not retransmit, so the connections break too |
-//! | N3 | a request or message of another node is delivered again later | [`banyan_node::simulation::enable_fault_points`] |
+//! | N3 | a request or message of another node is delivered again later | [`banyan_runtime::simulation::enable_fault_points`] |
 //! | [`reorder`] N4 | a link is held for some milliseconds | its messages arrive after later ones on other links |
 //! | [`partition`] N5 | groups of nodes cannot reach each other | messages are dropped, or held as if TCP retransmitted them |
 //! | [`oneway`] N6 | one direction is lost, or one pair of nodes | messages are dropped |
@@ -18,7 +18,7 @@
 //! | [`damage`] D5, D6, D7, D9 | synced data is flipped, truncated, overwritten or lost | while a node is down, within the damage budget |
 //! | [`clocks`] C1, C2 | wrong, jumping and stopped clocks | the clock component |
 //! | [`churn`] M1 | members are added, promoted, demoted, removed and replaced; leadership is transferred, elections are forced | requests that an operator may send to any node; openraft's own elections |
-//! | B1 | small settings; rare but valid behaviour | knobs of [`plan`], [`banyan_node::simulation::enable_fault_points`] |
+//! | B1 | small settings; rare but valid behaviour | knobs of [`plan`], [`banyan_runtime::simulation::enable_fault_points`] |
 
 pub mod churn;
 pub mod clocks;

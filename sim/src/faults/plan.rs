@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use banyan_consensus::timings::Timings;
 use banyan_core::state::TombstoneBounds;
-use banyan_node::consensus::timings::Timings;
 use rand::Rng;
 
 use crate::cluster::node::Knobs;

@@ -16,7 +16,7 @@ use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_core::mqtt::QoS;
+use banyan_mqtt::QoS;
 use futures_util::future::{join, join_all};
 use rand::Rng;
 use rand::rngs::StdRng;

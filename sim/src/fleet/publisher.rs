@@ -1,8 +1,8 @@
 //! Sends each message once, with QoS 2 and one in flight. A message without an answer is abandoned.
 
 use banyan_core::metadata::Metadata;
-use banyan_core::mqtt::QoS;
-use banyan_core::mqtt::packet::{Ack, Packet, Publish};
+use banyan_mqtt::QoS;
+use banyan_mqtt::packet::{Ack, Packet, Publish};
 use rand::Rng;
 use rand::rngs::StdRng;
 use tokio::time::{Instant, sleep};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use banyan_core::mqtt::QoS;
-use banyan_core::mqtt::packet::{Ack, Packet, Publish, RetainHandling, Subscribe, SubscribeFilter};
+use banyan_mqtt::QoS;
+use banyan_mqtt::packet::{Ack, Packet, Publish, RetainHandling, Subscribe, SubscribeFilter};
 use rand::Rng;
 use rand::rngs::StdRng;
 use serde_json::Value;

@@ -65,7 +65,7 @@ pub(super) mod tests {
     use crate::model::testing::serial;
 
     /// The `counter`th connection with the identifier `a`. `ann` was created at revision 3, `admin` at 1.
-    pub(in super::super) fn connect(user: &str, counter: u32) -> Command {
+    pub(in crate::invariants) fn connect(user: &str, counter: u32) -> Command {
         let credential = Credential {
             user: user.into(),
             created: if user == "ann" { 3 } else { 1 },

@@ -131,15 +131,15 @@ pub(super) mod testing {
     use crate::model::testing::serial;
 
     /// Revision from which the rules of [`secured`] apply.
-    pub(in super::super) const ENFORCED: u64 = 4;
+    pub(in crate::invariants) const ENFORCED: u64 = 4;
 
-    pub(in super::super) fn change(change: SecurityChange) -> Command {
+    pub(in crate::invariants) fn change(change: SecurityChange) -> Command {
         let condition = Condition::None;
         Command::from(Operation::Security(Box::new(ChangeSecurity { condition, change })))
     }
 
     /// The rules of the user `ann`.
-    pub(in super::super) fn role(rules: &[&str]) -> Command {
+    pub(in crate::invariants) fn role(rules: &[&str]) -> Command {
         change(SecurityChange::PutRole {
             name: "ann".into(),
             rules: rules.iter().map(|rule| rule.parse().unwrap()).collect(),
@@ -159,7 +159,7 @@ pub(super) mod testing {
     }
 
     /// A cluster in which the user `ann` has these rules, from revision [`ENFORCED`] on.
-    pub(in super::super) fn secured(rules: &[&str]) -> Run {
+    pub(in crate::invariants) fn secured(rules: &[&str]) -> Run {
         let mut run = Run::new();
         let enforce = change(SecurityChange::SetMode(Mode::Enforce));
         for command in [
@@ -173,7 +173,7 @@ pub(super) mod testing {
         run
     }
 
-    pub(in super::super) fn ann() -> Principal {
+    pub(in crate::invariants) fn ann() -> Principal {
         Principal {
             user: "ann".to_owned(),
             created: None,
@@ -182,7 +182,7 @@ pub(super) mod testing {
     }
 
     /// A connection of `ann` with these messages: topic, number and revision.
-    pub(in super::super) fn reception(messages: &[(&str, u32, u64)]) -> Reception {
+    pub(in crate::invariants) fn reception(messages: &[(&str, u32, u64)]) -> Reception {
         let messages = messages.iter().map(|(topic, counter, revision)| Received {
             after: 1,
             at: 2,

@@ -133,11 +133,11 @@ mod sessions;
 #[cfg(test)]
 mod testing;
 
-use crate::history::{CommittedLog, Finished, Invariant, Observation, Violation};
-use crate::model::{Replay, ReplayError};
-
 pub(crate) use i26_wills::SETTLED_US;
 pub(crate) use i46_errors_end::SYNC_ERRORS;
+
+use crate::history::{CommittedLog, Finished, Invariant, Observation, Violation};
+use crate::model::{Replay, ReplayError};
 
 /// Invariants that are compared with the log's rules by their revision.
 const BY_REVISION_OF_RULES: [&str; 4] = ["I-50", "I-51", "I-56", "I-58"];

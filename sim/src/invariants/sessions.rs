@@ -145,12 +145,12 @@ pub(super) mod testing {
     use crate::workload::JOB_FILTER;
 
     /// The will of the `counter`th connection of client 1.
-    pub(in super::super) fn will(counter: u32) -> Serial {
+    pub(in crate::invariants) fn will(counter: u32) -> Serial {
         Serial { client: 1_001, counter }
     }
 
     /// That connection, in the log.
-    pub(in super::super) fn connect(counter: u32, delay_s: u32) -> Command {
+    pub(in crate::invariants) fn connect(counter: u32, delay_s: u32) -> Command {
         Command::from(Operation::from(Connect {
             client_id: Bytes::from_static(b"c1"),
             clean_start: false,
@@ -170,7 +170,7 @@ pub(super) mod testing {
     }
 
     /// A message of that revision that connection `fence` puts in flight.
-    pub(in super::super) fn sent(fence: u64, revision: u64) -> Command {
+    pub(in crate::invariants) fn sent(fence: u64, revision: u64) -> Command {
         let sent = Sent {
             position: MessagePosition { revision, ordinal: 0 },
             packet_id: revision as u16,
@@ -185,7 +185,7 @@ pub(super) mod testing {
     }
 
     /// Records CONNACK of the `counter`th connection.
-    pub(in super::super) fn connected(run: &mut Run, counter: u32, session_present: bool) {
+    pub(in crate::invariants) fn connected(run: &mut Run, counter: u32, session_present: bool) {
         run.history.connections.push(Connection {
             at: 1,
             client: 1,
@@ -196,7 +196,7 @@ pub(super) mod testing {
     }
 
     /// The message `counter`, received on the connection with the will `will(connection)`.
-    pub(in super::super) fn receipt(connection: u32, counter: u32) -> Receipt {
+    pub(in crate::invariants) fn receipt(connection: u32, counter: u32) -> Receipt {
         Receipt {
             at: 1,
             client: 1,
@@ -211,7 +211,7 @@ pub(super) mod testing {
     }
 
     /// Device 1 subscribes, and the messages 1 to 3 are published.
-    pub(in super::super) fn run() -> Run {
+    pub(in crate::invariants) fn run() -> Run {
         let mut run = Run::new();
         let subscription = |filter| SessionSubscription {
             filter: SubscriptionFilter::parse(filter).unwrap(),
@@ -234,7 +234,7 @@ pub(super) mod testing {
     }
 
     /// As [`run`], with these messages received.
-    pub(in super::super) fn with(counters: &[u32]) -> Run {
+    pub(in crate::invariants) fn with(counters: &[u32]) -> Run {
         let mut run = run();
         run.history.receipts = counters.iter().map(|counter| receipt(1, *counter)).collect();
         run

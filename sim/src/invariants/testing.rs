@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use banyan_core::state::TombstoneBounds;
+
 use crate::history::{
     Answer, Call, CommittedLog, Condition, Consistency, Delivery, DurableLog, FinalState, Finished, History, Invariant,
     LogIdSeen, MembershipSeen, NodeObservation, Observation, ObservedValue, Operation, RunSettings, Subscription, Time,
@@ -10,7 +12,6 @@ use crate::history::{
 };
 use crate::model::Replay;
 use crate::model::testing::{LogBuilder, serial};
-use banyan_core::state::TombstoneBounds;
 
 /// A log id of leader 1.
 pub(super) fn id(term: u64, index: u64) -> LogIdSeen {

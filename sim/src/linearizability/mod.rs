@@ -13,10 +13,10 @@ mod floors;
 mod search;
 mod topic;
 
-use crate::history::{History, Time};
-
 pub use by_index::by_index;
 pub use floors::Floors;
+
+use crate::history::{History, Time};
 
 /// Number of steps after which the search for one topic is abandoned.
 pub const STEPS_MAX: u64 = 2_000_000;

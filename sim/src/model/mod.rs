@@ -34,19 +34,18 @@ mod topic;
 mod transaction;
 mod views;
 
+pub use banyan_core::command::{BatchId, Sender};
 use bytes::Bytes;
 
+pub use self::filter::matches;
+pub use self::past::held_within;
+pub(crate) use self::past::seen;
+pub use self::replay::{Replay, ReplayError};
+pub use self::rules::{Principal, Rules};
+pub(crate) use self::sessions::Unfinished;
+pub use self::sessions::{SessionStep, SessionWhat};
+pub use self::views::{DOCUMENT_PREFIX, FUNCTION_VIEW, REPLACED_VIEW, VIEWS, ViewDefinition};
 use crate::history::{Condition, Serial};
-
-pub use banyan_core::command::{BatchId, Sender};
-pub use filter::matches;
-pub use past::held_within;
-pub(crate) use past::seen;
-pub use replay::{Replay, ReplayError};
-pub use rules::{Principal, Rules};
-pub(crate) use sessions::Unfinished;
-pub use sessions::{SessionStep, SessionWhat};
-pub use views::{DOCUMENT_PREFIX, FUNCTION_VIEW, REPLACED_VIEW, VIEWS, ViewDefinition};
 
 /// The request of a replayed operation.
 #[derive(Debug, Clone, PartialEq, Eq)]

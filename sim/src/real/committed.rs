@@ -4,8 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use banyan_node::storage::disk::SystemDisk;
-use banyan_node::storage::log::{EntryKind, Log, LogError, LogSettings};
+use banyan_storage::disk::SystemDisk;
+use banyan_storage::log::{EntryKind, Log, LogError, LogSettings};
 
 use super::error::RealError;
 use super::node::Node;

@@ -1,8 +1,7 @@
 //! Detects which faults this machine can inject, and describes the result.
 
-use std::fmt;
-use std::fs;
 use std::path::PathBuf;
+use std::{fmt, fs};
 
 use super::stage::{self, Stage};
 use super::tool;

@@ -46,12 +46,11 @@ use std::process::ExitCode;
 use clap::Args;
 use tokio::signal::unix::{SignalKind, signal};
 
-pub use error::RealError;
-pub use faults::Kind;
-pub use report::Report;
-
-use machine::Machine;
-use stage::Stage;
+pub use self::error::RealError;
+pub use self::faults::Kind;
+use self::machine::Machine;
+pub use self::report::Report;
+use self::stage::Stage;
 
 /// Exit code of a run with violations.
 const FOUND: u8 = 1;

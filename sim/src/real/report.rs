@@ -3,11 +3,10 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::Options;
 use super::committed::Harvest;
-use super::gaps;
 use super::judge::Verdict;
 use super::scene::{Scene, Tally};
+use super::{Options, gaps};
 use crate::history::{Answer, History, Time, Violation};
 
 /// The outcome of a run.

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use banyan_api::cluster::Member;
 use banyan_core::state::TombstoneBounds;
-use banyan_node::components::SystemClock;
-use banyan_node::net::Tcp;
+use banyan_runtime::clock::SystemClock;
+use banyan_runtime::net::Tcp;
 use parking_lot::Mutex;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
@@ -23,12 +23,11 @@ use super::failover::{self, Probes};
 use super::faults::{self, Kind};
 use super::judge::{self, Observations, Verdict};
 use super::machine::Machine;
-use super::observer;
 use super::patience::Patience;
 use super::report::Report;
 use super::scene::{Phase, Scene};
 use super::stage::Stage;
-use super::{Options, gaps};
+use super::{Options, gaps, observer};
 use crate::client::http::{HttpClient, Listing};
 use crate::client::{Keys, Login};
 use crate::history::{

@@ -11,9 +11,8 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::clock;
 use super::error::RealError;
-use super::tool;
+use super::{clock, tool};
 
 const LOCK: &str = "lock";
 /// Time limit for a killed process to disappear.

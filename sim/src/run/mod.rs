@@ -11,13 +11,12 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use banyan_node::simulation;
+use banyan_runtime::simulation;
 use rand::Rng;
 
+use self::clients::Clients;
 pub(crate) use self::thread::PANIC_MARK;
 pub use self::thread::keep_panics;
-
-use self::clients::Clients;
 use crate::bugs::{self, PlantedBug};
 use crate::cluster::log::LogCollector;
 use crate::cluster::{Cluster, ClusterCounters, ClusterSettings, members, observe};

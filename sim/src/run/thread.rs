@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 
-use banyan_node::simulation;
+use banyan_runtime::simulation;
 use rand::Rng;
 
 use crate::components::random::stream;

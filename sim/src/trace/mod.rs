@@ -145,7 +145,7 @@ impl Subscriber for Capture {
             return metadata.name() == "node" && metadata.target().starts_with("turmoil");
         }
         let level = if self.verbose { Level::DEBUG } else { Level::INFO };
-        let counted = metadata.target() == "banyan_node::origin" && *metadata.level() <= Level::DEBUG;
+        let counted = metadata.target() == "banyan_origin" && *metadata.level() <= Level::DEBUG;
         let is_ours = metadata.target().starts_with("banyan") || metadata.target() == "audit";
         is_ours && (*metadata.level() <= level || counted)
     }

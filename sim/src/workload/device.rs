@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use banyan_core::metadata::Metadata;
-use banyan_core::mqtt::QoS;
-use banyan_core::mqtt::packet::{Ack, Packet, Publish};
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::QoS;
+use banyan_mqtt::packet::{Ack, Packet, Publish};
+use banyan_mqtt::reason::ReasonCode;
 use bytes::Bytes;
 use rand::Rng;
 use rand::rngs::StdRng;

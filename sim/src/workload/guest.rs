@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_core::metadata::Metadata;
-use banyan_core::mqtt::QoS;
-use banyan_core::mqtt::packet::Will;
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::QoS;
+use banyan_mqtt::packet::Will;
+use banyan_mqtt::reason::ReasonCode;
 use bytes::Bytes;
 use rand::Rng;
 use rand::rngs::StdRng;

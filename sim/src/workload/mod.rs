@@ -46,26 +46,25 @@ mod witness;
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_node::components::Clock;
-use banyan_node::net::Net;
+use banyan_runtime::clock::Clock;
+use banyan_runtime::net::Net;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::client::{Keys, Login};
-use crate::history::{Now, Recorder};
-
-pub use ending::Ending;
-pub use marks::WHISPER_TOPICS;
-pub(crate) use plan::around;
-pub use plan::{
+pub use self::ending::Ending;
+pub use self::marks::WHISPER_TOPICS;
+pub(crate) use self::plan::around;
+pub use self::plan::{
     Behaviour, ClientPlan, Device, Guest, Publisher, Reader, Requester, Steward, Subscriber, Twin, Visitor,
     WorkloadPlan, Writes,
 };
-pub use session::{DEVICE_FILTER, JOB_FILTER, JOB_TOPICS, WILL_CLIENTS};
-pub use topics::Topics;
+pub use self::session::{DEVICE_FILTER, JOB_FILTER, JOB_TOPICS, WILL_CLIENTS};
+pub use self::topics::Topics;
+use crate::client::{Keys, Login};
+use crate::history::{Now, Recorder};
 
 /// Client addresses of a node, `host:port`.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use banyan_core::mqtt::QoS;
+use banyan_mqtt::QoS;
 use rand::Rng;
 
 use super::topics::Topics;

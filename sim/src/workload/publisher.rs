@@ -7,8 +7,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use banyan_core::mqtt::packet::Ack;
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::packet::Ack;
+use banyan_mqtt::reason::ReasonCode;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use tokio::time::Instant;

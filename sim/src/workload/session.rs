@@ -1,8 +1,8 @@
 //! Common parts of clients with wills and sessions.
 
-use banyan_core::mqtt::QoS;
-use banyan_core::mqtt::packet::{Ack, Packet, Publish, RetainHandling, Subscribe, SubscribeFilter, Will};
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::QoS;
+use banyan_mqtt::packet::{Ack, Packet, Publish, RetainHandling, Subscribe, SubscribeFilter, Will};
+use banyan_mqtt::reason::ReasonCode;
 use bytes::Bytes;
 use rand::Rng;
 use rand::rngs::StdRng;

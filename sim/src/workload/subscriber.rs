@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_core::mqtt::packet::Publish;
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::packet::Publish;
+use banyan_mqtt::reason::ReasonCode;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use tokio::time::{Instant, timeout};

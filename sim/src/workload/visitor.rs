@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use banyan_core::mqtt::QoS;
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::QoS;
+use banyan_mqtt::reason::ReasonCode;
 use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use banyan_core::mqtt::packet::{Ack, Packet};
-use banyan_core::mqtt::reason::ReasonCode;
+use banyan_mqtt::packet::{Ack, Packet};
+use banyan_mqtt::reason::ReasonCode;
 use tokio::time::Instant;
 
 use super::Context;

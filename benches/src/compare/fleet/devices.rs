@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use banyan_core::metadata::Metadata;
-use banyan_core::mqtt::packet::{Packet, ProtocolVersion, Publish, QoS};
+use banyan_mqtt::packet::{Packet, ProtocolVersion, Publish, QoS};
 use bytes::Bytes;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::JoinSet;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use banyan_core::mqtt::packet::ProtocolVersion;
+use banyan_mqtt::packet::ProtocolVersion;
 use clap::ValueEnum;
 use serde::Serialize;
 use tokio::time::{sleep, timeout};

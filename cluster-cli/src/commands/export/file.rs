@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use banyan_node::settings::files::private;
+use banyan_runtime::files::private;
 
 use super::{Export, Progress};
 use crate::checkpoint::{Checkpoint, with_suffix};

@@ -1,9 +1,9 @@
 //! Imports the retained messages of an MQTT broker.
 
 use banyan_core::metadata::Metadata;
-use banyan_core::mqtt::packet::Publish;
 use banyan_core::timestamp::parse_timestamp_us;
 use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_mqtt::packet::Publish;
 
 use super::Import;
 use super::summary::Summary;

@@ -5,7 +5,7 @@ use std::io::{self, BufRead, Cursor, IsTerminal, Read};
 use std::path::Path;
 
 use banyan_core::limits::PACKET_BYTES_LIMIT;
-use banyan_node::settings::files::text;
+use banyan_runtime::files::text;
 use serde::de::IgnoredAny;
 
 use super::stream::Stream;

@@ -6,7 +6,7 @@ use banyan_api::problem::{Problem, ProblemKind};
 use banyan_api::publish::{EVENTS_MAX, PublishAnswer};
 use banyan_core::limits::TIMESTAMP_AHEAD_MAX_US;
 use banyan_core::topic::TopicName;
-use banyan_node::components::{Clock, SystemClock};
+use banyan_runtime::clock::{Clock, SystemClock};
 use serde::Deserialize;
 
 use super::Import;

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use banyan_api::security::{Issuer, IssuerSettings, Jwks};
 use banyan_api::timestamp::format_utc;
-use banyan_node::components::{Clock, SystemClock};
-use banyan_node::security::usable_authorities;
-use banyan_node::settings::files::pem;
+use banyan_runtime::clock::{Clock, SystemClock};
+use banyan_runtime::files::pem;
+use banyan_security::usable_authorities;
 use clap::Subcommand;
 use ureq::http::Method;
 

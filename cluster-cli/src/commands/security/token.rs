@@ -2,7 +2,7 @@
 
 use banyan_api::security::{NewToken, Token, TokenSettings};
 use banyan_api::timestamp::format_utc;
-use banyan_node::components::{Clock, SystemClock};
+use banyan_runtime::clock::{Clock, SystemClock};
 use clap::Subcommand;
 use ureq::http::Method;
 

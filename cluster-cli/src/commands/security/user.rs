@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 
 use banyan_api::security::{Me, SecurityChanged, Token, User, UserSettings};
 use banyan_core::security::is_name;
-use banyan_node::components::{Clock, SystemClock, SystemRandom};
-use banyan_node::security::recovery;
+use banyan_runtime::clock::{Clock, SystemClock};
+use banyan_runtime::random::SystemRandom;
+use banyan_security::recovery;
 use clap::{Args, Subcommand};
 use ureq::http::Method;
 

@@ -5,8 +5,8 @@ mod save;
 mod verify;
 
 use banyan_api::timestamp::format_utc;
-use banyan_node::backup::{BackupReader, Header};
-use banyan_node::offline::Shortage;
+use banyan_backup::offline::Shortage;
+use banyan_backup::{BackupReader, Header};
 use clap::Subcommand;
 use serde::Serialize;
 

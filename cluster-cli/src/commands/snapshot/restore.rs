@@ -2,12 +2,12 @@
 
 use std::path::PathBuf;
 
+use banyan_backup::offline::accounts::Accounts;
+use banyan_backup::offline::restore;
 use banyan_core::topic::TopicName;
-use banyan_node::offline::accounts::Accounts;
-use banyan_node::offline::restore;
-use banyan_node::settings::InitialMember;
-use banyan_node::settings::files::private;
-use banyan_node::settings::files::secret::{password_in, surprise_in};
+use banyan_runtime::files::private;
+use banyan_runtime::files::secret::{password_in, surprise_in};
+use banyan_settings::InitialMember;
 use clap::Args;
 use serde::Serialize;
 

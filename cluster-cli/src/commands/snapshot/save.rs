@@ -5,8 +5,8 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use banyan_node::backup::{BackupError, BackupReader};
-use banyan_node::settings::files::private;
+use banyan_backup::{BackupError, BackupReader};
+use banyan_runtime::files::private;
 use clap::Args;
 use serde::Serialize;
 

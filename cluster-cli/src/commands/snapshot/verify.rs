@@ -3,8 +3,8 @@
 use std::fs::File;
 use std::path::PathBuf;
 
-use banyan_node::backup::{BackupError, BackupReader};
-use banyan_node::settings::files::packed::unpack;
+use banyan_backup::{BackupError, BackupReader};
+use banyan_runtime::files::packed::unpack;
 use clap::Args;
 
 use super::Summary;

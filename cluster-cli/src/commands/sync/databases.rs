@@ -1,8 +1,8 @@
 //! `banyanctl sync create`, `drop` and `list`.
 
 use banyan_api::sync::{Database, DatabaseList, DatabaseSettings};
+use banyan_api::url::encode;
 use banyan_core::topic::TopicName;
-use banyan_node::jobs::encode;
 use clap::Args;
 use ureq::http::Method;
 

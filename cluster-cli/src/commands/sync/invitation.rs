@@ -5,7 +5,7 @@ use std::io::IsTerminal;
 use banyan_api::job::JobDirection;
 use banyan_api::security::{NewToken, TokenSettings};
 use banyan_api::sync::Database;
-use banyan_node::jobs::{RemoteUrl, encode};
+use banyan_api::url::{RemoteUrl, encode};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use clap::Args;

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use banyan_api::job::{Job, JobDirection, JobSettings};
 use banyan_api::sync::{Database, DatabaseSettings};
-use banyan_node::settings::files::secret;
+use banyan_runtime::files::secret;
 use clap::{Args, Subcommand};
 use ureq::http::Method;
 

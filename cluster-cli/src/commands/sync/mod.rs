@@ -6,7 +6,7 @@ mod invitation;
 mod jobs;
 mod status;
 
-use banyan_node::jobs::encode;
+use banyan_api::url::encode;
 use clap::Subcommand;
 use serde::Serialize;
 use serde::de::DeserializeOwned;

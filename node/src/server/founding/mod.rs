@@ -20,23 +20,22 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use banyan_consensus::Replica;
+use banyan_consensus::replica::ClusterMember;
 use banyan_core::feature::HAS_FOUNDING_IDS;
+use banyan_peer::Peers;
+use banyan_runtime::blocking;
+use banyan_runtime::net::Net;
+use banyan_service::components::Components;
+use banyan_settings::{Entry, InitialMember, Settings};
+use banyan_storage::fatal::{Fatal, FatalError};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 pub(super) use self::record::{Founding, Record};
-
 use self::rules::{Candidate, Decision};
 use super::{RunError, files};
-use crate::blocking;
-use crate::components::Components;
-use crate::consensus::Replica;
-use crate::consensus::replica::ClusterMember;
-use crate::fatal::{Fatal, FatalError};
-use crate::net::Net;
-use crate::peer::Peers;
-use crate::settings::{Entry, InitialMember, Settings};
 
 /// Pause after the first round of questions; doubled after each round with the same result.
 const PAUSE_MIN: Duration = Duration::from_millis(20);

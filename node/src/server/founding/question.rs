@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
+use banyan_consensus::{Replica, wire};
+use banyan_peer::{HandshakeRefusal, JoinError, Question, Topic};
+use banyan_runtime::net::Net;
+use banyan_service::members::{JoinAnswer, JoinQuestion};
+use banyan_settings::InitialMember;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::record::{Founding, Record};
 use super::rules::{Answer, Candidate, Freshness, Report};
-use crate::consensus::{Replica, wire};
-use crate::net::Net;
-use crate::peer::{HandshakeRefusal, JoinError, Question, Topic};
-use crate::service::members::{JoinAnswer, JoinQuestion};
-use crate::settings::InitialMember;
 
 /// Time for a member to answer: five round trips with TLS, also to a distant one, and [`CATCH_UP_TIMEOUT`].
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);

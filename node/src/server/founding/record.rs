@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use banyan_peer::ClusterIds;
+use banyan_storage::disk::Disk;
 use serde::{Deserialize, Serialize};
 
-use crate::peer::ClusterIds;
 use crate::server::{RunError, files};
-use crate::storage::disk::Disk;
 
 /// One founding of a cluster, the same on all of its founders.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use banyan_core::planted::{Bug, planted};
+use banyan_service::members::quorum;
+use banyan_settings::InitialMember;
 use serde::{Deserialize, Serialize};
 
 use super::record::Founding;
-use crate::service::members::quorum;
-use crate::settings::InitialMember;
 
 /// A node that waits for its cluster.
 #[derive(Debug, Clone)]

@@ -1,12 +1,11 @@
 //! Clients that begin a large transfer and then neither send nor read.
 
-use std::fmt;
-use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::{fmt, io};
 
 use axum::http::Request;
-use banyan_node::net::BoxStream;
+use banyan_runtime::net::BoxStream;
 use bytes::Bytes;
 use rustls::ClientConfig;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -1,6 +1,6 @@
 //! Creating, setting and dropping databases, and answers that concern no document.
 
-use banyan_node::settings::PageOrigin;
+use banyan_settings::PageOrigin;
 
 use super::*;
 

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use banyan_node::components::{Clock, Components, SystemClock};
-use banyan_node::settings::Remotes;
+use banyan_runtime::clock::{Clock, SystemClock};
+use banyan_service::components::Components;
+use banyan_settings::Remotes;
 use banyan_testing::cluster::Cluster;
 use banyan_testing::{banyanctl, wait};
 

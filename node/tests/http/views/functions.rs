@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use banyan_function::{Engine, EngineError, Function, InPlace, Purpose};
-use banyan_node::components::Components;
+use banyan_service::components::Components;
 
 use super::*;
 use crate::in_process;

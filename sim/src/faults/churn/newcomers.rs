@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use banyan_node::service::members::MemberRequest;
-use banyan_node::settings::join_token::JoinToken;
+use banyan_service::members::MemberRequest;
+use banyan_settings::join_token::JoinToken;
 use rand::Rng;
 
 use super::effect::Effect;

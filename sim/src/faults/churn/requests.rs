@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use banyan_node::service::members::{MemberRequest, MemberRequestError};
+use banyan_service::members::{MemberRequest, MemberRequestError};
 use rand::Rng;
 
 use super::effect::Effect;

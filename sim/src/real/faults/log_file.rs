@@ -5,7 +5,7 @@ use std::fs::{self, OpenOptions};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use banyan_node::storage::log::is_record;
+use banyan_storage::log::is_record;
 use rand::Rng;
 use rand::rngs::StdRng;
 
@@ -203,13 +203,13 @@ fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
 mod tests {
     use std::sync::Arc;
 
-    use banyan_node::storage::disk::SystemDisk;
-    use banyan_node::storage::log::{EntryId, EntryKind, Log, LogEntry, LogSettings};
+    use banyan_storage::disk::SystemDisk;
+    use banyan_storage::log::{EntryId, EntryKind, Log, LogEntry, LogSettings};
     use rand::SeedableRng;
 
     use super::*;
 
-    fn open(dir: &Path) -> Result<Log, banyan_node::storage::log::LogError> {
+    fn open(dir: &Path) -> Result<Log, banyan_storage::log::LogError> {
         let settings = LogSettings {
             segment_bytes: 1024 * 1024,
             thread: false,

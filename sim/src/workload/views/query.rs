@@ -4,8 +4,7 @@ use futures_util::future::join;
 use rand::Rng;
 
 use super::client::{Client, parse_item, revision};
-use crate::client::http::consistency_query;
-use crate::client::http::elements;
+use crate::client::http::{consistency_query, elements};
 use crate::history::{Consistency, ViewContents, ViewQuery, ViewSelection};
 use crate::invariants::coverage::VIEW_PAGES_ELSEWHERE;
 use crate::model::VIEWS;

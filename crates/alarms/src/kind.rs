@@ -1,0 +1,199 @@
+//! The kinds of alarms, with their meaning and remedy.
+
+use self::AlarmKind::{
+    ClockSkew, DiskSlow, DiskSpace, Divergence, InsecurePeers, Lagging, NetworkSlow, NoQuorum, OtherCluster,
+    Unreachable, ViewBehind, WritesRefused,
+};
+
+/// A kind of alarm, ordered by severity, the most severe first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum AlarmKind {
+    /// A node is in contact with nodes of another founding, and one side takes the other for a member.
+    OtherCluster,
+    /// A node has no contact with a leader that has a quorum.
+    NoQuorum,
+    /// Client writes are refused because too few voters have free disk space.
+    WritesRefused,
+    /// A node's state differs from that of the others at the same log index.
+    Divergence,
+    /// A node's disk is nearly full.
+    DiskSpace,
+    /// A node's disk takes long to sync the log.
+    DiskSlow,
+    /// The round trip between a node and a quorum is longer than the heartbeat and election timeouts allow.
+    NetworkSlow,
+    /// A node's clock differs from those of the others.
+    ClockSkew,
+    /// A node has not applied entries that were committed several seconds ago.
+    Lagging,
+    /// A member does not answer.
+    Unreachable,
+    /// The cluster has rules for clients, and a node accepts any other node.
+    InsecurePeers,
+    /// The index of a view does not follow the writes.
+    ViewBehind,
+}
+
+impl AlarmKind {
+    /// Every kind.
+    pub const ALL: [Self; 12] = [
+        OtherCluster,
+        NoQuorum,
+        WritesRefused,
+        Divergence,
+        DiskSpace,
+        DiskSlow,
+        NetworkSlow,
+        ClockSkew,
+        Lagging,
+        Unreachable,
+        InsecurePeers,
+        ViewBehind,
+    ];
+
+    /// Its stable name.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            OtherCluster => "other-cluster",
+            NoQuorum => "no-quorum",
+            WritesRefused => "writes-refused",
+            Divergence => "divergence",
+            DiskSpace => "disk-space",
+            DiskSlow => "disk-slow",
+            NetworkSlow => "network-slow",
+            ClockSkew => "clock-skew",
+            Lagging => "lagging",
+            Unreachable => "unreachable",
+            InsecurePeers => "insecure-peers",
+            ViewBehind => "view-behind",
+        }
+    }
+
+    /// The kind of this name.
+    #[must_use]
+    pub fn from_name(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|kind| kind.name() == name)
+    }
+
+    /// What it means, in one sentence.
+    #[must_use]
+    pub const fn meaning(self) -> &'static str {
+        match self {
+            OtherCluster => {
+                "Nodes that take each other for members belong to different clusters: one side was founded again, restored or \
+                 recovered. They refuse each other and exchange no data, so clients see different data at each side."
+            }
+            NoQuorum => {
+                "The node has no leader that is in contact with a majority of the voters: it refuses writes and \
+                 linearizable reads, and serves only local reads (consistency=local)."
+            }
+            WritesRefused => {
+                "Too few voters for a quorum have enough free disk space: client writes are refused (HTTP 507, MQTT \
+                 0x97); deletes and reads still work."
+            }
+            Divergence => {
+                "The node's state differs from that of the others at the same log index: its disk or memory has \
+                 corrupted data, or there is a bug."
+            }
+            DiskSpace => {
+                "The disk of the node's data directory has less free space than required. The node stops when the \
+                 disk is full; the cluster refuses writes when too few voters for a quorum have enough free space."
+            }
+            DiskSlow => {
+                "Syncs of the node's Raft log are slow. A leader with a slow disk hands over to a voter with a faster \
+                 one."
+            }
+            NetworkSlow => {
+                "The round trip between the node and a majority of the voters is too long for the heartbeat and \
+                 election timeouts: leaders lose their lease or are not elected, and writes fail."
+            }
+            ClockSkew => {
+                "The node's clock differs by more than 5 s from most of the others: as leader it would write wrong \
+                 timestamps and expire data at the wrong time."
+            }
+            Lagging => {
+                "The node has not applied log entries that were committed several seconds ago: its clients wait \
+                 longer for answers."
+            }
+            Unreachable => "The member does not answer: it is down, or the network to it is interrupted.",
+            InsecurePeers => {
+                "The cluster has users and rules, but the node accepts other nodes without certificates: any program \
+                 that reaches its peer port can read and write everything."
+            }
+            ViewBehind => {
+                "The node's index of a view is more than 10 s behind the writes, is paused, or was stopped: queries \
+                 wait, go to other members, or fail. Writes are not affected."
+            }
+        }
+    }
+
+    /// The remedy.
+    #[must_use]
+    pub const fn action(self) -> &'static str {
+        match self {
+            OtherCluster => {
+                "Empty no data directory before you know which side has your data: compare banyanctl status on both. Stop the \
+                 nodes of the other side, and move their directories aside. If the remaining nodes have no quorum, run banyanctl \
+                 recover on one of them. Then add the stopped machines with banyanctl member add."
+            }
+            NoQuorum => {
+                "Start the nodes that are down, or repair the network between them; the alarm then clears by itself. \
+                 If a majority of the disks is lost for good: banyanctl snapshot restore, or recover \
+                 (docs/operations.md)."
+            }
+            WritesRefused => {
+                "Free disk space on the nodes with a disk-space alarm, or enlarge their disks; the alarm then clears \
+                 by itself. To allow less free space, lower disk_free_min_bytes or disk_free_min_percent."
+            }
+            Divergence => {
+                "Replace the node by one with an empty data directory and a new id: banyanctl member add --replace \
+                 ID. Keep the old directory for analysis; the node refuses to start on it."
+            }
+            DiskSpace => {
+                "Free disk space or enlarge the file system; the alarm then clears by itself. Deleting topics frees \
+                 space only after the next compaction. The limits are disk_free_min_bytes and disk_free_min_percent."
+            }
+            DiskSlow => {
+                "Check for other programs that use the disk, and for a failing disk; the alarm clears by itself when \
+                 syncs are fast again. If it persists, replace the node: banyanctl member add --replace ID. The limit \
+                 is disk_slow_ms."
+            }
+            NetworkSlow => {
+                "Check the network between the nodes. If they are far apart, remove heartbeat_ms, \
+                 election_timeout_min_ms and election_timeout_max_ms from the settings of all nodes: the timeouts \
+                 then adapt to the round trip."
+            }
+            ClockSkew => "Correct the clock and synchronize it with NTP or PTP; the alarm then clears by itself.",
+            Lagging => {
+                "The alarm clears by itself when the node has caught up. If it does not, check the node's CPU, disk \
+                 and network load."
+            }
+            Unreachable => {
+                "Start the node, or repair the network; the alarm then clears by itself. If the node is lost for \
+                 good: banyanctl member add --replace ID, or banyanctl member remove ID."
+            }
+            InsecurePeers => {
+                "Set peer_certificate, peer_key and peer_ca on all nodes instead of insecure_peers (docs/listeners.md, \
+                 Between nodes). Until then only the nodes should reach this port."
+            }
+            ViewBehind => {
+                "See banyanctl view show NAME. Narrow the filter, simplify the function, or give the node more CPU \
+                 or disk space; the alarm then clears by itself."
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_distinct_and_found() {
+        for kind in AlarmKind::ALL {
+            assert_eq!(AlarmKind::from_name(kind.name()), Some(kind));
+        }
+        assert_eq!(AlarmKind::from_name("other"), None);
+    }
+}

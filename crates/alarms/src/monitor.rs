@@ -1,0 +1,102 @@
+//! Common parts of the alarm tasks, and the task that watches the quorum.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use banyan_consensus::Replica;
+use banyan_peer::Peers;
+use banyan_storage::disk::Disk;
+use banyan_storage::fatal::Fatal;
+use tokio::time::MissedTickBehavior;
+use tokio_util::sync::CancellationToken;
+
+use crate::board::Settled;
+use crate::room::Room;
+use crate::self_check::SelfCheck;
+use crate::status_exchange::StatusExchange;
+use crate::vitals::DiskSpace;
+use crate::{AlarmKind, Alarms, room};
+
+/// Interval at which a node checks itself and requests the status of the others.
+pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
+/// Interval at which the quorum is checked.
+const QUORUM_INTERVAL: Duration = Duration::from_millis(250);
+/// Time without contact after which an alarm about the quorum is raised: longer than an election.
+const NO_QUORUM_AFTER: Duration = Duration::from_millis(750);
+
+/// The components that the tasks observe.
+#[derive(Clone)]
+pub struct Watched {
+    /// State, log and leadership.
+    pub replica: Arc<Replica>,
+    /// Connections to the other members.
+    pub peers: Peers,
+    /// The disk of the data directory.
+    pub disk: Arc<dyn Disk>,
+    /// Stops the node if its state has diverged.
+    pub fatal: Fatal,
+    /// Ends the tasks.
+    pub stop: CancellationToken,
+}
+
+pub(crate) fn start(alarms: Alarms, watched: Watched) {
+    let stop = watched.stop.clone();
+    spawn(&stop, follow_quorum(alarms.clone(), Arc::clone(&watched.replica)));
+    spawn(&stop, StatusExchange::new(alarms.clone(), watched.clone()).run());
+    spawn(&stop, SelfCheck::new(alarms, watched).run());
+}
+
+fn spawn(stop: &CancellationToken, task: impl Future<Output = ()> + Send + 'static) {
+    tokio::spawn(stop.clone().run_until_cancelled_owned(task));
+}
+
+pub(crate) fn every(interval: Duration) -> tokio::time::Interval {
+    let mut tick = tokio::time::interval(interval);
+    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    tick
+}
+
+/// Watches whether there is a leader with a quorum, and contact with it.
+async fn follow_quorum(alarms: Alarms, replica: Arc<Replica>) {
+    let node_id = replica.node_id();
+    let mut lost = Settled::new(NO_QUORUM_AFTER, Duration::ZERO);
+    let mut tick = every(QUORUM_INTERVAL);
+    loop {
+        tick.tick().await;
+        let is_lost = lost.see(!replica.has_contact().await);
+        let detail = || match replica.leadership().leader {
+            None if replica.members().is_empty() => "this node has not joined a cluster yet".to_owned(),
+            None => "no leader is known".to_owned(),
+            Some(leader) if leader == node_id => "this node is the leader, but no quorum answers".to_owned(),
+            Some(leader) => format!("no contact with the leader, node {leader}"),
+        };
+        alarms.set(AlarmKind::NoQuorum, node_id, is_lost.then(detail));
+    }
+}
+
+/// Decides whether client writes are accepted, from the latest status of all members.
+pub(crate) fn judge_room(alarms: &Alarms, replica: &Replica) {
+    let node_id = replica.node_id();
+    let room_of = |space: Option<DiskSpace>| match space {
+        Some(space) if space.is_low => Room::Low(space),
+        _ => Room::Enough,
+    };
+    let own = alarms.0.own.lock().disk;
+    let low = own.filter(|space| space.is_low);
+    alarms.set(AlarmKind::DiskSpace, node_id, low.map(|space| space.to_string()));
+    let members = replica.members();
+    let voters: Vec<_> = members
+        .iter()
+        .filter(|member| member.voter)
+        .map(|member| match member.node_id {
+            id if id == node_id => (id, room_of(own)),
+            id => match alarms.vitals_of(id) {
+                Some(vitals) => (id, room_of(vitals.disk)),
+                None => (id, Room::Unknown),
+            },
+        })
+        .collect();
+    let refusal = room::refusal(&voters);
+    alarms.refuse(refusal.as_deref());
+    alarms.set(AlarmKind::WritesRefused, node_id, refusal);
+}

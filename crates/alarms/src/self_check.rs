@@ -1,0 +1,220 @@
+//! The task that checks this node every second: disk space, sync times, network and applied index.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use banyan_core::security::Mode;
+use banyan_runtime::log_limit::LogLimit;
+use tokio::time::Instant;
+
+use crate::board::Settled;
+use crate::monitor::{INTERVAL, Watched, every, judge_room};
+use crate::slow::Candidate;
+use crate::space::SpaceWatch;
+use crate::vitals::{DiskSpace, SyncTime, Vitals};
+use crate::{AlarmKind, Alarms, STATUS_AGE_MAX, slow};
+
+/// Entries committed longer ago than this must be applied; otherwise the node lags.
+const LAG_MAX: Duration = Duration::from_secs(5);
+/// Sync times must exceed the bound for this long to raise the alarm, and stay below it for as long to clear it.
+const SLOW_AFTER: Duration = Duration::from_secs(3);
+const SLOW_UNTIL: Duration = Duration::from_secs(15);
+/// The round trip must exceed the bound for this long to raise the alarm, and stay below it for as long to clear it.
+const DISTANT_AFTER: Duration = Duration::from_secs(3);
+const DISTANT_UNTIL: Duration = Duration::from_secs(5);
+/// Shortest time between two attempts of a leader to hand over because of its slow disk.
+const HAND_OVER_PAUSE: Duration = Duration::from_secs(60);
+/// Time limit for handing over the leadership.
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// State of the task.
+pub(crate) struct SelfCheck {
+    alarms: Alarms,
+    watched: Watched,
+    space: Option<SpaceWatch>,
+    space_errors: LogLimit,
+    slow: Settled,
+    distant: Settled,
+    lagging: Settled,
+    /// Highest committed index that any member reported, with the time of the report.
+    committed: VecDeque<(Instant, u64)>,
+    handed_over_at: Option<Instant>,
+}
+
+impl SelfCheck {
+    pub(crate) fn new(alarms: Alarms, watched: Watched) -> Self {
+        let settings = &alarms.0.settings;
+        Self {
+            space: Some(SpaceWatch::new(
+                Arc::clone(&watched.disk),
+                &settings.data_dir,
+                settings.space,
+            )),
+            space_errors: LogLimit::default(),
+            slow: Settled::new(SLOW_AFTER, SLOW_UNTIL),
+            distant: Settled::new(DISTANT_AFTER, DISTANT_UNTIL),
+            lagging: Settled::new(Duration::ZERO, INTERVAL),
+            committed: VecDeque::new(),
+            handed_over_at: None,
+            alarms,
+            watched,
+        }
+    }
+
+    pub(crate) async fn run(mut self) {
+        let mut tick = every(INTERVAL);
+        loop {
+            tick.tick().await;
+            let disk = self.check_space().await;
+            self.watched.replica.set_disk_low(disk.is_some_and(|disk| disk.is_low));
+            let sync = self.watched.replica.log().sync_latency().map(|latency| SyncTime {
+                count: latency.count as u64,
+                median_us: u64::try_from(latency.median.as_micros()).unwrap_or(u64::MAX),
+            });
+            let progress = self.watched.replica.progress();
+            *self.alarms.0.own.lock() = Vitals {
+                committed_index: progress.committed_index,
+                applied_index: progress.applied_index,
+                digests: self.watched.replica.digests(),
+                disk,
+                sync,
+                ..Vitals::default()
+            };
+            judge_room(&self.alarms, &self.watched.replica);
+            self.judge_lag(progress.committed_index);
+            self.judge_distance();
+            self.judge_peers();
+            self.judge_disk(sync).await;
+        }
+    }
+
+    async fn check_space(&mut self) -> Option<DiskSpace> {
+        let mut watch = self.space.take()?;
+        let (watch, checked) = banyan_runtime::blocking::run(move || {
+            let checked = watch.check();
+            (watch, checked)
+        })
+        .await;
+        self.space = Some(watch);
+        checked.unwrap_or_else(|error| {
+            if let Some(suppressed) = self.space_errors.pass() {
+                tracing::warn!(%error, suppressed, "cannot read free disk space");
+            }
+            None
+        })
+    }
+
+    fn judge_lag(&mut self, own_committed: u64) {
+        let now = Instant::now();
+        let reported = {
+            let received = self.alarms.0.received.lock();
+            let recent = received.values().filter(|received| now - received.at < STATUS_AGE_MAX);
+            recent
+                .map(|received| received.vitals.committed_index)
+                .max()
+                .unwrap_or(0)
+        };
+        self.committed.push_back((now, reported.max(own_committed)));
+        // Keep the latest report that is old enough in front.
+        while self.committed.get(1).is_some_and(|(at, _)| now - *at >= LAG_MAX) {
+            self.committed.pop_front();
+        }
+        let due = self.committed.front().filter(|(at, _)| now - *at >= LAG_MAX);
+        let applied = self.watched.replica.applied().index;
+        let missing = due.map_or(0, |(_, index)| index.saturating_sub(applied));
+        let node_id = self.watched.replica.node_id();
+        let is_lagging = self.lagging.see(missing > 0 && self.is_voter());
+        let detail = is_lagging.then(|| {
+            format!(
+                "{missing} entries that were committed {} s ago are not applied",
+                LAG_MAX.as_secs()
+            )
+        });
+        self.alarms.set(AlarmKind::Lagging, node_id, detail);
+    }
+
+    fn judge_distance(&mut self) {
+        let replica = &self.watched.replica;
+        let distance = replica.distance();
+        let beyond = distance.filter(|distance| distance.round_trip > distance.round_trip_max);
+        let is_distant = self.distant.see(beyond.is_some());
+        let detail = distance.filter(|_| is_distant).map(|distance| {
+            format!(
+                "the round trip to a quorum takes {} ms; the heartbeat and election timeouts allow {} ms",
+                distance.round_trip.as_millis(),
+                distance.round_trip_max.as_millis()
+            )
+        });
+        self.alarms.set(AlarmKind::NetworkSlow, replica.node_id(), detail);
+    }
+
+    fn judge_peers(&self) {
+        let replica = &self.watched.replica;
+        let view = replica.directory();
+        let has_rules = view.mode() != Mode::Open || !view.administrators().is_empty();
+        let address = self.alarms.0.settings.insecure_peer.as_ref().filter(|_| has_rules);
+        let detail = address.map(|address| format!("any node may connect to {address} (insecure_peers)"));
+        self.alarms.set(AlarmKind::InsecurePeers, replica.node_id(), detail);
+    }
+
+    /// A learner lags until it has caught up, and delays no one.
+    fn is_voter(&self) -> bool {
+        let node_id = self.watched.replica.node_id();
+        let members = self.watched.replica.members();
+        members.iter().any(|member| member.node_id == node_id && member.voter)
+    }
+
+    async fn judge_disk(&mut self, sync: Option<SyncTime>) {
+        let bound = self.alarms.0.settings.disk_slow;
+        let node_id = self.watched.replica.node_id();
+        // Clear only well below the bound.
+        let bound_now = if self.slow.is_on() { bound / 2 } else { bound };
+        let is_slow = self.slow.see(slow::is_slow(sync, bound_now));
+        let detail = is_slow.then(|| match sync {
+            Some(sync) => format!("syncs of its log take {sync}; the limit is {} ms", bound.as_millis()),
+            None => "its log had no recent syncs".to_owned(),
+        });
+        self.alarms.set(AlarmKind::DiskSlow, node_id, detail);
+        if let Some(sync) = sync.filter(|_| is_slow) {
+            self.hand_over(sync, bound).await;
+        }
+    }
+
+    /// If this node leads, hands the leadership over to a voter whose disk is not slow.
+    async fn hand_over(&mut self, own: SyncTime, bound: Duration) {
+        let replica = &self.watched.replica;
+        let is_paused = self.handed_over_at.is_some_and(|at| at.elapsed() < HAND_OVER_PAUSE);
+        if is_paused || replica.leadership().leader != Some(replica.node_id()) {
+            return;
+        }
+        let members = replica.members();
+        let candidates: Vec<_> = members
+            .iter()
+            .filter(|member| member.voter && member.node_id != replica.node_id())
+            .filter_map(|member| {
+                let vitals = self.alarms.vitals_of(member.node_id)?;
+                Some(Candidate {
+                    node_id: member.node_id,
+                    sync: vitals.sync,
+                    is_low: vitals.disk.is_some_and(|disk| disk.is_low),
+                    is_draining: vitals.is_draining,
+                })
+            })
+            .collect();
+        let Some((heir, theirs)) = slow::heir(own, bound, &candidates) else {
+            return;
+        };
+        self.handed_over_at = Some(Instant::now());
+        tracing::warn!(
+            heir,
+            "this node's disk is slow (syncs take {own}): handing the leadership over to node {heir} ({theirs})"
+        );
+        if tokio::time::timeout(HAND_OVER_TIMEOUT, replica.hand_over_to(heir))
+            .await
+            .is_err()
+        {
+            tracing::warn!(heir, "the leadership was not handed over in time");
+        }
+    }
+}

@@ -1,0 +1,232 @@
+//! The task that requests the status of the other members every second, and compares it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use banyan_consensus::replica::ClusterMember;
+use banyan_peer::Lane;
+use banyan_storage::diverged;
+use banyan_storage::fatal::FatalError;
+use bytes::Bytes;
+use tokio::time::Instant;
+
+use crate::board::Settled;
+use crate::divergence::NodeDigests;
+use crate::monitor::{INTERVAL, Watched, every, judge_room};
+use crate::skew::Offset;
+use crate::vitals::{DIVERGED_REQUEST, VITALS_REQUEST, Vitals};
+use crate::{AlarmKind, Alarms, ReceivedStatus, STATUS_AGE_MAX, divergence, skew};
+
+/// Time limit for a member's answer.
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(900);
+/// A member without an answer for this long is unreachable.
+const UNREACHABLE_AFTER: Duration = Duration::from_secs(4);
+/// A clock must be wrong for this long to raise the alarm, and correct for as long to clear it.
+const SKEW_AFTER: Duration = Duration::from_secs(3);
+
+/// State of the task.
+pub(crate) struct StatusExchange {
+    alarms: Alarms,
+    watched: Watched,
+    /// Time since which each silent member has not answered.
+    silent: BTreeMap<u64, Instant>,
+    skewed: Settled,
+}
+
+impl StatusExchange {
+    pub(crate) fn new(alarms: Alarms, watched: Watched) -> Self {
+        Self {
+            alarms,
+            watched,
+            silent: BTreeMap::new(),
+            skewed: Settled::new(SKEW_AFTER, SKEW_AFTER),
+        }
+    }
+
+    pub(crate) async fn run(mut self) {
+        let mut tick = every(INTERVAL);
+        loop {
+            tick.tick().await;
+            let members = self.watched.replica.members();
+            let others: Vec<u64> = self.others(&members);
+            let answers = futures_util::future::join_all(others.iter().map(|id| self.request_status(*id))).await;
+            for (node_id, answer) in others.iter().zip(answers) {
+                self.handle_status(*node_id, answer);
+            }
+            self.remove_former_members(&others);
+            judge_room(&self.alarms, &self.watched.replica);
+            self.judge_clock();
+            self.judge_strangers();
+            if self.judge_state(&members).await {
+                return;
+            }
+        }
+    }
+
+    fn others(&self, members: &[ClusterMember]) -> Vec<u64> {
+        let ids = members.iter().map(|member| member.node_id);
+        ids.filter(|id| *id != self.watched.replica.node_id()).collect()
+    }
+
+    async fn request_status(&self, node_id: u64) -> Option<ReceivedStatus> {
+        let (asked_us, asked_at) = (self.alarms.0.clock.now_us(), Instant::now());
+        let peers = &self.watched.peers;
+        // QoS 0 events are lost without an open connection: open it before the first event.
+        let _ = peers.is_connected(node_id, Lane::Origin);
+        let asked = peers.request(node_id, Lane::Control, VITALS_REQUEST, Bytes::new(), REQUEST_TIMEOUT);
+        let vitals = Vitals::decode(&asked.await.ok()?)?;
+        Some(ReceivedStatus {
+            at: Instant::now(),
+            offset: Offset::new(asked_us, vitals.now_us, asked_at.elapsed()),
+            vitals,
+        })
+    }
+
+    fn handle_status(&mut self, node_id: u64, answer: Option<ReceivedStatus>) {
+        let now = Instant::now();
+        if self.watched.peers.identity().ids().is_none() {
+            // No request was sent: the founding reports the members that it waits for.
+            return;
+        }
+        if let Some(received) = answer {
+            self.silent.remove(&node_id);
+            self.alarms.0.received.lock().insert(node_id, received);
+            self.alarms.set(AlarmKind::Unreachable, node_id, None);
+            return;
+        }
+        let silent = now - *self.silent.entry(node_id).or_insert(now);
+        // The remedy for an unreachable member is to replace it, which is wrong for one that has the only copy of the data.
+        let is_unreachable = silent >= UNREACHABLE_AFTER && !self.strangers().contains(&node_id);
+        let own_id = self.alarms.0.node_id;
+        let detail = is_unreachable.then(|| format!("it has not answered node {own_id} for {} s", silent.as_secs()));
+        self.alarms.set(AlarmKind::Unreachable, node_id, detail);
+    }
+
+    /// Nodes of other clusters. Until this node has a cluster, the founding reports them.
+    fn strangers(&self) -> Vec<u64> {
+        let identity = self.watched.peers.identity();
+        identity.ids().map(|_| identity.strangers()).unwrap_or_default()
+    }
+
+    fn judge_strangers(&self) {
+        let strangers = self.strangers();
+        let detail = match strangers.as_slice() {
+            [] => None,
+            [one] => Some(format!("node {one} belongs to another cluster")),
+            several => Some(format!("nodes {} belong to another cluster", list(several.iter()))),
+        };
+        let (kind, own_id) = (AlarmKind::OtherCluster, self.alarms.0.node_id);
+        if detail.is_some() && !self.alarms.is_raised(kind) {
+            tracing::error!(nodes = ?strangers, "nodes of another cluster refused. {}", kind.action());
+        }
+        self.alarms.set(kind, own_id, detail);
+    }
+
+    /// Discards data of nodes that are no longer members.
+    fn remove_former_members(&mut self, others: &[u64]) {
+        self.silent.retain(|node_id, _| others.contains(node_id));
+        self.alarms
+            .0
+            .received
+            .lock()
+            .retain(|node_id, _| others.contains(node_id));
+        for kind in [AlarmKind::Unreachable, AlarmKind::Divergence] {
+            let about = self.alarms.0.board.lock().about(kind);
+            for former in about
+                .into_iter()
+                .filter(|id| *id != self.alarms.0.node_id && !others.contains(id))
+            {
+                self.alarms.set(kind, former, None);
+            }
+        }
+    }
+
+    fn judge_clock(&mut self) {
+        let offsets: Vec<_> = {
+            let received = self.alarms.0.received.lock();
+            let recent = received
+                .values()
+                .filter(|received| received.at.elapsed() < STATUS_AGE_MAX);
+            recent.map(|received| received.offset).collect()
+        };
+        let skew = skew::skew(&offsets);
+        let is_skewed = self.skewed.see(skew.is_some());
+        let detail = is_skewed.then(|| skew.unwrap_or_else(|| "its clock differed until recently".to_owned()));
+        self.alarms.set(AlarmKind::ClockSkew, self.alarms.0.node_id, detail);
+    }
+
+    /// Compares states; returns whether this node has diverged and stops.
+    async fn judge_state(&self, members: &[ClusterMember]) -> bool {
+        let own_id = self.alarms.0.node_id;
+        let mut reports = Vec::new();
+        {
+            let received = self.alarms.0.received.lock();
+            for member in members {
+                let digests = match received.get(&member.node_id) {
+                    _ if member.node_id == own_id => self.watched.replica.digests(),
+                    Some(received) if received.at.elapsed() < STATUS_AGE_MAX => received.vitals.digests.clone(),
+                    _ => continue,
+                };
+                reports.push(NodeDigests {
+                    node_id: member.node_id,
+                    is_voter: member.voter,
+                    digests,
+                });
+            }
+        }
+        let voter_count = members.iter().filter(|member| member.voter).count();
+        let Some(found) = divergence::compare(&reports, voter_count) else {
+            return false;
+        };
+        for node_id in &found.nodes {
+            let detail = match found.is_decided {
+                true => format!(
+                    "its state differs from a majority of the voters at log index {}",
+                    found.index
+                ),
+                false => format!(
+                    "nodes {} differ at log index {}, and no majority shows which state is correct",
+                    list(found.nodes.iter()),
+                    found.index
+                ),
+            };
+            self.alarms.set(AlarmKind::Divergence, *node_id, Some(detail));
+        }
+        let is_wrong = found.is_decided && found.nodes.contains(&own_id);
+        if is_wrong {
+            self.stop(found.index, members).await;
+        }
+        is_wrong
+    }
+
+    /// Marks the data directory, informs the others, and stops the node.
+    async fn stop(&self, index: u64, members: &[ClusterMember]) {
+        let reason = format!(
+            "the state of node {} differs from a majority at log index {index}",
+            self.alarms.0.node_id
+        );
+        let (disk, dir, text) = (
+            Arc::clone(&self.watched.disk),
+            self.alarms.0.settings.data_dir.clone(),
+            reason.clone(),
+        );
+        let marked = banyan_runtime::blocking::run(move || diverged::write(&*disk, &dir, &text)).await;
+        if let Err(error) = marked {
+            tracing::error!(%error, "could not mark the data directory; do not start a node on it again");
+        }
+        let tell = |node_id| {
+            let body = Bytes::copy_from_slice(reason.as_bytes());
+            self.watched
+                .peers
+                .request(node_id, Lane::Control, DIVERGED_REQUEST, body, REQUEST_TIMEOUT)
+        };
+        // Members that miss this message detect the difference themselves, or find this node unreachable.
+        futures_util::future::join_all(self.others(members).into_iter().map(tell)).await;
+        self.watched.fatal.stop(FatalError::Diverged(reason));
+    }
+}
+
+fn list<'a>(ids: impl Iterator<Item = &'a u64>) -> String {
+    ids.map(ToString::to_string).collect::<Vec<_>>().join(", ")
+}

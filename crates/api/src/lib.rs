@@ -1,0 +1,71 @@
+//! The bodies of Banyan's HTTP API, and its error types.
+//!
+//! Only data and its serialisation: no client, no server, no code of the node. Answers have times as microseconds since the Unix
+//! epoch in bodies, and Unix seconds with a fraction ([`timestamp`]) in headers and parameters. The documentation of the bodies and their
+//! fields is also that of `/openapi.json`.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | [`record`] | a record as JSON, and the three forms of its payload |
+//! | [`list`] | a page of records, and the lines of a streamed list |
+//! | [`children`] | the next level below a topic |
+//! | [`mod@write`] | answers to writes and deletes |
+//! | [`defaults`] | the default expiry of subtrees |
+//! | [`publish`] | events and their answers |
+//! | [`transaction`] | conditions, operations and results of transactions |
+//! | [`changes`] | the change feed |
+//! | [`view`], [`rows`] | definitions of views; their rows and groups |
+//! | [`sync`], [`job`] | databases and conflicts; their links with other servers |
+//! | [`messages`] | samples of messages |
+//! | [`cluster`] | members and their progress |
+//! | [`history`] | the recent load of the members |
+//! | [`drain`] | the drain of a node before it stops |
+//! | [`session`] | MQTT sessions |
+//! | [`group`] | groups of shared subscriptions |
+//! | [`backlog`] | messages that wait for sessions and groups |
+//! | [`security`] | users, roles and tokens |
+//! | [`problem`] | errors, RFC 9457 |
+//! | [`schema`] | JSON schemas of texts with a syntax |
+//! | [`timestamp`] | times as text |
+//! | [`url`] | the URLs of remote databases |
+
+pub mod backlog;
+pub mod changes;
+pub mod children;
+pub mod cluster;
+pub mod defaults;
+pub mod drain;
+pub mod group;
+pub mod history;
+pub mod job;
+pub mod list;
+pub mod messages;
+pub mod problem;
+pub mod publish;
+pub mod record;
+pub mod rows;
+pub mod schema;
+pub mod security;
+pub mod session;
+pub mod sync;
+pub mod timestamp;
+pub mod transaction;
+pub mod url;
+pub mod view;
+pub mod write;
+
+/// The media type of one JSON value per line.
+pub const NDJSON: &str = "application/x-ndjson";
+
+/// The media type of server-sent events.
+pub const EVENT_STREAM: &str = "text/event-stream";
+
+/// The media type of a record with all its fields, for `Accept` in place of `view=record`.
+pub const RECORD_JSON: &str = "application/vnd.banyan.record+json";
+
+/// The request header with which `true` makes all user properties of a write data, also control properties. A copy of stored
+/// values needs it.
+pub const VERBATIM_HEADER: &str = "Banyan-Verbatim";
+
+/// The media type of [`problem::Problem`].
+pub const PROBLEM_JSON: &str = "application/problem+json";

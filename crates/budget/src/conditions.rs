@@ -1,0 +1,94 @@
+//! Compiles the regular expressions of clients' conditions: one at a time, once for each text, and in bounded memory.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use banyan_document::{Condition, SyntaxError};
+use banyan_runtime::blocking;
+use parking_lot::Mutex;
+
+use crate::Turns;
+
+/// Memory of all compiled conditions, bytes. One takes up to 2 MiB.
+const BYTES_MAX: usize = 64 * 1024 * 1024;
+/// Up to this size, conditions that no client uses are kept for the next request, bytes.
+const UNUSED_BYTES_MAX: usize = 8 * 1024 * 1024;
+/// Longest wait for a turn. Ordinary expressions compile in less than a millisecond.
+const WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// The conditions with regular expressions that clients of this node use.
+pub struct Conditions {
+    turns: Turns,
+    compiled: Arc<Mutex<Compiled>>,
+}
+
+#[derive(Default)]
+struct Compiled {
+    by_text: BTreeMap<String, Condition>,
+    bytes: usize,
+}
+
+/// Why a condition was refused.
+#[derive(Debug, thiserror::Error)]
+pub enum ConditionError {
+    /// The text is not a condition.
+    #[error("column {}: {}", .0.column, .0.message)]
+    Invalid(SyntaxError),
+    /// The conditions of other clients take all time or memory.
+    #[error("this node is busy with the regular expressions of other clients")]
+    Busy,
+}
+
+impl Default for Conditions {
+    fn default() -> Self {
+        Self {
+            turns: Turns::new(1),
+            compiled: Arc::default(),
+        }
+    }
+}
+
+impl Conditions {
+    /// Parses `text`.
+    ///
+    /// # Errors
+    /// See [`ConditionError`].
+    pub async fn parse(&self, text: &str) -> Result<Condition, ConditionError> {
+        if !Condition::may_compile(text) {
+            return Condition::parse(text).map_err(ConditionError::Invalid);
+        }
+        let known = || self.compiled.lock().by_text.get(text).cloned();
+        if let Some(condition) = known() {
+            return Ok(condition);
+        }
+        let turn = tokio::time::timeout(WAIT_MAX, self.turns.take()).await;
+        let turn = turn.map_err(|_| ConditionError::Busy)?;
+        if let Some(condition) = known() {
+            return Ok(condition);
+        }
+        let (text, compiled) = (text.to_owned(), Arc::clone(&self.compiled));
+        blocking::run(move || {
+            // Held by the thread, which continues if the client disconnects.
+            let _turn = turn;
+            let condition = Condition::parse(&text).map_err(ConditionError::Invalid)?;
+            compiled.lock().insert(text, condition)
+        })
+        .await
+    }
+}
+
+impl Compiled {
+    fn insert(&mut self, text: String, condition: Condition) -> Result<Condition, ConditionError> {
+        if self.bytes > UNUSED_BYTES_MAX {
+            self.by_text.retain(|_, condition| condition.has_clones());
+            self.bytes = self.by_text.values().map(Condition::bytes).sum();
+        }
+        if self.bytes + condition.bytes() > BYTES_MAX {
+            return Err(ConditionError::Busy);
+        }
+        self.bytes += condition.bytes();
+        self.by_text.insert(text, condition.clone());
+        Ok(condition)
+    }
+}

@@ -1,0 +1,85 @@
+//! The memory and processor time that all clients of a node share, whatever their number, transport and route.
+//!
+//! Clients wait for their share as tasks, never as threads. A client that holds memory while others wait must keep its
+//! [`Pace`], or it is disconnected. `docs/listeners.md` lists the resulting bounds.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `bytes` | a [`Budget`] of bytes, and its queue |
+//! | `turns` | [`Turns`] for work that takes long or needs much memory |
+//! | `pace` | detects stalled clients |
+//! | `conditions` | compiled regular expressions of `where` |
+
+mod bytes;
+mod conditions;
+mod pace;
+mod turns;
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use banyan_runtime::log_limit::LogLimit;
+use banyan_runtime::simulation;
+
+pub use self::bytes::{Budget, Reservation, SMALL_BYTES_MAX, TINY_BYTES_MAX, Waiting};
+pub use self::conditions::{ConditionError, Conditions};
+pub use self::pace::Pace;
+pub use self::turns::{Busy, Turns};
+
+/// Longest time for which a request waits for memory or for a turn.
+pub const WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// Size of each [`Budget`] of bytes.
+const BYTES_MAX: usize = 128 * 1024 * 1024;
+
+/// The budgets of one node.
+pub struct Budgets {
+    /// Packets and request bodies that are being received.
+    pub input: Budget,
+    /// Encoded packets and responses that wait for their client.
+    pub output: Budget,
+    /// Parsed request bodies that are needed until their response or feed ends.
+    pub parameters: Budget,
+    /// For reading and encoding a page, until [`output`](Self::output) counts it.
+    pub pages: Turns,
+    /// The same for feeds and subscriptions, so that they do not wait for long searches.
+    pub feeds: Turns,
+    /// Parses `where`.
+    pub conditions: Conditions,
+    reads: Turns,
+    stalled_log: LogLimit,
+}
+
+impl Default for Budgets {
+    fn default() -> Self {
+        let turns = (2 * simulation::cores()).clamp(4, 16);
+        Self {
+            input: Budget::new(BYTES_MAX),
+            output: Budget::new(BYTES_MAX),
+            parameters: Budget::new(BYTES_MAX),
+            pages: Turns::new(turns),
+            feeds: Turns::new(turns),
+            conditions: Conditions::default(),
+            reads: Turns::new(1),
+            stalled_log: LogLimit::default(),
+        }
+    }
+}
+
+impl Budgets {
+    /// Lets other tasks run between any two reads while the output is contended. Then many reads are large, and a
+    /// thousand of them in a row would delay consensus by seconds.
+    pub async fn space_out_read(&self) {
+        if self.output.is_contended() {
+            let _turn = self.reads.take().await;
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Logs that the client at `address` is disconnected because it is too slow in `direction`.
+    pub fn log_stalled(&self, address: SocketAddr, direction: &'static str) {
+        if let Some(more) = self.stalled_log.pass() {
+            tracing::warn!(%address, direction, more, "stalled client disconnected: other clients wait for its memory");
+        }
+    }
+}

@@ -1,0 +1,392 @@
+//! Raft's messages between nodes: requests of openraft to other nodes ([`NetworkFactory`]) and requests of other nodes
+//! to it ([`RaftServer`]).
+//!
+//! Votes and heartbeats are requests on the control lane, so that neither a long log nor a snapshot delays them. The
+//! log is streamed on a lane of its own (`append`), snapshots on another (`crate::snapshot`). A follower holds the log back
+//! while it has too much to apply (`backlog`).
+//!
+//! A node may only send in its own name: a vote, log or snapshot in the name of another node than its sender is
+//! refused.
+
+mod append;
+mod backlog;
+#[cfg(test)]
+mod network_test;
+
+use std::future::Future;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use banyan_core::store::Store;
+use banyan_peer::{Lane, PeerError, PeerStream, Peers};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use futures_util::{Stream, StreamExt};
+use openraft::base::BoxStream;
+use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
+use openraft::network::{RPCOption, stream_append_sequential};
+use openraft::raft::{
+    AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
+};
+use openraft::storage::RaftStateMachine;
+use openraft::type_config::TypeConfigExt;
+use openraft::type_config::alias::SnapshotOf;
+use openraft::{BasicNode, OptionalSend, RPCTypes, Raft, RaftNetworkFactory, RaftNetworkV2};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::sync::Notify;
+
+use self::append::AppendStream;
+use self::backlog::Backlog;
+use crate::log_hold::LogHold;
+use crate::observe::ReplicaCounts;
+use crate::snapshot::{SnapshotData, SnapshotInbox, SnapshotOutbox};
+use crate::types::{NodeId, TypeConfig, Vote, last_index};
+use crate::unfinished::Unfinished;
+use crate::wire::AppendEntriesRequest;
+use crate::{clock, wire};
+
+/// Kinds of peer requests and streams that belong to Raft. Others start at 0x40.
+mod kind {
+    pub(crate) const VOTE: u8 = 0x01;
+    pub(crate) const PRE_VOTE: u8 = 0x02;
+    pub(crate) const TRANSFER_LEADER: u8 = 0x03;
+    /// One AppendEntries with its response: heartbeats.
+    pub(crate) const APPEND: u8 = 0x04;
+    /// Stream of AppendEntries.
+    pub(crate) const APPEND_STREAM: u8 = 0x05;
+    /// Stream of a snapshot.
+    pub(crate) const SNAPSHOT_STREAM: u8 = 0x06;
+}
+
+type RaftResult<T> = Result<T, RPCError<TypeConfig>>;
+
+/// Creates openraft's clients of other nodes.
+#[derive(Clone)]
+pub struct NetworkFactory {
+    peers: Peers,
+    unfinished: Arc<Unfinished>,
+    log_hold: Arc<LogHold>,
+    counts: Arc<ReplicaCounts>,
+}
+
+impl NetworkFactory {
+    /// Connects to other nodes through `peers`, which receives their addresses from the membership. `unfinished`
+    /// records interrupted snapshot transfers, `counts` the completed ones, and `log_hold` the log that followers still need.
+    #[must_use]
+    pub fn new(peers: Peers, unfinished: Arc<Unfinished>, log_hold: Arc<LogHold>, counts: Arc<ReplicaCounts>) -> Self {
+        Self {
+            peers,
+            unfinished,
+            log_hold,
+            counts,
+        }
+    }
+
+    fn client(&self, target: NodeId, node: &BasicNode, pipelined: bool) -> RaftClient {
+        if !node.addr.is_empty() {
+            self.peers.set_address(target, node.addr.clone());
+        }
+        RaftClient {
+            peers: self.peers.clone(),
+            unfinished: Arc::clone(&self.unfinished),
+            log_hold: Arc::clone(&self.log_hold),
+            counts: Arc::clone(&self.counts),
+            target,
+            pipelined,
+        }
+    }
+}
+
+impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
+    type Network = RaftClient;
+
+    async fn new_client(&mut self, target: NodeId, node: &BasicNode) -> RaftClient {
+        self.client(target, node, true)
+    }
+
+    async fn new_heartbeat_client(&mut self, target: NodeId, node: &BasicNode) -> RaftClient {
+        self.client(target, node, false)
+    }
+}
+
+/// A request to a node times out after this many measured round trips at the earliest.
+const ROUND_TRIP_MARGIN: u32 = 3;
+
+/// openraft's client of one other node.
+pub struct RaftClient {
+    peers: Peers,
+    unfinished: Arc<Unfinished>,
+    log_hold: Arc<LogHold>,
+    counts: Arc<ReplicaCounts>,
+    target: NodeId,
+    /// Whether AppendEntries are streamed on their own lane, or are requests on the control lane.
+    pipelined: bool,
+}
+
+impl RaftClient {
+    async fn ask<Q: Serialize + Sync, A: DeserializeOwned>(
+        &self,
+        action: RPCTypes,
+        kind: u8,
+        request: &Q,
+        option: &RPCOption,
+    ) -> RaftResult<A> {
+        let body = wire::encode(request).map_err(|error| network_error(&error))?;
+        self.ask_encoded(action, kind, body, option).await
+    }
+
+    async fn ask_encoded<A: DeserializeOwned>(
+        &self,
+        action: RPCTypes,
+        kind: u8,
+        body: Bytes,
+        option: &RPCOption,
+    ) -> RaftResult<A> {
+        let timeout = self.time_limit(option);
+        let answer = self
+            .peers
+            .request(self.target, Lane::Control, kind, body, timeout)
+            .await;
+        let answer = answer.map_err(|error| self.error(action, timeout, &error))?;
+        wire::decode(&answer).map_err(|error| network_error(&error))
+    }
+
+    /// Time limit of a request. openraft grants every member the same, which suits most of them; a more distant member
+    /// gets as much as its round trip requires, so that its response still reaches the leader.
+    fn time_limit(&self, option: &RPCOption) -> Duration {
+        clock::time_limit(option.soft_ttl()).max(self.round_trip_max())
+    }
+
+    fn round_trip_max(&self) -> Duration {
+        let round_trip = self.peers.round_trip(self.target).unwrap_or_default();
+        round_trip * ROUND_TRIP_MARGIN
+    }
+
+    /// Converts the error to openraft's categories: after *unreachable* it backs off before the next attempt, after the
+    /// others it retries at once.
+    fn error(&self, action: RPCTypes, timeout: Duration, error: &PeerError) -> RPCError<TypeConfig> {
+        match error {
+            PeerError::Timeout => RPCError::Timeout(Timeout {
+                action,
+                id: self.peers.local(),
+                target: self.target,
+                timeout,
+            }),
+            PeerError::Unreachable(_) | PeerError::Failed(_) | PeerError::Busy => {
+                RPCError::Unreachable(Unreachable::from_string(error))
+            }
+            PeerError::Disconnected | PeerError::TooLarge(_) => network_error(error),
+        }
+    }
+}
+
+fn network_error(error: &impl std::fmt::Display) -> RPCError<TypeConfig> {
+    RPCError::Network(NetworkError::from_string(error))
+}
+
+impl RaftNetworkV2<TypeConfig> for RaftClient {
+    type SnapshotData = SnapshotData;
+
+    async fn append_entries(
+        &mut self,
+        request: AppendEntriesRequest,
+        option: RPCOption,
+    ) -> RaftResult<AppendEntriesResponse<TypeConfig>> {
+        let body = wire::encode_append(&request).map_err(|error| network_error(&error))?;
+        self.ask_encoded(RPCTypes::AppendEntries, kind::APPEND, body, &option)
+            .await
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, RaftResult<BoxStream<'s, RaftResult<StreamAppendResult<TypeConfig>>>>>
+    where
+        S: Stream<Item = AppendEntriesRequest> + OptionalSend + Unpin + 'static,
+    {
+        if !self.pipelined {
+            // This is the task of the heartbeats to this node, and openraft limits each by the timings of the whole cluster.
+            clock::set_time_limit_min(self.round_trip_max());
+            return stream_append_sequential(self, input, option);
+        }
+        Box::pin(async move {
+            let timeout = self.time_limit(&option);
+            let opened = self
+                .peers
+                .open_stream(self.target, Lane::Append, kind::APPEND_STREAM, timeout)
+                .await;
+            let stream = opened.map_err(|error| self.error(RPCTypes::AppendEntries, timeout, &error))?;
+            let responses = AppendStream::new(input, stream).map(|response| match response {
+                Ok(Ok(_)) if self.log_hold.take_left_behind(self.target) => {
+                    Err(network_error(&"the follower is too far behind"))
+                }
+                response => response,
+            });
+            Ok(Box::pin(responses) as BoxStream<'s, _>)
+        })
+    }
+
+    async fn vote(
+        &mut self,
+        request: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> RaftResult<VoteResponse<TypeConfig>> {
+        self.ask(RPCTypes::Vote, kind::VOTE, &request, &option).await
+    }
+
+    async fn pre_vote(
+        &mut self,
+        request: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> RaftResult<VoteResponse<TypeConfig>> {
+        self.ask(RPCTypes::Vote, kind::PRE_VOTE, &request, &option).await
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: SnapshotOf<TypeConfig, SnapshotData>,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        option: RPCOption,
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        let timeout = self.time_limit(&option).max(SnapshotOutbox::CONNECT_TIMEOUT_MIN);
+        let index = last_index(&snapshot.meta);
+        let send = async {
+            let opened = self
+                .peers
+                .open_stream(self.target, Lane::Snapshot, kind::SNAPSHOT_STREAM, timeout)
+                .await;
+            let stream = opened.map_err(|error| self.error(RPCTypes::InstallSnapshot, timeout, &error))?;
+            let outbox = SnapshotOutbox::new(stream, self.target, &self.unfinished, &self.log_hold);
+            let sent = outbox.send(vote, snapshot).await;
+            if sent.is_ok() {
+                self.counts.snapshots_sent.fetch_add(1, Ordering::Relaxed);
+            }
+            sent
+        };
+        tokio::select! {
+            biased;
+            // Dropping the stream notifies the receiver.
+            closed = cancel => Err(StreamingError::Closed(closed)),
+            // Before `send`, whose bytes are counted for this offer.
+            never = self.log_hold.during_offer(self.target, index) => match never {},
+            sent = send => sent,
+        }
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> RaftResult<TransferLeaderResponse<TypeConfig>> {
+        self.ask(RPCTypes::TransferLeader, kind::TRANSFER_LEADER, &request, &option)
+            .await
+    }
+}
+
+/// Handles the requests of other nodes' openraft to this node's.
+pub struct RaftServer<SM>
+where
+    SM: RaftStateMachine<TypeConfig, SnapshotData = SnapshotData>,
+{
+    raft: Raft<TypeConfig, SM>,
+    snapshots: Arc<SnapshotInbox>,
+    /// Wakes the streams of entries that wait in their [`Backlog`].
+    heartbeats: Arc<Notify>,
+}
+
+impl<SM> RaftServer<SM>
+where
+    SM: RaftStateMachine<TypeConfig, SnapshotData = SnapshotData>,
+{
+    /// Passes requests to `raft`, and loads snapshots that arrive beside the contents of `store`, at the given maximum
+    /// rate in bytes per second; 0 means no limit.
+    #[must_use]
+    pub fn new(raft: Raft<TypeConfig, SM>, store: Arc<dyn Store>, load_rate_max: u64) -> Self {
+        Self {
+            raft,
+            snapshots: Arc::new(SnapshotInbox::new(store, load_rate_max)),
+            heartbeats: Arc::default(),
+        }
+    }
+
+    /// See [`PeerHandler::on_request`](banyan_peer::PeerHandler::on_request). A kind that is not Raft's is refused.
+    pub fn on_request(
+        &self,
+        from: u64,
+        lane: Lane,
+        kind: u8,
+        body: Bytes,
+    ) -> BoxFuture<'static, Result<Bytes, String>> {
+        let raft = self.raft.clone();
+        match kind {
+            kind::VOTE => Box::pin(async move {
+                let request: VoteRequest<TypeConfig> = decode(&body)?;
+                speaks_for_itself(&request.vote, from)?;
+                encode(raft.vote(request).await)
+            }),
+            kind::PRE_VOTE => Box::pin(async move {
+                let request: VoteRequest<TypeConfig> = decode(&body)?;
+                speaks_for_itself(&request.vote, from)?;
+                encode(raft.pre_vote(request).await)
+            }),
+            kind::TRANSFER_LEADER => Box::pin(async move {
+                let request: TransferLeaderRequest<TypeConfig> = decode(&body)?;
+                speaks_for_itself(request.from_leader(), from)?;
+                encode(raft.handle_transfer_leader(request).await)
+            }),
+            kind::APPEND => {
+                self.heartbeats.notify_waiters();
+                Box::pin(async move {
+                    let request = wire::decode_append(&body).map_err(|error| error.to_string())?;
+                    speaks_for_itself(&request.vote, from)?;
+                    encode(raft.append_entries(request).await)
+                })
+            }
+            _ => Box::pin(std::future::ready(Err(format!(
+                "unknown request 0x{kind:02x} on lane {lane:?}"
+            )))),
+        }
+    }
+
+    /// See [`PeerHandler::on_stream`](banyan_peer::PeerHandler::on_stream). A kind that is not Raft's is refused.
+    pub fn on_stream(&self, from: u64, lane: Lane, kind: u8, stream: PeerStream) {
+        let raft = self.raft.clone();
+        match kind {
+            kind::APPEND_STREAM => {
+                let backlog = Backlog::new(raft.clone(), Arc::clone(&self.heartbeats));
+                TypeConfig::spawn(append::serve(raft, from, stream, backlog));
+            }
+            kind::SNAPSHOT_STREAM => {
+                let inbox = Arc::clone(&self.snapshots);
+                TypeConfig::spawn(async move { inbox.receive(raft, from, stream).await });
+            }
+            _ => stream
+                .sender
+                .fail(&format!("unknown stream 0x{kind:02x} on lane {lane:?}")),
+        }
+    }
+}
+
+fn decode<T: DeserializeOwned>(body: &Bytes) -> Result<T, String> {
+    wire::decode(body).map_err(|error| error.to_string())
+}
+
+fn encode<T: Serialize, E: std::fmt::Display>(result: Result<T, E>) -> Result<Bytes, String> {
+    let answer = result.map_err(|error| error.to_string())?;
+    wire::encode(&answer).map_err(|error| error.to_string())
+}
+
+/// Refuses a message of `from` in the name of another node.
+pub(crate) fn speaks_for_itself(vote: &Vote, from: NodeId) -> Result<(), String> {
+    let named = vote.leader_id.node_id;
+    if named == from {
+        Ok(())
+    } else {
+        Err(format!("node {from} sends as node {named}"))
+    }
+}

@@ -1,0 +1,104 @@
+//! Requests and messages of other nodes to this replica: Raft's own, and those that origins and readers send to the
+//! leader.
+
+use std::sync::Arc;
+
+use banyan_peer::{DataLossCheck, Lane, PeerStream};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use futures_util::future::BoxFuture;
+
+use crate::Replica;
+use crate::intake::Submission;
+use crate::network::RaftServer;
+use crate::state_machine::StateMachine;
+
+/// Requests a read index from the leader. Response: a log index (u64, big-endian).
+pub const READ_INDEX: u8 = 0x40;
+/// Requests the leader to open an origin: nonce (u64, big-endian). The response is empty and is sent once the leader
+/// has submitted the opening.
+pub const OPEN_ORIGIN: u8 = 0x41;
+/// One-way message with a batch for the leader: term (u64, big-endian), then the encoded batch.
+pub const BATCH: u8 = 0x01;
+
+/// Encodes the body of [`BATCH`].
+#[must_use]
+pub fn encode_batch(term: u64, batch: &Bytes) -> Bytes {
+    let mut body = BytesMut::with_capacity(8 + batch.len());
+    body.put_u64(term);
+    body.put_slice(batch);
+    body.freeze()
+}
+
+/// Handles what other nodes request from a replica and send to it.
+pub struct ReplicaRequests {
+    raft: RaftServer<StateMachine>,
+    replica: Arc<Replica>,
+}
+
+impl ReplicaRequests {
+    /// Handles requests to `replica`. It loads snapshots at `load_rate_max` bytes per second at most; 0 means no limit.
+    #[must_use]
+    pub fn new(replica: Arc<Replica>, load_rate_max: u64) -> Self {
+        Self {
+            raft: RaftServer::new(replica.raft().clone(), replica.store(), load_rate_max),
+            replica,
+        }
+    }
+
+    /// The check that decides which nodes may connect.
+    #[must_use]
+    pub fn data_loss_check(&self) -> &dyn DataLossCheck {
+        self.replica.data_loss_check()
+    }
+
+    /// Whether `node` was removed from the cluster.
+    #[must_use]
+    pub fn is_removed(&self, node: u64) -> bool {
+        self.replica.member_goals().is_gone(node)
+    }
+
+    /// Handles a request. An unknown kind is refused.
+    pub fn on_request(
+        &self,
+        from: u64,
+        lane: Lane,
+        kind: u8,
+        body: Bytes,
+    ) -> BoxFuture<'static, Result<Bytes, String>> {
+        match kind {
+            READ_INDEX => {
+                let replica = Arc::clone(&self.replica);
+                Box::pin(async move {
+                    let index = replica.confirm_read_index().await.map_err(|error| error.to_string())?;
+                    Ok(Bytes::copy_from_slice(&index.to_be_bytes()))
+                })
+            }
+            OPEN_ORIGIN => {
+                let opened = body.as_ref().try_into().map(u64::from_be_bytes).map(|nonce| {
+                    self.replica.submit(Submission::OpenOrigin { node_id: from, nonce });
+                });
+                Box::pin(std::future::ready(
+                    opened.map(|()| Bytes::new()).map_err(|_| "unreadable".to_owned()),
+                ))
+            }
+            _ => self.raft.on_request(from, lane, kind, body),
+        }
+    }
+
+    /// Handles a message. Returns false if it is not one for the replica.
+    pub fn on_message(&self, from: u64, kind: u8, body: &Bytes) -> bool {
+        let mut batch = body.clone();
+        let term = match kind {
+            BATCH => batch.try_get_u64(),
+            _ => return false,
+        };
+        let Ok(term) = term else { return false };
+        self.replica.submit(Submission::Batch { from, term, batch });
+        true
+    }
+
+    /// Handles a stream. An unknown kind is refused.
+    pub fn on_stream(&self, from: u64, lane: Lane, kind: u8, stream: PeerStream) {
+        self.raft.on_stream(from, lane, kind, stream);
+    }
+}

@@ -1,0 +1,314 @@
+//! This node's copy of the shard: log, state, and its part in Raft.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `start` | opening log and state, starting Raft and the tasks around it |
+//! | `leadership` | the leader and the members, contact with them, and transfers of the leadership |
+//! | `progress` | progress of log, state and snapshot |
+//! | this one | the [`Replica`]: views, linearizable reads, and its end |
+
+mod leadership;
+mod progress;
+mod start;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use banyan_core::feature::FeatureLevel;
+use banyan_core::keyspace::catalog::Catalog;
+use banyan_core::planted::{Bug, planted};
+use banyan_core::security::Directory;
+use banyan_core::state::{Databases, Jobs, StateView};
+use banyan_core::store::Store;
+use banyan_peer::{DataLossCheck, Lane, Peers};
+use banyan_storage::log::EntryId;
+use bytes::Bytes;
+use openraft::Raft;
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::raft::ReadPolicy;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use self::leadership::leadership_of;
+pub use self::leadership::{ClusterMember, Leadership};
+pub use self::progress::{LogIds, LogProgress};
+pub use self::start::{ReplicaComponents, ReplicaOpenError, ReplicaSettings};
+use crate::changes::ChangeRing;
+use crate::checkpoint;
+use crate::clock::RaftClock;
+use crate::data_loss::ReplicaDataLossCheck;
+use crate::digests::DigestMark;
+use crate::intake::Submission;
+use crate::log_store::LogHandle;
+use crate::peer_requests::READ_INDEX;
+use crate::read_index::{ReadIndex, ReadIndexError};
+use crate::state_machine::{Applied, SharedState, StateMachine};
+use crate::submissions::Submissions;
+use crate::timings::Timings;
+use crate::types::{NodeId, TypeConfig};
+
+/// How long a follower waits for the leader's read index, and the leader for its quorum.
+const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// This node's replica of the shard.
+pub struct Replica {
+    node_id: NodeId,
+    raft: Raft<TypeConfig, StateMachine>,
+    pub(crate) shared: Arc<SharedState>,
+    log: LogHandle,
+    data_loss_check: Arc<ReplicaDataLossCheck>,
+    read_index: ReadIndex,
+    submissions: Submissions,
+    leadership: watch::Receiver<Leadership>,
+    members: watch::Receiver<Arc<[ClusterMember]>>,
+    pub(crate) peers: Peers,
+    pub(crate) clock: Arc<RaftClock>,
+    pub(crate) timings: Timings,
+    ring: Arc<ChangeRing>,
+    opened_revision: u64,
+    restored_members: Option<Vec<ClusterMember>>,
+    /// The greatest committed entry that was observed so far.
+    committed: Mutex<Option<EntryId>>,
+    /// Raft is about to stop and gets no further requests.
+    stops: AtomicBool,
+}
+
+impl Replica {
+    /// This node.
+    #[must_use]
+    pub fn node_id(&self) -> NodeId {
+        self.node_id
+    }
+
+    /// openraft's handle, for the peer requests that belong to Raft itself.
+    #[must_use]
+    pub fn raft(&self) -> &Raft<TypeConfig, StateMachine> {
+        &self.raft
+    }
+
+    /// The state as applied here.
+    #[must_use]
+    pub fn view(&self) -> StateView {
+        self.shared.view()
+    }
+
+    /// The databases in that state.
+    #[must_use]
+    pub fn databases(&self) -> Databases {
+        self.shared.state.databases()
+    }
+
+    /// The jobs in that state.
+    #[must_use]
+    pub fn jobs(&self) -> Jobs {
+        self.shared.state.jobs()
+    }
+
+    /// Digests of the state at recent log indexes, by index. Digests at the same index are equal on all nodes, unless
+    /// one is damaged.
+    #[must_use]
+    pub fn digests(&self) -> Vec<DigestMark> {
+        self.shared.digests()
+    }
+
+    /// Whether there are shared subscriptions.
+    #[must_use]
+    pub fn has_groups(&self) -> bool {
+        self.shared.has_groups.load(Ordering::Relaxed)
+    }
+
+    /// Users, roles and tokens, as far as this node has applied.
+    #[must_use]
+    pub fn directory(&self) -> Arc<Directory> {
+        Arc::clone(&self.shared.directory.borrow())
+    }
+
+    /// Follows users, roles and tokens, as far as this node has applied.
+    #[must_use]
+    pub fn follow_directory(&self) -> watch::Receiver<Arc<Directory>> {
+        self.shared.directory.subscribe()
+    }
+
+    /// Its [`Directory::enforced_revision`].
+    #[must_use]
+    pub fn enforced_revision(&self) -> Arc<AtomicU64> {
+        Arc::clone(&self.shared.enforced_revision)
+    }
+
+    /// The definitions of views, as far as this node has applied.
+    #[must_use]
+    pub fn catalog(&self) -> Arc<Catalog> {
+        Arc::clone(&self.shared.catalog.borrow())
+    }
+
+    /// Follows the definitions of views.
+    #[must_use]
+    pub fn follow_catalog(&self) -> watch::Receiver<Arc<Catalog>> {
+        self.shared.catalog.subscribe()
+    }
+
+    /// The feature level that all members support, as far as this node has applied.
+    #[must_use]
+    pub fn feature_level(&self) -> FeatureLevel {
+        *self.shared.feature_level.borrow()
+    }
+
+    /// The highest feature level that this node supports.
+    #[must_use]
+    pub fn feature_level_max(&self) -> FeatureLevel {
+        self.shared.feature_level_max
+    }
+
+    /// The last log position that this node has applied.
+    #[must_use]
+    pub fn applied(&self) -> Applied {
+        *self.shared.applied().borrow()
+    }
+
+    /// Follows the last log position that this node has applied.
+    #[must_use]
+    pub fn follow_applied(&self) -> watch::Receiver<Applied> {
+        self.shared.applied()
+    }
+
+    /// Estimate of the current log time: the time of the latest applied entry plus the time since it was applied.
+    #[must_use]
+    pub fn log_time_us(&self) -> u64 {
+        let applied = self.applied();
+        let since_us = u64::try_from(applied.at.elapsed().as_micros()).unwrap_or(u64::MAX);
+        applied.log_time_us.saturating_add(since_us)
+    }
+
+    /// The check for nodes that have lost their data.
+    #[must_use]
+    pub fn data_loss_check(&self) -> &dyn DataLossCheck {
+        &*self.data_loss_check
+    }
+
+    /// Whether this node's disk contains more than the initial members.
+    #[must_use]
+    pub fn has_data(&self) -> bool {
+        self.data_loss_check.has_data()
+    }
+
+    /// Revision of the state when this process started; the ring of changes begins after it.
+    #[must_use]
+    pub fn opened_revision(&self) -> u64 {
+        self.opened_revision
+    }
+
+    /// The members of the new cluster, if this process has found a restored or recovered state that no log entry follows yet.
+    #[must_use]
+    pub fn restored_members(&self) -> Option<&[ClusterMember]> {
+        self.restored_members.as_deref()
+    }
+
+    /// Recent changes.
+    #[must_use]
+    pub fn ring(&self) -> &Arc<ChangeRing> {
+        &self.ring
+    }
+
+    /// Counters of the log.
+    #[must_use]
+    pub fn log(&self) -> &LogHandle {
+        &self.log
+    }
+
+    /// Tells whether this node's disk is low: then it holds less of its log for followers that catch up.
+    pub fn set_disk_low(&self, is_low: bool) {
+        self.shared.log_hold.set_disk_low(is_low);
+    }
+
+    /// Passes a submission to this node's intake, which accepts it if this node leads. It may be lost.
+    pub fn submit(&self, submission: Submission) {
+        self.submissions.push(submission);
+    }
+
+    /// Waits until this node has applied every write acknowledged anywhere before the call.
+    ///
+    /// # Errors
+    /// No leader with a quorum responds, or this node lags too far, before `deadline`. Nothing was changed.
+    pub async fn catch_up(&self, deadline: Instant) -> Result<(), ReadIndexError> {
+        let mut last_error = ReadIndexError("no leader with a quorum answered in time".to_owned());
+        let caught_up = async {
+            let begun = Instant::now();
+            let index = self
+                .read_index
+                .retry_until_confirmed(self.follow_leadership(), &mut last_error)
+                .await;
+            self.shared.counts.read_index.record(begun.elapsed());
+            self.wait_applied(if planted(Bug::P06) { 0 } else { index }).await;
+        };
+        tokio::time::timeout_at(deadline, caught_up)
+            .await
+            .map_err(|_| last_error)
+    }
+
+    /// Waits until this node has applied log index `index`.
+    pub async fn wait_applied(&self, index: u64) {
+        let mut applied = self.follow_applied();
+        // The sender lives as long as the replica.
+        let _ = applied.wait_for(|applied| applied.index >= index).await;
+    }
+
+    /// Handles another node's request for a read index, as leader.
+    ///
+    /// # Errors
+    /// This node is not the leader, or could not confirm it.
+    pub async fn confirm_read_index(&self) -> Result<u64, ReadIndexError> {
+        confirm_read_index(&self.raft).await
+    }
+
+    /// The store of the state, which receives snapshots.
+    #[must_use]
+    pub fn store(&self) -> Arc<dyn Store> {
+        Arc::clone(&self.shared.store)
+    }
+
+    /// Writes a last checkpoint and stops Raft. No proposals are allowed afterwards.
+    pub async fn shutdown(&self) {
+        self.stops.store(true, Ordering::Relaxed);
+        if let Err(error) = self.raft.shutdown().await {
+            tracing::warn!(%error, "consensus did not stop cleanly");
+        }
+        if let Err(error) = checkpoint::write(&self.shared, &self.log).await {
+            tracing::warn!(%error, "no last checkpoint was written; the log will be replayed");
+        }
+        if let Err(error) = self.log.close() {
+            tracing::warn!(%error, "the log was not closed cleanly");
+        }
+    }
+}
+
+async fn confirm_read_index(raft: &Raft<TypeConfig, StateMachine>) -> Result<u64, ReadIndexError> {
+    match tokio::time::timeout(READ_INDEX_TIMEOUT, raft.get_read_linearizer(ReadPolicy::ReadIndex)).await {
+        _ if planted(Bug::P05) => Ok(raft.metrics().borrow_watched().last_applied.map_or(0, |id| id.index())),
+        Ok(Ok(linearizer)) => Ok(linearizer.read_log_id().index()),
+        Ok(Err(error)) => Err(ReadIndexError(error.to_string())),
+        Err(_) => Err(ReadIndexError("the leader reached no quorum in time".to_owned())),
+    }
+}
+
+fn read_index_round(node_id: NodeId, raft: Raft<TypeConfig, StateMachine>, peers: Peers) -> crate::read_index::Round {
+    Box::new(move || {
+        let (raft, peers) = (raft.clone(), peers.clone());
+        Box::pin(async move {
+            match leadership_of(&raft).leader {
+                None => Err(ReadIndexError("no leader is known".to_owned())),
+                Some(leader) if leader == node_id => confirm_read_index(&raft).await,
+                Some(leader) => {
+                    let asked = peers.request(leader, Lane::Control, READ_INDEX, Bytes::new(), READ_INDEX_TIMEOUT);
+                    let answer = asked.await.map_err(|error| ReadIndexError(error.to_string()))?;
+                    let index = answer
+                        .as_ref()
+                        .try_into()
+                        .map_err(|_| ReadIndexError("an unreadable answer".to_owned()))?;
+                    Ok(u64::from_be_bytes(index))
+                }
+            }
+        })
+    })
+}

@@ -1,0 +1,325 @@
+//! The start of a replica: opens log and state, then starts Raft and the tasks around it.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use banyan_core::feature::{FeatureLevel, UnknownLevel};
+use banyan_core::state::{Retention, StateView, TombstoneBounds};
+use banyan_peer::Peers;
+use banyan_runtime::clock::Clock;
+use banyan_storage::disk::Disk;
+use banyan_storage::fatal::{Fatal, FatalError};
+use banyan_storage::log::{LogError, LogSettings};
+use banyan_storage::{StoreOpenError, Stores};
+use openraft::errors::{InitializeError, RaftError};
+use openraft::{BasicNode, Raft};
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use super::leadership::{follow_metrics, leadership_of, members_of};
+use super::{ClusterMember, Replica, read_index_round};
+use crate::changes::ChangeRing;
+use crate::clock::RaftClock;
+use crate::data_loss::ReplicaDataLossCheck;
+use crate::founding::members_of_state;
+use crate::housekeeping::Housekeeper;
+use crate::intake::Reject;
+use crate::log_store::{LogHandle, LogStore};
+use crate::lost_leader::LostLeader;
+use crate::network::NetworkFactory;
+use crate::opening::open_state;
+use crate::paused_leader::PausedLeader;
+use crate::read_index::ReadIndex;
+use crate::state_machine::{ApplyObserver, SharedState, StateMachine};
+use crate::timings::{Timings, TimingsKeeper};
+use crate::topic_cache::load_topic_cache;
+use crate::types::NodeId;
+use crate::{checkpoint, intake, submissions};
+
+/// Settings of a replica.
+#[derive(Debug, Clone)]
+pub struct ReplicaSettings {
+    /// This node.
+    pub node_id: NodeId,
+    /// Settings of the log's segment files.
+    pub log: LogSettings,
+    /// Bytes of log kept for followers that lag.
+    pub log_keep_bytes: u64,
+    /// Bytes of changes between two checkpoints.
+    pub checkpoint_bytes: usize,
+    /// Memory for what writes need to know of their topics, bytes.
+    pub topic_cache_bytes: usize,
+    /// Bytes of recent changes kept in memory.
+    pub change_ring_bytes: usize,
+    /// Bytes of the store's block cache.
+    pub cache_bytes: u64,
+    /// Heartbeats and elections.
+    pub timings: Timings,
+    /// Limits for messages that sessions have not received yet.
+    pub retention: Retention,
+    /// Time without contact to the leader after which a node's connections are ended.
+    pub node_lost: Duration,
+    /// The highest feature level that this node supports.
+    pub feature_level_max: FeatureLevel,
+}
+
+/// Why a replica could not be opened.
+#[derive(Debug, thiserror::Error)]
+pub enum ReplicaOpenError {
+    /// The log could not be opened.
+    #[error("{}{}", .0, .0.remedy())]
+    Log(#[from] LogError),
+    /// The store could not be opened.
+    #[error(transparent)]
+    Store(#[from] StoreOpenError),
+    /// Log and store do not fit together, or contain contradictions.
+    #[error(
+        "log and state do not fit together: {0}; move the data directory aside and let the node join again under a new id"
+    )]
+    Damaged(String),
+    /// The cluster uses a feature level that this node does not support.
+    #[error(transparent)]
+    Level(#[from] UnknownLevel),
+    /// Consensus did not start.
+    #[error("consensus did not start: {0}")]
+    Consensus(String),
+}
+
+/// The environment of a replica, which the simulator replaces.
+pub struct ReplicaComponents {
+    /// Wall-clock time.
+    pub clock: Arc<dyn Clock>,
+    /// Files of the log.
+    pub disk: Arc<dyn Disk>,
+    /// The checkpointed state.
+    pub stores: Arc<dyn Stores>,
+    /// Retention of tombstones; equal on all nodes.
+    pub tombstone_bounds: TombstoneBounds,
+}
+
+impl Replica {
+    /// Opens log and state in `directory`, replays committed entries, and starts Raft.
+    ///
+    /// `observer` receives every entry applied from now on; `reject` requests an origin to resend.
+    ///
+    /// # Errors
+    /// Log or store are in use, damaged, or do not fit together.
+    pub async fn open(
+        settings: ReplicaSettings,
+        directory: &Path,
+        components: &ReplicaComponents,
+        peers: Peers,
+        observer: Arc<dyn ApplyObserver>,
+        reject: Reject,
+        fatal: Fatal,
+    ) -> Result<Arc<Self>, ReplicaOpenError> {
+        let log_store = LogStore::open(Arc::clone(&components.disk), &directory.join("log"), &settings.log, {
+            let fatal = fatal.clone();
+            Arc::new(move |error: &str| fatal.stop(FatalError::Storage(error.to_owned())))
+        })?;
+        let log = log_store.handle();
+        let (mut state, mark) = open_state(directory, components, settings.cache_bytes, &log)?;
+        state.feature_level().check(settings.feature_level_max)?;
+        state.set_topic_cache_bytes(settings.topic_cache_bytes);
+        tokio::spawn(verify_digest(state.view(), fatal.clone()));
+        let opened_revision = state.revision();
+        let restored_members = restored_members(&state.view(), &log)?;
+        let ring = Arc::new(ChangeRing::new(settings.change_ring_bytes));
+        let shared = SharedState::new(
+            state,
+            Arc::clone(&ring),
+            mark,
+            settings.checkpoint_bytes,
+            settings.feature_level_max,
+            fatal.clone(),
+        );
+        load_topic_cache(&shared);
+        let data_loss_check = Arc::new(ReplicaDataLossCheck {
+            node_id: settings.node_id,
+            shared: Arc::clone(&shared),
+            log: log.clone(),
+            fatal: fatal.clone(),
+        });
+        // Before Raft starts, since it connects to other nodes.
+        peers.set_data_loss_check(Arc::clone(&data_loss_check) as _);
+        // Before Raft starts, since it applies committed entries again during the start.
+        let _ = shared.observer.set(observer);
+        let machine = StateMachine::new(Arc::clone(&shared), log.clone())
+            .map_err(|error| ReplicaOpenError::Damaged(error.to_string()))?;
+        let network = NetworkFactory::new(
+            peers.clone(),
+            Arc::clone(&shared.unfinished),
+            Arc::clone(&shared.log_hold),
+            Arc::clone(&shared.counts),
+        );
+        let raft_once = Arc::new(OnceLock::new());
+        tokio::spawn(checkpoint::run(
+            Arc::clone(&shared),
+            Arc::clone(&raft_once),
+            log.clone(),
+            settings.log_keep_bytes,
+        ));
+        let config =
+            Arc::new(raft_config(&settings.timings).map_err(|error| ReplicaOpenError::Consensus(error.to_string()))?);
+        let clock = RaftClock::new();
+        let raft = clock
+            .scope(Raft::new(settings.node_id, config, network, log_store, machine))
+            .await
+            .map_err(|error| ReplicaOpenError::Consensus(error.to_string()))?;
+
+        let _ = raft_once.set(raft.clone());
+        let (submissions, submitted) = submissions::queue();
+        tokio::spawn(intake::run(
+            Arc::clone(&shared),
+            raft.clone(),
+            Arc::clone(&components.clock),
+            submitted,
+            reject,
+            Housekeeper::new(
+                Arc::clone(&shared),
+                raft.clone(),
+                settings.retention,
+                settings.node_lost,
+            ),
+        ));
+        let (leadership_sender, leadership) = watch::channel(leadership_of(&raft));
+        let (members_sender, members) = watch::channel(members_of(&raft));
+        let counts = Arc::clone(&shared.counts);
+        tokio::spawn(follow_metrics(
+            raft.clone(),
+            leadership_sender,
+            members_sender,
+            counts,
+            fatal,
+        ));
+        let keeper = TimingsKeeper {
+            node_id: settings.node_id,
+            timings: settings.timings,
+            raft: raft.clone(),
+            clock: Arc::clone(&clock),
+            peers: peers.clone(),
+            members: members.clone(),
+        };
+        tokio::spawn(keeper.run());
+        let lost_leader = LostLeader {
+            node_id: settings.node_id,
+            timings: settings.timings,
+            raft: raft.clone(),
+            clock: Arc::clone(&clock),
+            peers: peers.clone(),
+            leadership: leadership.clone(),
+            members: members.clone(),
+        };
+        tokio::spawn(lost_leader.run());
+        let paused_leader = PausedLeader {
+            timings: settings.timings,
+            raft: raft.clone(),
+            clock: Arc::clone(&clock),
+        };
+        tokio::spawn(paused_leader.run());
+        let read_index = ReadIndex::new(read_index_round(settings.node_id, raft.clone(), peers.clone()));
+        let node_id = settings.node_id;
+        Ok(Arc::new(Self {
+            node_id,
+            raft,
+            shared,
+            log,
+            data_loss_check,
+            read_index,
+            submissions,
+            leadership,
+            members,
+            peers,
+            clock,
+            timings: settings.timings,
+            ring,
+            opened_revision,
+            restored_members,
+            committed: Mutex::default(),
+            stops: AtomicBool::new(false),
+        }))
+    }
+
+    /// Whether this node has a vote, a log entry or a restored state.
+    ///
+    /// # Errors
+    /// Consensus has stopped.
+    pub async fn is_initialized(&self) -> Result<bool, ReplicaOpenError> {
+        let is_initialized = self.raft.is_initialized().await;
+        is_initialized.map_err(|fatal| ReplicaOpenError::Consensus(fatal.to_string()))
+    }
+
+    /// Starts a cluster of `members`, if this node has never been in one. Every initial member may do so, with equal members.
+    ///
+    /// # Errors
+    /// Consensus refused the members.
+    pub async fn bootstrap(&self, members: BTreeMap<NodeId, String>) -> Result<(), ReplicaOpenError> {
+        let members: BTreeMap<_, _> = members
+            .into_iter()
+            .map(|(id, address)| (id, BasicNode::new(address)))
+            .collect();
+        match self.raft.initialize(members).await {
+            Ok(()) => Ok(()),
+            // Another initial member was faster: this node has already voted for it, or received its first entries.
+            Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
+            Err(refused) => Err(ReplicaOpenError::Consensus(refused.to_string())),
+        }
+    }
+}
+
+/// The members of a state that was restored or recovered, if no log entry follows it yet.
+fn restored_members(view: &StateView, log: &LogHandle) -> Result<Option<Vec<ClusterMember>>, ReplicaOpenError> {
+    let (purged, last) = log.ends();
+    let row = view
+        .membership()
+        .filter(|_| view.position().is_founding() && purged == last);
+    let members = row.map(|row| members_of_state(&row)).transpose();
+    members.map_err(|error| ReplicaOpenError::Damaged(error.to_string()))
+}
+
+/// Recomputes the digest of the store's contents at the start, to detect rows that storage has lost or changed without
+/// an error. Runs in the background; the node stops if the digests differ.
+async fn verify_digest(view: StateView, fatal: Fatal) {
+    let verified = banyan_runtime::blocking::run_in_background(move || match view.full_digest() {
+        Ok(found) if found == view.digest => Ok(()),
+        Ok(found) => Err(format!(
+            "the stored state has digest {found}, its last checkpoint had {}",
+            view.digest
+        )),
+        Err(error) => Err(error.to_string()),
+    });
+    if let Err(error) = verified.await {
+        fatal.stop(FatalError::Storage(error));
+    }
+}
+
+fn raft_config(timings: &Timings) -> Result<openraft::Config, openraft::ConfigError> {
+    let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+    openraft::Config {
+        cluster_name: "banyan".to_owned(),
+        election_timeout_min: ms(timings.election_min),
+        election_timeout_max: ms(timings.election_max),
+        heartbeat_interval: ms(timings.heartbeat),
+        quorum_loss_probe_interval: Some(ms(timings.silence())),
+        install_snapshot_timeout: 60_000,
+        // Entries are large batches: the log reader limits the bytes of a message.
+        max_payload_entries: 64,
+        // Commits that wait for apply. A follower holds entries back at a quarter of this (`network/backlog.rs`).
+        state_machine_channel_size: Some(4096),
+        // Only a follower that needs purged entries gets a snapshot.
+        replication_lag_threshold: u64::MAX,
+        snapshot_policy: openraft::SnapshotPolicy::Never,
+        // This module triggers purging, after a checkpoint.
+        max_in_snapshot_log_to_keep: u64::MAX,
+        purge_batch_size: 1,
+        backoff: "20ms 40ms 80ms ..200ms".to_owned(),
+        enable_pre_vote: Some(true),
+        // A restarted leader must be elected again: its state may lack writes that it had acknowledged.
+        enable_leader_restore: Some(false),
+        ..openraft::Config::default()
+    }
+    .validate()
+}

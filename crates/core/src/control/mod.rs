@@ -1,0 +1,233 @@
+//! Control properties: the user properties that have a meaning in Banyan, over MQTT and HTTP.
+//!
+//! Each has two spellings. `banyan-NAME` always has its meaning. `NAME` has it unless the node's settings leave that name
+//! to the clients ([`ControlNames`]).
+//!
+//! **A new control property has only the spelling `banyan-NAME`**: every other name belongs to the clients, and giving it a
+//! meaning would break their programs.
+
+mod write;
+
+pub use self::write::{WriteProperties, both_conditions, of_write};
+use crate::metadata::Metadata;
+use crate::spelling;
+use crate::timestamp::TimestampError;
+
+const PREFIX: &str = "banyan-";
+
+/// A control property.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Control {
+    /// CONNECT: deliveries and acknowledgements contain revisions.
+    Annotate,
+    /// Write: the time of the value ([`crate::timestamp`]).
+    Timestamp,
+    /// Write: only at this revision.
+    IfRevision,
+    /// Write: only if there is no value.
+    IfAbsent,
+    /// Write: only if there is a value.
+    IfPresent,
+    /// Write, event or transaction: an idempotency key for its topic.
+    WriteId,
+    /// SUBSCRIBE: only the changes after this revision.
+    Since,
+    /// SUBSCRIBE: a marker follows the retained messages.
+    Marker,
+    /// SUBSCRIBE: whether the state of this node suffices.
+    Consistency,
+    /// SUBSCRIBE: whether the latest message of each topic suffices.
+    Deliver,
+    /// SUBSCRIBE: a condition on the messages.
+    Where,
+}
+
+impl Control {
+    /// All control properties. Each of these has both spellings.
+    pub const ALL: [Self; 11] = [
+        Self::Annotate,
+        Self::Timestamp,
+        Self::IfRevision,
+        Self::IfAbsent,
+        Self::IfPresent,
+        Self::WriteId,
+        Self::Since,
+        Self::Marker,
+        Self::Consistency,
+        Self::Deliver,
+        Self::Where,
+    ];
+
+    /// The name without `banyan-`.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Annotate => "annotate",
+            Self::Timestamp => "timestamp",
+            Self::IfRevision => "if-revision",
+            Self::IfAbsent => "if-absent",
+            Self::IfPresent => "if-present",
+            Self::WriteId => "write-id",
+            Self::Since => "since",
+            Self::Marker => "marker",
+            Self::Consistency => "consistency",
+            Self::Deliver => "deliver",
+            Self::Where => "where",
+        }
+    }
+
+    /// The property whose name without `banyan-` is `name`.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|control| control.name() == name)
+    }
+
+    /// Whether it is a condition of a write.
+    #[must_use]
+    pub const fn is_condition(self) -> bool {
+        matches!(self, Self::IfRevision | Self::IfAbsent | Self::IfPresent)
+    }
+
+    const fn places(self) -> &'static [Place] {
+        match self {
+            Self::Annotate => &[Place::Connect],
+            Self::Timestamp | Self::IfRevision | Self::IfAbsent | Self::IfPresent => &[Place::Write],
+            Self::WriteId => &[Place::Write, Place::Event],
+            Self::Since | Self::Marker | Self::Consistency | Self::Deliver | Self::Where => &[Place::Subscribe],
+        }
+    }
+
+    const fn place_text(self) -> &'static str {
+        match self.places() {
+            [Place::Connect] => "CONNECT",
+            [Place::Subscribe] => "SUBSCRIBE",
+            [Place::Write] => "a PUBLISH with retain",
+            _ => "a PUBLISH",
+        }
+    }
+}
+
+/// The request that contains a user property.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Place {
+    /// CONNECT itself.
+    Connect,
+    /// The will of a CONNECT.
+    Will,
+    /// A retained message.
+    Write,
+    /// A message without retain.
+    Event,
+    /// SUBSCRIBE.
+    Subscribe,
+}
+
+/// The names that are control properties on a node. By default both spellings of each are.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct ControlNames {
+    /// One bit for each [`Control`] whose name without `banyan-` belongs to the clients.
+    plain: u16,
+}
+
+impl ControlNames {
+    /// The same names, except that of `control` without `banyan-`.
+    #[must_use]
+    pub const fn leaving(self, control: Control) -> Self {
+        Self {
+            plain: self.plain | 1 << control as u16,
+        }
+    }
+
+    /// The meaning of the user property `name`; `None` if it belongs to the client.
+    #[must_use]
+    pub fn meaning(self, name: &str) -> Option<Control> {
+        match name.strip_prefix(PREFIX) {
+            Some(rest) => Control::named(rest),
+            None => Control::named(name).filter(|control| self.plain & 1 << *control as u16 == 0),
+        }
+    }
+
+    /// Whether readers receive the user property `name`. A write-id is withheld, because a program that republishes it would
+    /// have its message taken for a repetition. Nodes of version 0.2 store it.
+    #[must_use]
+    pub fn is_delivered(self, name: &str) -> bool {
+        self.meaning(name) != Some(Control::WriteId)
+    }
+
+    /// Removes every write-id from `metadata`, and returns the first unless it is empty.
+    pub fn take_write_id(self, metadata: &mut Metadata) -> Option<String> {
+        let (_, id) = metadata.user_properties().find(|(name, _)| !self.is_delivered(name))?;
+        let id = id.to_owned();
+        *metadata = metadata.without_user_properties(|name| !self.is_delivered(name));
+        Some(id).filter(|id| !id.is_empty())
+    }
+}
+
+/// Refuses a name with `banyan-` that would be ignored at `place` although its sender expects an effect: a control property
+/// of another place, or a misspelt one.
+///
+/// # Errors
+/// [`ControlError::Misplaced`], [`ControlError::Misspelt`].
+pub fn check_name(name: &str, place: Place) -> Result<(), ControlError> {
+    let bare_prefix = PREFIX.trim_end_matches('-');
+    let Some((_, rest)) = name
+        .split_at_checked(bare_prefix.len())
+        .filter(|(prefix, _)| prefix.eq_ignore_ascii_case(bare_prefix))
+    else {
+        return Ok(());
+    };
+    match name.strip_prefix(PREFIX).and_then(Control::named) {
+        Some(control) if control.places().contains(&place) => Ok(()),
+        Some(control) => Err(ControlError::Misplaced(control)),
+        None => spelling::meant(rest, Control::ALL.map(Control::name))
+            .map_or(Ok(()), |meant| Err(ControlError::Misspelt(name.to_owned(), meant))),
+    }
+}
+
+/// [`check_name`] for all user properties of `metadata`.
+///
+/// # Errors
+/// The first error of [`check_name`].
+pub fn check_names(metadata: &Metadata, place: Place) -> Result<(), ControlError> {
+    metadata
+        .user_properties()
+        .try_for_each(|(name, _)| check_name(name, place))
+}
+
+/// Invalid control properties. Over MQTT the response is 0x83 with this text as reason string.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ControlError {
+    /// A timestamp before 1970.
+    #[error("timestamp-invalid: {0}")]
+    Timestamp(TimestampError),
+    /// So far ahead that no configured limit permits it.
+    #[error("timestamp-ahead: {0}")]
+    TimestampAhead(TimestampError),
+    /// `banyan-timestamp` is not a number.
+    #[error("timestamp-invalid: write Unix time as a decimal number, such as 1490347944.893743")]
+    TimestampForm,
+    /// `if-revision` is not a number.
+    #[error("condition-invalid: write if-revision=N with a whole number, 0 for a topic that must not exist")]
+    IfRevision,
+    /// The condition of this name has an unknown value.
+    #[error("condition-invalid: {0} accepts only the value on; omit {0} to write without a condition")]
+    Flag(&'static str),
+    /// No value can meet all conditions.
+    #[error("condition-invalid: if-absent, if-present and if-revision contradict each other; write one of them")]
+    Contradiction,
+    /// The property has no effect in this request.
+    #[error("property-invalid: {PREFIX}{} applies only to {}; remove it", .0.name(), .0.place_text())]
+    Misplaced(Control),
+    /// The first name is nearly the second with `banyan-`.
+    #[error("property-invalid: `{0}` is unknown; write {PREFIX}{1}")]
+    Misspelt(String, &'static str),
+}
+
+/// Parses a whole number that consists only of digits: no sign, no space.
+pub fn parse_whole(text: &str) -> Option<u64> {
+    if text.bytes().all(|byte| byte.is_ascii_digit()) {
+        text.parse().ok()
+    } else {
+        None
+    }
+}

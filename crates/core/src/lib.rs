@@ -1,0 +1,41 @@
+//! The deterministic core of Banyan: everything all nodes must agree on.
+//!
+//! Nothing here is asynchronous, reads a clock, draws a random number or accesses a file or a socket: the same inputs
+//! give the same outputs on every node and in the simulator. The crate boundary enforces this: code cannot call crates
+//! that are not in `Cargo.toml`.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | [`limits`] | every limit, with its unit, checked against each other |
+//! | [`topic`] | topic names and filters, parsed once; matching; the filter trie |
+//! | [`metadata`] | content type, user properties and other metadata of a payload, in one canonical encoding |
+//! | [`control`] | the user properties that have a meaning, and the names that belong to clients |
+//! | [`spelling`] | names that were meant to be another one |
+//! | [`json`] | JSON payloads: exact comparison and merge patches |
+//! | [`keyspace`] | key kinds and stored formats, one file each; reading by filter, prefix and range |
+//! | [`store`] | the ordered map that holds the state, its in-memory version, and the layer of uncommitted changes |
+//! | [`command`] | replicated commands and their encoding |
+//! | [`state`] | `apply`, and the queries |
+//! | [`sync`] | revisions of documents, and the rules that choose their winner |
+//! | [`security`] | rules about who may read and write what, and the decisions |
+//! | [`feature`] | features that all members must support before any member uses them |
+//! | [`planted`] | deliberate bugs that the simulator must find; none in a release |
+//! | [`small_map`] | an ordered map that is small while it has few entries |
+//! | [`timestamp`] | timestamps as decimal numbers |
+
+pub mod command;
+pub mod control;
+pub mod feature;
+pub mod json;
+pub mod keyspace;
+pub mod limits;
+pub mod metadata;
+pub mod planted;
+pub mod security;
+pub mod small_map;
+pub mod spelling;
+pub mod state;
+pub mod store;
+pub mod sync;
+pub mod timestamp;
+pub mod topic;

@@ -1,0 +1,581 @@
+//! All users, roles, tokens and issuers of a cluster, and the rights that follow from them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
+
+use super::{
+    Action, COMMON_NAME, Claims, ClusterRight, Credential, Issuer, Mode, Rights, Role, Rule, RuleSet, Subject, Token,
+    User, deciding_rule,
+};
+use crate::topic::TopicName;
+
+/// The role with all rights. It cannot be changed.
+pub const ADMIN: &str = "admin";
+/// The role of all clients, with or without credentials.
+pub const EVERYONE: &str = "everyone";
+
+/// The users, roles, tokens and issuers of a cluster after one change. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Directory {
+    mode: Mode,
+    revision: u64,
+    revoked: u64,
+    rights_revision: u64,
+    /// Revision at which the rules last began or ceased to apply. After a start it can be later than necessary.
+    switched: u64,
+    users: OrdMap<Arc<str>, Arc<User>>,
+    roles: OrdMap<Arc<str>, Arc<Role>>,
+    tokens: OrdMap<Arc<str>, Arc<Token>>,
+    issuers: OrdMap<Arc<str>, Arc<Issuer>>,
+    /// Enabled users with the right `admin` and a way to log in.
+    administrators: OrdSet<Arc<str>>,
+}
+
+impl Default for Directory {
+    fn default() -> Self {
+        let admin = Role {
+            rules: vec![Rule::Cluster(ClusterRight::Admin.into())],
+            revision: 0,
+        };
+        Self {
+            mode: Mode::Open,
+            revision: 0,
+            revoked: 0,
+            rights_revision: 0,
+            switched: 0,
+            users: OrdMap::new(),
+            roles: [(ADMIN, admin), (EVERYONE, Role::default())]
+                .into_iter()
+                .map(|(name, role)| (Arc::from(name), Arc::new(role)))
+                .collect(),
+            tokens: OrdMap::new(),
+            issuers: OrdMap::new(),
+            administrators: OrdSet::new(),
+        }
+    }
+}
+
+impl Directory {
+    /// Whether the rules apply.
+    #[must_use]
+    pub const fn mode(&self) -> Mode {
+        self.mode
+    }
+
+    /// Revision of the last change; 0 before the first.
+    #[must_use]
+    pub const fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    /// Revision of the last change that took rights away. A write that was judged before it is judged again.
+    #[must_use]
+    pub const fn revoked(&self) -> u64 {
+        self.revoked
+    }
+
+    /// Whether the rules have ever applied: enforcing them takes rights away.
+    #[must_use]
+    pub const fn was_enforced(&self) -> bool {
+        self.revoked() > 0
+    }
+
+    /// Revision since which the rights of all credentials are the same; new credentials do not change it. After a start it can
+    /// be later than necessary, so only this node may use it.
+    #[must_use]
+    pub const fn rights_revision(&self) -> u64 {
+        self.rights_revision
+    }
+
+    /// As [`rights_revision`](Self::rights_revision) while the rules apply; otherwise 0.
+    #[must_use]
+    pub fn enforced_revision(&self) -> u64 {
+        match self.mode {
+            Mode::Enforce => self.rights_revision,
+            Mode::Open | Mode::Observe => 0,
+        }
+    }
+
+    /// The user `name`.
+    #[must_use]
+    pub fn user(&self, name: &str) -> Option<&Arc<User>> {
+        self.users.get(name)
+    }
+
+    /// The role `name`.
+    #[must_use]
+    pub fn role(&self, name: &str) -> Option<&Arc<Role>> {
+        self.roles.get(name)
+    }
+
+    /// The token with this identifier.
+    #[must_use]
+    pub fn token(&self, id: &str) -> Option<&Arc<Token>> {
+        self.tokens.get(id)
+    }
+
+    /// All users, by name.
+    #[must_use]
+    pub const fn users(&self) -> &OrdMap<Arc<str>, Arc<User>> {
+        &self.users
+    }
+
+    /// All roles, by name.
+    #[must_use]
+    pub const fn roles(&self) -> &OrdMap<Arc<str>, Arc<Role>> {
+        &self.roles
+    }
+
+    /// All tokens, by identifier.
+    #[must_use]
+    pub const fn tokens(&self) -> &OrdMap<Arc<str>, Arc<Token>> {
+        &self.tokens
+    }
+
+    /// The sign-in tokens that the user `name` has got for a password or a certificate, by identifier.
+    pub fn sign_ins_of<'a>(&'a self, name: &'a str) -> impl Iterator<Item = (&'a Arc<str>, &'a Arc<Token>)> {
+        let is_selected = move |token: &Token| *token.user == *name && token.is_sign_in() && token.parent.is_none();
+        self.tokens.iter().filter(move |(_, token)| is_selected(token))
+    }
+
+    /// The issuer `name`.
+    #[must_use]
+    pub fn issuer(&self, name: &str) -> Option<&Arc<Issuer>> {
+        self.issuers.get(name)
+    }
+
+    /// All issuers, by name.
+    #[must_use]
+    pub const fn issuers(&self) -> &OrdMap<Arc<str>, Arc<Issuer>> {
+        &self.issuers
+    }
+
+    /// Enabled users that may do everything and can log in.
+    #[must_use]
+    pub const fn administrators(&self) -> &OrdSet<Arc<str>> {
+        &self.administrators
+    }
+
+    /// The credential of a client that has authenticated as the user `name`, with the token `token` if it used one.
+    #[must_use]
+    pub fn credential(&self, name: &str, token: Option<&str>) -> Option<Credential> {
+        let (user, account) = self.users.get_key_value(name)?;
+        Some(Credential {
+            user: Arc::clone(user),
+            created: account.created,
+            token: token.map(Into::into),
+            claims: None,
+        })
+    }
+
+    /// The credential of a client with a valid JSON Web Token or certificate of the issuer `name`.
+    #[must_use]
+    pub fn vouched(&self, name: &str, subject: &str, claims: Claims) -> Option<Credential> {
+        Some(Credential {
+            user: format!("{name}:{subject}").into(),
+            created: self.issuer(name)?.created,
+            token: None,
+            claims: Some(Arc::new(claims)),
+        })
+    }
+
+    /// Whether the user of `credential`, or its issuer, still exists, if only disabled.
+    #[must_use]
+    pub fn knows(&self, credential: &Credential) -> bool {
+        let created = match credential.issuer() {
+            Some(name) => self.issuer(name).map(|issuer| issuer.created),
+            None => self.user(&credential.user).map(|user| user.created),
+        };
+        created == Some(credential.created)
+    }
+
+    /// What is stored about the client with `credential`; `None` if something of it is deleted, disabled or revoked.
+    fn account<'a>(&'a self, credential: &'a Credential) -> Option<Account<'a>> {
+        if !self.knows(credential) {
+            return None;
+        }
+        if let Some(claims) = &credential.claims {
+            let (issuer, subject) = credential.user.split_once(':')?;
+            let issuer = self.issuer(issuer).filter(|issuer| !issuer.denied.contains(subject))?;
+            let is_valid = issuer.not_before_us.is_none_or(|first| claims.issued_at_us >= first);
+            return is_valid.then_some(Account::Vouched(issuer, claims));
+        }
+        let user = self.user(&credential.user).filter(|user| !user.disabled)?;
+        let Some(id) = &credential.token else {
+            return Some(Account::User(user, None));
+        };
+        let token = self.token(id).filter(|token| token.user == credential.user)?;
+        let has_parent = |parent: &Arc<str>| self.token(parent).is_some();
+        let is_valid = token.parent.as_ref().is_none_or(has_parent);
+        is_valid.then_some(Account::User(user, Some(token)))
+    }
+
+    /// The names of the roles of a client, besides [`EVERYONE`]; `None` if its credential does not count any more.
+    #[must_use]
+    pub fn roles_of(&self, credential: &Credential) -> Option<Vec<Arc<str>>> {
+        let account = self.account(credential)?;
+        Some(account.roles().cloned().collect())
+    }
+
+    /// The attributes of a client, as [`roles_of`](Self::roles_of).
+    #[must_use]
+    pub fn attributes_of(&self, credential: &Credential) -> Option<BTreeMap<String, String>> {
+        Some(self.account(credential)?.attributes().clone())
+    }
+
+    /// What the client `client_id` may do with `credential`, or without one. `None` if the user or token is deleted or
+    /// disabled; one that has expired still has its rights here.
+    #[must_use]
+    pub fn rights(&self, credential: Option<&Credential>, client_id: &str) -> Option<Rights> {
+        let (subject, rules, token) = self.rules(credential, client_id)?;
+        let of_tokens = self
+            .with_parent(token)
+            .map(|token| Arc::new(RuleSet::new(&token.rules, &subject)));
+        let of_tokens = of_tokens.collect();
+        Some(Rights::new(Arc::new(RuleSet::new(rules, &subject)), of_tokens))
+    }
+
+    /// `None` if the rights of a client have been the same since `revision`. Otherwise those that it has certainly had all the
+    /// time: former rules are not stored, so these follow from its unchanged roles alone.
+    #[must_use]
+    pub fn lasting_rights(&self, credential: Option<&Credential>, client_id: &str, revision: u64) -> Option<Rights> {
+        let is_switched = self.switched > revision;
+        if self.mode != Mode::Enforce && !is_switched {
+            return None;
+        }
+        let nothing = || Some(Rights::new(Arc::new(RuleSet::new([], &Subject::default())), Vec::new()));
+        let Some((subject, _, token)) = self.rules(credential, client_id) else {
+            return nothing();
+        };
+        let account = credential.and_then(|credential| self.account(credential));
+        // A sign-in token has the rights of the credential that it replaces.
+        let tokens = || self.with_parent(token).filter(|token| !token.is_sign_in());
+        let revisions = account.map(Account::revision).into_iter();
+        if revisions
+            .chain(tokens().map(|token| token.revision))
+            .any(|changed| changed > revision)
+        {
+            return nothing();
+        }
+        let names = account.into_iter().flat_map(Account::roles).map(AsRef::as_ref);
+        let roles = std::iter::once(EVERYONE)
+            .chain(names)
+            .filter_map(|name| self.role(name));
+        let (unchanged, changed): (Vec<_>, Vec<_>) = roles.partition(|role| role.revision <= revision);
+        (is_switched || !changed.is_empty()).then(|| {
+            let of_roles = RuleSet::new(unchanged.into_iter().flat_map(|role| &role.rules), &subject);
+            let of_tokens = self
+                .with_parent(token)
+                .map(|token| Arc::new(RuleSet::new(&token.rules, &subject)));
+            Rights::new(Arc::new(of_roles), of_tokens.collect())
+        })
+    }
+
+    /// As [`Rights::permit`] of [`rights`](Self::rights), for a single question.
+    #[must_use]
+    pub fn permits(&self, credential: Option<&Credential>, client_id: &str, action: Action, topic: &TopicName) -> bool {
+        let Some((subject, rules, token)) = self.rules(credential, client_id) else {
+            return false;
+        };
+        let permits = |rule: Option<&Rule>| rule.is_some_and(|rule| !rule.is_denial());
+        permits(deciding_rule(rules, &subject, action, topic))
+            && self
+                .with_parent(token)
+                .all(|token| permits(deciding_rule(&token.rules, &subject, action, topic)))
+    }
+
+    /// A token, and the one that has made it.
+    pub fn with_parent<'a>(&'a self, token: Option<&'a Arc<Token>>) -> impl Iterator<Item = &'a Arc<Token>> {
+        let parent = token.and_then(|token| self.token(token.parent.as_ref()?));
+        token.into_iter().chain(parent)
+    }
+
+    /// The rules of a client, and its token; `None` if its user or token is deleted or disabled.
+    fn rules<'a>(
+        &'a self,
+        credential: Option<&'a Credential>,
+        client_id: &str,
+    ) -> Option<(Subject, impl Iterator<Item = &'a Rule> + Clone, Option<&'a Arc<Token>>)> {
+        let account = match credential {
+            Some(credential) => Some(self.account(credential)?),
+            None => None,
+        };
+        let subject = credential.zip(account).map(|(credential, account)| Subject {
+            user: Some(credential.user.to_string()),
+            client_id: account.names_client(client_id).then(|| client_id.to_owned()),
+            attributes: account.attributes().clone(),
+        });
+        let roles = account.into_iter().flat_map(Account::roles).map(AsRef::as_ref);
+        let roles: Vec<&str> = std::iter::once(EVERYONE).chain(roles).collect();
+        let roles = roles.into_iter().filter_map(|name| self.role(name));
+        let rules = roles.flat_map(|role| &role.rules);
+        Some((subject.unwrap_or_default(), rules, account.and_then(Account::token)))
+    }
+
+    /// Whether `credential` prescribes this client identifier, so that no other user can claim it.
+    #[must_use]
+    pub fn names_client(&self, credential: &Credential, client_id: &str) -> bool {
+        let account = self.account(credential);
+        account.is_some_and(|account| account.names_client(client_id))
+    }
+
+    /// Log time at which `credential` expires, microseconds. A token that is in use does not end by disuse.
+    #[must_use]
+    pub fn expires_at_us(&self, credential: &Credential) -> Option<u64> {
+        match self.account(credential)? {
+            Account::User(_, token) => token?.expires_at_us,
+            Account::Vouched(_, claims) => Some(claims.expires_at_us),
+        }
+    }
+
+    fn is_administrator(&self, user: &User) -> bool {
+        let can_log_in = user.password.is_some() || user.certificate;
+        let has_right = |name: &Arc<str>| self.role(name).is_some_and(makes_administrators);
+        !user.disabled && can_log_in && user.roles.iter().any(has_right)
+    }
+}
+
+/// What is stored about a client.
+#[derive(Clone, Copy)]
+enum Account<'a> {
+    /// A user, and the token that acts for it.
+    User(&'a Arc<User>, Option<&'a Arc<Token>>),
+    /// A user for whom an issuer vouches.
+    Vouched(&'a Arc<Issuer>, &'a Claims),
+}
+
+impl<'a> Account<'a> {
+    fn roles(self) -> impl Iterator<Item = &'a Arc<str>> {
+        let (roles, claimed) = match self {
+            Self::User(user, _) => (&user.roles, None),
+            Self::Vouched(issuer, claims) => (&issuer.roles, Some(issuer.claim_roles.intersection(&claims.roles))),
+        };
+        roles.iter().chain(claimed.into_iter().flatten())
+    }
+
+    /// Revision of the last change of the user or issuer.
+    fn revision(self) -> u64 {
+        match self {
+            Self::User(user, _) => user.revision,
+            Self::Vouched(issuer, _) => issuer.revision,
+        }
+    }
+
+    fn attributes(self) -> &'a BTreeMap<String, String> {
+        match self {
+            Self::User(user, _) => &user.attributes,
+            Self::Vouched(_, claims) => &claims.attributes,
+        }
+    }
+
+    fn token(self) -> Option<&'a Arc<Token>> {
+        match self {
+            Self::User(_, token) => token,
+            Self::Vouched(..) => None,
+        }
+    }
+
+    fn names_client(self, client_id: &str) -> bool {
+        match self {
+            Self::User(user, token) => {
+                user.bounds.name_client(client_id) || token.is_some_and(|token| token.bounds.name_client(client_id))
+            }
+            Self::Vouched(issuer, claims) => {
+                issuer.ca.is_some() && claims.attributes.get(COMMON_NAME).is_some_and(|name| name == client_id)
+            }
+        }
+    }
+}
+
+/// Changes, without checks.
+impl Directory {
+    /// A directory that has an issuer too, for tests of other crates.
+    #[must_use]
+    pub fn with_issuer(mut self, name: &str, issuer: Issuer) -> Self {
+        self.set_issuer(&name.into(), Some(Arc::new(issuer)));
+        self
+    }
+
+    pub(crate) const fn set(&mut self, mode: Mode, revision: u64, revoked: u64) {
+        self.mode = mode;
+        self.revision = revision;
+        self.revoked = revoked;
+    }
+
+    /// Records the latest revision at which the rules can have begun or ceased to apply. Enforcing them takes rights away.
+    pub(crate) const fn mark_switched(&mut self) {
+        self.switched = match self.mode {
+            Mode::Open | Mode::Observe if self.revoked > 0 => self.revision,
+            _ => self.revoked,
+        };
+    }
+
+    /// Records that the last change concerns existing credentials.
+    pub(crate) const fn mark_rights_changed(&mut self) {
+        self.rights_revision = self.revision;
+    }
+
+    pub(crate) fn set_user(&mut self, name: &Arc<str>, user: Option<Arc<User>>) {
+        match user.as_ref().filter(|user| self.is_administrator(user)) {
+            Some(_) => drop(self.administrators.insert(Arc::clone(name))),
+            None => drop(self.administrators.remove(name)),
+        }
+        match user {
+            Some(user) => drop(self.users.insert(Arc::clone(name), user)),
+            None => drop(self.users.remove(name)),
+        }
+    }
+
+    pub(crate) fn set_role(&mut self, name: &Arc<str>, role: Option<Arc<Role>>) {
+        let matters = self.role(name).into_iter().chain(&role).any(makes_administrators);
+        match role {
+            Some(role) => drop(self.roles.insert(Arc::clone(name), role)),
+            None => drop(self.roles.remove(name)),
+        }
+        if matters {
+            let administrators = self.users.iter().filter(|(_, user)| self.is_administrator(user));
+            self.administrators = administrators.map(|(name, _)| Arc::clone(name)).collect();
+        }
+    }
+
+    pub(crate) fn set_token(&mut self, id: &Arc<str>, token: Option<Arc<Token>>) {
+        match token {
+            Some(token) => drop(self.tokens.insert(Arc::clone(id), token)),
+            None => drop(self.tokens.remove(id)),
+        }
+    }
+
+    pub(crate) fn set_issuer(&mut self, name: &Arc<str>, issuer: Option<Arc<Issuer>>) {
+        match issuer {
+            Some(issuer) => drop(self.issuers.insert(Arc::clone(name), issuer)),
+            None => drop(self.issuers.remove(name)),
+        }
+    }
+}
+
+fn makes_administrators(role: &Arc<Role>) -> bool {
+    let is_admin = |rule: &Rule| matches!(rule, Rule::Cluster(rights) if rights.include(ClusterRight::Admin));
+    role.rules.iter().any(is_admin)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::security::Bounds;
+
+    fn role(texts: &[&str]) -> Option<Arc<Role>> {
+        let rules = texts.iter().map(|text| text.parse().unwrap()).collect();
+        Some(Arc::new(Role { rules, revision: 1 }))
+    }
+
+    fn may_read(directory: &Directory, credential: Option<&Credential>, client_id: &str, topic: &str) -> bool {
+        let topic = TopicName::parse(topic).unwrap();
+        let rights = directory.rights(credential, client_id);
+        let is_permitted = rights.is_some_and(|rights| rights.permit(Action::Read, &topic));
+        assert_eq!(
+            directory.permits(credential, client_id, Action::Read, &topic),
+            is_permitted
+        );
+        is_permitted
+    }
+
+    #[test]
+    fn rights_follow_from_roles_and_token() {
+        let mut directory = Directory::default();
+        directory.set_role(&"everyone".into(), role(&["allow read news"]));
+        directory.set_role(&"plant".into(), role(&["allow read plant/#", "allow read home/%u/%c"]));
+        let user = User {
+            roles: ["plant".into()].into(),
+            bounds: Bounds {
+                client_ids: Some(vec!["oven-*".to_owned()]),
+                networks: None,
+            },
+            ..User::default()
+        };
+        directory.set_user(&"ann".into(), Some(Arc::new(user.clone())));
+        let token = Token {
+            hash: [0; 32],
+            user: "ann".into(),
+            is_minted: false,
+            parent: None,
+            rules: vec!["allow read plant/7/#".parse().unwrap()],
+            bounds: Bounds::default(),
+            expires_at_us: None,
+            idle_us: None,
+            last_used_us: None,
+            note: String::new(),
+            created_at_us: 0,
+            revision: 1,
+        };
+        directory.set_token(&"t".into(), Some(Arc::new(token)));
+        let ann = directory.credential("ann", None).unwrap();
+        let with_token = directory.credential("ann", Some("t")).unwrap();
+        assert!(may_read(&directory, None, "x", "news") && !may_read(&directory, None, "x", "plant/7"));
+        assert!(may_read(&directory, Some(&ann), "x", "news") && may_read(&directory, Some(&ann), "x", "plant/8"));
+        assert!(may_read(&directory, Some(&ann), "oven-1", "home/ann/oven-1"));
+        assert!(
+            !may_read(&directory, Some(&ann), "lamp", "home/ann/lamp"),
+            "anybody could be `lamp`"
+        );
+        assert!(may_read(&directory, Some(&with_token), "x", "plant/7/oven"));
+        assert!(!may_read(&directory, Some(&with_token), "x", "plant/8"));
+        let disabled = User { disabled: true, ..user };
+        directory.set_user(&"ann".into(), Some(Arc::new(disabled)));
+        assert!(directory.rights(Some(&with_token), "x").is_none());
+    }
+
+    #[test]
+    fn an_issuer_vouches_for_its_users() {
+        let mut directory = Directory::default();
+        directory.set_role(&"plant".into(), role(&["allow read plant/%{line}"]));
+        directory.set_role(&"chief".into(), role(&["allow read boss/%u"]));
+        let issuer = Issuer {
+            claim_roles: ["plant".into()].into(),
+            not_before_us: Some(5),
+            created: 3,
+            ..Issuer::default()
+        };
+        directory.set_issuer(&"idp".into(), Some(Arc::new(issuer.clone())));
+        let claims = |issued_at_us| Claims {
+            roles: ["plant".into(), "chief".into()].into(),
+            attributes: [("line".to_owned(), "7".to_owned())].into(),
+            issued_at_us,
+            expires_at_us: 9,
+        };
+        let ann = directory.vouched("idp", "ann", claims(5)).unwrap();
+        assert_eq!((&*ann.user, ann.issuer()), ("idp:ann", Some("idp")));
+        assert!(may_read(&directory, Some(&ann), "x", "plant/7") && !may_read(&directory, Some(&ann), "x", "plant/8"));
+        assert!(
+            !may_read(&directory, Some(&ann), "x", "boss/idp:ann"),
+            "not for this issuer to give"
+        );
+        assert_eq!(directory.expires_at_us(&ann), Some(9));
+        let older = directory.vouched("idp", "ann", claims(4)).unwrap();
+        assert!(directory.rights(Some(&older), "x").is_none() && directory.knows(&older));
+        let another = Issuer { created: 4, ..issuer };
+        directory.set_issuer(&"idp".into(), Some(Arc::new(another)));
+        assert!(directory.rights(Some(&ann), "x").is_none() && !directory.knows(&ann));
+    }
+
+    #[test]
+    fn administrators_can_log_in() {
+        let mut directory = Directory::default();
+        let user = User {
+            roles: ["chief".into()].into(),
+            ..User::default()
+        };
+        directory.set_user(&"ann".into(), Some(Arc::new(user.clone())));
+        directory.set_role(&"chief".into(), role(&["allow admin"]));
+        assert!(directory.administrators().is_empty(), "no password");
+        let with_password = User {
+            password: Some("hash".into()),
+            ..user
+        };
+        directory.set_user(&"ann".into(), Some(Arc::new(with_password)));
+        assert_eq!(directory.administrators().len(), 1);
+        directory.set_role(&"chief".into(), role(&["allow operate"]));
+        assert!(directory.administrators().is_empty());
+    }
+}

@@ -1,0 +1,201 @@
+//! Opens a state from its store, and writes checkpoints.
+//!
+//! A checkpoint is one batch of the store: rows and position together. After a crash the store therefore contains
+//! exactly the state at [`State::applied`], and the log continues from there.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::group::Groups;
+use super::interest::Interest;
+use super::recent::{RecentPositions, StalePositions};
+use super::session::Sessions;
+use super::shared::GroupMarks;
+use super::{AppliedId, State, TombstoneBounds};
+use crate::feature::{FeatureLevel, UnknownLevel};
+use crate::keyspace::meta::{MEMBERSHIP_KEY, POSITION_KEY, Position};
+use crate::keyspace::origin::{origin_key, origin_of_key};
+use crate::keyspace::{FormatError, KeyKind, OriginRow};
+use crate::limits::TOPIC_CACHE_BYTES_DEFAULT;
+use crate::store::{Direction, FrozenLayer, Layered, SortedChanges, Store, StoreError, TakeRow, WriteBatch, batch_of};
+
+/// The store does not contain a valid state. The node must not start.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum OpenError {
+    /// The store could not be read.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// The cluster has a feature level that this program does not support.
+    #[error(transparent)]
+    Level(#[from] UnknownLevel),
+    /// A stored row is malformed.
+    #[error(transparent)]
+    Format(#[from] FormatError),
+    /// There are rows without a position: no checkpoint has written them.
+    #[error("storage contains rows without a position; it is damaged or does not belong to Banyan")]
+    NoPosition,
+}
+
+/// Changes that [`State::freeze`] must write in addition to the rows in the layer.
+#[derive(Debug, Default)]
+pub(super) struct Changed {
+    pub(super) origins: BTreeSet<u64>,
+    pub(super) membership: bool,
+}
+
+/// A checkpoint that is being written to the store. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct FrozenState {
+    /// The last log entry it contains.
+    pub applied: Option<AppliedId>,
+    layer: FrozenLayer,
+    stale: StalePositions,
+}
+
+impl FrozenState {
+    /// A copy of the changes.
+    ///
+    /// # Panics
+    /// Never: the changes have the encoding of [`State::apply`].
+    #[must_use]
+    pub fn to_batch(&self) -> WriteBatch {
+        batch_of(self).expect("changes are as they were encoded")
+    }
+}
+
+/// The changes that update the store to [`applied`](FrozenState::applied), including the position.
+impl SortedChanges for FrozenState {
+    fn bytes(&self) -> usize {
+        self.layer.bytes()
+    }
+
+    fn for_each(&self, take: &mut TakeRow<'_>) -> Result<(), StoreError> {
+        self.stale.for_each_with(&self.layer, take)
+    }
+}
+
+impl State {
+    /// Opens the state in a store: its last checkpoint, or the empty state.
+    ///
+    /// # Errors
+    /// See [`OpenError`].
+    pub fn open(base: Arc<dyn Store>) -> Result<Self, OpenError> {
+        Self::open_bounded(base, TombstoneBounds::default())
+    }
+
+    /// Like [`open`](Self::open), with other retention of tombstones than the default.
+    ///
+    /// # Errors
+    /// See [`OpenError`].
+    pub fn open_bounded(base: Arc<dyn Store>, tombstone_bounds: TombstoneBounds) -> Result<Self, OpenError> {
+        let view = base.view();
+        let position = match view.get(&POSITION_KEY)? {
+            Some(row) => Position::parse(&row)?,
+            None => match view.range(&[], None, Direction::Ascending).next().transpose()? {
+                Some(_) => return Err(OpenError::NoPosition),
+                None => Position::default(),
+            },
+        };
+        position.feature_level.check(FeatureLevel::KNOWN)?;
+        let membership = view.get(&MEMBERSHIP_KEY)?;
+        let mut origins = BTreeMap::new();
+        let (lower, upper) = KeyKind::Origin.range();
+        for row in view.range(&lower, Some(&upper), Direction::Ascending) {
+            let (key, value) = row?;
+            origins.insert(origin_of_key(&key)?, OriginRow::parse(&value)?);
+        }
+        let mut state = Self {
+            layer: Layered::new(base),
+            read_ahead: BTreeMap::new(),
+            recent: RecentPositions::new(position.revision),
+            checkpointed: position.applied,
+            freezing: position.applied,
+            position,
+            origins: Arc::new(origins),
+            members: Arc::default(),
+            directory: Arc::default(),
+            defaults: super::defaults::read(&*view)?,
+            catalog: super::catalog::read(&*view)?,
+            databases: super::Databases::read(&*view)?,
+            jobs: super::sync::read_jobs(&*view)?,
+            receipts: super::receipt::read_totals(&*view)?,
+            membership,
+            changed: Changed::default(),
+            sessions: Sessions::default(),
+            touched: BTreeMap::new(),
+            entry_read_bytes: 0,
+            groups: Groups::default(),
+            group_marks: GroupMarks::default(),
+            interest: Interest::default(),
+            appended: super::appended::Appended::default(),
+            fronts: super::expire::Fronts::default(),
+            trim_was_full: false,
+            tombstone_bounds,
+        };
+        state.set_topic_cache_bytes(TOPIC_CACHE_BYTES_DEFAULT);
+        state.open_members()?;
+        state.open_security()?;
+        state.open_sessions(&*view)?;
+        state.open_groups()?;
+        state.open_backlogs(&*view)?;
+        Ok(state)
+    }
+
+    /// Begins a checkpoint of the current state. The caller writes it with [`Store::write_sorted`], on any
+    /// thread, then calls [`thaw`](Self::thaw). Applying continues meanwhile.
+    ///
+    /// # Panics
+    /// If another checkpoint is in progress.
+    pub fn freeze(&mut self) -> FrozenState {
+        self.write_appended();
+        self.layer
+            .put(Bytes::from_static(&POSITION_KEY), self.position.encode());
+        for node_id in std::mem::take(&mut self.changed.origins) {
+            match self.origins.get(&node_id) {
+                Some(row) => self.layer.put(origin_key(node_id), row.encode()),
+                None => self.layer.delete(origin_key(node_id)),
+            }
+        }
+        if std::mem::take(&mut self.changed.membership)
+            && let Some(membership) = &self.membership
+        {
+            self.layer.put(Bytes::from_static(&MEMBERSHIP_KEY), membership.clone());
+        }
+        self.freezing = self.position.applied;
+        FrozenState {
+            applied: self.position.applied,
+            layer: self.layer.freeze(),
+            stale: self.recent.freeze(self.position.revision),
+        }
+    }
+
+    /// The underlying store.
+    #[must_use]
+    pub fn base(&self) -> &Arc<dyn Store> {
+        self.layer.base()
+    }
+
+    /// The last log entry in the store.
+    #[must_use]
+    pub const fn checkpointed(&self) -> Option<AppliedId> {
+        self.checkpointed
+    }
+
+    /// Whether a checkpoint is in progress.
+    #[must_use]
+    pub fn is_frozen(&self) -> bool {
+        self.layer.is_frozen()
+    }
+
+    /// Ends a checkpoint after the store has persisted its batch.
+    ///
+    /// # Panics
+    /// If no checkpoint is in progress.
+    pub fn thaw(&mut self) {
+        self.layer.thaw();
+        self.recent.thaw();
+        self.checkpointed = self.freezing;
+    }
+}

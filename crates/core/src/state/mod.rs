@@ -1,0 +1,307 @@
+//! `apply`, and the queries.
+//!
+//! [`State`] is the replicated state, which every node computes from the log. [`State::apply`] is a pure function of
+//! the state and the entry: no clock (log time comes with the entry), no settings, no unordered map. The same entries
+//! produce the same rows, outcomes, changes and [`Digest`] on every node, independent of its checkpoints.
+//!
+//! ```text
+//! Entry ──► apply ──┬─► rows: one topic row and its index rows per change          rows.rs
+//!                   ├─► Applied.batches, Applied.origins: answers for waiters      outcome.rs
+//!                   ├─► Applied.changes: in order, for subscribers                 outcome.rs
+//!                   └─► Applied.closed, Applied.assigned: actions for the nodes    outcome.rs
+//! ```
+//!
+//! | file | concept |
+//! |---|---|
+//! | `apply` | entries and batches: log time, origin streams, deadlines, senders |
+//! | `outcome` | the results, for the senders of commands, for subscribers and for nodes |
+//! | `write` | puts, deletes and events |
+//! | `transaction` | tests, and several reads and writes at one revision |
+//! | `receipt` | the stored outcomes of commands with an idempotency key |
+//! | `defaults` | expiry for a subtree |
+//! | `catalog` | the definitions of views |
+//! | `sync` | databases, and the revisions of their documents |
+//! | `winner` | the newest timestamp wins: the exact rule |
+//! | `expire` | the leader's housekeeping: expired values and old tombstones |
+//! | `rows` | a topic's row with its indexes, counts and digest |
+//! | `topic_cache` | the size of the cache that saves writes a read, and loading it |
+//! | `lookups` | reading the topics of an entry before it is applied |
+//! | `session` | the connections, subscriptions and cursors of sessions; wills |
+//! | `messages` | storing messages until all sessions have received them |
+//! | `backlog`, `trim` | dropping them, filter by filter; at lower feature levels, oldest first |
+//! | `appended` | new entries of backlogs, until they are written together |
+//! | `waiting`, `by_topic` | reading stored messages: of all topics by position, and of a few filters |
+//! | `interest`, `positions` | filters and cursors of all waiting sessions, summarised |
+//! | `group`, `group_rows` | the members of a shared subscription, and its rows |
+//! | `shared`, `receiver` | assigning messages to members |
+//! | `recent` | the indexes by position, until the next checkpoint |
+//! | `security` | users, roles and tokens |
+//! | `origin` | incarnations and sequences of origins |
+//! | `digest` | the order-independent digest |
+//! | `checkpoint` | open, freeze, thaw |
+//! | `view` | queries on a frozen state |
+//! | `image` | a frozen state as rows, without derived ones: backups |
+//! | `founding` | starting a cluster with the state of another one |
+//!
+//! # Rules of `apply`
+//!
+//! 1. Each operation of a batch succeeds or fails on its own: a batch is not atomic.
+//! 2. Conditions are checked first, then whether the timestamp is too far ahead, then which timestamp wins. If the
+//!    condition is met but the timestamp loses, the outcome is a failed condition.
+//! 3. The greater of (timestamp, value over delete, payload, metadata) wins. If all are equal, nothing changes.
+//! 4. A write without a timestamp gets log time, or the topic's latest timestamp plus one if that is greater. A
+//!    tombstone's timestamp counts too.
+//! 5. A delete with a timestamp leaves a tombstone even if there was no value, and is a change like any other. A delete
+//!    without a timestamp of a topic without a value is [`Outcome::NotFound`].
+//! 6. One operation takes one revision if it changes anything or is an event, otherwise none. Changes of the same
+//!    revision differ by ordinal.
+//! 7. An expired record leaves a tombstone with the record's timestamp.
+//! 8. Each connection has a fence, greater than all earlier ones. A command with a fence that is not in force is
+//!    [`Outcome::Fenced`] and changes nothing. A client has one connection: a new one closes the previous one, on any
+//!    node.
+//! 9. A session ends with its connection if its expiry is 0, otherwise after the expiry interval, in log time. A client
+//!    that reconnects later gets a new session, even if the old one was not removed yet.
+//! 10. A will is published at most once: when its session ends, or when its delay passes before the client reconnects.
+//!     A will without delay is published when its connection ends, also by a takeover. A clean DISCONNECT discards the
+//!     will.
+//! 11. A QoS 2 message is published once for each packet identifier, until the identifier is released. A refused
+//!     message leaves the identifier free.
+//! 12. A message with QoS 1 or 2 is stored while the cursor of a subscribed session is before it, or while a delivery
+//!     is in progress: in the topic's record while it is the latest, then in a row of its own. Subscriptions with
+//!     `deliver=latest` do not cause superseded values to be stored. Retention may drop waiting messages, first those of the
+//!     filter with the most, but never those with a delivery in progress.
+//! 13. A message of a shared subscription is assigned to one connected member that has room, round-robin; otherwise it
+//!     waits. Messages of a lost member are assigned to another one, except QoS 2 in flight, which stays with the
+//!     session and ends with it.
+//! 14. The first entry of a cluster that started with a restored or recovered state moves the revision to log time in
+//!     microseconds, and no delta can start before it. Bounds measured in revisions do not count the gap.
+//! 15. A batch that was judged before the last change that took rights away changes nothing: its origin judges it again.
+//!     Only wills are judged here, by the rights that their client has when they are published.
+//! 16. A transaction is one operation. Only patches can fail, and they are computed first, so a branch that begins
+//!     is completed.
+//! 17. A command whose key has a receipt changes nothing, and gets the stored outcome.
+
+mod appended;
+mod apply;
+mod backlog;
+mod by_topic;
+mod catalog;
+mod checkpoint;
+mod defaults;
+mod digest;
+mod expire;
+mod founding;
+mod group;
+mod group_rows;
+mod image;
+mod interest;
+mod lookups;
+mod members;
+mod messages;
+mod origin;
+mod outcome;
+mod positions;
+mod receipt;
+mod receiver;
+mod recent;
+mod rows;
+mod security;
+mod session;
+mod shared;
+mod sync;
+mod topic_cache;
+mod transaction;
+mod trim;
+mod view;
+mod waiting;
+mod winner;
+mod write;
+
+#[cfg(test)]
+mod image_test;
+#[cfg(test)]
+mod model_test;
+#[cfg(test)]
+mod session_model_test;
+#[cfg(test)]
+mod shared_test;
+#[cfg(test)]
+mod state_test;
+#[cfg(test)]
+mod sync_test;
+#[cfg(test)]
+mod testing;
+#[cfg(test)]
+mod waiting_test;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+pub use self::apply::{Applied, ApplyError};
+pub use self::checkpoint::{FrozenState, OpenError};
+pub use self::digest::Digest;
+pub use self::expire::TombstoneBounds;
+pub use self::founding::{founding_id, founding_position};
+pub use self::group::Group;
+pub use self::image::{ImageError, ImageSum, push_indexed};
+pub use self::interest::BacklogSize;
+pub use self::lookups::Lookups;
+pub use self::members::{Admission, EnterRefusal, Members};
+pub use self::outcome::{
+    Assigned, BatchOutcome, Change, ChangeKind, CloseReason, Closed, DeleteCause, Deletion, Disposition, OriginOpened,
+    Outcome,
+};
+pub use self::receiver::Receiver;
+pub use self::security::SecurityRefusal;
+pub use self::sync::{Databases, Jobs, SyncRefusal};
+pub use self::topic_cache::CacheLoad;
+pub use self::transaction::{PatchError, StepResult, Transacted};
+pub use self::trim::Retention;
+pub use self::view::{ChangeRow, StateView};
+pub use self::waiting::{MatchingChanges, Waiting, WaitingRow};
+use crate::feature::FeatureLevel;
+use crate::keyspace::OriginRow;
+use crate::keyspace::catalog::Catalog;
+pub use crate::keyspace::meta::AppliedId;
+use crate::keyspace::meta::Position;
+use crate::keyspace::receipt::ReceiptTotals;
+pub use crate::keyspace::{InFlight, LiveConnection, MessagePosition, Session, SubscriptionRow};
+use crate::security::Directory;
+use crate::store::Layered;
+
+/// The replicated state of one node: a store, the changes since its last checkpoint, and the positions of both.
+///
+/// One thread applies entries; any number of threads read [views](State::view).
+pub struct State {
+    layer: Layered<rows::StoredRecord>,
+    /// The topics that were read for the next entry, by their stored form.
+    read_ahead: BTreeMap<Bytes, rows::Current>,
+    recent: recent::RecentPositions,
+    /// Kept in memory; only [`State::freeze`] writes it into the layer.
+    position: Position,
+    /// Written like `position`. Shared with views.
+    origins: Arc<BTreeMap<u64, OriginRow>>,
+    /// Written into the layer with each change. Shared with views.
+    members: Arc<members::Members>,
+    /// Written like `members`.
+    directory: Arc<Directory>,
+    /// Written like `members`.
+    defaults: defaults::DefaultsByTopic,
+    /// Written like `members`.
+    catalog: Arc<Catalog>,
+    /// Written like `members`.
+    databases: Databases,
+    /// Written like `members`.
+    jobs: Jobs,
+    /// Written like `members`.
+    receipts: ReceiptTotals,
+    /// Bytes of stored values that transactions and documents of the current entry have read.
+    entry_read_bytes: usize,
+    /// Written like `position`.
+    membership: Option<Bytes>,
+    /// Which of `origins` and `membership` have changed since the last freeze.
+    changed: checkpoint::Changed,
+    /// Derived from the rows of sessions, groups and backlogs.
+    interest: interest::Interest,
+    appended: appended::Appended,
+    fronts: expire::Fronts,
+    /// See [`State::trim_was_full`].
+    trim_was_full: bool,
+    /// By the text of the subscription. Shared with views.
+    groups: group::Groups,
+    group_marks: shared::GroupMarks,
+    /// The last log entry that the store holds.
+    checkpointed: Option<AppliedId>,
+    /// The last log entry of the most recently started checkpoint.
+    freezing: Option<AppliedId>,
+    sessions: session::Sessions,
+    /// The previous rows of the sessions that the current entry has changed.
+    touched: BTreeMap<Bytes, Option<Bytes>>,
+    /// Must be the same on every node.
+    tombstone_bounds: expire::TombstoneBounds,
+}
+
+impl State {
+    /// The last log entry that was applied.
+    #[must_use]
+    pub const fn applied(&self) -> Option<AppliedId> {
+        self.position.applied
+    }
+
+    /// Revision of the last change or event; 0 before the first.
+    #[must_use]
+    pub const fn revision(&self) -> u64 {
+        self.position.revision
+    }
+
+    /// Log time: the greatest time of any applied entry, microseconds since the Unix epoch. Never steps back.
+    #[must_use]
+    pub const fn log_time_us(&self) -> u64 {
+        self.position.log_time_us
+    }
+
+    /// The feature level of the cluster, which all members support and which limits the commands in the log.
+    #[must_use]
+    pub const fn feature_level(&self) -> FeatureLevel {
+        self.position.feature_level
+    }
+
+    /// Digest of all rows except indexes. Nodes with the same [`applied`](State::applied) have the same digest.
+    #[must_use]
+    pub const fn digest(&self) -> Digest {
+        Digest::new(self.position.digest.wrapping_add(self.position.session_digest))
+    }
+
+    /// Digest of topics, tombstones and origins, without sessions.
+    #[must_use]
+    pub const fn topics_digest(&self) -> Digest {
+        Digest::new(self.position.digest)
+    }
+
+    /// Topics that hold a value.
+    #[must_use]
+    pub const fn topic_count(&self) -> u64 {
+        self.position.topic_count
+    }
+
+    /// Number of messages stored in rows of their own.
+    #[must_use]
+    pub const fn message_count(&self) -> u64 {
+        self.position.message_count
+    }
+
+    /// Size of those rows, bytes.
+    #[must_use]
+    pub const fn message_bytes(&self) -> u64 {
+        self.position.message_bytes
+    }
+
+    /// The membership that was set last, unchanged.
+    #[must_use]
+    pub fn membership(&self) -> Option<Bytes> {
+        self.membership.clone()
+    }
+
+    /// Approximate memory used by changes since the last freeze, bytes.
+    #[must_use]
+    pub fn active_bytes(&self) -> usize {
+        self.layer.active_bytes() + self.recent.bytes()
+    }
+
+    /// Whether the changes since the last freeze take `bytes` of memory, or are in so many layers that they slow down reads.
+    #[must_use]
+    pub fn is_checkpoint_due(&self, bytes: usize) -> bool {
+        self.active_bytes() >= bytes || self.layer.has_many_layers()
+    }
+}
+
+impl std::fmt::Debug for State {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("State")
+            .field("position", &self.position)
+            .field("origins", &self.origins)
+            .finish_non_exhaustive()
+    }
+}

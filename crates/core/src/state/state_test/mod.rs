@@ -1,0 +1,76 @@
+//! Tests of each rule of `apply`.
+
+use bytes::Bytes;
+
+use super::testing::*;
+use super::{TombstoneBounds, *};
+use crate::command::{
+    BatchId, CaughtUp, Command, Condition, Delete, Disconnect, Item, Kick, Operation, Patch, Progress, Put, Release,
+    ReplayFrom, Sent, Step, Transaction, Unsubscribe, Will,
+};
+use crate::keyspace::Tombstone;
+use crate::keyspace::scan::Selection;
+use crate::limits::TIMESTAMP_AHEAD_MAX_US;
+use crate::metadata::{Metadata, MetadataBuilder};
+use crate::store::{Direction, MemoryStore, Store};
+use crate::topic::{SubscriptionFilter, TopicFilter};
+
+mod backlogs;
+mod catalog;
+mod checkpoints;
+mod compaction;
+mod conditions;
+mod defaults;
+mod delete_by_filter;
+mod empty_retained;
+mod entries;
+mod expiry;
+mod founding;
+mod levels;
+mod lookups;
+mod members;
+mod messages;
+mod origins;
+mod receipts;
+mod security;
+mod sessions_connect;
+mod sessions_late;
+mod sessions_messages;
+mod sessions_wills;
+mod timestamps;
+mod topic_cache;
+mod transactions;
+mod views;
+mod writes;
+
+fn put_at(text: &str, payload: &str, timestamp_us: u64) -> Put {
+    Put {
+        timestamp_us: Some(timestamp_us),
+        ..put(text, payload)
+    }
+}
+
+fn transaction(then: impl IntoIterator<Item = Step>) -> Operation {
+    Operation::from(Transaction {
+        then: Vec::from_iter(then),
+        ..Transaction::default()
+    })
+}
+
+fn patch(text: &str, changes: &'static str) -> Step {
+    Step::Patch(Patch {
+        topic: topic(text),
+        changes: changes.into(),
+        publisher: Bytes::new(),
+        expiry_s: None,
+        qos: 1,
+        bytes_max: u32::MAX,
+    })
+}
+
+fn delete_at(text: &str, timestamp_us: u64) -> Delete {
+    Delete {
+        timestamp_us: Some(timestamp_us),
+        ..delete(text)
+    }
+}

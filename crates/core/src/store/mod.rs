@@ -1,0 +1,117 @@
+//! The ordered map that stores the state.
+//!
+//! [`Store`] is the storage on disk of a node (fjall in `node/storage`, [`MemoryStore`] in tests and simulation). It is
+//! written only by whole checkpoints; between two checkpoints the changes are in [`Layered`], which reads through to
+//! the store.
+//!
+//! Every error is final: after a failure the store is not used again, and the node stops.
+
+mod counted;
+mod hot;
+mod layer;
+mod layer_key;
+mod layered;
+mod memory;
+mod merge;
+mod notes;
+mod sorted;
+
+use bytes::Bytes;
+
+pub use self::hot::{hash_of_key, seed_key_hashes};
+pub use self::layered::{FrozenLayer, Layered, LayeredView};
+pub use self::memory::MemoryStore;
+pub use self::sorted::{SortedBatch, SortedChanges, TakeRow};
+pub(crate) use self::sorted::{batch_of, preloaded};
+
+/// The result of reading a range: keys and values in key order, or the error that ends the iteration.
+pub type RangeIter<'a> = Box<dyn Iterator<Item = Result<(Bytes, Bytes), StoreError>> + 'a>;
+
+/// One atomic change of a store: keys with their new value, or `None` to remove them. Each key occurs once.
+pub type WriteBatch = Vec<(Bytes, Option<Bytes>)>;
+
+/// The store cannot be read or written. The node must stop, because its stored state is uncertain.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("storage: {0}")]
+pub struct StoreError(pub String);
+
+/// The order in which a range is read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Direction {
+    /// Smallest key first.
+    Ascending,
+    /// Largest key first.
+    Descending,
+}
+
+/// A snapshot of an ordered map; later writes do not affect it.
+pub trait ReadView: Send + Sync {
+    /// The value of `key`.
+    ///
+    /// # Errors
+    /// The store cannot be read.
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
+
+    /// All pairs with `lower <= key < upper`, in `direction`. If `upper` is `None`, the range extends to the end of the
+    /// map.
+    fn range<'a>(&'a self, lower: &[u8], upper: Option<&[u8]>, direction: Direction) -> RangeIter<'a>;
+
+    /// Whether reads can block, on a disk or to sort many rows. `false` if all data is in memory, at least after the first read.
+    fn may_block(&self) -> bool {
+        false
+    }
+}
+
+/// A durable ordered map, written by one thread at a time.
+pub trait Store: Send + Sync {
+    /// The value of `key` that was written last.
+    ///
+    /// # Errors
+    /// The store cannot be read.
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
+
+    /// A view of the current state. Cheap; until it is dropped, the data it shows cannot be reclaimed.
+    fn view(&self) -> std::sync::Arc<dyn ReadView>;
+
+    /// Writes `batch` atomically and durably: after this returns, the whole batch survives a power loss.
+    ///
+    /// # Errors
+    /// Any failure is final for the store.
+    fn write(&self, batch: WriteBatch) -> Result<(), StoreError>;
+
+    /// As [`write`](Self::write), for changes that may be too many to be copied.
+    ///
+    /// # Errors
+    /// As `write`.
+    fn write_sorted(&self, changes: &dyn SortedChanges) -> Result<(), StoreError> {
+        self.write(batch_of(changes)?)
+    }
+
+    /// Starts to build a complete replacement of the contents; the current contents stay in use.
+    ///
+    /// # Errors
+    /// The store cannot be written.
+    fn begin_replacement(&self) -> Result<Box<dyn Replacement>, StoreError>;
+
+    /// The failure of a background thread of the store, if any. Calls that depend on this thread may never return.
+    fn failure(&self) -> Option<StoreError> {
+        None
+    }
+}
+
+/// New contents of a [`Store`], loaded in key order and activated in one step. Dropping it without
+/// [`Replacement::install`] discards them.
+pub trait Replacement: Send {
+    /// Adds the next pair. Keys must strictly increase over all calls.
+    ///
+    /// # Errors
+    /// The store cannot be written, or the keys do not increase.
+    fn push(&mut self, key: Bytes, value: Bytes) -> Result<(), StoreError>;
+
+    /// Makes the new contents durable, then activates them in one synced step. Existing views keep showing the old
+    /// contents.
+    ///
+    /// # Errors
+    /// Any failure is final for the store; the old contents remain.
+    fn install(self: Box<Self>) -> Result<(), StoreError>;
+}

@@ -1,0 +1,586 @@
+//! Sends messages on one connection, and records in the replicated state what the session needs.
+//!
+//! ```text
+//! outbox, replays ──► collect ─┬──► PUBLISH
+//!                              └──► Progress{cursor, sent} ──► committed ──► PUBLISH
+//! PUBACK, PUBCOMP ──► Progress{done}, with the next one, or within 1 s; from a member of a group within 100 ms, or once it has 32
+//! PUBREC ──► Progress{received} at once ──► committed ──► PUBREL
+//! ```
+//!
+//! [`Recording`] decides which messages are recorded before they are sent. Only one `Progress` is pending at a time.
+//! Otherwise, if one was refused, a later one could move the cursor past messages that were never recorded as in flight.
+//! Acknowledgements that arrive meanwhile are added to the next `Progress`. If one fails, the connection ends, and the next
+//! connection continues from the state.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use banyan_broker::{Delivery, Item, Message, Outbox};
+use banyan_core::command::{Progress, ReplayFrom};
+use banyan_core::keyspace::{Gap, MessagePosition};
+use banyan_core::limits::GROUP_WINDOW_MIN;
+use banyan_core::store::StoreError;
+use banyan_core::topic::SubscriptionFilter;
+use banyan_mqtt::connection::deliver::DeliverResult;
+use banyan_mqtt::connection::effect::{AckKind, Effect};
+use banyan_mqtt::connection::{Connection, NewSubscription};
+use banyan_mqtt::packet::QoS;
+use banyan_mqtt::reason::ReasonCode;
+use banyan_runtime::blocking;
+use bytes::BytesMut;
+use tokio::time::Instant;
+
+use crate::batch::{Batch, Outgoing, Recording};
+use crate::conditions::Conditions;
+use crate::copies::Copies;
+use crate::gaps::GapNotice;
+use crate::replay::Replay;
+use crate::replays::Replays;
+use crate::resume::Resend;
+use crate::room::Room;
+use crate::views::ViewSubscription;
+use crate::window::{URGENT_COUNT, Window};
+use crate::{Context, DeliverySettings};
+
+/// In place of the revision of the rules: the client may not receive anything, and its connection ends soon.
+pub(crate) const PAUSED: u64 = u64::MAX;
+/// In place of the revision of the rules: the client has shown another credential, and nothing was judged by it yet.
+pub(crate) const RENEWED: u64 = u64::MAX - 1;
+/// Longest delay of an acknowledgement, to record it with others or with the next message. What a client has acknowledged this
+/// shortly before its node dies is sent again.
+const ACK_DELAY: Duration = Duration::from_secs(1);
+/// The same for a member of a group, whose window opens only when its acknowledgements are recorded.
+const MEMBER_ACK_DELAY: Duration = Duration::from_millis(100);
+
+/// An idle session records its cursor when it disconnects, if that is more revisions behind than one read of storage covers.
+const CURSOR_LAG_MAX: u64 = 256;
+
+/// Actions for the caller after [`Driver::pump`].
+#[derive(Debug, Default)]
+pub struct Step {
+    /// Propose this command, and call [`Driver::committed`] after its commit.
+    pub propose: Option<Progress>,
+    /// There is more to read: call again after other tasks have run.
+    pub yields: bool,
+    /// Shared subscriptions that the client may not have any more: the cluster must remove them, and
+    /// [`Driver::read_assigned`] follows.
+    pub lost: Vec<SubscriptionFilter>,
+    /// Subscriptions with which the client may read more than before, or that must be reset: store them as if the client had
+    /// subscribed anew, and call [`Driver::subscribe_anew`].
+    pub grown: Vec<NewSubscription>,
+}
+
+/// The parts of the pending `Progress` that are needed after its commit.
+struct Pending {
+    /// The messages that it records.
+    messages: Vec<Outgoing>,
+    /// Their size.
+    bytes: usize,
+    /// The packet identifiers whose PUBREL it allows.
+    received: Vec<u16>,
+    /// The shared messages that it settles.
+    settled: Vec<MessagePosition>,
+}
+
+/// Whether to continue after a step.
+pub(crate) enum Collected {
+    More,
+    /// The client, the rate limit or the outbox has nothing more for now.
+    Blocked,
+    /// Many rows were read and few matched: yield to other tasks.
+    Yield,
+}
+
+/// The positions of the replays of some subscriptions; `None`: finished.
+pub(crate) type Replayed = BTreeMap<SubscriptionFilter, Option<ReplayFrom>>;
+
+/// The sending half of a connection.
+pub struct Driver {
+    pub(crate) context: Arc<Context>,
+    pub(crate) outbox: Arc<Outbox>,
+    pub(crate) recording: Recording,
+    pub(crate) view_lease: Duration,
+    /// Messages in flight on the previous connection, to be sent again before anything else.
+    resends: VecDeque<Resend>,
+    pub(crate) replays: Replays,
+    /// The subscriptions to views, in the order of their turns.
+    pub(crate) views: VecDeque<ViewSubscription>,
+    /// Alternates, so that neither views nor the outbox can keep the client's window to themselves.
+    views_go_first: bool,
+    /// `None` until the client uses `where`.
+    pub(crate) conditions: Option<Box<Conditions>>,
+    pub(crate) copies: Copies,
+    pub(crate) room: Room,
+    /// The next `Progress`.
+    pub(crate) next: Batch,
+    pending: Option<Box<Pending>>,
+    /// Acknowledgements that are not in the state yet.
+    acknowledged: Progress,
+    acknowledged_at: Option<Instant>,
+    /// Shared messages in flight that the state does not record as such, by packet identifier.
+    shared: BTreeMap<u16, MessagePosition>,
+    /// `None` until a shared subscription has assigned a message that must be acknowledged.
+    window: Option<Window>,
+    pub(crate) gap_notice: Option<Box<GapNotice>>,
+    /// Revision of the rules that apply to its subscriptions, or [`PAUSED`].
+    pub(crate) rules: u64,
+    /// A mark of what the client may read, as its session has it.
+    pub(crate) reads: u32,
+    /// Whether the shared subscriptions were compared with the rules.
+    pub(crate) shared_are_checked: bool,
+    /// For [`Step::grown`].
+    pub(crate) grown: Vec<NewSubscription>,
+}
+
+impl Driver {
+    pub(crate) fn new(
+        context: &Arc<Context>,
+        outbox: Arc<Outbox>,
+        recording: Recording,
+        settings: &DeliverySettings,
+    ) -> Self {
+        Self {
+            context: Arc::clone(context),
+            outbox,
+            recording,
+            view_lease: settings.view_lease,
+            resends: VecDeque::new(),
+            replays: Replays::new(settings.replay_rate_max),
+            views: VecDeque::new(),
+            views_go_first: false,
+            conditions: None,
+            copies: Copies::default(),
+            room: Room::new(context.broker.budgets(), &settings.queued),
+            next: Batch::default(),
+            pending: None,
+            acknowledged: Progress::default(),
+            acknowledged_at: None,
+            shared: BTreeMap::new(),
+            window: None,
+            gap_notice: None,
+            rules: 0,
+            reads: 0,
+            shared_are_checked: false,
+            grown: Vec::new(),
+        }
+    }
+
+    /// As [`new`](Self::new), for a stored session: first sends `resends` again. `replays` have positions in the outbox.
+    pub(crate) fn resume(mut self, resends: VecDeque<Resend>, replays: BTreeMap<u64, Replay>) -> Self {
+        self.replays.resume(replays);
+        Self { resends, ..self }
+    }
+
+    /// The messages to send.
+    #[must_use]
+    pub fn outbox(&self) -> &Arc<Outbox> {
+        &self.outbox
+    }
+
+    /// Whether the cluster stores this session's subscription to `filter`.
+    #[must_use]
+    pub fn is_stored(&self, filter: &SubscriptionFilter) -> bool {
+        self.outbox.is_persistent() || matches!(filter, SubscriptionFilter::Shared(_))
+    }
+
+    /// Number of unfinished replays.
+    #[must_use]
+    pub fn replay_count(&self) -> usize {
+        self.replays.count()
+    }
+
+    /// The next time at which [`pump`](Self::pump) must be called even without an event.
+    #[must_use]
+    pub fn deadline(&self) -> Option<Instant> {
+        if self.rules == PAUSED {
+            return self.room.deadline();
+        }
+        let acks = self.acknowledgements_due().filter(|_| self.pending.is_none());
+        [acks, self.replays.deadline(), self.room.deadline()]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+
+    fn acknowledgements_due(&self) -> Option<Instant> {
+        let delay = self.window.as_ref().map_or(ACK_DELAY, |_| MEMBER_ACK_DELAY);
+        self.acknowledged_at.map(|at| at + delay)
+    }
+
+    /// Size of the messages that wait for the commit of a `Progress`.
+    pub(crate) fn uncommitted_bytes(&self) -> usize {
+        self.next.bytes + self.pending.as_ref().map_or(0, |pending| pending.bytes)
+    }
+
+    /// Drops views that were not read for the duration of their lease.
+    pub fn end_leases(&mut self, now: Instant) {
+        self.replays.end_leases(now);
+    }
+
+    /// Handles an acknowledgement of `packet_id` from the client.
+    pub fn acknowledge(&mut self, packet_id: u16, kind: AckKind) {
+        if self.acknowledge_view(packet_id) {
+            return;
+        }
+        match (self.recording, kind) {
+            _ if let Some(gap) = self.acknowledged_gap(packet_id) => self.acknowledged.noticed = Some(gap),
+            (Recording::SharedExactlyOnce, _) => match self.shared.remove(&packet_id) {
+                Some(position) => self.acknowledged.settled.push(position),
+                None => return,
+            },
+            (Recording::All, AckKind::Done) => self.acknowledged.done.push(packet_id),
+            (Recording::All, AckKind::Received) => self.acknowledged.received.push(packet_id),
+        }
+        self.acknowledged_at.get_or_insert_with(Instant::now);
+    }
+
+    /// Records a shared message as finished although it was not sent.
+    fn settle(&mut self, position: MessagePosition) {
+        self.acknowledged.settled.push(position);
+        self.acknowledged_at.get_or_insert_with(Instant::now);
+    }
+
+    /// Shared messages that are being sent, or were sent, although the state still assigns them to this session.
+    /// A message that several subscriptions have assigned may occur once for each.
+    pub(crate) fn sending(&self) -> Vec<MessagePosition> {
+        let settling = self.pending.iter().flat_map(|pending| &pending.settled);
+        let settled = self.acknowledged.settled.iter().chain(&self.next.progress.settled);
+        self.shared.values().chain(settled).chain(settling).copied().collect()
+    }
+
+    /// Returns the acknowledgements and the cursor that are not in the state yet, after the connection has ended.
+    pub fn final_progress(&mut self) -> Option<Progress> {
+        // A cursor before a gap would repeat its notice.
+        let lag = if self.outbox.has_had_gap() { 0 } else { CURSOR_LAG_MAX };
+        let idle = self
+            .outbox
+            .is_persistent()
+            .then(|| self.context.broker.idle_revision(&self.outbox, lag));
+        let progress = Progress {
+            cursor: idle.flatten().map(MessagePosition::end_of),
+            replayed: self.take_view_positions(true),
+            ..self.take_acknowledged().unwrap_or_default()
+        };
+        (progress != Progress::default()).then_some(progress)
+    }
+
+    fn take_acknowledged(&mut self) -> Option<Progress> {
+        self.acknowledged_at.take()?;
+        Some(std::mem::take(&mut self.acknowledged))
+    }
+
+    /// Writes the messages that can be sent now to `out`, up to `bytes_target`.
+    ///
+    /// # Errors
+    /// The state could not be read.
+    pub fn pump(
+        &mut self,
+        connection: &mut Connection,
+        out: &mut BytesMut,
+        bytes_target: usize,
+    ) -> Result<Step, StoreError> {
+        let mut step = Step::default();
+        match self.follow_rules() {
+            Some(lost) => step.lost = lost,
+            None => return Ok(step),
+        }
+        step.grown = std::mem::take(&mut self.grown);
+        self.replays.rest();
+        // The state contains all messages that were taken from the outbox, unless a `Progress` is pending.
+        if self.pending.is_none() && self.outbox.take_missed_assigned() {
+            self.outbox.stop_assigned();
+            self.read_assigned()?;
+        }
+        let is_sent_again = self.send_again(connection, out, bytes_target)?;
+        // Acknowledgements are proposed even before everything was sent again: the client's receive window may depend
+        // on them.
+        if is_sent_again && (self.pending.is_none() || self.recording == Recording::SharedExactlyOnce) {
+            let before = (out.len(), connection.inflight_count());
+            if self.views_go_first {
+                self.send_views(connection, out, bytes_target);
+            }
+            step.yields = self.collect(connection, out, bytes_target)?;
+            if !self.views_go_first {
+                self.send_views(connection, out, bytes_target);
+            }
+            self.views_go_first ^= before != (out.len(), connection.inflight_count());
+        }
+        if self.pending.is_some() {
+            return Ok(step);
+        }
+        let mut positions = self.take_view_positions(false);
+        self.next.progress.replayed.append(&mut positions);
+        let Batch {
+            mut progress,
+            messages,
+            bytes,
+        } = std::mem::take(&mut self.next);
+        // A `Progress` of acknowledgements alone would keep the next messages waiting for its commit. They can be collected as soon
+        // as the socket has taken the last ones.
+        let awaits_socket = self.recording == Recording::All && out.len() >= bytes_target;
+        let is_urgent = !self.acknowledged.received.is_empty()
+            || self.window.is_some() && finished_count(&self.acknowledged) >= URGENT_COUNT && !awaits_socket
+            || self.acknowledgements_due().is_some_and(|due| Instant::now() >= due);
+        if progress == Progress::default() && !is_urgent {
+            // Without a `Progress`, the batch contains only messages that are not in the log.
+            self.send(messages, connection, out);
+            if self.outbox.is_persistent()
+                && self.resends.is_empty()
+                && self.replay_count() == 0
+                && !self.owes_gap_notice()
+            {
+                self.outbox.settle();
+            }
+            return Ok(step);
+        }
+        if let Some(Progress {
+            done,
+            received,
+            mut settled,
+            gap,
+            noticed,
+            ..
+        }) = self.take_acknowledged()
+        {
+            (progress.done, progress.received) = (done, received);
+            progress.settled.append(&mut settled);
+            progress.gap = gap.map(|gap| gap.with(progress.gap)).or(progress.gap);
+            progress.noticed = progress.noticed.or(noticed);
+        }
+        progress.window = self
+            .window
+            .as_mut()
+            .map(|window| window.after(finished_count(&progress)));
+        if let Some(window) = progress.window.filter(|window| *window > GROUP_WINDOW_MIN) {
+            connection.widen_window(window);
+        }
+        self.pending = Some(Box::new(Pending {
+            messages,
+            bytes,
+            received: progress.received.clone(),
+            settled: progress.settled.clone(),
+        }));
+        step.propose = Some(progress);
+        Ok(step)
+    }
+
+    /// Sends the messages of the pending `Progress` after its commit.
+    pub fn committed(&mut self, connection: &mut Connection, effects: &mut Vec<Effect>, out: &mut BytesMut) {
+        let Some(Pending { messages, received, .. }) = self.pending.take().map(|pending| *pending) else {
+            return;
+        };
+        self.send(messages, connection, out);
+        for packet_id in received {
+            connection.release(packet_id, effects);
+        }
+    }
+
+    /// Returns whether all messages of the previous connection were sent again.
+    fn send_again(
+        &mut self,
+        connection: &mut Connection,
+        out: &mut BytesMut,
+        bytes_target: usize,
+    ) -> Result<bool, StoreError> {
+        if self.resends.is_empty() {
+            return Ok(true);
+        }
+        let view = self.context.state.view();
+        let standing = self.outbox.access().standing();
+        while let Some(resend) = self.resends.front() {
+            if out.len() >= bytes_target || self.room.is_waiting() {
+                return Ok(false);
+            }
+            let packet_id = resend.packet_id;
+            let message = blocking::read(view.may_block(), || view.message_at(resend.position))?;
+            let revision = resend.position.revision;
+            let gap = (resend.overdue && message.is_none()).then_some(Gap {
+                from: revision,
+                through: revision,
+            });
+            let finished = match message.filter(|change| standing.may_receive(&change.topic)) {
+                Some(change) => {
+                    let message = Message::of_change(&change, view.log_time_us);
+                    if !self.room.admit(message.bytes(), false) {
+                        return Ok(false);
+                    }
+                    let (retain, subscription_ids) = resend.options_for(&message);
+                    let now_us = self.context.state.log_time_us();
+                    let outgoing = message.resent(resend.qos, retain, &subscription_ids, now_us);
+                    match connection.deliver_reserved(packet_id, &outgoing, out) {
+                        // The previous connection had more messages in flight than this one accepts at a time.
+                        DeliverResult::WindowFull => return Ok(false),
+                        DeliverResult::TooLarge => Some(connection.abandon(packet_id, resend.qos)),
+                        _ => None,
+                    }
+                }
+                None => Some(connection.abandon(packet_id, resend.qos)),
+            };
+            if let Some(kind) = finished {
+                self.acknowledge(packet_id, kind);
+            }
+            if let Some(gap) = gap {
+                // Stored by the command that forgets the message.
+                self.acknowledged.gap = Some(gap.with(self.acknowledged.gap));
+                self.notify_of(gap);
+            }
+            self.resends.pop_front();
+        }
+        Ok(true)
+    }
+
+    /// Takes messages as long as the client accepts them, `out` contains less than `bytes_target`, and the next
+    /// `Progress` has room. Returns whether there is more to read.
+    fn collect(
+        &mut self,
+        connection: &mut Connection,
+        out: &mut BytesMut,
+        bytes_target: usize,
+    ) -> Result<bool, StoreError> {
+        let mut replayed = Replayed::new();
+        let mut collected = Ok(Collected::More);
+        while let Ok(Collected::More) = collected
+            && out.len() < bytes_target
+            && self.is_up_to_date()
+            && !self.room.is_waiting()
+            && !self
+                .next
+                .is_full(replayed.len(), self.window.as_ref().map_or(0, Window::size))
+        {
+            if self.conditions.as_deref_mut().is_some_and(Conditions::ends_turn) {
+                collected = Ok(Collected::Yield);
+                break;
+            }
+            collected = match self.replays.current.take() {
+                Some(replay) => self.replay(replay, connection, out, &mut replayed),
+                None => Ok(self.take_next(connection, out)),
+            };
+        }
+        // Only the last position of each subscription is needed.
+        self.next.progress.replayed.extend(replayed);
+        Ok(matches!(collected?, Collected::Yield))
+    }
+
+    /// Takes the next item of the outbox.
+    fn take_next(&mut self, connection: &mut Connection, out: &mut BytesMut) -> Collected {
+        if let Some(collected) = self.take_gap_notice(connection) {
+            return collected;
+        }
+        let (room, is_tested) = (&mut self.room, self.conditions.is_some());
+        let may_send = |delivery: &Delivery| {
+            connection.can_deliver(delivery.qos) && room.admit(delivery.message.bytes(), is_tested)
+        };
+        match self.outbox.pop(may_send) {
+            None => return Collected::Blocked,
+            Some(Item::Message(delivery)) => {
+                let admitted = match &mut self.conditions {
+                    Some(conditions) => conditions.narrow(delivery, connection.client_id()),
+                    None => Some(delivery),
+                };
+                if let Some(delivery) = admitted.and_then(|delivery| self.copies.without_superseded(delivery)) {
+                    self.take(delivery, connection, out);
+                }
+            }
+            Some(Item::Gap(gap)) => self.notify_of(gap),
+            Some(Item::Replay(number)) => {
+                self.replays.start(number);
+                self.copies.reach(number);
+                if let Some(replay) = self
+                    .replays
+                    .current
+                    .as_ref()
+                    .filter(|_| self.recording == Recording::All)
+                {
+                    self.next.pass(replay.moment());
+                }
+            }
+        }
+        Collected::More
+    }
+
+    /// Sends a message, or adds it to the next `Progress`.
+    fn take(&mut self, delivery: Delivery, connection: &mut Connection, out: &mut BytesMut) {
+        let Delivery {
+            message,
+            qos,
+            retain,
+            subscription_ids,
+            shared,
+            ..
+        } = &delivery;
+        let position = message.position();
+        let assigned = position.filter(|_| *shared && *qos > QoS::AtMostOnce);
+        if assigned.is_some() {
+            self.window.get_or_insert_with(Window::new);
+        }
+        if self.recording == Recording::All
+            && let Some(position) = position.filter(|_| !shared)
+        {
+            self.next.pass(position);
+        }
+        let log_time_us = || self.context.state.log_time_us();
+        let Some(outgoing) = message.outgoing(*qos, *retain, subscription_ids, log_time_us) else {
+            // The message has expired.
+            if let Some(position) = assigned {
+                self.settle(position);
+            }
+            return;
+        };
+        match (self.recording, assigned) {
+            (Recording::All, _) => {
+                let packet_id = self.next.reserve(connection, &delivery);
+                self.next.grow(message.bytes());
+                self.next.messages.push(Outgoing::Message(delivery, packet_id));
+            }
+            (Recording::SharedExactlyOnce, Some(position)) if *qos == QoS::ExactlyOnce => {
+                let packet_id = connection.reserve(*qos);
+                self.next.progress.settled.push(position);
+                self.next.messages.push(Outgoing::Message(delivery, packet_id));
+            }
+            (Recording::SharedExactlyOnce, assigned) => {
+                let result = connection.deliver(&outgoing, out);
+                debug_assert_ne!(
+                    result,
+                    DeliverResult::WindowFull,
+                    "messages are taken only if they can be delivered"
+                );
+                match (result, assigned) {
+                    (DeliverResult::Sent { packet_id: Some(id) }, Some(position)) => {
+                        self.shared.insert(id, position);
+                    }
+                    (_, Some(position)) => self.settle(position),
+                    (_, None) => {}
+                }
+            }
+        }
+    }
+
+    fn send(&mut self, messages: Vec<Outgoing>, connection: &mut Connection, out: &mut BytesMut) {
+        if messages.is_empty() {
+            return;
+        }
+        let state = Arc::clone(&self.context.state);
+        let standing = self.outbox.access().standing();
+        for outgoing in messages {
+            // The rules may have changed since it was collected.
+            let finished = match outgoing.topic().is_none_or(|topic| standing.may_receive(topic)) {
+                true => outgoing.send(connection, || state.log_time_us(), out),
+                false if outgoing.is_shared() => {
+                    // Its group gives it to another member once this connection has ended.
+                    self.outbox.close(ReasonCode::NotAuthorized);
+                    None
+                }
+                false => outgoing.cancel(connection),
+            };
+            if let Some(packet_id) = finished.filter(|_| self.recording == Recording::All) {
+                self.acknowledge(packet_id, AckKind::Done);
+            }
+        }
+    }
+}
+
+/// The number of messages that `progress` finishes.
+fn finished_count(progress: &Progress) -> usize {
+    progress.done.len() + progress.settled.len()
+}

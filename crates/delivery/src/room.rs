@@ -1,0 +1,132 @@
+//! The share of one connection in the [budgets](banyan_budget) of the node.
+//!
+//! A large message is encoded only when the output budget has room for the copy. Small ones are counted afterwards.
+
+use std::sync::Arc;
+
+use banyan_budget::{Budget, Budgets, Pace, Reservation, SMALL_BYTES_MAX, TINY_BYTES_MAX, Waiting};
+use tokio::time::Instant;
+
+use crate::Driver;
+
+/// Testing a larger message against a condition is blocking work, and takes a turn. Bytes.
+const TESTED_INLINE_BYTES_MAX: usize = 2 * 1024;
+
+pub(crate) struct Room {
+    budgets: Arc<Budgets>,
+    /// Counts the messages in all outboxes.
+    queued: Budget,
+    /// The write buffer, and the messages that wait for a commit.
+    held: Reservation,
+    /// Room for the next message, after waiting for it.
+    granted: Option<Reservation>,
+    turn: Option<Reservation>,
+    waiting: Option<(Awaited, Waiting)>,
+    /// Set while messages wait for the client.
+    pace: Option<Pace>,
+}
+
+#[derive(Clone, Copy)]
+enum Awaited {
+    Bytes,
+    Turn,
+}
+
+impl Room {
+    pub(crate) fn new(budgets: &Arc<Budgets>, queued: &Budget) -> Self {
+        Self {
+            budgets: Arc::clone(budgets),
+            queued: queued.clone(),
+            held: budgets.output.count(0),
+            granted: None,
+            turn: None,
+            waiting: None,
+            pace: None,
+        }
+    }
+
+    pub(crate) const fn is_waiting(&self) -> bool {
+        self.waiting.is_some()
+    }
+
+    /// Whether a message of `bytes` can be encoded now, after a condition if it `is_tested`. If not, the connection joins
+    /// the queue for it.
+    pub(crate) fn admit(&mut self, bytes: usize, is_tested: bool) -> bool {
+        if is_tested && bytes > TESTED_INLINE_BYTES_MAX && self.turn.is_none() {
+            self.turn = self.budgets.feeds.try_take();
+            if self.turn.is_none() {
+                let turns = &self.budgets.feeds;
+                self.waiting.get_or_insert_with(|| (Awaited::Turn, turns.take()));
+                return false;
+            }
+        }
+        if bytes <= SMALL_BYTES_MAX {
+            return true;
+        }
+        let output = &self.budgets.output;
+        let Some(reservation) = output.try_reserve_with(bytes, self.granted.take()) else {
+            self.waiting
+                .get_or_insert_with(|| (Awaited::Bytes, output.reserve(bytes)));
+            return false;
+        };
+        self.held.merge(reservation);
+        true
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        self.pace.as_ref().map(Pace::deadline)
+    }
+}
+
+impl Driver {
+    /// Waits until [`pump`](Self::pump) may have more to send: new messages, or room for them. Cancel safe.
+    pub async fn wait(&mut self) {
+        let room = &mut self.room;
+        let Some((awaited, waiting)) = &mut room.waiting else {
+            return self.outbox.wait().await;
+        };
+        let reservation = tokio::select! {
+            biased;
+            reservation = waiting => reservation,
+            () = self.outbox.wait() => return,
+        };
+        match awaited {
+            Awaited::Bytes => room.granted = Some(reservation),
+            Awaited::Turn => room.turn = Some(reservation),
+        }
+        room.waiting = None;
+    }
+
+    /// Counts what the connection holds after [`pump`](Self::pump), with a write buffer of `buffer_bytes`.
+    /// `is_window_full`: the client must acknowledge messages before it gets more.
+    pub fn count_output(&mut self, buffer_bytes: usize, is_window_full: bool) {
+        let bytes = buffer_bytes + self.uncommitted_bytes();
+        let owes_acknowledgements = is_window_full && (self.outbox.bytes() > 0 || !self.views.is_empty());
+        let room = &mut self.room;
+        room.held.resize(if bytes > TINY_BYTES_MAX { bytes } else { 0 });
+        room.turn = None;
+        if room.waiting.is_none() {
+            room.granted = None;
+        }
+        match buffer_bytes > 0 || owes_acknowledgements {
+            true => _ = room.pace.get_or_insert_with(Pace::start),
+            false => room.pace = None,
+        }
+    }
+
+    /// Counts `bytes` that the socket has taken.
+    pub const fn count_sent(&mut self, bytes: usize) {
+        if let Some(pace) = &mut self.room.pace {
+            pace.moved(bytes);
+        }
+    }
+
+    /// Whether the client receives too slowly while others need the memory that it holds.
+    pub fn is_stalled(&mut self) -> bool {
+        let room = &mut self.room;
+        let (held, queued) = (room.held.bytes(), self.outbox.bytes());
+        let has_queued = queued > TINY_BYTES_MAX || !self.views.is_empty();
+        room.pace.as_mut().is_some_and(|pace| pace.is_stalled(held + queued))
+            && (held > 0 && room.budgets.output.is_contended() || has_queued && room.queued.is_contended())
+    }
+}

@@ -1,0 +1,208 @@
+//! Reads the rows that a subscription replays from a view, in chunks: retained messages by topic, or the latest change
+//! of each topic after a revision.
+
+use std::collections::VecDeque;
+
+use banyan_broker::Message;
+use banyan_budget::SMALL_BYTES_MAX;
+use banyan_core::command::ReplayFrom;
+use banyan_core::keyspace::{MessagePosition, Scan, Selection};
+use banyan_core::state::{MatchingChanges, StateView};
+use banyan_core::store::{Direction, StoreError};
+use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_runtime::blocking;
+use banyan_security::Readable;
+
+/// Rows per read.
+const CHUNK_ROWS: usize = 64;
+/// Approximate bytes per read.
+const CHUNK_BYTES: usize = 32 * 1024;
+
+/// The rows of one subscription.
+pub struct Rows {
+    /// What the client may read of the filter.
+    readable: Readable,
+    source: Source,
+    read: VecDeque<Message>,
+    /// The source before the last chunk, if that is one large row.
+    before_large: Option<Source>,
+}
+
+/// The source of the rows.
+#[derive(Clone)]
+enum Source {
+    Scan(Box<Scan>),
+    /// The changes of the filter's topics after this position.
+    Changes(TopicFilter, MessagePosition),
+    /// The value of one topic; `None` once it was read.
+    Value(Option<TopicName>),
+    /// The latest change of one topic, if it is after this position. A SUBSCRIBE may contain thousands of topics, and
+    /// reading all changes for each would be too slow.
+    Topic(TopicName, MessagePosition),
+    Finished,
+}
+
+impl Rows {
+    /// The rows of `filter` in `view` after `from`, as far as they are `readable`.
+    #[must_use]
+    pub fn new(view: &StateView, filter: &TopicFilter, readable: Readable, from: &ReplayFrom) -> Self {
+        let selection = || Selection::Filter(filter.clone());
+        // `None` if the filter contains wildcards.
+        let topic = TopicName::parse(filter.as_str()).ok();
+        let source = match (from, topic) {
+            (ReplayFrom::Topics { after: None }, Some(topic)) => Source::Value(Some(topic)),
+            (ReplayFrom::Topics { after: None }, None) => {
+                Source::Scan(Box::new(readable.narrow(view.scan(selection(), Direction::Ascending))))
+            }
+            (ReplayFrom::Topics { after: Some(last) }, _) => {
+                let scan = view.resume_scan(selection(), Direction::Ascending, last);
+                Source::Scan(Box::new(readable.narrow(scan)))
+            }
+            (ReplayFrom::Changes { after }, Some(topic)) => Source::Topic(topic, *after),
+            (ReplayFrom::Changes { after }, None) => Source::Changes(filter.clone(), *after),
+        };
+        Self {
+            readable,
+            source,
+            read: VecDeque::new(),
+            before_large: None,
+        }
+    }
+
+    /// Reads only what is `readable` from now on.
+    pub fn narrow(&mut self, readable: Readable) {
+        self.read.retain(|message| readable.contains(message.topic()));
+        if let Source::Scan(scan) = &mut self.source {
+            **scan = readable.narrow(Scan::clone(scan));
+        }
+        (self.readable, self.before_large) = (readable, None);
+    }
+
+    /// The next row, if it was read already.
+    #[must_use]
+    pub fn front(&self) -> Option<&Message> {
+        self.read.front()
+    }
+
+    /// Removes and returns the next row.
+    pub fn pop(&mut self) -> Option<Message> {
+        self.read.pop_front()
+    }
+
+    /// Discards the next row if it is large, so that the next chunk contains it again.
+    pub fn put_back(&mut self) {
+        if let Some(source) = self.before_large.take() {
+            self.source = source;
+            self.read.clear();
+        }
+    }
+
+    /// The position after `message`, which this reader has returned.
+    #[must_use]
+    pub fn behind(&self, message: &Message) -> ReplayFrom {
+        match self.source {
+            Source::Scan(_) | Source::Value(_) => ReplayFrom::Topics {
+                after: Some(message.topic().clone()),
+            },
+            Source::Changes(..) | Source::Topic(..) | Source::Finished => ReplayFrom::Changes {
+                after: message.position().unwrap_or_default(),
+            },
+        }
+    }
+
+    /// Reads further rows from the same view; `false` if there are no more. A chunk may be empty. A large row is
+    /// a chunk of its own, so that a client that does not take the rows before it does not hold its memory.
+    ///
+    /// # Errors
+    /// The state could not be read.
+    pub fn read_chunk(&mut self, view: &StateView) -> Result<bool, StoreError> {
+        let before = self.source.clone();
+        self.before_large = None;
+        let more = self.read_rows(view, CHUNK_ROWS)?;
+        match self.read.iter().position(|message| message.bytes() > SMALL_BYTES_MAX) {
+            None => {}
+            Some(0) => self.before_large = Some(before),
+            Some(count) => {
+                self.read.truncate(count);
+                if let Source::Changes(_, after) = &mut self.source {
+                    *after = self.read.back().and_then(Message::position).unwrap_or(*after);
+                } else {
+                    self.read.clear();
+                    self.source = before;
+                    self.read_rows(view, count)?;
+                }
+            }
+        }
+        Ok(more)
+    }
+
+    fn read_rows(&mut self, view: &StateView, rows_max: usize) -> Result<bool, StoreError> {
+        let log_time_us = view.log_time_us;
+        match &mut self.source {
+            Source::Finished => Ok(false),
+            Source::Value(topic) => {
+                let Some(topic) = topic.take().filter(|topic| self.readable.contains(topic)) else {
+                    return Ok(false);
+                };
+                let record = blocking::read(view.may_block(), || view.get(&topic))?;
+                self.read
+                    .extend(record.map(|record| Message::of_record(&topic, &record, log_time_us)));
+                Ok(true)
+            }
+            Source::Topic(topic, after) => {
+                let is_new = |message: &Message| message.position() > Some(*after);
+                if self.readable.contains(topic) {
+                    self.read.extend(latest_change(view, topic)?.filter(is_new));
+                }
+                self.source = Source::Finished;
+                Ok(true)
+            }
+            Source::Scan(scan) => {
+                let mut found = Vec::with_capacity(CHUNK_ROWS);
+                let more = blocking::read(scan.may_block(), || scan.next_chunk(rows_max, CHUNK_BYTES, &mut found))?;
+                let messages = found
+                    .iter()
+                    .map(|(topic, record)| Message::of_record(topic, record, log_time_us));
+                self.read.extend(messages);
+                Ok(more || !self.read.is_empty())
+            }
+            Source::Changes(filter, after) => {
+                let read = || view.changes_of(filter, *after, rows_max, CHUNK_BYTES);
+                let MatchingChanges { rows: changes, next } = blocking::read(view.may_block(), read)?;
+                if changes.is_empty() && next.is_none() {
+                    return Ok(false);
+                }
+                *after = next.unwrap_or(MessagePosition::end_of(view.revision));
+                for change in changes.iter().filter(|change| self.readable.contains(&change.topic)) {
+                    let position = MessagePosition {
+                        revision: change.revision,
+                        ordinal: change.ordinal,
+                    };
+                    self.read.push_back(match &change.record {
+                        Some(record) => Message::of_record(&change.topic, record, log_time_us),
+                        None => {
+                            let timestamp_us = change.tombstone.as_ref().map_or(0, |tombstone| tombstone.timestamp_us);
+                            Message::of_tombstone(&change.topic, position, timestamp_us)
+                        }
+                    });
+                }
+                Ok(true)
+            }
+        }
+    }
+}
+
+/// The latest value or deletion of `topic`.
+fn latest_change(view: &StateView, topic: &TopicName) -> Result<Option<Message>, StoreError> {
+    if let Some(record) = view.get(topic)? {
+        return Ok(Some(Message::of_record(topic, &record, view.log_time_us)));
+    }
+    let tombstone = view.tombstone(topic)?;
+    Ok(tombstone.map(|tombstone| {
+        let position = MessagePosition {
+            revision: tombstone.revision,
+            ordinal: tombstone.ordinal,
+        };
+        Message::of_tombstone(topic, position, tombstone.timestamp_us)
+    }))
+}

@@ -1,0 +1,27 @@
+//! The task that fills the outboxes of lagging connections.
+
+use std::sync::Arc;
+
+use banyan_broker::{Broker, Turns};
+use banyan_storage::fatal::{Fatal, FatalError};
+
+use crate::session::TakeView;
+
+/// Fills the outboxes of lagging connections of `broker` from stored state, until the process ends.
+pub async fn run(broker: Arc<Broker>, take_view: TakeView, fatal: Fatal) {
+    let mut turns = Turns::default();
+    loop {
+        match broker.feed_lagging(&mut turns, &*take_view) {
+            // Let the connections that send these messages run on this thread.
+            Ok(true) => tokio::task::yield_now().await,
+            Ok(false) => match turns.deadline() {
+                Some(deadline) => drop(tokio::time::timeout_at(deadline, broker.backlog().notified()).await),
+                None => broker.backlog().notified().await,
+            },
+            Err(error) => {
+                fatal.stop(FatalError::Storage(error.to_string()));
+                return;
+            }
+        }
+    }
+}

@@ -1,0 +1,18 @@
+//! Sessions on this node: connections by fence, kept consistent with the replicated state.
+//!
+//! Sessions are part of the replicated state ([`banyan_core::state`]); any node can resume one from there. This module
+//! contains what a node adds while clients are connected to it; [`crate`] sends them their messages.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | [`registry`] | connections by fence: closes those ended by the state, reports those that ended here |
+//! | [`backlog`] | fills the outboxes of lagging connections |
+//! | [`housekeeping`] | advances the cursors of idle sessions |
+//! | [`observer`] | effects of applied entries on this node |
+
+pub mod backlog;
+pub mod housekeeping;
+pub mod observer;
+pub mod registry;
+
+pub use registry::{Connecting, LOST, Registry, TakeView};

@@ -1,0 +1,38 @@
+//! Effects of applied entries on this node: outcomes for its origin, closed connections, and shared messages.
+
+use banyan_consensus::ApplyObserver;
+use banyan_core::state::{Assigned, BatchOutcome, Closed, OriginOpened, StateView};
+use banyan_origin::Origin;
+
+use super::Registry;
+
+/// Notifies the origin and the registry of a node.
+pub struct Observer {
+    /// Returns outcomes to clients of this node.
+    pub origin: Origin,
+    /// Holds the connections.
+    pub registry: Registry,
+}
+
+impl ApplyObserver for Observer {
+    fn on_batch(&self, outcome: BatchOutcome) {
+        self.origin.on_batch(outcome);
+    }
+
+    fn on_origin_opened(&self, opened: OriginOpened) {
+        self.origin.on_origin_opened(opened);
+    }
+
+    fn on_closed(&self, closed: &Closed) {
+        self.registry.on_closed(closed);
+    }
+
+    fn on_assigned(&self, assigned: &Assigned, log_index: u64, log_time_us: u64) {
+        self.registry.on_assigned(assigned, log_index, log_time_us);
+    }
+
+    fn on_installed(&self, view: &StateView) {
+        self.origin.on_installed(view);
+        self.registry.on_installed(view);
+    }
+}

@@ -1,0 +1,304 @@
+//! The connections of this node, by fence, kept consistent with the replicated state.
+//!
+//! A connection is live from the entry of its `Connect` until another entry ends it: its own `Disconnect`, a `Connect`
+//! of the same client on any node, a kick, or the loss of its node. The registry closes connections that such an entry
+//! has ended, and reports every connection that ended here to the state: it proposes a `Disconnect` until the outcome
+//! is known.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use banyan_broker::{Broker, Delivery, Message, Outbox};
+use banyan_core::command::{Command, Disconnect, Operation, Sender};
+use banyan_core::state::{Assigned, CloseReason, Closed, StateView};
+use banyan_mqtt::reason::ReasonCode;
+use banyan_origin::{Answers, Completion, Origin, RequestId};
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+
+/// Largest number of disconnects in progress: about as many as fit into one or two batches.
+const UNDER_WAY_MAX: usize = 2_048;
+/// Delay before a disconnect with unknown outcome is proposed again.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// For a connection that ended without a DISCONNECT.
+pub const LOST: Disconnect = Disconnect {
+    expiry_s: None,
+    publishes_will: true,
+};
+
+/// Returns a view of the state that this node has applied.
+pub type TakeView = Arc<dyn Fn() -> StateView + Send + Sync>;
+
+/// The connections of this node; cheap to clone.
+#[derive(Clone)]
+pub struct Registry(Arc<Inner>);
+
+struct Inner {
+    node_id: u64,
+    broker: Arc<Broker>,
+    departures: Mutex<Departures>,
+    arrived: Notify,
+    /// Number of ended connections that are not yet recorded in the state.
+    owed: watch::Sender<usize>,
+}
+
+/// Connections that ended here, including those that may never have been registered.
+#[derive(Default)]
+struct Departures {
+    /// Disconnects to be proposed, by fence.
+    waiting: BTreeMap<u64, Disconnect>,
+    /// Proposed disconnects without an outcome yet.
+    under_way: BTreeMap<u64, Disconnect>,
+    /// Clients with a `Connect` in progress, and how many.
+    connecting: BTreeMap<Bytes, usize>,
+    /// Clients whose `Connect` was abandoned, and the log time after which it can no longer be applied.
+    strays: BTreeMap<Bytes, u64>,
+}
+
+impl Departures {
+    fn owed(&self) -> usize {
+        self.waiting.len() + self.under_way.len()
+    }
+}
+
+/// A `Connect` in progress. If it is dropped before it is [resolved](Connecting::resolve), the registry ends the
+/// connection that it may create.
+pub struct Connecting {
+    registry: Registry,
+    client_id: Bytes,
+    applied_before_us: u64,
+    resolved: bool,
+}
+
+impl Connecting {
+    /// Marks the outcome as known.
+    pub fn resolve(mut self) {
+        self.resolved = true;
+    }
+}
+
+impl Drop for Connecting {
+    fn drop(&mut self) {
+        let mut departures = self.registry.0.departures.lock();
+        if let Some(count) = departures.connecting.get_mut(&self.client_id) {
+            *count -= 1;
+            if *count == 0 {
+                departures.connecting.remove(&self.client_id);
+            }
+        }
+        if !self.resolved {
+            departures.strays.insert(self.client_id.clone(), self.applied_before_us);
+        }
+    }
+}
+
+impl Registry {
+    /// The registry of node `node_id` for the connections of `broker`.
+    #[must_use]
+    pub fn new(node_id: u64, broker: Arc<Broker>) -> Self {
+        Self(Arc::new(Inner {
+            node_id,
+            broker,
+            departures: Mutex::default(),
+            arrived: Notify::new(),
+            owed: watch::Sender::new(0),
+        }))
+    }
+
+    /// Starts proposing disconnects.
+    pub fn start(&self, origin: Origin, take_view: TakeView) {
+        tokio::spawn(self.clone().run(origin, take_view));
+    }
+
+    /// Registers a connection that the state has accepted, so that every entry that ends it closes its outbox. An entry
+    /// applied before the registration is found in the returned view, which must therefore be taken afterwards.
+    pub fn register(&self, outbox: &Arc<Outbox>, take_view: impl FnOnce() -> StateView) -> StateView {
+        self.0.broker.register(outbox);
+        let view = take_view();
+        close_unless_live(outbox, &view);
+        view
+    }
+
+    /// Removes a connection that has ended, and reports it to the state.
+    pub fn depart(&self, fence: u64, disconnect: Disconnect) {
+        self.0.broker.disconnect(fence);
+        self.0.departures.lock().waiting.insert(fence, disconnect);
+        self.changed();
+    }
+
+    /// Must be called before proposing a `Connect` of `client_id` that cannot be applied after log time
+    /// `applied_before_us`.
+    #[must_use]
+    pub fn connecting(&self, client_id: Bytes, applied_before_us: u64) -> Connecting {
+        *self
+            .0
+            .departures
+            .lock()
+            .connecting
+            .entry(client_id.clone())
+            .or_default() += 1;
+        Connecting {
+            registry: self.clone(),
+            client_id,
+            applied_before_us,
+            resolved: false,
+        }
+    }
+
+    /// Waits until all ended connections are recorded in the state.
+    pub async fn settled(&self) {
+        let _ = self.0.owed.subscribe().wait_for(|owed| *owed == 0).await;
+    }
+
+    /// Whether all ended connections are recorded in the state.
+    #[must_use]
+    pub fn is_settled(&self) -> bool {
+        *self.0.owed.borrow() == 0
+    }
+
+    /// Closes the connection that an entry has ended.
+    pub fn on_closed(&self, closed: &Closed) {
+        if closed.node_id == self.0.node_id
+            && let Some(outbox) = self.0.broker.connection(closed.fence)
+        {
+            outbox.close(code_of(closed.reason));
+        }
+    }
+
+    /// Passes a shared message to the member that the entry at `log_index` has selected.
+    pub fn on_assigned(&self, assigned: &Assigned, log_index: u64, log_time_us: u64) {
+        if assigned.node_id != self.0.node_id {
+            return;
+        }
+        // A connection that is not registered here yet will read the message from the state.
+        if let Some(outbox) = self.0.broker.connection(assigned.fence) {
+            if let Some(gap) = assigned.gap {
+                outbox.push_gap(gap);
+            }
+            let message = Message::of_change(&assigned.change, log_time_us);
+            let ids = assigned.subscription_id.into_iter().collect();
+            let delivery = Delivery::assigned(message, assigned.qos, assigned.retain_as_published, ids);
+            if outbox.push_assigned(delivery, log_index) {
+                self.0.broker.count_dropped();
+            }
+        }
+    }
+
+    /// The state was replaced by a snapshot: finds connections that ended in between, and lets the others read the shared
+    /// messages that were assigned to them.
+    pub fn on_installed(&self, view: &StateView) {
+        for outbox in self.0.broker.connections() {
+            close_unless_live(&outbox, view);
+            outbox.miss_assigned();
+        }
+    }
+
+    fn changed(&self) {
+        let owed = self.0.departures.lock().owed();
+        self.0
+            .owed
+            .send_if_modified(|former| std::mem::replace(former, owed) != owed);
+        self.0.arrived.notify_one();
+    }
+
+    async fn run(self, origin: Origin, take_view: TakeView) {
+        let answers = Arc::new(Answers::default());
+        let mut retry = tokio::time::interval(RETRY_DELAY);
+        retry.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut failed = BTreeMap::new();
+        loop {
+            tokio::select! {
+                () = self.0.arrived.notified() => {}
+                answers = answers.take() => {
+                    let mut departures = self.0.departures.lock();
+                    for (id, reply) in answers {
+                        let RequestId::Session(fence) = id else { continue };
+                        let disconnect = departures.under_way.remove(&fence);
+                        if let (Err(_), Some(disconnect)) = (&reply, disconnect) {
+                            failed.insert(fence, disconnect);
+                        }
+                    }
+                }
+                _ = retry.tick() => {
+                    self.0.departures.lock().waiting.append(&mut failed);
+                    self.find_strays(&take_view);
+                }
+            }
+            self.propose(&origin, &answers);
+            let owed = self.0.departures.lock().owed() + failed.len();
+            self.0
+                .owed
+                .send_if_modified(|former| std::mem::replace(former, owed) != owed);
+        }
+    }
+
+    fn propose(&self, origin: &Origin, answers: &Arc<Answers>) {
+        let mut departures = self.0.departures.lock();
+        while departures.under_way.len() < UNDER_WAY_MAX {
+            let Some((fence, disconnect)) = departures.waiting.pop_first() else {
+                return;
+            };
+            let command = Command {
+                sender: Some(Sender { fence, packet_id: None }),
+                operation: Operation::Disconnect(disconnect),
+                key: None,
+            };
+            departures.under_way.insert(fence, disconnect);
+            origin.propose(command, Completion::connection(answers, RequestId::Session(fence)));
+        }
+    }
+
+    /// Ends the connections that abandoned `Connect`s have created.
+    fn find_strays(&self, take_view: &TakeView) {
+        let mut departures = self.0.departures.lock();
+        let Departures {
+            waiting,
+            connecting,
+            strays,
+            ..
+        } = &mut *departures;
+        if strays.is_empty() {
+            return;
+        }
+        let view = take_view();
+        strays.retain(|client_id, applied_before_us| {
+            if connecting.contains_key(client_id) {
+                // The same client is connecting again, and the outcome is not known yet.
+                return true;
+            }
+            let session = view.session(client_id);
+            let connection = session.and_then(|session| session.connection);
+            let stray = connection.filter(|connection| {
+                connection.node_id == self.0.node_id && self.0.broker.connection(connection.fence).is_none()
+            });
+            waiting.extend(stray.map(|connection| (connection.fence, LOST)));
+            stray.is_none() && view.log_time_us <= *applied_before_us
+        });
+    }
+}
+
+/// Closes a connection that the state has ended.
+fn close_unless_live(outbox: &Outbox, view: &StateView) {
+    let session = view.session(outbox.client_id());
+    let live = session.and_then(|session| session.connection.map(|connection| connection.fence));
+    if live != Some(outbox.id()) {
+        outbox.close(match live {
+            Some(_) => ReasonCode::SessionTakenOver,
+            None => ReasonCode::UseAnotherServer,
+        });
+    }
+}
+
+/// The DISCONNECT reason for a connection that the cluster has ended. A client whose node was considered lost should
+/// connect to another one.
+fn code_of(reason: CloseReason) -> ReasonCode {
+    match reason {
+        CloseReason::TakenOver => ReasonCode::SessionTakenOver,
+        CloseReason::Kicked => ReasonCode::AdministrativeAction,
+        CloseReason::NodeLost => ReasonCode::UseAnotherServer,
+        CloseReason::TooLate => ReasonCode::ServerBusy,
+    }
+}

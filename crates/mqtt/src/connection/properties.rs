@@ -1,0 +1,107 @@
+//! The [control properties](banyan_core::control) of CONNECT and SUBSCRIBE, and the names of annotations.
+
+use banyan_core::control::{Control, ControlError, ControlNames, Place, check_name, parse_whole};
+use thiserror::Error;
+
+use crate::packet::UserProperties;
+
+/// Time of a delivered value, a decimal number ([`banyan_core::timestamp`]).
+pub(super) const TIMESTAMP: &str = "timestamp";
+/// Revision of a write, of a delivered value, or of the state that a SUBSCRIBE reads.
+pub(super) const REVISION: &str = "revision";
+/// Client identifier or user that has written a delivered value.
+pub(super) const PUBLISHER: &str = "publisher";
+/// In CONNACK, the id of the cluster.
+pub(super) const CLUSTER: &str = "cluster";
+/// In CONNACK, the cluster's clock, written like a timestamp.
+pub(super) const TIME: &str = "time";
+/// In SUBACK, a filter of which the client may read only a part.
+pub(super) const NARROWED: &str = "narrowed";
+/// Revision of the current value, if a write was not applied because its timestamp is older.
+pub(super) const SUPERSEDED: &str = "superseded";
+/// The properties of a replay that replaces the client's copy.
+pub(super) const RESET: [&str; 2] = ["reset", "reset-revision"];
+
+fn texts(user_properties: &UserProperties) -> impl Iterator<Item = (&str, &str)> {
+    user_properties
+        .iter()
+        .filter_map(|(name, value)| str::from_utf8(name).ok().zip(str::from_utf8(value).ok()))
+}
+
+/// Whether CONNECT requests annotations.
+pub(super) fn asks_for_annotations(user_properties: &UserProperties, names: ControlNames) -> bool {
+    texts(user_properties).any(|(name, value)| names.meaning(name) == Some(Control::Annotate) && value == "on")
+}
+
+/// Refuses control properties of CONNECT that would be ignored although their names begin with `banyan-`.
+pub(super) fn check_connect(user_properties: &UserProperties) -> Result<(), String> {
+    for (name, value) in texts(user_properties) {
+        check_name(name, Place::Connect).map_err(|error| error.to_string())?;
+        if name == "banyan-annotate" && !matches!(value, "on" | "off") {
+            return Err("annotate-invalid: write banyan-annotate=on, or omit it".to_owned());
+        }
+    }
+    Ok(())
+}
+
+/// The user properties of a SUBSCRIBE.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) struct SubscribeProperties {
+    pub(super) consistency_local: bool,
+    pub(super) since: Option<u64>,
+    pub(super) marker: bool,
+    pub(super) latest: bool,
+}
+
+/// Invalid user properties of a SUBSCRIBE; the response is 0x83 for each filter, with this text as reason string.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+pub(super) enum SubscribePropertiesError {
+    #[error(transparent)]
+    Name(#[from] ControlError),
+    #[error("since-invalid: write since=N, where N is the last revision you received, a whole number")]
+    Since,
+    #[error("marker-invalid: write marker=on, or omit it")]
+    Marker,
+    #[error("consistency-invalid: write consistency=local, or omit it for linearizable")]
+    Consistency,
+    #[error("deliver-invalid: write deliver=latest, or omit it to receive every message")]
+    Deliver,
+}
+
+/// Parses the user properties of a SUBSCRIBE; if a name occurs several times, the last one applies.
+pub(super) fn of_subscribe(
+    user_properties: &UserProperties,
+    names: ControlNames,
+) -> Result<SubscribeProperties, SubscribePropertiesError> {
+    let mut properties = SubscribeProperties::default();
+    for (name, value) in texts(user_properties) {
+        check_name(name, Place::Subscribe)?;
+        let Some(control) = names.meaning(name) else { continue };
+        match (control, value) {
+            (Control::Since, revision) => {
+                properties.since = Some(parse_whole(revision).ok_or(SubscribePropertiesError::Since)?);
+            }
+            (Control::Marker, "on") => properties.marker = true,
+            (Control::Marker, "off") => properties.marker = false,
+            (Control::Marker, _) => return Err(SubscribePropertiesError::Marker),
+            (Control::Consistency, "local") => properties.consistency_local = true,
+            (Control::Consistency, "linearizable") => properties.consistency_local = false,
+            (Control::Consistency, _) => return Err(SubscribePropertiesError::Consistency),
+            (Control::Deliver, "latest") => properties.latest = true,
+            (Control::Deliver, "all") => properties.latest = false,
+            (Control::Deliver, _) => return Err(SubscribePropertiesError::Deliver),
+            _ => {}
+        }
+    }
+    Ok(properties)
+}
+
+/// The text of the last `where` of a SUBSCRIBE.
+pub(super) fn where_of(user_properties: &UserProperties, names: ControlNames) -> Option<Box<str>> {
+    let conditions = texts(user_properties).filter(|(name, _)| names.meaning(name) == Some(Control::Where));
+    conditions.last().map(|(_, text)| text.into())
+}
+
+#[cfg(test)]
+#[path = "properties_test.rs"]
+mod properties_test;

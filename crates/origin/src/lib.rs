@@ -1,0 +1,510 @@
+//! This node's origin stream: its clients' commands, packed into batches that reach the log in order and exactly once.
+//!
+//! Several batches are in flight at a time. Commands that arrive meanwhile are collected in the next one, so batches
+//! grow with the load and an idle node sends at once. A batch is sealed once and resent as the identical bytes, in
+//! order from the first unapplied one, after a change of leader, a reconnect, a rejection, or a gap in this node's own
+//! apply.
+//!
+//! A client gets its response when this node itself applies the command. A command that was never sent to a leader is
+//! *unavailable*: nothing was changed. The outcome of a command that was sent but not applied here in time is
+//! *unknown*. Batches carry a deadline in log time, so that a command cannot take effect long after its client's
+//! timeout.
+//!
+//! Commands of clients are judged when their batch is sealed. If rights are taken away before it is applied, it goes back, is
+//! judged again, and nothing newer is sealed before it.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `completion`, `answers` | responses to waiting clients |
+//! | [`measure`] | durations and outcomes of commands |
+//! | [`message`] | events between nodes, which bypass the log |
+//! | `rejection` | rejected batches |
+//! | `stream` | the stream itself, without task or clock: packing, order, resend, outcomes |
+//! | this one | the task that drives it |
+
+mod answers;
+mod completion;
+pub mod measure;
+pub mod message;
+mod rejection;
+mod stream;
+#[cfg(test)]
+mod stream_test;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::time::Duration;
+
+use banyan_consensus::intake::Submission;
+use banyan_consensus::peer_requests::{BATCH, OPEN_ORIGIN, encode_batch};
+use banyan_consensus::types::NodeId;
+use banyan_consensus::{Leadership, Replica};
+use banyan_core::command::{Command, Operation};
+use banyan_core::security::Directory;
+use banyan_core::state::{BatchOutcome, OriginOpened, StateView};
+use banyan_peer::{Lane, Peers};
+use banyan_runtime::gather;
+use banyan_runtime::random::Random;
+use banyan_runtime::trace::Telemetry;
+use banyan_security::Access;
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tokio::sync::{Notify, mpsc, watch};
+use tokio::time::Instant;
+
+pub use self::answers::Answers;
+pub use self::completion::{Completion, ProposeError, Reply, RequestId};
+use self::measure::WriteCounts;
+use self::stream::{Queued, Reserved, Stream};
+
+/// Maximum bytes of commands that wait to be packed; further commands are refused at once.
+const QUEUE_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// After a rejection an origin waits this long before it resends, so that it does not overload the leader.
+const RESEND_DELAY: Duration = Duration::from_millis(10);
+/// How often other tasks run before a batch is sealed, so that clients whose messages have just arrived share it.
+const GATHER_ROUNDS: usize = 2;
+/// Interval of checks for passed deadlines, and of repeated requests to open the stream.
+const TICK: Duration = Duration::from_millis(100);
+/// Time limit of such a request; longer where members are far apart.
+const OPEN_TIMEOUT: Duration = Duration::from_millis(500);
+/// If no batch in flight is applied for this long, all are sent again: a rejection may have been lost, or a resend
+/// interrupted. Longer where members are far apart.
+const STALL: Duration = Duration::from_millis(500);
+
+/// Events from outside the task of an origin.
+#[derive(Debug)]
+enum Notice {
+    Batch(BatchOutcome),
+    Opened(OriginOpened),
+    /// A snapshot was installed; the fields are this node's row in it.
+    Installed {
+        incarnation: u64,
+        next_sequence: u64,
+    },
+    Rejected,
+}
+
+/// Accepts commands of this node's clients; cheap to clone.
+#[derive(Clone)]
+pub struct Origin {
+    shared: Arc<Shared>,
+}
+
+struct Shared {
+    node_id: NodeId,
+    queue: Mutex<Queue>,
+    /// Bytes of commands that wait to be packed, here and in the stream.
+    waiting_bytes: Arc<AtomicUsize>,
+    arrived: Notify,
+    notices: mpsc::UnboundedSender<Notice>,
+    write_timeout: Duration,
+    open: watch::Sender<bool>,
+    counts: Arc<WriteCounts>,
+    telemetry: Telemetry,
+}
+
+#[derive(Default)]
+struct Queue {
+    waiting: Vec<Queued>,
+    /// Connections with a command that was dropped before a leader had it. Their later commands must not take effect
+    /// without it, so only the end of the connection is still accepted.
+    cut_off: BTreeSet<u64>,
+    closed: bool,
+}
+
+impl Queue {
+    /// Whether `command` may follow the earlier commands of its connection.
+    fn admits(&mut self, command: &Command) -> bool {
+        let Some(sender) = command.sender.filter(|_| !self.cut_off.is_empty()) else {
+            return true;
+        };
+        match command.operation {
+            Operation::Disconnect(_) => {
+                self.cut_off.remove(&sender.fence);
+                true
+            }
+            _ => !self.cut_off.contains(&sender.fence),
+        }
+    }
+}
+
+/// The part of an origin that exists before its replica: it receives the events of the replica's apply.
+pub struct Pending {
+    origin: Origin,
+    notices: mpsc::UnboundedReceiver<Notice>,
+}
+
+impl Origin {
+    /// The origin of `node_id`. It accepts commands at once and sends them once [`Pending::start`]ed.
+    ///
+    /// `write_timeout` limits how long a client waits for its response; `telemetry` reports individual commands.
+    #[must_use]
+    pub fn new(node_id: NodeId, write_timeout: Duration, telemetry: Telemetry) -> (Self, Pending) {
+        let (sender, notices) = mpsc::unbounded_channel();
+        let shared = Shared {
+            node_id,
+            queue: Mutex::default(),
+            waiting_bytes: Arc::default(),
+            arrived: Notify::new(),
+            notices: sender,
+            write_timeout,
+            open: watch::Sender::new(false),
+            counts: Arc::default(),
+            telemetry,
+        };
+        let origin = Self {
+            shared: Arc::new(shared),
+        };
+        (origin.clone(), Pending { origin, notices })
+    }
+
+    /// Proposes `command`; `completion` gets the result within the write timeout. Never blocks.
+    pub fn propose(&self, command: impl Into<Command>, completion: Completion) {
+        self.propose_as(None, command, completion);
+    }
+
+    /// As [`propose`](Self::propose), for a client with `access`, which is judged when the command is sent.
+    pub fn propose_as(&self, access: Option<&Arc<Access>>, command: impl Into<Command>, completion: Completion) {
+        let command = command.into();
+        let bytes = message::command_bytes(&command);
+        let received = Instant::now();
+        let deadline = received + self.shared.write_timeout;
+        let mut queue = self.shared.queue.lock();
+        let refusal = match Reserved::try_new(bytes, &self.shared.waiting_bytes, QUEUE_BYTES_MAX) {
+            _ if queue.closed => "the node is stopping",
+            _ if !queue.admits(&command) => stream::FOLLOWS_DROPPED,
+            None => {
+                queue.cut_off.extend(stream::ordered_sender(&command));
+                "too many commands are waiting on this node"
+            }
+            Some(reserved) => {
+                let first = queue.waiting.is_empty();
+                queue.waiting.push(Queued {
+                    command,
+                    access: access.cloned(),
+                    completion,
+                    reserved,
+                    received,
+                    deadline,
+                });
+                drop(queue);
+                if first {
+                    self.shared.arrived.notify_one();
+                }
+                return;
+            }
+        };
+        drop(queue);
+        self.refuse(
+            &command.operation,
+            completion,
+            ProposeError::Unavailable(refusal.to_owned()),
+        );
+    }
+
+    /// Reports individual operations.
+    #[must_use]
+    pub fn telemetry(&self) -> &Telemetry {
+        &self.shared.telemetry
+    }
+
+    /// Completes an `operation` that is not accepted, with `error`.
+    pub fn refuse(&self, operation: &Operation, completion: Completion, error: ProposeError) {
+        self.shared.counts.refuse(operation, completion, error);
+    }
+
+    /// Counters of the accepted commands.
+    #[must_use]
+    pub fn counts(&self) -> &WriteCounts {
+        &self.shared.counts
+    }
+
+    /// Follows whether the stream is open: this node has its incarnation and can send commands.
+    #[must_use]
+    pub fn is_open(&self) -> watch::Receiver<bool> {
+        self.shared.open.subscribe()
+    }
+
+    /// Accepts no further commands. Accepted ones still get their response.
+    pub fn close(&self) {
+        self.shared.queue.lock().closed = true;
+    }
+
+    fn take_queue(&self) -> Vec<Queued> {
+        std::mem::take(&mut self.shared.queue.lock().waiting)
+    }
+
+    /// Accepts only the end of these connections from now on.
+    fn cut_off(&self, fences: &BTreeSet<u64>) {
+        self.shared.queue.lock().cut_off.extend(fences);
+    }
+}
+
+impl Origin {
+    /// A batch of any origin was applied.
+    pub fn on_batch(&self, outcome: BatchOutcome) {
+        if outcome.id.node_id == self.shared.node_id {
+            let _ = self.shared.notices.send(Notice::Batch(outcome));
+        }
+    }
+
+    /// An origin was opened.
+    pub fn on_origin_opened(&self, opened: OriginOpened) {
+        if opened.node_id == self.shared.node_id {
+            let _ = self.shared.notices.send(Notice::Opened(opened));
+        }
+    }
+
+    /// The state was replaced by a snapshot.
+    pub fn on_installed(&self, view: &StateView) {
+        let row = view.origin(self.shared.node_id);
+        let (incarnation, next_sequence) = row.map_or((0, 0), |row| (row.incarnation, row.next_sequence));
+        let _ = self.shared.notices.send(Notice::Installed {
+            incarnation,
+            next_sequence,
+        });
+    }
+}
+
+impl Pending {
+    /// Starts the stream: opens it with the next incarnation, then sends.
+    pub fn start(self, replica: Arc<Replica>, peers: Peers, random: &Arc<dyn Random>) {
+        let nonce = random.next_u64();
+        let driver = Driver {
+            leadership: replica.follow_leadership(),
+            stream: Stream::new(
+                self.origin.shared.node_id,
+                nonce,
+                Arc::clone(&self.origin.shared.counts),
+                self.origin.shared.telemetry.clone(),
+            ),
+            origin: self.origin,
+            directory: replica.follow_directory(),
+            replica,
+            peers,
+            opening_since: None,
+            random: Arc::clone(random),
+        };
+        tokio::spawn(driver.run(self.notices));
+    }
+}
+
+struct Driver {
+    origin: Origin,
+    replica: Arc<Replica>,
+    peers: Peers,
+    random: Arc<dyn Random>,
+    leadership: watch::Receiver<Leadership>,
+    directory: watch::Receiver<Arc<Directory>>,
+    stream: Stream,
+    opening_since: Option<Instant>,
+}
+
+impl Driver {
+    async fn run(mut self, mut notices: mpsc::UnboundedReceiver<Notice>) {
+        let mut tick = tokio::time::interval(TICK);
+        tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut link: Option<watch::Receiver<u64>> = None;
+        let mut received = Vec::new();
+        let mut resend_at: Option<Instant> = None;
+        self.on_leadership(&mut link);
+        loop {
+            let origin = self.origin.clone();
+            let relinked = async {
+                let changed = match link.as_mut() {
+                    Some(epoch) => epoch.changed().await,
+                    None => std::future::pending().await,
+                };
+                if changed.is_err() {
+                    std::future::pending::<()>().await;
+                }
+            };
+            let resend = async {
+                match resend_at {
+                    Some(at) => tokio::time::sleep_until(at).await,
+                    None => std::future::pending().await,
+                }
+            };
+            tokio::select! {
+                count = notices.recv_many(&mut received, 1024) => {
+                    if count == 0 {
+                        return;
+                    }
+                    for notice in received.drain(..) {
+                        if self.on_notice(notice) && resend_at.is_none() {
+                            resend_at = Some(Instant::now() + RESEND_DELAY);
+                        }
+                    }
+                }
+                () = origin.shared.arrived.notified() => {}
+                changed = self.leadership.changed() => {
+                    if changed.is_err() {
+                        return;
+                    }
+                    self.on_leadership(&mut link);
+                }
+                () = relinked => self.resend(),
+                () = resend => {
+                    resend_at = None;
+                    self.resend();
+                }
+                _ = tick.tick() => {
+                    let now = Instant::now();
+                    self.expire(now);
+                    self.open(now);
+                    if self.stream.is_stalled(now, self.replica.stretched(STALL)) {
+                        self.resend();
+                    }
+                }
+            }
+            gather::let_others_run(GATHER_ROUNDS).await;
+            self.enqueue();
+            self.send_new();
+            self.origin.shared.counts.set_waiting(self.stream.waiting());
+        }
+    }
+
+    /// Moves waiting commands into the stream, except those that members at the cluster's feature level cannot read.
+    fn enqueue(&mut self) {
+        let level = self.replica.feature_level();
+        let mut queue = self.origin.take_queue();
+        for queued in &mut queue {
+            queued.command.operation.lower_to(level);
+        }
+        self.stream.enqueue(queue);
+    }
+
+    /// Completes all commands whose deadline has passed.
+    fn expire(&mut self, now: Instant) {
+        // First, so that waiting commands are dropped together with the earlier ones of their connection.
+        self.enqueue();
+        let cut_off = self.stream.expire(now);
+        if !cut_off.is_empty() {
+            self.origin.cut_off(&cut_off);
+            self.enqueue();
+            self.stream.give_up_all_of(&cut_off);
+        }
+    }
+
+    /// Handles a notice; returns whether the stream must be resent.
+    fn on_notice(&mut self, notice: Notice) -> bool {
+        match notice {
+            Notice::Batch(outcome) => self.stream.on_outcome(outcome),
+            Notice::Opened(opened) => {
+                if self.stream.on_opened(&opened) {
+                    tracing::info!(incarnation = opened.incarnation, "origin opened");
+                    self.origin.shared.open.send_replace(true);
+                }
+                false
+            }
+            Notice::Installed {
+                incarnation,
+                next_sequence,
+            } => {
+                self.stream.on_installed(incarnation, next_sequence);
+                true
+            }
+            Notice::Rejected => true,
+        }
+    }
+
+    fn on_leadership(&mut self, link: &mut Option<watch::Receiver<u64>>) {
+        let leader = self.leadership.borrow_and_update().leader;
+        *link = leader
+            .filter(|leader| *leader != self.replica.node_id())
+            .map(|leader| self.peers.link_epoch(leader, Lane::Origin));
+        if let Some(link) = link.as_mut() {
+            link.mark_unchanged();
+        }
+        self.opening_since = None;
+        self.open(Instant::now());
+        self.resend();
+    }
+
+    /// Requests the leader to open the stream, if it is not open and no request is pending.
+    fn open(&mut self, now: Instant) {
+        if self.stream.is_open() {
+            return;
+        }
+        if self.stream.is_fenced() {
+            // Another process has used this node's id: the outcome of unfinished commands is unknown, and this process
+            // opens the stream again.
+            self.origin.shared.open.send_replace(false);
+            self.stream.reopen(self.random.next_u64());
+        }
+        let timeout = self.replica.stretched(OPEN_TIMEOUT);
+        if self.opening_since.is_some_and(|since| now < since + timeout) {
+            return;
+        }
+        let Some(leader) = self.leadership.borrow().leader else {
+            return;
+        };
+        // A node with an origin counts as one that has had data. The next tick tries again.
+        if !self.replica.has_data() {
+            return;
+        }
+        self.opening_since = Some(now);
+        let (node_id, nonce) = (self.replica.node_id(), self.stream.nonce());
+        if leader == node_id {
+            self.replica.submit(Submission::OpenOrigin { node_id, nonce });
+            return;
+        }
+        let peers = self.peers.clone();
+        tokio::spawn(async move {
+            let body = Bytes::copy_from_slice(&nonce.to_be_bytes());
+            // Without a response the next tick repeats the request.
+            let _ = peers.request(leader, Lane::Control, OPEN_ORIGIN, body, timeout).await;
+        });
+    }
+
+    fn send_new(&mut self) {
+        let Leadership {
+            term,
+            leader: Some(leader),
+        } = *self.leadership.borrow()
+        else {
+            return;
+        };
+        let (now, log_now_us) = (Instant::now(), self.replica.log_time_us());
+        // Read before the judgement: if the rules change in between, the batch goes back.
+        let rules = self.directory.borrow().revoked();
+        while let Some(batch) = self.stream.next_batch(now, log_now_us, rules) {
+            if !self.hand_over(leader, term, batch) {
+                break;
+            }
+            self.stream.mark_newest_handed();
+        }
+    }
+
+    fn resend(&mut self) {
+        let Leadership {
+            term,
+            leader: Some(leader),
+        } = *self.leadership.borrow()
+        else {
+            return;
+        };
+        let mut sent = 0;
+        for batch in self.stream.in_flight() {
+            if !self.hand_over(leader, term, batch) {
+                break;
+            }
+            sent += 1;
+        }
+        if sent > 0 {
+            tracing::debug!(leader, sent, "sent the batches in flight again");
+        }
+        self.stream.mark_oldest_handed(sent);
+        self.stream.mark_sent(Instant::now());
+    }
+
+    fn hand_over(&self, leader: NodeId, term: u64, batch: Bytes) -> bool {
+        let from = self.replica.node_id();
+        if leader == from {
+            self.replica.submit(Submission::Batch { from, term, batch });
+            return true;
+        }
+        self.peers.send(leader, Lane::Origin, BATCH, encode_batch(term, &batch))
+    }
+}

@@ -1,0 +1,604 @@
+//! The origin stream without task or clock: packing, order, resend, outcomes.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use banyan_core::command::{Batch, BatchBuilder, BatchId, Command, Operation};
+use banyan_core::limits::{BATCH_BYTES_TARGET, BATCH_COMMANDS_MAX};
+use banyan_core::planted::{Bug, planted};
+use banyan_core::security::Sight;
+use banyan_core::state::{BatchOutcome, Disposition, OriginOpened, Outcome};
+use banyan_runtime::simulation;
+use banyan_runtime::simulation::FaultPoint;
+use banyan_runtime::trace::{OperationReport, Telemetry};
+use banyan_security::Access;
+use bytes::Bytes;
+use tokio::time::Instant;
+
+use crate::completion::{Completion, ProposeError};
+use crate::measure::{BatchCounts, Notable, Waiter, WriteCounts, describe};
+
+/// Maximum number of batches that are sealed and not yet applied here. One is on its way to the leader, one is being
+/// committed, one is being applied: more would only make batches smaller.
+pub const IN_FLIGHT_MAX: usize = 3;
+
+/// Commands of one batch share the earliest of their deadlines, so these may differ by this much at most.
+const DEADLINE_SPREAD_MAX: Duration = Duration::from_secs(1);
+/// Bytes in flight that arrive within the time after which batches count as stalled.
+const USUAL_BYTES: usize = IN_FLIGHT_MAX * 2 * BATCH_BYTES_TARGET;
+/// Rate at which further bytes are expected to arrive, bytes per millisecond. Without it, large batches on a slow link would be sent again
+/// while they are in flight, and delay the following ones.
+const SLOW_LINK_BYTES_PER_MS: usize = 1024;
+
+/// A `Progress` of at least this many messages goes ahead of the commands of other connections.
+const OVERTAKING_MESSAGES_MIN: usize = 32;
+/// Such commands take half of each batch at most, on average, so that writes always advance. Bytes.
+const OVERTAKING_BYTES_PER_BATCH: usize = BATCH_BYTES_TARGET / 2;
+/// The most that they take at once: the members of a group get their messages from the same entry, and answer at the same time.
+const OVERTAKING_BYTES_MAX: usize = 4 * OVERTAKING_BYTES_PER_BATCH;
+/// What one message adds to a `Progress` at most, bytes.
+const PROGRESS_MESSAGE_BYTES: usize = 16;
+
+/// Why a command is refused that would otherwise overtake an earlier one.
+pub const FOLLOWS_DROPPED: &str = "an earlier command of this connection was dropped";
+
+/// A command that waits to be packed.
+#[derive(Debug)]
+pub struct Queued {
+    pub command: Command,
+    /// What its client may do; `None`: it comes from this node.
+    pub access: Option<Arc<Access>>,
+    pub completion: Completion,
+    /// Its share of the limit for waiting bytes.
+    pub reserved: Reserved,
+    /// When the command arrived.
+    pub received: Instant,
+    /// When its client must have a response.
+    pub deadline: Instant,
+}
+
+impl Queued {
+    /// Whether it must not take effect without the earlier commands of one of these connections.
+    fn is_of_any(&self, fences: &BTreeSet<u64>) -> bool {
+        ordered_sender(&self.command).is_some_and(|fence| fences.contains(&fence))
+    }
+
+    /// The approximate size of a command that may overtake others; `None` for any other.
+    fn overtaking_bytes(&self) -> Option<usize> {
+        let Operation::Progress(progress) = &self.command.operation else {
+            return None;
+        };
+        let count = progress.sent.len() + progress.done.len() + progress.received.len() + progress.settled.len();
+        (count >= OVERTAKING_MESSAGES_MIN).then_some(count * PROGRESS_MESSAGE_BYTES)
+    }
+
+    fn fence(&self) -> Option<u64> {
+        self.command.sender.map(|sender| sender.fence)
+    }
+
+    fn give_up(self, reason: &str, counts: &WriteCounts) {
+        let waiter = Waiter::new(&self.command.operation, self.completion, self.received);
+        waiter.give_up(ProposeError::Unavailable(reason.to_owned()), counts);
+    }
+}
+
+/// The connection whose later commands must not take effect if `command` is dropped. A command whose failure the client
+/// is notified of, and the end of a connection, leave no gap.
+pub fn ordered_sender(command: &Command) -> Option<u64> {
+    let in_place = matches!(
+        command.operation,
+        Operation::Subscribe(_) | Operation::Unsubscribe(_) | Operation::Disconnect(_)
+    );
+    command.sender.filter(|_| !in_place).map(|sender| sender.fence)
+}
+
+/// Bytes that count as waiting until this is dropped.
+#[derive(Debug)]
+pub struct Reserved {
+    bytes: usize,
+    total: Arc<AtomicUsize>,
+}
+
+impl Reserved {
+    /// Nothing, for a command that was accepted before.
+    fn none() -> Self {
+        Self {
+            bytes: 0,
+            total: Arc::default(),
+        }
+    }
+
+    /// Adds `bytes` to `total`, unless that would exceed `bytes_max`.
+    pub fn try_new(bytes: usize, total: &Arc<AtomicUsize>, bytes_max: usize) -> Option<Self> {
+        let grow = |waiting: usize| waiting.checked_add(bytes).filter(|sum| *sum <= bytes_max);
+        total.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grow).ok()?;
+        Some(Self {
+            bytes,
+            total: Arc::clone(total),
+        })
+    }
+}
+
+impl Drop for Reserved {
+    fn drop(&mut self) {
+        self.total.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
+
+struct InFlight {
+    sequence: u64,
+    batch: Bytes,
+    sealed: Instant,
+    /// Whether a leader may have the batch.
+    handed: bool,
+    /// The waiting clients, one per command; empty once they were notified that the outcome is unknown.
+    waiters: Vec<Waiter>,
+    deadline: Instant,
+    /// The rules by which the commands were judged.
+    rules: u64,
+    /// Connections that have lost a command since it was sealed. If it comes back, their commands in it are dropped too.
+    cut_off: BTreeSet<u64>,
+}
+
+impl InFlight {
+    fn give_up(&mut self, reason: &str, counts: &WriteCounts) {
+        for waiter in self.waiters.drain(..) {
+            let error = match self.handed {
+                true => ProposeError::Unknown(reason.to_owned()),
+                false => ProposeError::Unavailable(reason.to_owned()),
+            };
+            waiter.give_up(error, counts);
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum StreamState {
+    /// The opening is not applied yet.
+    Closed,
+    Open {
+        incarnation: u64,
+    },
+    /// A later incarnation of this node exists.
+    Fenced,
+}
+
+/// The stream of one incarnation of this node.
+///
+/// Invariant: the sequences in flight are consecutive, and end before `next_sequence`; if a batch was sent to a leader,
+/// so were all earlier ones.
+pub struct Stream {
+    node_id: u64,
+    nonce: u64,
+    state: StreamState,
+    next_sequence: u64,
+    /// In the order of their deadlines.
+    queue: VecDeque<Queued>,
+    /// Size of the commands that have overtaken others, less their share of the batches since.
+    overtaking_bytes: usize,
+    /// Commands that came back to be judged again. They go before all others, once no more can come back.
+    returned: VecDeque<Queued>,
+    in_flight: VecDeque<InFlight>,
+    /// When a batch was last applied, or all were last sent.
+    moved_at: Option<Instant>,
+    counts: Arc<WriteCounts>,
+    telemetry: Telemetry,
+}
+
+impl Stream {
+    /// A stream that will be opened with `nonce`.
+    pub fn new(node_id: u64, nonce: u64, counts: Arc<WriteCounts>, telemetry: Telemetry) -> Self {
+        Self {
+            node_id,
+            nonce,
+            state: StreamState::Closed,
+            next_sequence: 0,
+            queue: VecDeque::new(),
+            overtaking_bytes: 0,
+            returned: VecDeque::new(),
+            in_flight: VecDeque::new(),
+            moved_at: None,
+            counts,
+            telemetry,
+        }
+    }
+
+    pub fn nonce(&self) -> u64 {
+        self.nonce
+    }
+
+    pub fn is_open(&self) -> bool {
+        matches!(self.state, StreamState::Open { .. })
+    }
+
+    pub fn is_fenced(&self) -> bool {
+        self.state == StreamState::Fenced
+    }
+
+    /// Adds commands to the waiting ones.
+    ///
+    /// A busy subscriber has one `Progress` under way, and gets its next messages only after that. Behind the writes of thousands of
+    /// publishers it would receive less, the more they publish. So it goes ahead, but never of a command of its own connection: a
+    /// worker's acknowledgement must not take effect without the result that it has published before.
+    pub fn enqueue(&mut self, commands: Vec<Queued>) {
+        for mut queued in commands {
+            let has_room = self.overtaking_bytes < OVERTAKING_BYTES_MAX;
+            let Some(bytes) = queued.overtaking_bytes().filter(|_| has_room) else {
+                self.queue.push_back(queued);
+                continue;
+            };
+            let own = self.queue.iter().rposition(|earlier| earlier.fence() == queued.fence());
+            let place = own.map_or(0, |own| own + 1);
+            if let Some(overtaken) = self.queue.get(place) {
+                queued.deadline = queued.deadline.min(overtaken.deadline);
+                self.overtaking_bytes += bytes;
+            }
+            self.queue.insert(place, queued);
+        }
+    }
+
+    /// Seals the next batch, if one may be sent at `now`. `log_now_us` is the estimated log time at `now`; `rules` the
+    /// revision of the last change that took rights away.
+    ///
+    /// Its deadline in log time is the earliest timeout of its clients: it cannot take effect afterwards.
+    pub fn next_batch(&mut self, now: Instant, log_now_us: u64, rules: u64) -> Option<Bytes> {
+        let StreamState::Open { incarnation } = self.state else {
+            return None;
+        };
+        if self.is_held_up() || self.in_flight.len() >= IN_FLIGHT_MAX {
+            return None;
+        }
+        // Batches judged by older rules may come back, and must not be overtaken.
+        if self.in_flight.front().is_some_and(|oldest| oldest.rules != rules) {
+            return None;
+        }
+        if let Some(first) = self.returned.front() {
+            // `expire` must drop it first, and with it the later commands of its connection.
+            if first.deadline <= now {
+                return None;
+            }
+            let later = std::mem::replace(&mut self.queue, std::mem::take(&mut self.returned));
+            self.queue.extend(later);
+        }
+        let deadline = self.queue.front()?.deadline;
+        let waiting = self.queue.iter().take(BATCH_COMMANDS_MAX);
+        let waiting_bytes: usize = waiting.map(|queued| queued.reserved.bytes).sum();
+        let mut builder = BatchBuilder::with_capacity(waiting_bytes.min(BATCH_BYTES_TARGET));
+        let mut waiters = Vec::with_capacity(self.queue.len().min(BATCH_COMMANDS_MAX));
+        let commands_max = match simulation::is_triggered(FaultPoint::SmallBatch) {
+            true => 1,
+            false => BATCH_COMMANDS_MAX,
+        };
+        while builder.len() < commands_max && builder.bytes() < BATCH_BYTES_TARGET {
+            let Some(queued) = self
+                .queue
+                .pop_front_if(|queued| queued.deadline <= deadline + DEADLINE_SPREAD_MAX)
+            else {
+                break;
+            };
+            let Queued {
+                mut command,
+                access,
+                completion,
+                reserved,
+                received,
+                ..
+            } = queued;
+            let mut waiter = Waiter::new(&command.operation, completion, received);
+            match access
+                .as_ref()
+                .map_or(Ok(Sight::Full), |access| access.judge(&command.operation))
+            {
+                Ok(Sight::Full) => {}
+                Ok(Sight::Blind) if planted(Bug::P53) => {}
+                Ok(Sight::Blind) => command.operation = Operation::Blind(Box::new(command.operation)),
+                Err(refused) => {
+                    waiter.give_up(ProposeError::Refused(refused), &self.counts);
+                    continue;
+                }
+            }
+            waiter.access = access;
+            builder.push(&command);
+            waiters.push(waiter);
+            drop(reserved);
+            if matches!(command.operation, Operation::Security(_)) {
+                // What follows is judged by the new rules.
+                break;
+            }
+        }
+        if builder.is_empty() {
+            // All were refused.
+            return self.next_batch(now, log_now_us, rules);
+        }
+        self.overtaking_bytes = self.overtaking_bytes.saturating_sub(OVERTAKING_BYTES_PER_BATCH);
+        let sequence = self.next_sequence;
+        self.next_sequence += 1;
+        let left_us = u64::try_from(deadline.saturating_duration_since(now).as_micros()).unwrap_or(u64::MAX);
+        let id = BatchId {
+            node_id: self.node_id,
+            incarnation,
+            sequence,
+        };
+        let batch = builder.finish_judged(id, log_now_us.saturating_add(left_us), rules);
+        if self.in_flight.is_empty() {
+            self.moved_at = Some(now);
+        }
+        self.in_flight.push_back(InFlight {
+            sequence,
+            batch: batch.clone(),
+            sealed: now,
+            handed: false,
+            waiters,
+            deadline,
+            rules,
+            cut_off: BTreeSet::new(),
+        });
+        Some(batch)
+    }
+
+    /// Keeps the commands of a batch that came back, to be judged again.
+    fn take_back(&mut self, returned: InFlight) {
+        let batch = Batch::parse(returned.batch).expect("this node has sealed it");
+        let mut waiters = returned.waiters.into_iter();
+        for mut command in batch.commands().flatten() {
+            if let Operation::Blind(operation) = command.operation {
+                command.operation = *operation;
+            }
+            // Without a waiter the client was notified that the outcome is unknown. The deadline has passed, so the command
+            // is dropped like any other.
+            let waiter = waiters.next();
+            let received = waiter.as_ref().map_or(returned.sealed, |waiter| waiter.received);
+            let (completion, access) = match waiter {
+                Some(waiter) => waiter.into_parts(),
+                None => (Completion::oneshot().0, Some(Access::nobody())),
+            };
+            let queued = Queued {
+                command,
+                access,
+                completion,
+                reserved: Reserved::none(),
+                received,
+                deadline: returned.deadline,
+            };
+            if queued.is_of_any(&returned.cut_off) {
+                queued.give_up(FOLLOWS_DROPPED, &self.counts);
+            } else {
+                self.returned.push_back(queued);
+            }
+        }
+    }
+
+    /// Records that a leader may have the newest batch.
+    pub fn mark_newest_handed(&mut self) {
+        if let Some(newest) = self.in_flight.back_mut() {
+            newest.handed = true;
+        }
+    }
+
+    /// Records that a leader may have the `count` oldest batches.
+    pub fn mark_oldest_handed(&mut self, count: usize) {
+        self.in_flight
+            .iter_mut()
+            .take(count)
+            .for_each(|in_flight| in_flight.handed = true);
+    }
+
+    /// The batches to resend, oldest first.
+    pub fn in_flight(&self) -> impl Iterator<Item = Bytes> {
+        self.in_flight.iter().map(|in_flight| in_flight.batch.clone())
+    }
+
+    /// Whether a batch waits to be sent to a leader. It is the newest, and the only one.
+    pub fn is_held_up(&self) -> bool {
+        self.in_flight.back().is_some_and(|last| !last.handed)
+    }
+
+    /// Whether batches in flight should be sent (again) at `now` without any other reason.
+    pub fn is_stalled(&self, now: Instant, stall: Duration) -> bool {
+        let bytes: usize = self.in_flight.iter().map(|in_flight| in_flight.batch.len()).sum();
+        let in_flight_ms = bytes.saturating_sub(USUAL_BYTES) / SLOW_LINK_BYTES_PER_MS;
+        let patience = stall + Duration::from_millis(in_flight_ms as u64);
+        let stalled = self
+            .moved_at
+            .is_some_and(|at| now.saturating_duration_since(at) > patience);
+        self.is_held_up() || (stalled && !self.in_flight.is_empty())
+    }
+
+    /// Number of commands that wait for their result.
+    pub fn waiting(&self) -> usize {
+        let in_flight: usize = self.in_flight.iter().map(|in_flight| in_flight.waiters.len()).sum();
+        self.queue.len() + self.returned.len() + in_flight
+    }
+
+    /// Records that all batches in flight were sent at `now`.
+    pub fn mark_sent(&mut self, now: Instant) {
+        self.moved_at = Some(now);
+    }
+
+    /// Handles an applied batch of this node. Returns whether the stream must be resent.
+    pub fn on_outcome(&mut self, outcome: BatchOutcome) -> bool {
+        let StreamState::Open { incarnation } = self.state else {
+            return false;
+        };
+        if outcome.id.incarnation != incarnation {
+            return false;
+        }
+        match outcome.disposition {
+            Disposition::Duplicate => false,
+            Disposition::Gap { expected } => self.in_flight.front().is_some_and(|oldest| oldest.sequence >= expected),
+            Disposition::Fenced { .. } => {
+                self.fence();
+                false
+            }
+            Disposition::Taken(outcomes) => {
+                let Some(oldest) = self.in_flight.pop_front() else {
+                    return false;
+                };
+                let now = Instant::now();
+                self.moved_at = Some(now);
+                assert_eq!(
+                    oldest.sequence, outcome.id.sequence,
+                    "the stream was applied out of order"
+                );
+                if outcomes.first() == Some(&Outcome::Rejudge) {
+                    self.take_back(oldest);
+                    return false;
+                }
+                let mut counts = BatchCounts::new(now);
+                for (waiter, outcome) in oldest.waiters.into_iter().zip(outcomes) {
+                    let reply = match outcome {
+                        Outcome::TooLate => Err(ProposeError::Unavailable(
+                            "it reached the log after its deadline".to_owned(),
+                        )),
+                        outcome => Ok(outcome),
+                    };
+                    counts.answer(waiter, reply, &self.telemetry);
+                }
+                counts.add_to(&self.counts);
+                self.report(&counts.notable, &oldest.batch, oldest.sealed, now);
+                false
+            }
+        }
+    }
+
+    /// Reports individual commands of a batch that was `sealed` and `applied` at these times. They are decoded from the
+    /// batch, since few are reported.
+    fn report(&self, notable: &[Notable], batch: &Bytes, sealed: Instant, applied: Instant) {
+        if notable.is_empty() {
+            return;
+        }
+        let Ok(batch) = Batch::parse(batch.clone()) else {
+            return;
+        };
+        let mut commands = batch.commands().enumerate();
+        for Notable {
+            at,
+            source,
+            result,
+            received,
+            span,
+            reasons,
+        } in notable
+        {
+            let Some((_, Ok(command))) = commands.find(|(place, _)| place == at) else {
+                return;
+            };
+            let (verb, subject) = describe(&command.operation);
+            let report = OperationReport {
+                kind: &format!("{} {verb}", source.name()),
+                subject: &subject,
+                outcome: result.name(),
+                begun: *received,
+                ended: applied,
+                parts: &[
+                    ("queue", sealed.saturating_duration_since(*received)),
+                    ("replicate", applied.saturating_duration_since(sealed)),
+                ],
+            };
+            self.telemetry.report(&report, *reasons, *span);
+        }
+    }
+
+    /// Handles an applied opening of this node. Returns whether it is the one this stream waits for.
+    pub fn on_opened(&mut self, opened: &OriginOpened) -> bool {
+        match self.state {
+            StreamState::Closed if opened.nonce == self.nonce => {
+                self.state = StreamState::Open {
+                    incarnation: opened.incarnation,
+                };
+                self.next_sequence = opened.next_sequence;
+                true
+            }
+            StreamState::Open { incarnation } if opened.incarnation > incarnation => {
+                self.fence();
+                false
+            }
+            _ => false,
+        }
+    }
+
+    /// The state was replaced by a snapshot in which this node's row is (`incarnation`, `next_sequence`). The outcome
+    /// of the skipped batches is unknown.
+    pub fn on_installed(&mut self, incarnation: u64, next_sequence: u64) {
+        let StreamState::Open { incarnation: mine } = self.state else {
+            return;
+        };
+        if incarnation > mine {
+            self.fence();
+            return;
+        }
+        while self
+            .in_flight
+            .front()
+            .is_some_and(|oldest| incarnation == mine && oldest.sequence < next_sequence)
+        {
+            if let Some(mut skipped) = self.in_flight.pop_front() {
+                skipped.give_up("a snapshot was installed meanwhile", &self.counts);
+            }
+        }
+    }
+
+    fn fence(&mut self) {
+        self.state = StreamState::Fenced;
+        for in_flight in &mut self.in_flight {
+            in_flight.give_up("another process has started with this node id", &self.counts);
+        }
+        self.in_flight.clear();
+    }
+
+    /// Restarts the stream after a fence, to be opened with `nonce`.
+    pub fn reopen(&mut self, nonce: u64) {
+        assert!(self.in_flight.is_empty(), "a fenced stream has nothing in flight");
+        self.nonce = nonce;
+        self.state = StreamState::Closed;
+    }
+
+    /// Completes all commands whose deadline has passed. Batches that a leader may have stay in flight: their sequence
+    /// must be applied. A batch that no leader can have is withdrawn, so that it cannot take effect later.
+    ///
+    /// Returns the connections with a dropped command that no leader has: their later commands must not take effect
+    /// either.
+    #[must_use]
+    pub fn expire(&mut self, now: Instant) -> BTreeSet<u64> {
+        let mut cut_off = BTreeSet::new();
+        for queue in [&mut self.returned, &mut self.queue] {
+            while let Some(queued) = queue.pop_front_if(|queued| queued.deadline <= now) {
+                cut_off.extend(ordered_sender(&queued.command));
+                queued.give_up("no leader accepted it in time", &self.counts);
+            }
+        }
+        if let Some(mut unhanded) = self.in_flight.pop_back_if(|last| !last.handed && last.deadline <= now) {
+            let batch = Batch::parse(unhanded.batch.clone()).expect("this node has sealed it");
+            cut_off.extend(
+                batch
+                    .commands()
+                    .flatten()
+                    .filter_map(|command| ordered_sender(&command)),
+            );
+            unhanded.give_up("no leader accepted it in time", &self.counts);
+            self.next_sequence = unhanded.sequence;
+        }
+        for in_flight in self.in_flight.iter_mut().filter(|in_flight| in_flight.deadline <= now) {
+            in_flight.give_up("it was not applied on this node in time", &self.counts);
+        }
+        cut_off
+    }
+
+    /// Drops all commands of these connections that wait or will come back, except the end of the connection.
+    pub fn give_up_all_of(&mut self, fences: &BTreeSet<u64>) {
+        for in_flight in &mut self.in_flight {
+            in_flight.cut_off.extend(fences);
+        }
+        for queue in [&mut self.returned, &mut self.queue] {
+            let (given_up, kept) = std::mem::take(queue)
+                .into_iter()
+                .partition(|queued| queued.is_of_any(fences));
+            *queue = kept;
+            for queued in Vec::from(given_up) {
+                queued.give_up(FOLLOWS_DROPPED, &self.counts);
+            }
+        }
+    }
+}

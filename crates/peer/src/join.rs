@@ -1,0 +1,155 @@
+//! The requests of a node that has no cluster yet: to join one, or about the founding.
+//!
+//! The connection begins with a hello like any other. One request and one response follow, both bounded, and the connection is closed.
+
+use std::time::Duration;
+
+use banyan_runtime::net::{BoxStream, Net};
+use bytes::{Bytes, BytesMut};
+
+use crate::data_loss::NoDataLossCheck;
+use crate::frame::{FRAME_HEADER_BYTES, Frame, FrameType, Status};
+use crate::handshake::{HandshakeError, HandshakeRefusal, Hello, Purpose, Welcome};
+use crate::{PeerHandler, handshake};
+
+/// Largest request and response, bytes.
+const FRAME_BYTES_MAX: usize = FRAME_HEADER_BYTES + 4096;
+/// Time for the request to arrive after the hello.
+const QUESTION_TIMEOUT: Duration = Duration::from_secs(2);
+/// Longest time until the response.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Why a [`Question`] got no response.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum JoinError {
+    /// The node could not be reached, or did not respond. It may have accepted the request; repeating it is safe.
+    #[error("{0}")]
+    Unreachable(String),
+    /// The node runs a version before 0.3 and could not handle the request, perhaps because it does not know it.
+    #[error("{0}")]
+    FailedInEarlierVersion(String),
+    /// The node refused the connection.
+    #[error("{0}")]
+    Refused(HandshakeRefusal),
+}
+
+/// The subject of a [`Question`]. The handler defines the contents of request and response.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Topic {
+    /// [`PeerHandler::on_join`]
+    Join,
+    /// [`PeerHandler::on_founding`]. Versions before 0.3 refuse it with [`HandshakeRefusal::NotAHello`].
+    Founding,
+}
+
+/// A request of a node that has no cluster yet.
+#[derive(Debug, Clone, Copy)]
+pub struct Question<'a> {
+    /// Its subject.
+    pub topic: Topic,
+    /// The founding that the other node must belong to for [`Topic::Join`].
+    pub cluster_id: u64,
+    /// This node.
+    pub from: u64,
+    /// The other node; 0 for any.
+    pub to: u64,
+    /// The peer address of the other node.
+    pub address: &'a str,
+    /// Longest time until the response.
+    pub timeout: Duration,
+}
+
+/// The response to a [`Question`].
+#[derive(Debug, Clone)]
+pub struct Reply {
+    /// Its contents.
+    pub body: Bytes,
+    /// Whether the other node has no data yet.
+    pub is_blank: bool,
+}
+
+impl Question<'_> {
+    /// Sends the request `body`, and waits for the response.
+    ///
+    /// # Errors
+    /// [`JoinError`].
+    pub async fn ask(&self, net: &dyn Net, body: Bytes) -> Result<Reply, JoinError> {
+        let unreachable = |reason: &dyn std::fmt::Display| JoinError::Unreachable(reason.to_string());
+        match tokio::time::timeout(self.timeout, self.exchange(net, body)).await {
+            Ok(Ok((response, welcome))) => match Status::from_u8(response.kind) {
+                _ if response.frame_type != FrameType::Response => Err(unreachable(&HandshakeError::Unexpected)),
+                Some(Status::Ok) => Ok(Reply {
+                    body: response.body,
+                    is_blank: welcome.is_blank,
+                }),
+                _ if welcome.is_earlier_version => Err(JoinError::FailedInEarlierVersion(
+                    String::from_utf8_lossy(&response.body).into_owned(),
+                )),
+                _ => Err(unreachable(&String::from_utf8_lossy(&response.body))),
+            },
+            Ok(Err(HandshakeError::Refused(refusal))) => Err(JoinError::Refused(refusal)),
+            Ok(Err(error)) => Err(unreachable(&error)),
+            Err(_) => Err(unreachable(&"no answer in time")),
+        }
+    }
+
+    async fn exchange(&self, net: &dyn Net, body: Bytes) -> Result<(Frame, Welcome), HandshakeError> {
+        let mut stream = net.connect(self.address).await?;
+        let mut buffer = BytesMut::new();
+        let hello = Hello {
+            cluster_id: self.cluster_id,
+            from: self.from,
+            to: self.to,
+            purpose: match self.topic {
+                Topic::Join => Purpose::Join,
+                Topic::Founding => Purpose::Founding,
+            },
+        };
+        let welcome = handshake::open(&mut stream, &mut buffer, &hello, &NoDataLossCheck).await?;
+        let request = Frame {
+            frame_type: FrameType::Request,
+            kind: 0,
+            id: 1,
+            timeout_ms: u32::try_from(self.timeout.as_millis()).unwrap_or(u32::MAX),
+            body,
+        };
+        handshake::write(&mut stream, &request).await?;
+        let response = handshake::read_bounded(&mut stream, &mut buffer, FRAME_BYTES_MAX).await?;
+        Ok((response, welcome))
+    }
+}
+
+/// Answers the [`Question`] on a connection that began with `hello`.
+///
+/// # Errors
+/// The connection broke, or the request was invalid.
+pub(crate) async fn answer(
+    stream: &mut BoxStream,
+    buffer: &mut BytesMut,
+    hello: &Hello,
+    handler: &dyn PeerHandler,
+) -> Result<(), HandshakeError> {
+    let timed_out = || std::io::Error::from(std::io::ErrorKind::TimedOut);
+    let question = handshake::read_bounded(stream, buffer, FRAME_BYTES_MAX);
+    let question = tokio::time::timeout(QUESTION_TIMEOUT, question)
+        .await
+        .map_err(|_| timed_out())??;
+    if question.frame_type != FrameType::Request {
+        return Err(HandshakeError::Unexpected);
+    }
+    let timeout = Duration::from_millis(question.timeout_ms.into()).min(ANSWER_TIMEOUT);
+    let answer = match hello.purpose {
+        Purpose::Founding => handler.on_founding(hello.from, question.body),
+        _ => handler.on_join(hello.from, question.body),
+    };
+    let (status, body) = match tokio::time::timeout(timeout, answer).await {
+        Ok(Ok(body)) => (Status::Ok, body),
+        Ok(Err(reason)) => (Status::Failed, Bytes::from(reason)),
+        Err(_) => (Status::Failed, Bytes::from_static(b"no answer in time")),
+    };
+    let response = Frame::of(FrameType::Response, status as u8, question.id, body);
+    tokio::time::timeout(QUESTION_TIMEOUT, handshake::write(stream, &response))
+        .await
+        .map_err(|_| timed_out())??;
+    Ok(())
+}

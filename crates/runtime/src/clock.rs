@@ -1,0 +1,21 @@
+//! Wall-clock time. Monotonic time is tokio's clock, which the simulator controls itself.
+
+/// Wall-clock time.
+pub trait Clock: Send + Sync {
+    /// Microseconds since the Unix epoch. May jump; no safety property depends on it.
+    fn now_us(&self) -> u64;
+}
+
+/// The operating system's clock.
+#[derive(Debug, Default)]
+pub struct SystemClock;
+
+impl Clock for SystemClock {
+    #[expect(clippy::disallowed_methods, reason = "this is the clock that all others use")]
+    fn now_us(&self) -> u64 {
+        let elapsed = std::time::SystemTime::now()
+            .duration_since(std::time::UNIX_EPOCH)
+            .unwrap_or_default();
+        u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX)
+    }
+}

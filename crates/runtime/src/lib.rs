@@ -1,0 +1,29 @@
+//! The environment that all parts of a node use: time, randomness, threads, sockets, files and measurements.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | [`clock`] | wall-clock time |
+//! | [`random`] | randomness |
+//! | [`net`] | listeners, connections and TLS |
+//! | [`simulation`] | simulator hooks where no component reaches |
+//! | [`blocking`] | work that must not run on the threads of clients and consensus |
+//! | [`gather`] | lets other tasks contribute before a step that costs as much for one as for many |
+//! | [`leases`] | values that are dropped when they were not used for some time |
+//! | [`files`] | files as people save them: text, secrets, certificates |
+//! | [`metrics`] | counters, and their export to Prometheus |
+//! | [`trace`] | reports of single operations |
+//! | [`log_limit`] | a limit for repeated log lines |
+//! | [`escape`] | clients' text in logs and terminals |
+
+pub mod blocking;
+pub mod clock;
+pub mod escape;
+pub mod files;
+pub mod gather;
+pub mod leases;
+pub mod log_limit;
+pub mod metrics;
+pub mod net;
+pub mod random;
+pub mod simulation;
+pub mod trace;

@@ -1,0 +1,717 @@
+//! What one client may do, by the latest rules that this node has applied.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use banyan_core::command::{Operation, SecurityChange};
+use banyan_core::keyspace::Scan;
+use banyan_core::planted::{Bug, planted};
+use banyan_core::security::{
+    Action, ClusterRight, Credential, Denied, EVERYONE, Mode, Rights, Rule, Sight, is_covered,
+};
+use banyan_core::topic::{SubscriptionFilter, TopicFilter, TopicName};
+use parking_lot::{Mutex, RwLock};
+
+use crate::proof::Proved;
+use crate::{Login, LoginError, Refusal, Rules, sign_in};
+
+/// Shortest interval at which the end of a feed's credentials is looked for.
+const EXPIRY_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The access of one client: of an MQTT connection, or of one HTTP request.
+#[derive(Debug)]
+pub struct Access {
+    /// It can show a newer credential.
+    who: RwLock<Who>,
+    client_id: String,
+    address: Option<IpAddr>,
+    /// `None`: no rules apply to it.
+    rules: Option<Rules>,
+    /// Whether it ends with its credentials even while no rules apply.
+    requires_credentials: bool,
+    known: Mutex<Known>,
+}
+
+/// Who the client is.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Who {
+    /// It has shown no credentials.
+    Anonymous,
+    /// It has proved who it is.
+    User(Proved),
+    /// It was let in while no rules applied, and has not proved who it is.
+    Unproven,
+    /// As [`Unproven`](Self::Unproven), although it has shown credentials: they are wrong.
+    Mistaken,
+    /// Its credentials were not checked yet.
+    Unknown,
+}
+
+/// The standing at one revision of the rules.
+#[derive(Debug, Default)]
+struct Known {
+    revision: u64,
+    standing: Option<Standing>,
+    expires_at_us: Option<u64>,
+}
+
+/// What the rules say about a client at present.
+#[derive(Debug, Clone)]
+pub enum Standing {
+    /// No rules apply.
+    Free,
+    /// It has these rights.
+    Bound(Arc<Rights>),
+    /// It may not do anything, and its connection ends.
+    Ended(Ended),
+}
+
+/// Why a client may not do anything any more.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum Ended {
+    /// Its login would be refused by now.
+    #[error(
+        "the user or token was deleted or disabled, has a new password, or is limited to other networks or client identifiers"
+    )]
+    Revoked,
+    /// Its credentials have expired.
+    #[error("the credentials have expired")]
+    Expired,
+    /// The rules apply since it has connected, and it has not proved who it is.
+    #[error("the cluster has begun to enforce its rules; connect again with credentials")]
+    Unproven,
+}
+
+/// Why a request is refused.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Refused {
+    /// A right is missing.
+    #[error(transparent)]
+    Denied(#[from] Denied),
+    /// The client may not do anything any more.
+    #[error(transparent)]
+    Ended(#[from] Ended),
+}
+
+/// The topics that a client reads: those of its filters that it may read.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Readable {
+    /// Empty: all topics.
+    requested: Vec<TopicFilter>,
+    /// `None`: all of them.
+    among: Option<Vec<TopicFilter>>,
+}
+
+impl Readable {
+    /// Reads of `scan`, which selects the topics of the filter, only these.
+    #[must_use]
+    pub fn narrow(&self, scan: Scan) -> Scan {
+        match &self.among {
+            Some(filters) if !filters.is_empty() && planted(Bug::P51) => scan,
+            Some(filters) => scan.among(filters),
+            None => scan,
+        }
+    }
+
+    /// The filters of what the client may read; `None`: everything.
+    #[must_use]
+    pub fn among(&self) -> Option<&[TopicFilter]> {
+        self.among.as_deref()
+    }
+
+    /// A mark of what may be read, for cursors; 0 for everything.
+    #[must_use]
+    pub fn mark(&self) -> u32 {
+        let Some(filters) = &self.among else { return 0 };
+        let texts: Vec<_> = filters.iter().map(TopicFilter::as_str).collect();
+        let hash = xxhash_rust::xxh3::xxh3_64(texts.join("\n").as_bytes());
+        hash as u32 | 1
+    }
+
+    /// Whether something may be read that `former` did not contain.
+    #[must_use]
+    pub fn is_wider_than(&self, former: &Self) -> bool {
+        match (&self.among, &former.among) {
+            (_, None) => false,
+            (None, Some(_)) => true,
+            (Some(now), Some(former)) => !now.iter().all(|filter| is_covered(filter, former)),
+        }
+    }
+
+    /// Whether `topic` is one of them.
+    #[must_use]
+    pub fn contains(&self, topic: &TopicName) -> bool {
+        self.filters()
+            .is_none_or(|filters| filters.iter().any(|filter| filter.matches(topic)))
+    }
+
+    /// Filters that together match exactly these topics; `None`: all topics.
+    #[must_use]
+    pub fn filters(&self) -> Option<&[TopicFilter]> {
+        let requested = Some(self.requested.as_slice()).filter(|requested| !requested.is_empty());
+        self.among().or(requested)
+    }
+}
+
+impl Standing {
+    /// Whether the client may read `topic`.
+    #[must_use]
+    pub fn may_read(&self, topic: &TopicName) -> bool {
+        match self {
+            Self::Free => true,
+            Self::Bound(rights) => rights.permit(Action::Read, topic),
+            Self::Ended(_) => false,
+        }
+    }
+
+    /// Whether the client may receive `topic`: also notices about its own session.
+    #[must_use]
+    pub fn may_receive(&self, topic: &TopicName) -> bool {
+        topic.as_str().starts_with("$SYS/gap") || self.may_read(topic) || planted(Bug::P14)
+    }
+}
+
+impl Access {
+    pub(crate) fn new(who: Who, login: &Login, rules: &Rules, requires_credentials: bool) -> Arc<Self> {
+        Arc::new(Self {
+            who: RwLock::new(who),
+            client_id: login.client_id.clone().unwrap_or_default(),
+            address: Some(login.address),
+            rules: Some(rules.clone()),
+            requires_credentials,
+            known: Mutex::default(),
+        })
+    }
+
+    /// An access to which no rules apply: that of the node itself.
+    #[must_use]
+    pub fn free() -> Arc<Self> {
+        Arc::new(Self {
+            who: RwLock::new(Who::Anonymous),
+            client_id: String::new(),
+            address: None,
+            rules: None,
+            requires_credentials: false,
+            known: Mutex::default(),
+        })
+    }
+
+    /// The access of a client whose credentials were not checked yet: none.
+    #[must_use]
+    pub fn nobody() -> Arc<Self> {
+        Arc::new(Self {
+            who: RwLock::new(Who::Unknown),
+            client_id: String::new(),
+            address: None,
+            rules: None,
+            requires_credentials: false,
+            known: Mutex::default(),
+        })
+    }
+
+    /// How the client has proved who it is.
+    #[must_use]
+    pub fn credential(&self) -> Option<Credential> {
+        match &*self.who.read() {
+            Who::User(proved) => Some(proved.credential.clone()),
+            Who::Anonymous | Who::Unproven | Who::Mistaken | Who::Unknown => None,
+        }
+    }
+
+    /// Continues with the newer credential of `other`, which must be of the same user.
+    ///
+    /// # Errors
+    /// It is of another user.
+    pub fn renew(&self, other: &Self) -> Result<(), LoginError> {
+        let newer = other.who.read().clone();
+        let user = |proved: &Proved| (Arc::clone(&proved.credential.user), proved.credential.created);
+        let mut who = self.who.write();
+        if let (Who::User(former), Who::User(newer)) = (&*who, &newer)
+            && user(former) != user(newer)
+        {
+            return Err(LoginError::Invalid);
+        }
+        match newer {
+            Who::User(_) => {
+                *who = newer;
+                // Elsewhere it is locked while the other is.
+                drop(who);
+                *self.known.lock() = Known::default();
+            }
+            Who::Anonymous => return Err(LoginError::Required),
+            // In an open cluster wrong credentials have no effect.
+            Who::Unproven | Who::Mistaken | Who::Unknown => {}
+        }
+        Ok(())
+    }
+
+    /// Whether the client uses a token that allows nothing but to read.
+    #[must_use]
+    pub fn only_reads(&self) -> bool {
+        let (Some(credential), Some(rules)) = (self.credential(), &self.rules) else {
+            // Without a valid token the request is judged as any other.
+            return true;
+        };
+        let directory = rules.directory();
+        let only_reads = |rules: &[Rule]| rules.iter().all(Rule::only_reads);
+        match &credential.token {
+            Some(id) => directory.token(id).is_none_or(|token| only_reads(&token.rules)),
+            None => {
+                let roles = directory.roles_of(&credential).unwrap_or_default();
+                let mut roles = roles.iter().filter_map(|name| directory.role(name));
+                roles.all(|role| only_reads(&role.rules))
+            }
+        }
+    }
+
+    /// Whether it has shown wrong credentials, which do not matter while no rules apply.
+    #[must_use]
+    pub fn is_mistaken(&self) -> bool {
+        *self.who.read() == Who::Mistaken
+    }
+
+    /// The name of the user.
+    #[must_use]
+    pub fn user(&self) -> Option<Arc<str>> {
+        self.credential().map(|credential| credential.user)
+    }
+
+    /// Changes with the rules, if they apply.
+    #[must_use]
+    pub fn revision(&self) -> u64 {
+        self.rules.as_ref().map_or(0, Rules::revision)
+    }
+
+    /// What the rules say about the client at present.
+    #[must_use]
+    pub fn standing(&self) -> Standing {
+        if self.is_unknown() {
+            return Standing::Ended(Ended::Unproven);
+        }
+        match self.rules.as_ref().filter(|rules| rules.are_enforced()) {
+            Some(rules) => self.standing_by(rules),
+            None => self.ended_without_rules().map_or(Standing::Free, Standing::Ended),
+        }
+    }
+
+    /// The end of its credentials, if this node requires them in every mode.
+    fn ended_without_rules(&self) -> Option<Ended> {
+        match self.standing_by(self.rules.as_ref().filter(|_| self.requires_credentials)?) {
+            Standing::Ended(ended) => Some(ended),
+            Standing::Free | Standing::Bound(_) => None,
+        }
+    }
+
+    /// What `rules` say about the client, whether they apply or not.
+    fn standing_by(&self, rules: &Rules) -> Standing {
+        let directory = rules.directory();
+        let revision = directory.rights_revision();
+        let mut known = self.known.lock();
+        if known.revision != revision && !planted(Bug::P50) || known.standing.is_none() {
+            let credential = self.credential();
+            *known = Known {
+                revision,
+                standing: Some(self.judged_by(rules)),
+                expires_at_us: credential.and_then(|credential| directory.expires_at_us(&credential)),
+            };
+        }
+        if known
+            .expires_at_us
+            .is_some_and(|expires_at_us| expires_at_us <= rules.log_time_us())
+        {
+            return Standing::Ended(Ended::Expired);
+        }
+        known.standing.clone().unwrap_or(Standing::Ended(Ended::Revoked))
+    }
+
+    fn judged_by(&self, rules: &Rules) -> Standing {
+        if self.is_unproven() {
+            return Standing::Ended(Ended::Unproven);
+        }
+        match rules.rights(self.credential().as_ref(), &self.client_id) {
+            Some(rights) if !self.is_outdated(rules) => Standing::Bound(rights),
+            _ => Standing::Ended(Ended::Revoked),
+        }
+    }
+
+    /// Whether its access has ended for a reason that apply cannot see in its credential: its password, address or client
+    /// identifier is no longer accepted.
+    #[must_use]
+    pub fn has_lost_login(&self) -> bool {
+        matches!(self.standing(), Standing::Ended(_))
+            && self.rules.as_ref().is_some_and(|rules| self.is_outdated(rules))
+    }
+
+    fn is_outdated(&self, rules: &Rules) -> bool {
+        let client_id = Some(self.client_id.as_str()).filter(|client_id| !client_id.is_empty());
+        match (&*self.who.read(), self.address) {
+            (Who::User(proved), Some(address)) => proved.check(&rules.directory(), address, client_id).is_err(),
+            _ => false,
+        }
+    }
+
+    /// Whether its credentials were not checked yet: it is no client.
+    fn is_unknown(&self) -> bool {
+        self.rules.is_none() && *self.who.read() == Who::Unknown
+    }
+
+    fn is_unproven(&self) -> bool {
+        matches!(*self.who.read(), Who::Unproven | Who::Mistaken)
+    }
+
+    /// Resolves when its credentials have expired; never if they do not expire, or no rules apply then.
+    pub async fn expired(self: Arc<Self>) {
+        while let (Some(rules), Some(credential)) = (&self.rules, self.credential())
+            && let Some(expires_at_us) = rules.directory().expires_at_us(&credential)
+        {
+            // Log time is an estimate, which can step back.
+            let left = Duration::from_micros(expires_at_us.saturating_sub(rules.log_time_us()));
+            tokio::time::sleep(left.max(EXPIRY_INTERVAL)).await;
+            if let Standing::Ended(_) = self.standing() {
+                return;
+            }
+        }
+        std::future::pending::<()>().await;
+    }
+
+    /// Applies `judge` to the rights of the client; without rules, everything is permitted. While the cluster only observes its
+    /// rules, a refusal has no effect. Each is recorded.
+    fn decide<T>(&self, all: T, judge: impl FnOnce(&Rights) -> Result<T, Denied>) -> Result<T, Refused> {
+        if self.is_unknown() {
+            return Err(Ended::Unproven.into());
+        }
+        let Some(rules) = self.rules.as_ref() else {
+            return Ok(all);
+        };
+        let mode = rules.mode();
+        if mode != Mode::Enforce
+            && let Some(ended) = self.ended_without_rules()
+        {
+            return Err(ended.into());
+        }
+        let standing = match mode {
+            Mode::Open => return Ok(all),
+            Mode::Enforce => self.standing_by(rules),
+            // It would not be connected. Judged by the role `everyone`, its requests show which rights it lacks.
+            Mode::Observe if self.is_unproven() => {
+                let of_everyone = rules.rights(None, &self.client_id);
+                of_everyone.map_or(Standing::Free, Standing::Bound)
+            }
+            Mode::Observe => self.standing_by(rules),
+        };
+        let judged = match standing {
+            Standing::Free => return Ok(all),
+            Standing::Bound(rights) => judge(&rights).map_err(Refused::from),
+            Standing::Ended(ended) => Err(ended.into()),
+        };
+        let Err(refused) = &judged else {
+            // The answers are those of an open cluster too.
+            return if mode == Mode::Observe { Ok(all) } else { judged };
+        };
+        let (action, topic) = match refused {
+            Refused::Denied(Denied::Topic { action, topic }) => (action.name().to_owned(), Some(topic.clone())),
+            Refused::Denied(Denied::Cluster(right)) => (right.to_string(), None),
+            Refused::Ended(_) => ("connect".to_owned(), None),
+        };
+        self.record(rules, action, topic, refused.to_string());
+        match mode {
+            Mode::Observe => Ok(all),
+            Mode::Open | Mode::Enforce => judged,
+        }
+    }
+
+    fn record(&self, rules: &Rules, action: String, topic: Option<String>, reason: String) {
+        rules.refuse(Refusal {
+            address: self.address.map(|address| address.to_string()).unwrap_or_default(),
+            client: Some(self.client_id.clone()).filter(|client_id| !client_id.is_empty()),
+            user: self.user().as_deref().map(str::to_owned),
+            action,
+            topic,
+            reason,
+        });
+    }
+
+    /// Records a subscription that was refused because of the rules.
+    pub fn record_filter(&self, filter: &str, reason: &str) {
+        if let Some(rules) = &self.rules {
+            self.record(
+                rules,
+                Action::Read.name().to_owned(),
+                Some(filter.to_owned()),
+                reason.to_owned(),
+            );
+        }
+    }
+
+    /// Records what the rules would refuse of a subscription, while the cluster observes them.
+    pub fn observe_filter(&self, filter: &SubscriptionFilter) {
+        if self.rules.as_ref().is_some_and(|rules| rules.mode() == Mode::Observe) {
+            // It has no effect.
+            let _ = self.decide((), |rights| rights.judge_subscription(filter));
+        }
+    }
+
+    /// Records that a client that is connected already would be refused, while the cluster observes its rules.
+    pub fn observe_login(&self) {
+        let has_rights = |rules: &Rules| {
+            let directory = rules.directory();
+            directory.role(EVERYONE).is_some_and(|role| !role.rules.is_empty())
+        };
+        let error = match *self.who.read() {
+            // It would be admitted, and its requests judged.
+            Who::Unproven if self.client_id.is_empty() || self.rules.as_ref().is_some_and(has_rights) => return,
+            Who::Unproven => LoginError::Required,
+            Who::Mistaken => LoginError::Invalid,
+            Who::Anonymous | Who::User(_) | Who::Unknown => return,
+        };
+        if let Some(rules) = self.rules.as_ref().filter(|rules| rules.mode() == Mode::Observe) {
+            self.record(rules, "connect".to_owned(), None, error.to_string());
+        }
+    }
+
+    /// Judges a request that changes something.
+    ///
+    /// # Errors
+    /// It is refused.
+    pub fn judge(&self, operation: &Operation) -> Result<Sight, Refused> {
+        if matches!(operation, Operation::Security(_)) {
+            self.judge_security(operation)?;
+            return Ok(Sight::Full);
+        }
+        // The user matters for changes of security alone.
+        self.decide(Sight::Full, |rights| rights.judge(operation, None))
+    }
+
+    /// Once there is an administrator, the rules for changes of security apply in every mode: otherwise a client could
+    /// prepare a way in.
+    fn judge_security(&self, operation: &Operation) -> Result<(), Refused> {
+        let Some(rights) = self.rights_over_security()? else {
+            return Ok(());
+        };
+        if let Operation::Security(change) = operation
+            && (self.may_mint(&rights, &change.change) || self.signs_in_or_out(&change.change))
+        {
+            return Ok(());
+        }
+        let judged = rights.judge(operation, self.user().as_deref());
+        judged.map(drop).map_err(|denied| match operation {
+            Operation::Security(change) if self.is_about_own_tokens(&change.change) => {
+                Refused::Denied(Denied::Cluster(ClusterRight::Mint))
+            }
+            _ => Refused::from(denied),
+        })
+    }
+
+    /// Whether the right `mint` suffices for `change`: it concerns a token of the same user. A token that was made so cannot make
+    /// others, and those that it makes are limited by it.
+    fn may_mint(&self, rights: &Rights, change: &SecurityChange) -> bool {
+        let (Some(rules), Some(credential)) = (&self.rules, self.credential()) else {
+            return false;
+        };
+        let directory = rules.directory();
+        let own = credential.token.as_deref().and_then(|id| directory.token(id));
+        let bounds = directory.user(&credential.user).map(|user| &user.bounds);
+        let bounds = || bounds.into_iter().chain(own.map(|token| &token.bounds));
+        // Who chooses a client identifier gets its sessions, and what rules with `%c` permit.
+        let may_use = |pattern: &String| {
+            let mut lists = bounds().filter(|bounds| bounds.client_ids.is_some()).peekable();
+            lists.peek().is_some() && lists.all(|bounds| bounds.name_all_of(pattern))
+        };
+        let is_limited = match change {
+            SecurityChange::AddToken { token, .. } => {
+                token.is_minted
+                    && token.parent == credential.token
+                    && token.bounds.client_ids.iter().flatten().all(may_use)
+            }
+            _ => true,
+        };
+        self.is_about_own_tokens(change)
+            && is_limited
+            && rights.include(ClusterRight::Mint)
+            && own.is_none_or(|token| !token.is_minted)
+    }
+
+    fn signs_in_or_out(&self, change: &SecurityChange) -> bool {
+        let known = self.rules.as_ref().zip(self.credential());
+        known.is_some_and(|(rules, credential)| sign_in::permits(&rules.directory(), &credential, change))
+    }
+
+    fn is_about_own_tokens(&self, change: &SecurityChange) -> bool {
+        let user = self.user();
+        match change {
+            SecurityChange::AddToken { token, .. } => user.as_ref() == Some(&token.user),
+            SecurityChange::DeleteToken(id) => {
+                let directory = self.rules.as_ref().map(Rules::directory);
+                let token = directory.and_then(|directory| directory.token(id).cloned());
+                token.is_some_and(|token| user.as_ref() == Some(&token.user))
+            }
+            _ => false,
+        }
+    }
+
+    /// Checks that the client may see the tokens of `user`; `None`: of all.
+    ///
+    /// # Errors
+    /// It may not.
+    pub fn require_tokens_of(&self, user: Option<&str>) -> Result<(), Refused> {
+        let Some(rights) = self.rights_over_security()? else {
+            return Ok(());
+        };
+        let is_own = user.is_some() && user == self.user().as_deref();
+        match is_own && rights.include(ClusterRight::Mint) {
+            true => Ok(()),
+            false => rights.require(ClusterRight::Admin).map(drop).map_err(Refused::from),
+        }
+    }
+
+    fn rights_over_security(&self) -> Result<Option<Arc<Rights>>, Refused> {
+        if self.is_unknown() {
+            return Err(Ended::Unproven.into());
+        }
+        let Some(rules) = &self.rules else { return Ok(None) };
+        let directory = rules.directory();
+        if directory.mode() != Mode::Enforce && directory.administrators().is_empty() {
+            return Ok(None);
+        }
+        if let Standing::Ended(ended) = self.standing() {
+            return Err(ended.into());
+        }
+        if self.is_outdated(rules) {
+            return Err(Ended::Revoked.into());
+        }
+        let rights = rules.rights(self.credential().as_ref(), &self.client_id);
+        rights.map(Some).ok_or(Refused::Ended(Ended::Revoked))
+    }
+
+    /// Checks that the client may see and change security.
+    ///
+    /// # Errors
+    /// It may not.
+    pub fn require_administrator(&self) -> Result<(), Refused> {
+        match self.rights_over_security()? {
+            None => Ok(()),
+            Some(rights) => rights.require(ClusterRight::Admin).map(drop).map_err(Refused::from),
+        }
+    }
+
+    /// Checks that the client has `right`.
+    ///
+    /// # Errors
+    /// It has not.
+    pub fn require(&self, right: ClusterRight) -> Result<(), Refused> {
+        self.decide((), |rights| rights.require(right).map(drop))
+    }
+
+    /// Checks that the client may do `action` with `topic`.
+    ///
+    /// # Errors
+    /// It may not.
+    pub fn require_topic(&self, action: Action, topic: &TopicName) -> Result<(), Refused> {
+        self.decide((), |rights| match rights.permit(action, topic) {
+            true => Ok(()),
+            false => Err(Denied::Topic {
+                action,
+                topic: topic.to_string(),
+            }),
+        })
+    }
+
+    /// Checks that the client may read all topics of a view of `filter`. The refusal does not show the filter.
+    ///
+    /// # Errors
+    /// It may not.
+    pub fn require_whole_view(&self, filter: &TopicFilter) -> Result<(), Refused> {
+        self.decide((), |rights| match rights.permit_all(Action::Read, filter) {
+            true => Ok(()),
+            false => Err(Denied::Topic {
+                action: Action::Read,
+                topic: "all topics of the view".to_owned(),
+            }),
+        })
+    }
+
+    /// Checks that a client without credentials may read something of `filter`, or of everything: an empty list would not show that
+    /// they are missing. All others get what they may read.
+    ///
+    /// # Errors
+    /// It may read nothing.
+    pub fn require_some(&self, filter: Option<&TopicFilter>) -> Result<(), Refused> {
+        let all = TopicFilter::parse("#").ok();
+        match (self.credential(), filter.or(all.as_ref())) {
+            (None, Some(filter)) => self.require_part_of(filter),
+            _ => Ok(()),
+        }
+    }
+
+    /// # Errors
+    /// The client may read nothing of `filter`.
+    pub fn require_part_of(&self, filter: &TopicFilter) -> Result<(), Refused> {
+        let filter = SubscriptionFilter::Plain(filter.clone());
+        self.decide((), |rights| rights.judge_subscription(&filter))
+    }
+
+    /// # Errors
+    /// The client may write nothing in `subtree`.
+    pub fn require_some_write(&self, subtree: &TopicName) -> Result<(), Refused> {
+        self.decide((), |rights| rights.judge_some_write(subtree))
+    }
+
+    /// Whether a copy of `filters` as of `revision` may have been read with other rights than the client has now.
+    #[must_use]
+    pub fn has_other_rights_than_at<'a>(
+        &self,
+        revision: u64,
+        filters: impl IntoIterator<Item = &'a TopicFilter>,
+    ) -> bool {
+        // A copy of revision 0 is empty.
+        let Some(rules) = self.rules.as_ref().filter(|_| revision > 0) else {
+            return false;
+        };
+        let lasting = rules
+            .directory()
+            .lasting_rights(self.credential().as_ref(), &self.client_id, revision);
+        lasting.is_some_and(|rights| {
+            !filters
+                .into_iter()
+                .all(|filter| rights.permit_all(Action::Read, filter))
+        })
+    }
+
+    /// What the client may read of `filter`; `None`: all of it.
+    #[must_use]
+    pub fn among(&self, filter: &TopicFilter) -> Option<Vec<TopicFilter>> {
+        match self.standing() {
+            Standing::Free => None,
+            Standing::Bound(rights) => {
+                let readable = rights.readable(filter);
+                (readable != [filter.clone()]).then_some(readable)
+            }
+            Standing::Ended(_) => Some(Vec::new()),
+        }
+    }
+
+    /// What the client may read of `filter`; without one, of everything.
+    #[must_use]
+    pub fn readable(&self, filter: Option<&TopicFilter>) -> Readable {
+        let all = TopicFilter::parse("#").ok();
+        Readable {
+            among: filter.or(all.as_ref()).and_then(|filter| self.among(filter)),
+            requested: filter.into_iter().cloned().collect(),
+        }
+    }
+
+    /// The topics that match one of `filters` and that the client may read; without filters, all that it may read.
+    #[must_use]
+    pub fn readable_of_any(&self, filters: &[TopicFilter]) -> Readable {
+        if filters.len() <= 1 {
+            return self.readable(filters.first());
+        }
+        let parts = |filter: &TopicFilter| self.among(filter).unwrap_or_else(|| vec![filter.clone()]);
+        let among: Vec<_> = filters.iter().flat_map(parts).collect();
+        Readable {
+            among: (among != filters).then_some(among),
+            requested: filters.to_vec(),
+        }
+    }
+}

@@ -1,0 +1,411 @@
+//! From the credentials of a client to its access.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use banyan_core::security::{Credential, Directory, EVERYONE, Mode, NAME_BYTES_MAX, Token, is_name};
+use banyan_runtime::log_limit::LogLimit;
+use banyan_runtime::net::tls::certificate::ClientCertificate;
+use banyan_runtime::random::Random;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use tokio::time::Instant;
+
+use crate::access::{Access, Who};
+use crate::attempts::Attempts;
+use crate::password::{Passwords, Shown};
+use crate::proof::{Means, Proved};
+use crate::turns::Turns;
+use crate::uses::Uses;
+use crate::{Credentials, Refusal, Rules, TokenText, VerdictCursor, authorities, is_jwt, jwt};
+
+/// A client that connects, or sends a request.
+#[derive(Debug, Clone)]
+pub struct Login {
+    /// What it shows.
+    pub credentials: Credentials,
+    /// Its client identifier; `None` over HTTP.
+    pub client_id: Option<String>,
+    /// Its address.
+    pub address: IpAddr,
+    /// Its certificate.
+    pub certificate: Option<Arc<ClientCertificate>>,
+    /// Whether the network between can read the credentials.
+    pub is_exposed: bool,
+}
+
+/// Why a client is not let in.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum LoginError {
+    /// The credentials are of no use: a client does not learn why.
+    #[error("the credentials are unknown, wrong or expired, or not valid from this network")]
+    Invalid,
+    /// It has shown none.
+    #[error(
+        "credentials are required: a user name with a password, a token, or the certificate of a user who may log in with one"
+    )]
+    Required,
+    /// They are for other client identifiers.
+    #[error("these credentials are not valid for this client identifier")]
+    ClientId,
+    /// Too many attempts have failed.
+    #[error("too many failed attempts with this user name from this address; wait a minute")]
+    TooManyAttempts,
+}
+
+/// Settings of a [`Guard`].
+#[derive(Debug, Clone, Copy)]
+pub struct GuardSettings {
+    /// Whether only valid credentials are accepted, even while no rules apply.
+    pub requires_credentials: bool,
+    /// Whether this is a new cluster in which the rules apply from the beginning.
+    pub awaits_administrator: bool,
+    /// Number of passwords that are checked at a time.
+    pub password_checks_max: usize,
+    /// Whether no stranger can read what nodes say to each other.
+    pub are_peers_private: bool,
+}
+
+/// Waits until this node has applied everything that is committed, as far as that is possible.
+pub type CatchUp = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
+
+/// Lets clients in.
+pub struct Guard {
+    rules: Rules,
+    settings: GuardSettings,
+    passwords: Passwords,
+    attempts: Attempts,
+    /// One password at a time for each pair that [`Attempts`] counts: guesses cannot run side by side, and what the first has found
+    /// out, the others need not compute.
+    pairs: Turns<(IpAddr, String)>,
+    failures: AtomicU64,
+    uses: Uses,
+    exposed: LogLimit,
+    catch_up: CatchUp,
+}
+
+impl Guard {
+    /// Lets clients in by `rules`. `catch_up` is called before credentials are refused that this node may not know yet.
+    #[must_use]
+    pub fn new(rules: Rules, settings: GuardSettings, random: &dyn Random, catch_up: CatchUp) -> Self {
+        Self {
+            rules,
+            settings,
+            passwords: Passwords::new(settings.password_checks_max, random),
+            attempts: Attempts::default(),
+            pairs: Turns::new(1),
+            failures: AtomicU64::new(0),
+            uses: Uses::default(),
+            exposed: LogLimit::fading(),
+            catch_up,
+        }
+    }
+
+    /// The rules that this node has applied.
+    #[must_use]
+    pub fn rules(&self) -> &Rules {
+        &self.rules
+    }
+
+    /// Decides at once, if neither a password has to be checked nor anything to be waited for.
+    #[must_use]
+    pub fn admit_now(&self, login: &Login) -> Option<Result<Arc<Access>, LoginError>> {
+        let directory = self.rules.directory();
+        let proved = match self.proof(login, &directory) {
+            Proof::None => Err(LoginError::Required),
+            Proof::Settled(Some(proved)) => within_bounds(proved, login, &directory),
+            Proof::Settled(None) => Err(LoginError::Invalid),
+            Proof::Password(_) => return None,
+        };
+        match self.may_be_new(&proved, login, &directory) {
+            true => None,
+            false => Some(self.admit(proved, login, &directory)),
+        }
+    }
+
+    /// Decides whether the client is let in.
+    ///
+    /// # Errors
+    /// It is not.
+    pub async fn admit_later(&self, login: &Login) -> Result<Arc<Access>, LoginError> {
+        let mut proved = self.prove(login, Attempt::First).await;
+        if self.may_be_new(&proved, login, &self.rules.directory()) {
+            (self.catch_up)().await;
+            proved = self.prove(login, Attempt::Again).await;
+        }
+        self.admit(proved, login, &self.rules.directory())
+    }
+
+    /// Whether another node may know what the client has shown.
+    fn may_be_new(&self, proved: &Result<Proved, LoginError>, login: &Login, directory: &Directory) -> bool {
+        let is_unknown = match (proved, &login.certificate) {
+            (Err(LoginError::Invalid), _) => true,
+            (Err(LoginError::Required), Some(certificate)) => directory.user(&certificate.name).is_none(),
+            _ => false,
+        };
+        is_unknown && self.must_catch_up(login, directory)
+    }
+
+    fn record(&self, login: &Login, error: LoginError) {
+        if error != LoginError::Required {
+            self.failures.fetch_add(1, Ordering::Relaxed);
+        }
+        // Only what can be a name: others may be secrets in the wrong place.
+        let is_plain = |user: &&String| is_name(user) && !TokenText::is_meant(user) && !is_jwt(user);
+        self.rules.refuse(Refusal {
+            address: login.address.to_string(),
+            client: login.client_id.clone(),
+            user: login.credentials.user.as_ref().filter(is_plain).cloned(),
+            action: "connect".to_owned(),
+            topic: None,
+            reason: error.to_string(),
+        });
+    }
+
+    /// Number of logins with wrong credentials since the start.
+    #[must_use]
+    pub fn failure_count(&self) -> u64 {
+        self.failures.load(Ordering::Relaxed)
+    }
+
+    /// Whether `login` shows the password of `user`.
+    pub async fn is_password_of(&self, login: &Login, user: &str) -> bool {
+        let proved = self.prove(login, Attempt::First).await;
+        proved.is_ok_and(|proved| *proved.credential.user == *user && matches!(proved.means, Means::Password(_)))
+    }
+
+    /// Whether nodes tell each other which passwords are right. Without accounts there are none.
+    #[must_use]
+    pub fn shares_verdicts(&self) -> bool {
+        self.settings.are_peers_private && self.rules.directory().revision() > 0
+    }
+
+    /// Right passwords that this node has learnt of after `cursor`, for another node.
+    #[must_use]
+    pub fn verdicts_after(&self, cursor: VerdictCursor) -> Option<Bytes> {
+        self.shares_verdicts().then(|| self.passwords.verdicts().page(cursor))
+    }
+
+    /// Learns from a page of another node. Returns where the next one begins, and whether there is more.
+    pub fn learn_verdicts(&self, page: Bytes) -> Option<(VerdictCursor, bool)> {
+        self.passwords.verdicts().learn(page)
+    }
+
+    /// Whether wrong credentials are refused.
+    fn is_strict(&self, directory: &Directory) -> bool {
+        directory.mode() == Mode::Enforce || self.settings.requires_credentials || self.is_waiting_for(directory)
+    }
+
+    /// Whether it matters that this node may not know the credentials yet. With an MQTT connection the result is kept, and decides
+    /// whether it lasts when the rules are switched on. Clients of a cluster without accounts need not wait.
+    fn must_catch_up(&self, login: &Login, directory: &Directory) -> bool {
+        self.is_strict(directory) || login.client_id.is_some() && directory.revision() > 0
+    }
+
+    /// Whether only valid credentials are accepted, even while no rules apply.
+    #[must_use]
+    pub const fn requires_credentials(&self) -> bool {
+        self.settings.requires_credentials
+    }
+
+    /// Whether no client is admitted, because the first administrator of the cluster does not exist yet.
+    #[must_use]
+    pub fn is_waiting(&self) -> bool {
+        self.is_waiting_for(&self.rules.directory())
+    }
+
+    fn is_waiting_for(&self, directory: &Directory) -> bool {
+        self.settings.awaits_administrator && !directory.was_enforced()
+    }
+
+    fn admit(
+        &self,
+        proved: Result<Proved, LoginError>,
+        login: &Login,
+        directory: &Directory,
+    ) -> Result<Arc<Access>, LoginError> {
+        let has_rights = || directory.role(EVERYONE).is_some_and(|role| !role.rules.is_empty());
+        let who = match proved {
+            Ok(proved) => {
+                if login.is_exposed
+                    && let Some(more) = self.exposed.pass()
+                {
+                    tracing::warn!(
+                        address = %login.address, user = &*proved.credential.user, more,
+                        "credentials have arrived without TLS from another machine: others may have read them; use mqtts and https"
+                    );
+                }
+                Who::User(proved)
+            }
+            Err(LoginError::Required) if !self.is_strict(directory) => Who::Unproven,
+            Err(_) if !self.is_strict(directory) => Who::Mistaken,
+            // An HTTP request without credentials is judged like any other: its answer says what is missing.
+            Err(LoginError::Required)
+                if !self.settings.requires_credentials
+                    && !self.is_waiting_for(directory)
+                    && (login.client_id.is_none() || has_rights()) =>
+            {
+                Who::Anonymous
+            }
+            Err(error) => {
+                self.record(login, error);
+                return Err(error);
+            }
+        };
+        let access = Access::new(who, login, &self.rules, self.settings.requires_credentials);
+        access.observe_login();
+        Ok(access)
+    }
+
+    async fn prove(&self, login: &Login, attempt: Attempt) -> Result<Proved, LoginError> {
+        let directory = self.rules.directory();
+        let proved = match self.proof(login, &directory) {
+            Proof::None => return Err(LoginError::Required),
+            Proof::Settled(proved) => proved.ok_or(LoginError::Invalid)?,
+            Proof::Password(shown) => {
+                if shown.hash.is_none() && !self.is_strict(&directory) {
+                    return Err(LoginError::Invalid);
+                }
+                let is_right = self.is_right(shown, attempt).await?;
+                let proved = Proved::by_password(&directory, shown.name).filter(|_| is_right);
+                proved.ok_or(LoginError::Invalid)?
+            }
+        };
+        within_bounds(proved, login, &directory)
+    }
+
+    async fn is_right(&self, shown: Shown<'_>, attempt: Attempt) -> Result<bool, LoginError> {
+        let turn = self
+            .pairs
+            .take((shown.address.to_canonical(), shown.name.to_owned()))
+            .await;
+        if let Some(verdict) = self.passwords.remembered(shown) {
+            return Ok(verdict);
+        }
+        if attempt == Attempt::First {
+            if !self.attempts.may_try(shown.address, shown.name, Instant::now()) {
+                return Err(LoginError::TooManyAttempts);
+            }
+            // Before the check, because the client may not wait for its end.
+            self.attempts.fail(shown.address, shown.name, Instant::now());
+        }
+        let is_right = self.passwords.check(shown, turn).await;
+        if is_right {
+            self.attempts.forgive(shown.address, shown.name);
+        }
+        Ok(is_right)
+    }
+
+    /// What `credentials` prove, as far as that is known without checking a password.
+    fn proof<'a>(&self, login: &'a Login, directory: &'a Directory) -> Proof<'a> {
+        let credentials = &login.credentials;
+        let user = credentials.user.as_deref().filter(|user| !user.is_empty());
+        let password = credentials.password.as_deref().filter(|password| !password.is_empty());
+        let as_text = password.and_then(|password| std::str::from_utf8(password).ok());
+        if let Some(text) = [user, as_text]
+            .into_iter()
+            .flatten()
+            .find(|text| TokenText::is_meant(text))
+        {
+            return Proof::Settled(self.user_of_token(text, directory).map(Proved::by_token));
+        }
+        if let Some(text) = as_text.filter(|text| is_jwt(text)) {
+            return Proof::Settled(jwt::verify(text, directory, self.rules.log_time_us()).map(Proved::by_token));
+        }
+        match (user, password) {
+            (None, None) => login
+                .certificate
+                .as_ref()
+                .map_or(Proof::None, |certificate| self.proof_of(certificate, directory)),
+            (Some(name), Some(password)) if name.len() <= NAME_BYTES_MAX => {
+                let user = directory.user(name).filter(|user| !user.disabled);
+                let shown = Shown {
+                    address: login.address,
+                    name,
+                    password,
+                    hash: user.and_then(|user| user.password.as_deref()),
+                };
+                match self.passwords.remembered(shown) {
+                    Some(true) => Proof::Settled(Proved::by_password(directory, name)),
+                    Some(false) => Proof::Settled(None),
+                    None => Proof::Password(shown),
+                }
+            }
+            _ => Proof::Settled(None),
+        }
+    }
+
+    fn proof_of(&self, certificate: &Arc<ClientCertificate>, directory: &Directory) -> Proof<'static> {
+        let user = directory.user(&certificate.name);
+        let credential = match authorities::issuer_of(certificate, directory) {
+            Some(issuer) => authorities::vouched(certificate, issuer, directory, self.rules.log_time_us()),
+            None if user.is_some_and(|user| user.certificate && !user.disabled) => {
+                directory.credential(&certificate.name, None)
+            }
+            // A certificate can be required although it proves no user.
+            None => return Proof::None,
+        };
+        Proof::Settled(credential.map(|credential| Proved::by_certificate(credential, certificate)))
+    }
+
+    fn user_of_token(&self, text: &str, directory: &Directory) -> Option<Credential> {
+        let shown = TokenText::parse(text)?;
+        let (id, token) = directory.tokens().get_key_value(&*shown.id)?;
+        let credential = directory
+            .credential(&token.user, Some(id))
+            .filter(|_| token.hash == shown.hash())?;
+        let now_us = self.rules.log_time_us();
+        // It ends with the one that has made it.
+        let is_current = |token: &Arc<Token>| token.ends_at_us().is_none_or(|ends_at_us| ends_at_us > now_us);
+        let is_valid = directory.with_parent(Some(token)).all(is_current);
+        let is_enabled = directory.user(&token.user).is_some_and(|user| !user.disabled);
+        if !is_valid || !is_enabled {
+            return None;
+        }
+        self.note_use(id, directory, now_us);
+        Some(credential)
+    }
+
+    /// Notes that a token is in use, and with it the one that has made it.
+    fn note_use(&self, id: &Arc<str>, directory: &Directory, now_us: u64) {
+        let mut next = Some(id);
+        while let Some(id) = next
+            && let Some(token) = directory.token(id)
+        {
+            self.uses.note(id, token, now_us);
+            next = token.parent.as_ref();
+        }
+    }
+
+    /// The tokens whose use is to be recorded: those of `connected` clients, and of logins since the last call.
+    pub fn take_uses(&self, connected: impl Iterator<Item = Credential>) -> Vec<Arc<str>> {
+        let (directory, now_us) = (self.rules.directory(), self.rules.log_time_us());
+        for id in connected.filter_map(|credential| credential.token) {
+            self.note_use(&id, &directory, now_us);
+        }
+        self.uses.take().into_iter().collect()
+    }
+}
+
+fn within_bounds(proved: Proved, login: &Login, directory: &Directory) -> Result<Proved, LoginError> {
+    proved.check(directory, login.address, login.client_id.as_deref())?;
+    Ok(proved)
+}
+
+/// A login that this node could not judge yet is judged twice, but counted once.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Attempt {
+    First,
+    Again,
+}
+
+/// What credentials prove.
+enum Proof<'a> {
+    /// The client has shown none.
+    None,
+    /// Who it is; `None`: the credentials are wrong.
+    Settled(Option<Proved>),
+    /// This password has to be checked.
+    Password(Shown<'a>),
+}

@@ -1,0 +1,129 @@
+//! The rules that this node has applied, and the rights that follow, compiled once for all clients that share them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use banyan_core::security::{Credential, Directory, Mode, Rights};
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use crate::{Refusal, Refusals};
+
+/// Largest number of clients whose rights are kept. Beyond it all are compiled again when they are needed.
+const COMPILED_MAX: usize = 10_000;
+
+/// The rules as this node has applied them; cheap to clone.
+#[derive(Clone)]
+pub struct Rules(Arc<Inner>);
+
+struct Inner {
+    directory: watch::Receiver<Arc<Directory>>,
+    revision: Arc<AtomicU64>,
+    log_time_us: Box<dyn Fn() -> u64 + Send + Sync>,
+    refusals: Refusals,
+    compiled: Mutex<Compiled>,
+}
+
+/// Who has the rights: the credential, and the client identifier if rules may refer to it.
+type Holder = (Option<Credential>, Option<String>);
+
+#[derive(Default)]
+struct Compiled {
+    revision: u64,
+    rights: BTreeMap<Holder, Arc<Rights>>,
+}
+
+impl Rules {
+    /// Follows `directory`, and `revision`, its [`Directory::enforced_revision`]; `log_time_us` returns the current log time.
+    #[must_use]
+    pub fn new(
+        directory: watch::Receiver<Arc<Directory>>,
+        revision: Arc<AtomicU64>,
+        log_time_us: impl Fn() -> u64 + Send + Sync + 'static,
+    ) -> Self {
+        Self(Arc::new(Inner {
+            directory,
+            revision,
+            log_time_us: Box::new(log_time_us),
+            refusals: Refusals::default(),
+            compiled: Mutex::default(),
+        }))
+    }
+
+    /// Users, roles, tokens and the mode.
+    #[must_use]
+    pub fn directory(&self) -> Arc<Directory> {
+        Arc::clone(&self.0.directory.borrow())
+    }
+
+    /// Follows their changes.
+    #[must_use]
+    pub fn follow(&self) -> watch::Receiver<Arc<Directory>> {
+        self.0.directory.clone()
+    }
+
+    /// Whether the rules apply.
+    #[must_use]
+    pub fn are_enforced(&self) -> bool {
+        self.revision() > 0
+    }
+
+    /// What they have refused on this node, or would have refused.
+    #[must_use]
+    pub fn refusals(&self) -> &Refusals {
+        &self.0.refusals
+    }
+
+    /// Counts a refusal.
+    pub(crate) fn refuse(&self, refusal: Refusal) {
+        self.refusals().record(refusal, self.log_time_us(), self.are_enforced());
+    }
+
+    /// Logs repeated refusals. To be called once a minute.
+    pub fn summarize_refusals(&self) {
+        self.refusals().summarize(self.log_time_us(), self.are_enforced());
+    }
+
+    /// The mode of the cluster.
+    #[must_use]
+    pub fn mode(&self) -> Mode {
+        self.0.directory.borrow().mode()
+    }
+
+    /// Revision of the last change of existing rights, while the rules apply; otherwise 0.
+    #[must_use]
+    pub fn revision(&self) -> u64 {
+        self.0.revision.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn log_time_us(&self) -> u64 {
+        (self.0.log_time_us)()
+    }
+
+    /// What a client may do with `credential`, or without one; `None` if it does not count any more.
+    pub(crate) fn rights(&self, credential: Option<&Credential>, client_id: &str) -> Option<Arc<Rights>> {
+        let directory = self.directory();
+        let is_named = credential.is_some_and(|credential| directory.names_client(credential, client_id));
+        let holder = (credential.cloned(), is_named.then(|| client_id.to_owned()));
+        let mut compiled = self.0.compiled.lock();
+        if compiled.revision != directory.rights_revision() || compiled.rights.len() >= COMPILED_MAX {
+            *compiled = Compiled {
+                revision: directory.rights_revision(),
+                rights: BTreeMap::new(),
+            };
+        }
+        if let Some(rights) = compiled.rights.get(&holder) {
+            return Some(Arc::clone(rights));
+        }
+        let rights = Arc::new(directory.rights(credential, client_id)?);
+        compiled.rights.insert(holder, Arc::clone(&rights));
+        Some(rights)
+    }
+}
+
+impl std::fmt::Debug for Rules {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("Rules").field(&self.revision()).finish()
+    }
+}

@@ -1,0 +1,157 @@
+//! The work of a drain: hands over the clients and the leadership to other nodes.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use banyan_broker::Outbox;
+use tokio::time::Instant;
+
+use super::remaining::RemainingCluster;
+use super::{DrainOptions, Draining};
+use crate::Service;
+use crate::status::{MemberRole, MemberStatus};
+
+/// How often clients are handed over.
+const PACE: Duration = Duration::from_millis(50);
+/// Interval at which the nodes that can take clients and the leadership are checked.
+const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
+/// Time limit for handing over the leadership.
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
+
+impl Service {
+    /// Starts a drain, or changes the options of the current one.
+    pub(super) fn begin_drain(&self, options: DrainOptions, remaining: &RemainingCluster) {
+        let mut begun = None;
+        self.0.drain.state.send_modify(|state| match state {
+            Some(draining) => {
+                let rate = options.rate.or(draining.options.rate);
+                draining.options = DrainOptions { rate, ..options };
+            }
+            None => {
+                let number = self.random();
+                begun = Some(number);
+                *state = Some(Draining {
+                    options,
+                    since: Instant::now(),
+                    neighbours: Arc::clone(&remaining.neighbours),
+                    is_ready: false,
+                    number,
+                });
+            }
+        });
+        let Some(number) = begun else { return };
+        tracing::info!(
+            clients = self.0.broker.client_count(),
+            rate = self.drain_rate(&options),
+            "drain started: handing clients over to other nodes"
+        );
+        let (service, stopped) = (self.clone(), self.0.drain.stopped.clone());
+        tokio::spawn(async move { stopped.run_until_cancelled(service.run_drain(number)).await });
+    }
+
+    /// Hands over all clients, including those that connect later, until the drain `number` is undone.
+    async fn run_drain(self, number: u64) {
+        let mut pace = tokio::time::interval(PACE);
+        pace.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut updated_at: Option<Instant> = None;
+        let mut has_heirs = true;
+        let mut handing = HandingOver::default();
+        loop {
+            pace.tick().await;
+            let options = match &*self.0.drain.state.borrow() {
+                Some(draining) if draining.number == number => draining.options,
+                _ => return,
+            };
+            if updated_at.is_none_or(|at| at.elapsed() >= UPDATE_INTERVAL) {
+                has_heirs = self.update_neighbours(number).await;
+                updated_at = Some(Instant::now());
+            }
+            handing.hand_over(self.drain_rate(&options), || self.0.broker.connections());
+            let is_empty = self.0.broker.client_count() == 0
+                && self.0.drain.streams.load(Ordering::Relaxed) == 0
+                && self.0.registry.is_settled()
+                && !(self.leads() && has_heirs);
+            self.0.drain.state.send_if_modified(|state| match state {
+                Some(draining) if draining.number == number && draining.is_ready != is_empty => {
+                    draining.is_ready = is_empty;
+                    match is_empty {
+                        true => tracing::info!("drained: ready to stop"),
+                        false => tracing::info!("no longer drained: clients have connected"),
+                    }
+                    true
+                }
+                _ => false,
+            });
+        }
+    }
+
+    /// Updates the nodes that can take clients, and hands over the leadership. Returns whether another node can take
+    /// it.
+    async fn update_neighbours(&self, number: u64) -> bool {
+        let status = self.status().await;
+        let neighbours = RemainingCluster::new(self.node_id(), &status).neighbours;
+        // If no node is ready now, keep the previous ones: they are the best candidates.
+        if !neighbours.is_empty() {
+            self.0.drain.state.send_if_modified(|state| match state {
+                Some(draining) if draining.number == number => {
+                    draining.neighbours = neighbours;
+                    true
+                }
+                _ => false,
+            });
+        }
+        let is_heir = |member: &&MemberStatus| {
+            let is_ready = member.node.as_ref().is_some_and(|node| node.not_ready.is_none());
+            member.node_id != self.node_id() && member.role != MemberRole::Learner && is_ready
+        };
+        let heirs: BTreeSet<u64> = status
+            .members
+            .iter()
+            .filter(is_heir)
+            .map(|member| member.node_id)
+            .collect();
+        let has_heirs = !heirs.is_empty();
+        if has_heirs && self.leads() {
+            let transfer = self.0.replica.transfer_leadership_to(heirs);
+            let timeout = self.0.replica.stretched(HAND_OVER_TIMEOUT);
+            if tokio::time::timeout(timeout, transfer).await.is_err() {
+                tracing::warn!("the leadership was not handed over in time; retrying");
+            }
+        }
+        has_heirs
+    }
+}
+
+/// Hands connections over at a limited rate.
+#[derive(Default)]
+struct HandingOver {
+    waiting: VecDeque<Arc<Outbox>>,
+    /// The time at which the clients handed over so far are due at the rate.
+    due: Option<Instant>,
+}
+
+impl HandingOver {
+    /// Redirects as many connections as `rate` per second allows up to now.
+    fn hand_over(&mut self, rate: u32, connections: impl FnOnce() -> Vec<Arc<Outbox>>) {
+        if self.waiting.is_empty() {
+            let connections = connections().into_iter();
+            self.waiting = connections.filter(|outbox| !outbox.is_handed_over()).collect();
+        }
+        let now = Instant::now();
+        let Some(interval) = Duration::from_secs(1).checked_div(rate) else {
+            self.waiting.drain(..).for_each(|outbox| outbox.hand_over());
+            return;
+        };
+        // Unused capacity does not accumulate.
+        let mut due = self.due.unwrap_or(now).max(now.checked_sub(PACE).unwrap_or(now));
+        while due <= now
+            && let Some(outbox) = self.waiting.pop_front()
+        {
+            outbox.hand_over();
+            due += interval;
+        }
+        self.due = Some(due);
+    }
+}

@@ -1,0 +1,124 @@
+//! The recent load of all members, from the status that this node requests at intervals.
+//!
+//! Every node records all members itself, in memory. So the history of a lost member remains available, and members of
+//! any version appear in it.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use banyan_api::history::{ClusterHistory, HistorySample, MemberHistory};
+use banyan_settings::PageOrigin;
+use parking_lot::RwLock;
+use tokio::time::{Instant, MissedTickBehavior};
+
+use crate::{MemberStatus, NodeStatus, Service};
+
+/// Interval between samples.
+const STEP: Duration = Duration::from_secs(5);
+/// Age at which a sample is discarded.
+const SPAN: Duration = Duration::from_secs(15 * 60);
+
+/// The recorded status of the current members, by id.
+#[derive(Default)]
+pub(crate) struct History(RwLock<BTreeMap<u64, Series>>);
+
+#[derive(Default)]
+struct Series {
+    /// The last status that the member has reported.
+    latest: Option<(Instant, NodeStatus)>,
+    samples: VecDeque<(Instant, HistorySample)>,
+}
+
+impl History {
+    fn record(&self, members: Vec<MemberStatus>, now: Instant, now_us: u64) {
+        let mut all = self.0.write();
+        all.retain(|id, _| members.iter().any(|member| member.node_id == *id));
+        for member in members {
+            all.entry(member.node_id).or_default().record(member.node, now, now_us);
+        }
+    }
+}
+
+impl Series {
+    fn record(&mut self, status: Option<NodeStatus>, now: Instant, now_us: u64) {
+        self.samples.retain(|(at, _)| now - *at < SPAN);
+        let Some(status) = status else { return };
+        let rate = |count: fn(&NodeStatus) -> u64| {
+            let (at, former) = self.latest.as_ref()?;
+            let elapsed = now - *at;
+            // A restart resets the counters.
+            let is_continuous = status.uptime_s >= former.uptime_s && !elapsed.is_zero() && elapsed < STEP * 3 / 2;
+            let added = count(&status).checked_sub(count(former))?;
+            is_continuous.then(|| (added as f64 / elapsed.as_secs_f64() * 10.0).round() / 10.0)
+        };
+        let sample = HistorySample {
+            at: now_us,
+            writes_per_s: rate(|status| status.write_count),
+            deliveries_per_s: rate(|status| status.delivered_count),
+            write_p99_us: status.write_p99_us,
+            log_fsync_p99_us: status.log_fsync_p99_us,
+            client_count: status.client_count,
+            memory_bytes: status.memory_bytes,
+        };
+        self.samples.push_back((now, sample));
+        self.latest = Some((now, status));
+    }
+}
+
+impl Service {
+    /// Records the status of all members; never returns.
+    pub async fn record_history(self) {
+        let mut tick = tokio::time::interval(STEP);
+        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            tick.tick().await;
+            let (now, now_us) = (Instant::now(), self.now_us());
+            self.0.history.record(self.status().await.members, now, now_us);
+        }
+    }
+
+    /// The origins that the other members have last advertised. That of an unreachable member remains, so that its open
+    /// pages can continue at this node.
+    #[must_use]
+    pub fn member_origins(&self) -> Vec<PageOrigin> {
+        let all = self.0.history.0.read();
+        let others = all.iter().filter(|(id, _)| **id != self.node_id());
+        let origins = others.filter_map(|(_, series)| series.latest.as_ref()?.1.http_origin.as_deref());
+        origins.filter_map(PageOrigin::parse).collect()
+    }
+
+    /// The recorded samples.
+    #[must_use]
+    pub fn history(&self) -> ClusterHistory {
+        let all = self.0.history.0.read();
+        let members = all.iter().map(|(id, series)| MemberHistory {
+            id: *id,
+            samples: series.samples.iter().map(|(_, sample)| sample.clone()).collect(),
+        });
+        ClusterHistory {
+            node_id: self.node_id(),
+            step_s: STEP.as_secs(),
+            members: members.collect(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn old_samples_are_discarded_and_a_restart_has_no_rate() {
+        let (mut series, start) = (Series::default(), Instant::now());
+        for (step, uptime_s) in (0..).zip((0..1_000).step_by(5).chain([1, 6])) {
+            let status = NodeStatus {
+                uptime_s,
+                write_count: 3 * uptime_s,
+                ..NodeStatus::default()
+            };
+            series.record(Some(status), start + STEP * step, 0);
+        }
+        let rates: Vec<_> = series.samples.iter().map(|(_, sample)| sample.writes_per_s).collect();
+        assert_eq!(rates[177..], [Some(3.0), None, Some(3.0)]);
+    }
+}

@@ -1,0 +1,213 @@
+//! The jobs of the cluster as every node sees them, and the leader's choice of their nodes. [`banyan_transport::jobs`] runs them.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use banyan_api::job::{self as api, JobProgress, JobSettings, JobState};
+use banyan_core::command::{ChangeJob, ChangeSync, JobChange, SyncChange};
+use banyan_core::keyspace::sync::Job;
+use banyan_core::state::{Jobs, Outcome};
+use banyan_runtime::metrics::Families;
+use banyan_runtime::metrics::families::Unit;
+use banyan_security::Access;
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+
+use crate::Service;
+
+/// Interval at which the leader checks the nodes of the jobs.
+const SPREAD_INTERVAL: Duration = Duration::from_millis(200);
+/// A node that has not answered for so long loses its jobs. Members request each other's status every second.
+const SILENCE_MAX: Duration = Duration::from_secs(3);
+/// A node that is further behind the leader loses its jobs, or gets none: it runs them only once it has caught up.
+const LAG_MAX: Duration = Duration::from_secs(10);
+
+/// [`Job::report`].
+#[derive(Default, Serialize, Deserialize)]
+struct Report {
+    /// The revision of the job that it is about.
+    revision: u64,
+    progress: JobProgress,
+}
+
+/// A job as the API shows it.
+#[must_use]
+pub fn describe(name: &str, job: &Job) -> api::Job {
+    let settings = serde_json::from_slice(&job.definition).unwrap_or_default();
+    let Report { revision, mut progress } = serde_json::from_slice(&job.report).unwrap_or_default();
+    if revision != job.revision {
+        progress.state = if job.is_paused {
+            JobState::Paused
+        } else {
+            JobState::Running
+        };
+        (progress.error, progress.next_try_at, progress.in_sync) = (None, None, None);
+        (progress.push.pending, progress.pull.pending) = (None, None);
+    }
+    let is_active = matches!(progress.state, JobState::Running | JobState::Waiting);
+    api::Job {
+        name: name.to_owned(),
+        settings: JobSettings {
+            paused: job.is_paused,
+            ..settings
+        },
+        node: Some(job.node_id).filter(|node_id| *node_id != 0 && is_active),
+        progress,
+    }
+}
+
+/// The command for `change` of `job`. It has no effect if the job was set or started meanwhile.
+#[must_use]
+pub fn command(name: &str, job: &Job, change: JobChange) -> ChangeSync {
+    let (name, revision) = (name.to_owned(), job.revision);
+    ChangeSync {
+        topic: job.database.clone(),
+        change: SyncChange::Job(ChangeJob { name, revision, change }),
+    }
+}
+
+impl Service {
+    /// The jobs that this node has applied.
+    #[must_use]
+    pub fn jobs(&self) -> Jobs {
+        self.0.replica.jobs()
+    }
+
+    /// Stores the progress of a job of this node. Returns whether it did.
+    pub async fn report_job(&self, name: &str, job: &Job, progress: JobProgress) -> bool {
+        let report = serde_json::to_vec(&Report {
+            revision: job.revision,
+            progress,
+        })
+        .unwrap_or_default();
+        if self.jobs().get(name).is_some_and(|stored| stored.report == report) {
+            return true;
+        }
+        let change = command(name, job, JobChange::Report(self.node_id(), report.into()));
+        matches!(self.change_sync(&Access::free(), change).await, Ok(Outcome::Synced))
+    }
+
+    /// While this node leads, spreads the jobs over the nodes that are ready.
+    pub async fn spread_jobs(self) {
+        // The applied index at each of the last checks.
+        let mut applied = VecDeque::from(vec![0; LAG_MAX.div_duration_f64(SPREAD_INTERVAL) as usize]);
+        loop {
+            tokio::time::sleep(SPREAD_INTERVAL).await;
+            applied.push_back(self.0.replica.applied().index);
+            let index_min = applied.pop_front().unwrap_or(0);
+            let jobs = self.jobs();
+            if jobs.is_empty() || self.0.replica.leadership().leader != Some(self.node_id()) {
+                continue;
+            }
+            let access = Access::free();
+            let changes = assignments(&jobs, &self.ready_nodes(index_min));
+            join_all(changes.into_iter().map(|change| self.change_sync(&access, change))).await;
+        }
+    }
+
+    fn ready_nodes(&self, index_min: u64) -> Vec<u64> {
+        let is_ready = |node_id: &u64| match *node_id == self.node_id() {
+            true => !self.drain().is_draining(),
+            false => self.0.alarms.is_serving(*node_id, SILENCE_MAX, index_min),
+        };
+        self.0
+            .replica
+            .members()
+            .iter()
+            .map(|member| member.node_id)
+            .filter(is_ready)
+            .collect()
+    }
+
+    /// Adds the samples of databases and jobs, which are the same on all nodes.
+    pub(crate) fn gather_sync(&self, families: &mut Families) {
+        for database in self.databases().iter() {
+            let (labels, count) = ([("database", database.name.as_str())], database.conflict_count as f64);
+            families.gauge_of(
+                "banyan_sync_conflicts",
+                Unit::None,
+                "Documents in conflict.",
+                &labels,
+                count,
+            );
+        }
+        for (name, job) in self.jobs().iter().filter(|(_, job)| !job.is_paused) {
+            let progress = describe(name, job).progress;
+            // Prometheus itself uses the label `job`.
+            let link = ("link", name.as_str());
+            let mut gauge = |metric, unit, help, labels: &[_], value: Option<u64>| {
+                if let Some(value) = value {
+                    families.gauge_of(metric, unit, help, labels, value as f64);
+                }
+            };
+            let (is_waiting, lag_s) = (progress.state == JobState::Waiting, progress.lag_s(self.log_time_us()));
+            gauge(
+                "banyan_sync_waiting",
+                Unit::None,
+                "1 while a job waits after an error.",
+                &[link],
+                Some(is_waiting.into()),
+            );
+            gauge(
+                "banyan_sync_lag",
+                Unit::Seconds,
+                "Time since a job last had all changes.",
+                &[link],
+                Some(lag_s),
+            );
+            gauge(
+                "banyan_sync_equal",
+                Unit::None,
+                "1 if both sides of a job have one digest.",
+                &[link],
+                progress.in_sync.map(u64::from),
+            );
+            let flows = [("push", &progress.push), ("pull", &progress.pull)]
+                .map(|(way, flow)| ([link, ("direction", way)], flow));
+            for (labels, flow) in &flows {
+                gauge(
+                    "banyan_sync_pending",
+                    Unit::None,
+                    "Changed documents that wait.",
+                    labels,
+                    flow.pending,
+                );
+                gauge(
+                    "banyan_sync_refused",
+                    Unit::None,
+                    "Documents that were refused.",
+                    labels,
+                    Some(flow.refused.len() as u64),
+                );
+            }
+            for (labels, flow) in &flows {
+                families.counter_of(
+                    "banyan_sync_revisions",
+                    Unit::None,
+                    "Revisions that were copied.",
+                    labels,
+                    flow.revisions as f64,
+                );
+            }
+        }
+    }
+}
+
+/// Moves the jobs whose node is not `ready`, or has two more than another.
+fn assignments(jobs: &Jobs, ready: &[u64]) -> Vec<ChangeSync> {
+    let active = || jobs.iter().filter(|(_, job)| !job.is_paused);
+    let count_of = |node_id| active().filter(|(_, job)| job.node_id == node_id).count();
+    let mut counts: BTreeMap<_, _> = ready.iter().map(|node_id| (*node_id, count_of(*node_id))).collect();
+    let mut changes = Vec::new();
+    for (name, job) in active() {
+        let Some((&least_busy, &least)) = counts.iter().min_by_key(|(_, count)| **count) else {
+            break;
+        };
+        if counts.get(&job.node_id).is_none_or(|count| *count > least + 1) {
+            counts.entry(job.node_id).and_modify(|count| *count -= 1);
+            counts.insert(least_busy, least + 1);
+            changes.push(command(name, job, JobChange::Assign(least_busy)));
+        }
+    }
+    changes
+}

@@ -1,0 +1,378 @@
+//! Lists of topics, read page by page: the views that cursors read, and their pages on this node and on others.
+//!
+//! A list reads one moment of the state to its end, however long that takes. Its cursors name that moment by its
+//! revision, and the node that keeps a view of it. Any node continues the list: from its own view of that revision, or
+//! with pages that it requests from the named node.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `cursor` | cursors as text, and the parameters of a list |
+//! | `page` | pages of a scan on this node |
+//! | `remote` | pages requested by and from other nodes |
+//! | `search` | topics whose name or value contains a text, or that meet a condition |
+//! | `children` | the next level below a topic |
+//! | `node_topics` | topics beneath `$SYS`, which are not part of the state |
+//! | this one | [`List`] |
+//!
+//! Cursors come from clients. No input may cause a panic: the lints deny unwrapping and indexing here.
+#![cfg_attr(
+    not(test),
+    deny(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)
+)]
+
+mod children;
+mod cursor;
+mod node_topics;
+mod page;
+mod remote;
+mod search;
+
+use std::sync::Arc;
+
+use banyan_budget::{Busy, ConditionError, Reservation};
+use banyan_core::state::StateView;
+use banyan_core::store::StoreError;
+use banyan_core::topic::TopicName;
+use banyan_runtime::leases::Leases;
+use banyan_security::{Access, Readable};
+
+pub use self::children::{Child, Children};
+use self::cursor::ListPosition;
+pub use self::cursor::{Cursor, Listing};
+use self::page::LocalPages;
+pub use self::page::{PAGE_BYTES_MAX, Page, Row, row_bytes};
+pub use self::remote::PAGE_REQUEST;
+use self::remote::RemotePages;
+pub use self::search::{Found, Search};
+use crate::Service;
+
+/// The views that cursors read, by revision.
+pub(crate) type ListViews = Leases<u64, StateView>;
+
+/// Largest number of views that cursors hold at a time.
+pub(crate) const LIST_VIEWS_MAX: usize = 64;
+/// Rows read at a time to count them.
+const COUNT_CHUNK_ROWS: usize = 1_000;
+
+/// Why a list could not be read.
+#[derive(Debug, thiserror::Error)]
+pub enum ListError {
+    /// The text is not a cursor, or was changed.
+    #[error("invalid cursor")]
+    InvalidCursor,
+    /// The view of the cursor no longer exists, or its node is unreachable.
+    #[error("the cursor has expired")]
+    Expired,
+    /// The node that holds the view cannot read its storage.
+    #[error("the node that holds the view cannot read its storage")]
+    HolderFailed,
+    /// The node that holds the view returned an invalid answer.
+    #[error("the node that holds the view returned an invalid answer")]
+    InvalidAnswer,
+    /// The client may not read all of it any more.
+    #[error("the rules have changed")]
+    RulesChanged,
+    /// This node cannot read its storage.
+    #[error(transparent)]
+    Storage(#[from] StoreError),
+}
+
+/// A list that is being read.
+pub struct List {
+    service: Service,
+    listing: Listing,
+    search: Search,
+    access: Arc<Access>,
+    /// What the client may read, by the rules of this revision.
+    readable: Readable,
+    rules: u64,
+    revision: u64,
+    /// The node that holds the view.
+    node_id: u64,
+    /// The view, if this node has it. It is kept once a cursor refers to it.
+    view: Option<StateView>,
+    pages: Pages,
+    /// The position of its cursor, or the last one that a stream has [confirmed](Self::confirm).
+    confirmed: Option<ListPosition>,
+}
+
+/// The source of a list's pages.
+enum Pages {
+    Local(LocalPages),
+    Remote(RemotePages),
+}
+
+impl Pages {
+    /// Skips every topic whose first `levels` levels are those of `topic`, which precedes the position.
+    fn skip_branch(&mut self, topic: &TopicName, levels: u16) {
+        match self {
+            Self::Local(pages) => pages.skip_branch(topic, levels),
+            Self::Remote(pages) => {
+                pages.position.after = topic.clone();
+                pages.position.branch_levels = levels;
+            }
+        }
+    }
+}
+
+impl Service {
+    /// Starts a list of the topics in `view` that a client with `access` may read.
+    #[must_use]
+    pub fn list(&self, access: &Arc<Access>, view: StateView, listing: Listing) -> List {
+        let (rules, readable) = (access.revision(), listing.readable(access));
+        let scan = readable.narrow(view.scan(listing.selection.clone(), listing.direction));
+        List {
+            service: self.clone(),
+            listing,
+            access: Arc::clone(access),
+            readable,
+            rules,
+            search: Search::default(),
+            revision: view.revision,
+            node_id: self.node_id(),
+            view: Some(view),
+            confirmed: None,
+            pages: Pages::Local(LocalPages::new(scan)),
+        }
+    }
+
+    /// Starts a list of the topics that this node publishes about itself, for a `listing` that
+    /// [selects them](Listing::selects_node_topics).
+    ///
+    /// # Errors
+    /// [`ListError::Storage`].
+    pub fn list_node_topics(&self, access: &Arc<Access>, listing: Listing) -> Result<List, ListError> {
+        let (rules, readable) = (access.revision(), listing.readable(access));
+        let scan = readable.narrow(self.scan_node_topics(&listing, None)?);
+        Ok(List {
+            service: self.clone(),
+            listing,
+            access: Arc::clone(access),
+            readable,
+            rules,
+            search: Search::default(),
+            revision: self.local_view().revision,
+            node_id: self.node_id(),
+            view: None,
+            confirmed: None,
+            pages: Pages::Local(LocalPages::new(scan)),
+        })
+    }
+
+    /// Decodes a cursor, and compiles its condition.
+    ///
+    /// # Errors
+    /// The condition cannot be compiled now; inside, [`ListError::InvalidCursor`].
+    pub async fn decode_cursor(&self, text: &str) -> Result<Result<Cursor, ListError>, Busy> {
+        let (mut cursor, condition) = match Cursor::decode(text) {
+            Ok((cursor, Some(condition))) => (cursor, condition),
+            other => return Ok(other.map(|(cursor, _)| cursor)),
+        };
+        match self.budgets().conditions.parse(&condition).await {
+            Ok(condition) => cursor.search.condition = Some(condition),
+            Err(ConditionError::Invalid(_)) => return Ok(Err(ListError::InvalidCursor)),
+            Err(ConditionError::Busy) => return Err(Busy),
+        }
+        Ok(Ok(cursor))
+    }
+
+    /// Continues a list from `cursor`. The rules of the moment apply, since cursors can be forged.
+    ///
+    /// # Errors
+    /// [`ListError::Expired`] if this node should have the view but does not; [`ListError::Storage`].
+    pub fn resume_list(&self, access: &Arc<Access>, cursor: Cursor) -> Result<List, ListError> {
+        let Cursor {
+            node_id,
+            position,
+            search,
+        } = cursor;
+        let (rules, readable) = (access.revision(), position.listing.readable(access));
+        let is_own = node_id == self.node_id();
+        let (listing, revision) = (position.listing.clone(), position.revision);
+        // Views of the same revision are identical on all nodes.
+        let view = self.0.list_views.get(revision);
+        if is_own && listing.selects_node_topics() {
+            let scan = self.scan_node_topics(&listing, Some(&position.after))?;
+            let scan = readable.narrow(position.skip_branch(scan));
+            return Ok(List {
+                service: self.clone(),
+                listing,
+                access: Arc::clone(access),
+                readable,
+                rules,
+                search,
+                revision,
+                node_id,
+                view: None,
+                confirmed: Some(position),
+                pages: Pages::Local(LocalPages::new(scan)),
+            });
+        }
+        let confirmed = Some(position.clone());
+        let (node_id, pages) = match &view {
+            Some(view) => (
+                self.node_id(),
+                Pages::Local(LocalPages::new(readable.narrow(position.scan(view)))),
+            ),
+            None if is_own => return Err(ListError::Expired),
+            None => (node_id, Pages::Remote(RemotePages { node_id, position })),
+        };
+        Ok(List {
+            service: self.clone(),
+            listing,
+            access: Arc::clone(access),
+            readable,
+            rules,
+            search,
+            revision,
+            node_id,
+            view,
+            pages,
+            confirmed,
+        })
+    }
+
+    /// Number of views that are kept for cursors.
+    #[must_use]
+    pub fn list_view_count(&self) -> usize {
+        self.0.list_views.count()
+    }
+}
+
+impl List {
+    /// The parameters of the list.
+    #[must_use]
+    pub fn listing(&self) -> &Listing {
+        &self.listing
+    }
+
+    /// The revision of the listed state.
+    #[must_use]
+    pub fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    /// Returns the next rows: at most `rows_max`, and about `bytes_max` bytes. While the scan selects nothing, other pages get the
+    /// caller's `turn` in between; a caller that holds rows passes `None`.
+    ///
+    /// # Errors
+    /// See [`ListError`].
+    pub async fn next(
+        &mut self,
+        rows_max: usize,
+        bytes_max: usize,
+        mut turn: Option<&mut Reservation>,
+    ) -> Result<Page, ListError> {
+        loop {
+            let page = match &mut self.pages {
+                Pages::Local(pages) => pages.next(rows_max, bytes_max).await?,
+                Pages::Remote(pages) => pages.next(&self.service, &self.readable, rows_max, bytes_max).await?,
+            };
+            if !self.is_still_readable() {
+                return Err(ListError::RulesChanged);
+            }
+            if !page.is_fruitless() {
+                return Ok(page);
+            }
+            if let Some(turn) = turn.as_deref_mut() {
+                turn.resize(0);
+                *turn = self.service.budgets().pages.take().await;
+            }
+        }
+    }
+
+    /// Whether the last call of [`next`](Self::next) has used up the work of one page.
+    fn is_cut_short(&self) -> bool {
+        matches!(&self.pages, Pages::Local(pages) if pages.is_cut_short)
+    }
+
+    /// Notes that the client has all rows up to `last`.
+    pub fn confirm(&mut self, last: TopicName) {
+        self.confirmed = Some(ListPosition {
+            revision: self.revision,
+            listing: self.listing.clone(),
+            after: last,
+            branch_levels: 0,
+        });
+    }
+
+    /// Whether it holds a large row that it has read in advance. [`rewind`](Self::rewind) frees that.
+    #[must_use]
+    pub fn holds_large_row(&self) -> bool {
+        matches!(&self.pages, Pages::Local(pages) if pages.holds_large_row())
+    }
+
+    /// Continues after the last [confirmed](Self::confirm) row, or else at its start.
+    ///
+    /// # Errors
+    /// [`ListError::Storage`].
+    pub fn rewind(&mut self) -> Result<(), ListError> {
+        let scan = match (&mut self.pages, &self.view, &self.confirmed) {
+            (Pages::Remote(pages), _, Some(position)) => {
+                pages.position = position.clone();
+                return Ok(());
+            }
+            (_, Some(view), Some(position)) => position.scan(view),
+            (_, Some(view), None) => view.scan(self.listing.selection.clone(), self.listing.direction),
+            (_, None, position) => {
+                let after = position.as_ref().map(|position| &position.after);
+                self.service.scan_node_topics(&self.listing, after)?
+            }
+        };
+        self.pages = Pages::Local(LocalPages::new(self.readable.narrow(scan)));
+        Ok(())
+    }
+
+    fn is_still_readable(&mut self) -> bool {
+        let rules = self.access.revision();
+        // While no rules apply, the revision is 0, but credentials can end at a node that requires them.
+        if std::mem::replace(&mut self.rules, rules) == rules && rules > 0 {
+            return true;
+        }
+        self.listing.readable(&self.access) == self.readable
+    }
+
+    /// Counts the remaining rows, up to `count_max`. Also returns whether there are more. Other pages have
+    /// their turns in between.
+    ///
+    /// # Errors
+    /// See [`ListError`].
+    pub async fn count(mut self, count_max: u64) -> Result<(u64, bool), ListError> {
+        let mut count = 0;
+        loop {
+            let rows_max = usize::try_from(count_max - count).unwrap_or(usize::MAX);
+            let turn = &mut self.service.budgets().pages.take().await;
+            let page = self
+                .next(rows_max.min(COUNT_CHUNK_ROWS), PAGE_BYTES_MAX, Some(turn))
+                .await?;
+            count += page.rows.len() as u64;
+            if !page.more || count >= count_max {
+                return Ok((count, page.more));
+            }
+        }
+    }
+
+    /// Returns a cursor after `last`, and keeps the view for it.
+    #[must_use]
+    pub fn cursor_after(&self, last: &Row) -> String {
+        self.cursor(&last.0, 0)
+    }
+
+    fn cursor(&self, after: &TopicName, branch_levels: u16) -> String {
+        if let Some(view) = &self.view {
+            self.service.0.list_views.keep(view.revision, view.clone());
+        }
+        let position = ListPosition {
+            revision: self.revision,
+            listing: self.listing.clone(),
+            after: after.detach(),
+            branch_levels,
+        };
+        let cursor = Cursor {
+            node_id: self.node_id,
+            position,
+            search: self.search.clone(),
+        };
+        cursor.encode()
+    }
+}

@@ -1,0 +1,331 @@
+//! Membership changes, on any node: requests are forwarded to the leader, which decides.
+
+use std::time::Duration;
+
+use banyan_consensus::members::plan::MemberPlan;
+pub use banyan_consensus::members::plan::quorum;
+pub use banyan_consensus::members::request::{MemberRequest, MemberRequestError};
+use banyan_consensus::wire;
+use banyan_core::command::MemberChange;
+use banyan_core::limits::MEMBER_ADDRESS_BYTES_MAX;
+use banyan_peer::{Lane, PeerError};
+use banyan_settings::Address;
+use banyan_settings::join_token::{JoinToken, hash_of};
+use banyan_storage::fatal::FatalError;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use crate::Service;
+
+/// Kind of the control request for a membership change, sent to the leader.
+pub const MEMBERS_REQUEST: u8 = 0x70;
+/// Kind of the control request with which a node announces its address (UTF-8). The response is empty.
+pub const ADDRESS_REQUEST: u8 = 0x71;
+
+/// Time for finding a leader that answers a request.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a request waits for the required feature level.
+const LEVEL_TIMEOUT: Duration = Duration::from_secs(4);
+/// Pause before a request is sent again.
+const AGAIN_AFTER: Duration = Duration::from_millis(100);
+
+#[derive(Serialize, Deserialize)]
+struct PendingRequest {
+    request: MemberRequest,
+    dry_run: bool,
+}
+
+type Decision = Result<MemberPlan, MemberRequestError>;
+
+/// A request from a node whose data directory belongs to no cluster yet.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JoinQuestion {
+    /// The node requests to join.
+    Enter {
+        /// The secret of its join token.
+        secret: [u8; 16],
+        /// Identifies its data directory.
+        nonce: u64,
+        /// Address of its peer listener.
+        address: String,
+    },
+    /// The node is about to form the cluster together with the receiver, and asks whether it has done so before. One of the two
+    /// runs a version before 0.3.
+    Begin,
+    /// The node asks for its id and that of the cluster, before it requests to join. Since version 0.3.
+    Ids {
+        /// Identifies its data directory.
+        nonce: u64,
+    },
+}
+
+/// The response to a [`JoinQuestion`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JoinAnswer {
+    /// Accepted: the leader will send the log to the node.
+    Accepted,
+    /// Refused; a retry will not help.
+    Refused(String),
+    /// Not possible at the moment; a retry may help.
+    Unavailable(String),
+    /// The response to [`JoinQuestion::Ids`].
+    Ids {
+        /// The id with which this data directory has joined already, or else the lowest one that no node has had.
+        node_id: u64,
+        /// The id of the cluster that clients see.
+        cluster_id: u64,
+    },
+}
+
+/// A new token, which is shown only once.
+#[derive(Debug, Clone)]
+pub struct IssuedToken {
+    /// The token.
+    pub token: JoinToken,
+    /// Expiry time, microseconds since the epoch.
+    pub expires_at_us: u64,
+    /// Addresses of members through which the new node can join.
+    pub join: Vec<String>,
+}
+
+impl Service {
+    /// Requests a membership change from the leader; with `dry_run` nothing changes. Long steps continue after the
+    /// response.
+    ///
+    /// # Errors
+    /// The request is refused, or could not be carried out.
+    pub async fn change_members(
+        &self,
+        request: MemberRequest,
+        dry_run: bool,
+    ) -> Result<MemberPlan, MemberRequestError> {
+        let held_back = match request {
+            MemberRequest::Lead(_) => None,
+            // A permanently lost member may be the one that keeps the feature level low: it can be removed at any
+            // level.
+            MemberRequest::Remove(_) => self.wait_for_level().await.err(),
+            _ => {
+                self.wait_for_level().await?;
+                None
+            }
+        };
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
+        loop {
+            let refusal = match self.ask_leader(&request, dry_run, deadline).await {
+                Err(
+                    refusal @ (MemberRequestError::NotLeader
+                    | MemberRequestError::Unavailable(_)
+                    | MemberRequestError::Unknown(_)),
+                ) => refusal,
+                decided => return decided,
+            };
+            if Instant::now() + AGAIN_AFTER >= deadline {
+                return Err(match (held_back, refusal) {
+                    (Some(held_back), _) => held_back,
+                    (None, MemberRequestError::NotLeader) => {
+                        MemberRequestError::Unavailable("no leader with a quorum answered in time".to_owned())
+                    }
+                    (None, refusal) => refusal,
+                });
+            }
+            tokio::time::sleep(AGAIN_AFTER).await;
+        }
+    }
+
+    /// A newly formed cluster reaches the level within moments.
+    async fn wait_for_level(&self) -> Result<(), MemberRequestError> {
+        let deadline = Instant::now() + LEVEL_TIMEOUT;
+        while self.feature_level() < MemberChange::FEATURE_LEVEL {
+            if Instant::now() >= deadline {
+                let required = self
+                    .require_level(MemberChange::FEATURE_LEVEL, "membership change")
+                    .await;
+                return required.map_err(|error| MemberRequestError::Unsafe(error.to_string()));
+            }
+            tokio::time::sleep(AGAIN_AFTER).await;
+        }
+        Ok(())
+    }
+
+    async fn ask_leader(&self, request: &MemberRequest, dry_run: bool, deadline: Instant) -> Decision {
+        let leader = self.0.replica.leadership().leader;
+        let leader = leader.ok_or(MemberRequestError::NotLeader)?;
+        if leader == self.node_id() {
+            return self.0.replica.decide(request, dry_run).await;
+        }
+        let pending = PendingRequest {
+            request: request.clone(),
+            dry_run,
+        };
+        let body = wire::encode(&pending).map_err(|error| MemberRequestError::Unavailable(error.to_string()))?;
+        let timeout = deadline.saturating_duration_since(Instant::now());
+        let peers = &self.0.peers;
+        let answer = peers
+            .request(leader, Lane::Control, MEMBERS_REQUEST, body, timeout)
+            .await;
+        match answer {
+            Ok(answer) => wire::decode::<Decision>(&answer).unwrap_or_else(|error| {
+                Err(MemberRequestError::Unknown(format!(
+                    "invalid answer from the leader: {error}"
+                )))
+            }),
+            Err(error @ (PeerError::Unreachable(_) | PeerError::Busy | PeerError::TooLarge(_))) => Err(
+                MemberRequestError::Unavailable(format!("leader (node {leader}): {error}")),
+            ),
+            Err(error) => Err(MemberRequestError::Unknown(format!("leader (node {leader}): {error}"))),
+        }
+    }
+
+    /// Answers a [`MEMBERS_REQUEST`].
+    pub(crate) async fn answer_members(&self, body: Bytes) -> Result<Bytes, String> {
+        let PendingRequest { request, dry_run } = wire::decode(&body).map_err(|error| error.to_string())?;
+        let decision: Decision = self.0.replica.decide(&request, dry_run).await;
+        wire::encode(&decision).map_err(|error| error.to_string())
+    }
+
+    /// Creates a token with which one node may join within `lifetime`.
+    ///
+    /// # Errors
+    /// As [`change_members`](Self::change_members).
+    pub async fn issue_token(
+        &self,
+        voter: bool,
+        replaces: Option<u64>,
+        lifetime: Duration,
+        dry_run: bool,
+    ) -> Result<(MemberPlan, Option<IssuedToken>), MemberRequestError> {
+        let random = u128::from(self.random()) << 64 | u128::from(self.random());
+        let token = JoinToken {
+            cluster_id: self.0.peers.identity().ids().map_or(0, |ids| ids.founding_id),
+            secret: random.to_be_bytes(),
+        };
+        let lifetime_us = u64::try_from(lifetime.as_micros()).unwrap_or(u64::MAX);
+        let request = MemberRequest::IssueToken {
+            token: token.hash(),
+            lifetime_us,
+            voter,
+            replaces,
+        };
+        let plan = self.change_members(request, dry_run).await?;
+        if dry_run {
+            return Ok((plan, None));
+        }
+        let issued = IssuedToken {
+            token,
+            expires_at_us: self.log_time_us().saturating_add(lifetime_us),
+            join: self.join_addresses(),
+        };
+        Ok((plan, Some(issued)))
+    }
+
+    /// Addresses for a new node: voters that are connected and not about to leave.
+    fn join_addresses(&self) -> Vec<String> {
+        let goals = self.0.replica.member_goals();
+        let members = self.0.replica.members();
+        let is_here = |id| id == self.node_id() || self.0.peers.is_connected(id, Lane::Control);
+        let staying = members
+            .iter()
+            .filter(|member| member.voter && !goals.is_leaving(member.node_id) && is_here(member.node_id));
+        staying.map(|member| member.peer_address.clone()).collect()
+    }
+
+    /// Answers a join request from node `from`.
+    pub(crate) async fn answer_join(&self, from: u64, body: Bytes) -> Result<Bytes, String> {
+        let question: JoinQuestion = wire::decode(&body).map_err(|error| error.to_string())?;
+        let answer = match question {
+            JoinQuestion::Enter { secret, nonce, address } => self.admit(from, secret, nonce, address).await,
+            JoinQuestion::Begin => self.may_begin(from),
+            JoinQuestion::Ids { nonce } => self.offer_ids(nonce).await,
+        };
+        wire::encode(&answer).map_err(|error| error.to_string())
+    }
+
+    /// Reserves nothing: of two nodes that request the same id, one is refused and asks again.
+    async fn offer_ids(&self, nonce: u64) -> JoinAnswer {
+        let replica = &self.0.replica;
+        if let Err(error) = replica.catch_up(Instant::now() + REQUEST_TIMEOUT).await {
+            return JoinAnswer::Unavailable(error.to_string());
+        }
+        let (view, goals, members) = (replica.view(), replica.member_goals(), replica.members());
+        let was_used = |id: u64| {
+            goals.get(id).is_some() || view.origin(id).is_some() || members.iter().any(|member| member.node_id == id)
+        };
+        let mut unused = 1;
+        while was_used(unused) {
+            unused += 1;
+        }
+        let joined = goals
+            .rows()
+            .find(|(id, row)| row.nonce == nonce && !goals.is_leaving(*id));
+        JoinAnswer::Ids {
+            node_id: joined.map_or(unused, |(id, _)| id),
+            cluster_id: self.cluster_id(),
+        }
+    }
+
+    async fn admit(&self, from: u64, secret: [u8; 16], nonce: u64, address: String) -> JoinAnswer {
+        let refused = |reason: &str| JoinAnswer::Refused(reason.to_owned());
+        let is_address = address.len() <= MEMBER_ADDRESS_BYTES_MAX && Address::parse(&address).is_ok();
+        let answer = match (from, is_address) {
+            (0, _) => refused("invalid node id 0"),
+            (_, false) => refused("invalid address"),
+            _ => {
+                let request = MemberRequest::Enter {
+                    token: hash_of(&secret),
+                    node_id: from,
+                    nonce,
+                    address: address.clone(),
+                };
+                match self.change_members(request, false).await {
+                    Ok(_) => JoinAnswer::Accepted,
+                    Err(MemberRequestError::Entry(reason) | MemberRequestError::Unsafe(reason)) => {
+                        JoinAnswer::Refused(reason)
+                    }
+                    Err(refusal) => JoinAnswer::Unavailable(refusal.to_string()),
+                }
+            }
+        };
+        match &answer {
+            JoinAnswer::Accepted => {
+                tracing::info!(node = from, address, "node accepted into the cluster");
+            }
+            JoinAnswer::Refused(reason) => {
+                tracing::warn!(node = from, address, reason, "join request refused");
+            }
+            JoinAnswer::Unavailable(_) | JoinAnswer::Ids { .. } => {}
+        }
+        answer
+    }
+
+    /// Whether node `from` may form this cluster with the others. A node that has taken part before and has lost its
+    /// data may not: it could vote a second time in the same term.
+    fn may_begin(&self, from: u64) -> JoinAnswer {
+        match self.0.replica.data_loss_check().has_taken_part(from) {
+            false => JoinAnswer::Accepted,
+            true => {
+                tracing::warn!(node = from, "refused to start a member that has lost its data");
+                JoinAnswer::Refused(FatalError::DataGone(from).to_string())
+            }
+        }
+    }
+
+    /// Handles the announcement that node `from` is reachable at `address`: updates this node's own connections at
+    /// once, and the membership if this node is the leader.
+    pub(crate) async fn answer_address(&self, from: u64, body: Bytes) -> Result<Bytes, String> {
+        let address = std::str::from_utf8(&body).map_err(|_| "the address is not UTF-8".to_owned())?;
+        if body.len() > MEMBER_ADDRESS_BYTES_MAX || Address::parse(address).is_err() {
+            return Err("invalid address".to_owned());
+        }
+        let is_member = self.0.replica.members().iter().any(|member| member.node_id == from);
+        if !is_member {
+            return Err("the node is not a member".to_owned());
+        }
+        self.0.peers.set_address(from, address.to_owned());
+        if self.0.replica.leadership().leader != Some(self.node_id()) {
+            return Ok(Bytes::new());
+        }
+        let set = self.0.replica.set_address(from, address).await;
+        set.map(|()| Bytes::new()).map_err(|error| error.to_string())
+    }
+}

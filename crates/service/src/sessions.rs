@@ -1,0 +1,178 @@
+//! Counts the undelivered messages of sessions and of shared groups.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use banyan_core::keyspace::MessagePosition;
+use banyan_core::state::{Change, ChangeKind, Group, Session, StateView, SubscriptionRow, WaitingRow};
+use banyan_core::topic::{FilterTrie, SubscriptionFilter};
+use banyan_runtime::blocking;
+
+use crate::{ReadError, Service};
+
+/// Largest number of messages examined per request. Further ones are not counted.
+const ROWS_MAX: usize = 50_000;
+/// Largest number of pairs of a message and a matching subscription that are examined per request.
+const MATCHES_MAX: usize = 50_000_000;
+/// Messages per read.
+const CHUNK_ROWS: usize = 500;
+/// Approximate bytes per read.
+const CHUNK_BYTES: usize = 512 * 1024;
+
+/// The undelivered messages of a session or group.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Lag {
+    /// Number of messages.
+    pub messages: u64,
+    /// Whether the count is incomplete because of the limit per request.
+    pub is_partial: bool,
+    /// Age of the oldest message of a session, microseconds.
+    pub oldest_us: u64,
+}
+
+/// Number of requests that examine sessions or groups at a time.
+pub(crate) const INSPECTIONS_MAX: usize = 4;
+
+impl Service {
+    /// Runs `work`, which may examine all sessions or groups of `view`, on a thread that may block.
+    pub async fn inspect<T: Send + 'static>(
+        &self,
+        view: &StateView,
+        work: impl FnOnce(&StateView) -> T + Send + 'static,
+    ) -> T {
+        let slot = Arc::clone(&self.0.inspections).acquire_owned().await;
+        let view = view.clone();
+        blocking::run(move || {
+            // The work continues if its request is cancelled.
+            let _slot = slot;
+            work(&view)
+        })
+        .await
+    }
+}
+
+/// Returns the undelivered messages of each of `sessions` in `view`, with one scan for all. Blocks.
+///
+/// # Errors
+/// The state could not be read.
+pub fn lags(view: &StateView, sessions: &[Arc<Session>]) -> Result<Vec<Lag>, ReadError> {
+    let mut lags: Vec<Lag> = sessions
+        .iter()
+        .map(|session| Lag {
+            messages: session.assigned.len() as u64,
+            ..Lag::default()
+        })
+        .collect();
+    let mut subscriptions: FilterTrie<usize, &SubscriptionRow> = FilterTrie::new();
+    for (index, session) in sessions.iter().enumerate() {
+        for row in session.subscriptions.values() {
+            if let SubscriptionFilter::Plain(filter) = &row.subscription.filter {
+                subscriptions.insert(filter, index, row);
+            }
+        }
+    }
+    let waiting = sessions.iter().filter(|session| !session.subscriptions.is_empty());
+    let after = waiting.map(|session| session.cursor).min();
+    let is_partial = scan(view, after, |row| {
+        count(&row.change, row.is_latest, &subscriptions, sessions, view, &mut lags)
+    })?;
+    for (lag, session) in lags.iter_mut().zip(sessions) {
+        lag.is_partial = is_partial && !session.subscriptions.is_empty();
+    }
+    Ok(lags)
+}
+
+/// Returns the messages in `view` that wait for a member of each of `groups`, with one scan for all. Blocks.
+///
+/// # Errors
+/// The state could not be read.
+pub fn group_lags(view: &StateView, groups: &[&Group]) -> Result<Vec<Lag>, ReadError> {
+    let mut lags = Vec::new();
+    let mut cursors = FilterTrie::new();
+    for (index, group) in groups.iter().enumerate() {
+        lags.push(Lag {
+            messages: group.returned_count() as u64,
+            ..Lag::default()
+        });
+        if let Some(cursor) = group.cursor() {
+            cursors.insert(group.filter().filter(), index, cursor);
+        }
+    }
+    let after = groups.iter().filter_map(|group| group.cursor()).min();
+    let is_partial = scan(view, after, |WaitingRow { change, .. }| {
+        let waits = change.qos() > 0 && change.expires_at_us().is_none_or(|at_us| at_us > view.log_time_us);
+        let mut matches = 0;
+        cursors.for_each_match(&change.topic, &mut |index, cursor| {
+            matches += 1;
+            if let Some(lag) = lags.get_mut(*index) {
+                lag.messages += u64::from(waits && change.position() > *cursor);
+            }
+        });
+        matches
+    })?;
+    for (lag, group) in lags.iter_mut().zip(groups) {
+        lag.is_partial = is_partial && group.cursor().is_some();
+    }
+    Ok(lags)
+}
+
+/// Passes the stored messages after a position to `count`, which returns the number of matching subscriptions. Returns
+/// whether a limit has ended the scan.
+fn scan(
+    view: &StateView,
+    mut after: Option<MessagePosition>,
+    mut count: impl FnMut(&WaitingRow) -> usize,
+) -> Result<bool, ReadError> {
+    let (mut rows, mut matches) = (0, 0);
+    while let Some(position) = after.filter(|_| rows < ROWS_MAX) {
+        let waiting = view.waiting_after(position, CHUNK_ROWS, CHUNK_BYTES);
+        let waiting = waiting.map_err(|error| ReadError::Unavailable(error.to_string()))?;
+        for row in &waiting.rows {
+            if matches >= MATCHES_MAX {
+                return Ok(true);
+            }
+            matches += count(row);
+        }
+        rows += CHUNK_ROWS;
+        after = waiting.next;
+    }
+    Ok(after.is_some())
+}
+
+/// Counts one message for each session that has yet to receive it. Returns the number of matching subscriptions.
+fn count(
+    change: &Change,
+    is_latest: bool,
+    subscriptions: &FilterTrie<usize, &SubscriptionRow>,
+    sessions: &[Arc<Session>],
+    view: &StateView,
+    lags: &mut [Lag],
+) -> usize {
+    let position = MessagePosition {
+        revision: change.revision,
+        ordinal: change.ordinal,
+    };
+    let (publisher, at_us) = match &change.kind {
+        ChangeKind::Put { record, .. } => (record.publisher_bytes(), record.timestamp_us()),
+        ChangeKind::Delete(deletion) => (deletion.publisher.clone(), deletion.timestamp_us),
+        ChangeKind::Event {
+            event, received_at_us, ..
+        } => (event.publisher.clone(), *received_at_us),
+    };
+    let mut counted = BTreeSet::new();
+    let mut matches = 0;
+    subscriptions.for_each_match(&change.topic, &mut |index, row| {
+        matches += 1;
+        let (Some(session), Some(lag)) = (sessions.get(*index), lags.get_mut(*index)) else {
+            return;
+        };
+        let subscription = &row.subscription;
+        let is_own = subscription.options.no_local && publisher == session.client_id;
+        let is_due = position > session.cursor && change.revision > row.since && (is_latest || !subscription.latest);
+        if is_due && !is_own && counted.insert(*index) {
+            lag.messages += 1;
+            lag.oldest_us = lag.oldest_us.max(view.log_time_us.saturating_sub(at_us));
+        }
+    });
+    matches
+}

@@ -1,0 +1,367 @@
+//! The status that a node reports about itself and its cluster.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+pub use banyan_alarms::ClusterAlarm;
+use banyan_alarms::{AlarmKind, Vitals};
+use banyan_consensus::replica::{ClusterMember, Leadership};
+use banyan_consensus::wire;
+use banyan_core::keyspace::member::{MemberGoal, MemberRow, TokenHash, TokenRow};
+use banyan_peer::{Lane, PeerError};
+use banyan_runtime::metrics::{Recorded, Window, process};
+use banyan_runtime::simulation;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use crate::Service;
+use crate::first_status::FirstStatus;
+
+/// Kind of the control request for a node's [`NodeStatus`] as JSON. Unknown fields are ignored, and missing ones have
+/// the values of [`NodeStatus::default`]. Fields are only added, and never change their meaning.
+pub const STATUS_REQUEST: u8 = 0x50;
+/// The same request of the first version, answered by a `FirstStatus`.
+pub const FIRST_STATUS_REQUEST: u8 = 0x42;
+/// A member that has not answered within this is shown as unreachable.
+const STATUS_TIMEOUT: Duration = Duration::from_millis(700);
+
+/// Status of a node, as reported by itself.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NodeStatus {
+    /// Version of the program.
+    pub version: String,
+    /// Feature level of its state; 0 from versions without feature levels, which have the first level.
+    pub feature_level: u16,
+    /// The highest feature level that it supports; 0 as above.
+    pub feature_level_max: u16,
+    /// Address to which MQTT clients can be redirected; empty if there is none.
+    pub mqtt_address: String,
+    /// The same, with TLS.
+    pub mqtts_address: String,
+    /// Address of the first HTTP listener.
+    pub http_address: String,
+    /// The origin at which browsers reach it, `SCHEME://HOST[:PORT]`.
+    pub http_origin: Option<String>,
+    /// Current term.
+    pub term: u64,
+    /// Index of the last log entry.
+    pub last_log_index: u64,
+    /// Last log index recorded as committed.
+    pub committed_index: u64,
+    /// Last log index applied.
+    pub applied_index: u64,
+    /// Last log index that is purged.
+    pub purged_index: u64,
+    /// Last log index that a checkpoint covers.
+    pub snapshot_index: u64,
+    /// Revision of the keyspace.
+    pub revision: u64,
+    /// Digest of the state at the applied index, hexadecimal.
+    pub digest: String,
+    /// Topics that hold a value.
+    pub topic_count: u64,
+    /// Connected clients.
+    pub client_count: u64,
+    /// Sessions of the cluster, connected or not.
+    pub session_count: u64,
+    /// Superseded messages that are kept for sessions.
+    pub message_count: u64,
+    /// Bytes of these.
+    pub message_bytes: u64,
+    /// Messages handed to connections since the start.
+    pub delivered_count: u64,
+    /// QoS 0 messages dropped since the start because their connections read too slowly.
+    pub dropped_count: u64,
+    /// How often a connected session fell behind since the start because it read too slowly.
+    pub fallen_behind_count: u64,
+    /// How often a session was notified since the start that undelivered messages were dropped.
+    pub gap_count: u64,
+    /// Log appends that were fsynced, and fsyncs of the log and vote, since the start.
+    pub log_appends: u64,
+    /// As above.
+    pub log_fsyncs: u64,
+    /// Commands of clients answered since the start, whatever their result.
+    pub write_count: u64,
+    /// 99th percentile of their recent latency, microseconds; `None` if there were none.
+    pub write_p99_us: Option<u64>,
+    /// 99th percentile of recent syncs of the log, microseconds; `None` if there were none.
+    pub log_fsync_p99_us: Option<u64>,
+    /// Memory of the process, bytes.
+    pub memory_bytes: Option<u64>,
+    /// Time since the process started to serve, seconds.
+    pub uptime_s: u64,
+    /// The reason why it is not ready, if it is not.
+    pub not_ready: Option<String>,
+}
+
+/// Role of a member in the cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MemberRole {
+    /// The leader.
+    Leader,
+    /// A voter that is not the leader.
+    Voter,
+    /// Receives the log, but has no vote.
+    Learner,
+    /// Admitted, but does not receive the log yet.
+    Entering,
+}
+
+impl MemberRole {
+    /// Whether it has a vote.
+    #[must_use]
+    pub fn is_voter(self) -> bool {
+        matches!(self, Self::Leader | Self::Voter)
+    }
+}
+
+/// A member, as this node sees it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MemberStatus {
+    /// Its id.
+    pub node_id: u64,
+    /// Its address for other nodes.
+    pub peer_address: String,
+    /// Its current role.
+    pub role: MemberRole,
+    /// The requested role, if one was ever requested.
+    pub goal: Option<MemberGoal>,
+    /// The member that leaves once this one is a voter.
+    pub replaces: Option<u64>,
+    /// The status that it reports; `None` if it does not answer.
+    pub node: Option<NodeStatus>,
+    /// The last vitals that it reported.
+    pub vitals: Option<Vitals>,
+    /// Round trip of a small message to it; `None` for this node itself, and while it is unreachable.
+    pub round_trip: Option<Duration>,
+}
+
+/// The cluster, as this node sees it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClusterStatus {
+    /// Id of the cluster.
+    pub cluster_id: u64,
+    /// The node that answers.
+    pub node_id: u64,
+    /// The current term.
+    pub term: u64,
+    /// The leader, if one is known.
+    pub leader: Option<u64>,
+    /// All members, by id; then those that are about to be members.
+    pub members: Vec<MemberStatus>,
+    /// Active alarms that this node has raised or received.
+    pub alarms: Vec<ClusterAlarm>,
+    /// Join tokens that can still be used: until when, and whether for a voter.
+    pub tokens: Vec<(u64, bool)>,
+}
+
+/// State of this node in its cluster, without requests to other nodes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeSummary {
+    /// Id of the cluster.
+    pub cluster_id: u64,
+    /// The leader, if this node has one.
+    pub leader: Option<u64>,
+    /// The current term.
+    pub term: u64,
+    /// `leader`, `follower`, `learner`, or `none` if it is not a member.
+    pub role: &'static str,
+    /// Members that have a vote.
+    pub voters: usize,
+    /// Members without a vote.
+    pub learners: usize,
+    /// Last log index recorded as committed.
+    pub committed_index: u64,
+    /// Last log index applied.
+    pub applied_index: u64,
+    /// The reason why it is not ready, if it is not.
+    pub not_ready: Option<String>,
+}
+
+/// Recent latencies that nodes report to each other.
+#[derive(Debug, Default)]
+pub(crate) struct Windows {
+    writes: Window,
+    fsyncs: Window,
+}
+
+fn p99_us(window: &Window, recorded: &Recorded) -> Option<u64> {
+    let recent = window.recent(Instant::now(), recorded);
+    u64::try_from(recent.quantile(0.99)?.as_micros()).ok()
+}
+
+impl Service {
+    /// Status of this node.
+    #[must_use]
+    pub fn node_status(&self) -> NodeStatus {
+        let progress = self.0.replica.progress();
+        // Read index, revision and digest from one view, so that they belong together.
+        let view = self.0.replica.view();
+        let counters = self.0.replica.log().counters();
+        NodeStatus {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            feature_level: self.feature_level().number(),
+            feature_level_max: self.0.replica.feature_level_max().number(),
+            mqtt_address: self.0.settings.identity.mqtt_address.clone(),
+            mqtts_address: self.0.settings.identity.mqtts_address.clone(),
+            http_address: self.0.settings.identity.http_address.clone(),
+            http_origin: self.0.settings.identity.http_origin.clone(),
+            term: self.0.replica.leadership().term,
+            last_log_index: progress.last_log_index,
+            committed_index: progress.committed_index,
+            applied_index: view.applied.map_or(0, |applied| applied.index),
+            purged_index: progress.purged_index,
+            snapshot_index: progress.snapshot_index,
+            revision: view.revision,
+            digest: view.digest.to_string(),
+            topic_count: view.topic_count,
+            client_count: self.0.broker.client_count() as u64,
+            session_count: view.session_count() as u64,
+            message_count: view.message_count,
+            message_bytes: view.message_bytes,
+            delivered_count: self.0.broker.delivered_count(),
+            dropped_count: self.0.broker.dropped_count(),
+            fallen_behind_count: self.0.broker.fallen_behind_count(),
+            gap_count: self.0.broker.gap_count(),
+            log_appends: counters.appends,
+            log_fsyncs: counters.fsyncs,
+            write_count: self.0.origin.counts().answered(),
+            write_p99_us: p99_us(&self.0.windows.writes, &self.0.origin.counts().client_times()),
+            log_fsync_p99_us: p99_us(&self.0.windows.fsyncs, &self.0.replica.log().times().fsync),
+            memory_bytes: self.memory_bytes(),
+            uptime_s: self.0.started.elapsed().as_secs(),
+            not_ready: self.is_ready().err(),
+        }
+    }
+
+    /// State of this node in its cluster.
+    #[must_use]
+    pub fn summary(&self) -> NodeSummary {
+        let leadership = self.leadership_if(!self.0.alarms.is_raised(AlarmKind::NoQuorum));
+        let members = self.0.replica.members();
+        let progress = self.0.replica.progress();
+        let own = members.iter().find(|member| member.node_id == self.node_id());
+        let voters = members.iter().filter(|member| member.voter).count();
+        NodeSummary {
+            cluster_id: self.cluster_id(),
+            leader: leadership.leader,
+            term: leadership.term,
+            role: match own {
+                _ if leadership.leader == Some(self.node_id()) => "leader",
+                Some(own) if own.voter => "follower",
+                Some(_) => "learner",
+                None => "none",
+            },
+            voters,
+            learners: members.len() - voters,
+            committed_index: progress.committed_index,
+            applied_index: progress.applied_index,
+            not_ready: self.is_ready().err(),
+        }
+    }
+
+    /// The term, and the leader if this node `has_contact` with it. Without a quorum nobody is elected, so Raft keeps naming the
+    /// former leader.
+    fn leadership_if(&self, has_contact: bool) -> Leadership {
+        let Leadership { term, leader } = self.0.replica.leadership();
+        Leadership {
+            term,
+            leader: leader.filter(|_| has_contact),
+        }
+    }
+
+    /// Memory of the process, bytes; `None` in simulations, which have no process.
+    #[must_use]
+    pub fn memory_bytes(&self) -> Option<u64> {
+        if simulation::is_active() {
+            return None;
+        }
+        process::resident_bytes()
+    }
+
+    /// Status of the cluster: requests the status of every member; those that do not answer in time have none.
+    pub async fn status(&self) -> ClusterStatus {
+        let leadership = self.leadership_if(self.0.replica.has_contact().await);
+        let goals = self.0.replica.member_goals();
+        let mut members = self.0.replica.members().to_vec();
+        let present: BTreeSet<u64> = members.iter().map(|member| member.node_id).collect();
+        if members.is_empty() {
+            // The node has no membership yet; its own status gives the reason.
+            members.push(ClusterMember {
+                node_id: self.node_id(),
+                peer_address: String::new(),
+                voter: false,
+            });
+        }
+        let entering = |(node_id, row): (u64, &MemberRow)| {
+            let enters = row.goal <= MemberGoal::Voter && !present.contains(&node_id);
+            enters.then(|| ClusterMember {
+                node_id,
+                peer_address: String::from_utf8_lossy(&row.address).into_owned(),
+                voter: false,
+            })
+        };
+        members.extend(goals.rows().filter_map(entering));
+        let (goals, present) = (&goals, &present);
+        let ask = |member: ClusterMember| async move {
+            let node = if member.node_id == self.node_id() {
+                Some(self.node_status())
+            } else {
+                self.ask_status(member.node_id).await
+            };
+            let role = match (leadership.leader == Some(member.node_id), member.voter) {
+                (true, _) => MemberRole::Leader,
+                (false, true) => MemberRole::Voter,
+                (false, false) if present.contains(&member.node_id) => MemberRole::Learner,
+                (false, false) => MemberRole::Entering,
+            };
+            let row = goals.get(member.node_id);
+            MemberStatus {
+                goal: row.map(|row| row.goal),
+                replaces: row.and_then(|row| row.replaces),
+                node_id: member.node_id,
+                peer_address: member.peer_address,
+                role,
+                node,
+                vitals: self.0.alarms.vitals_of(member.node_id),
+                round_trip: match member.node_id == self.node_id() {
+                    true => None,
+                    false => self.0.peers.round_trip(member.node_id),
+                },
+            }
+        };
+        let members = futures_util::future::join_all(members.iter().cloned().map(ask)).await;
+        let now_us = self.log_time_us();
+        let tokens = goals.tokens();
+        let is_open = |(_, row): &(&TokenHash, &TokenRow)| row.used_by.is_none() && row.expires_at_us > now_us;
+        ClusterStatus {
+            cluster_id: self.cluster_id(),
+            node_id: self.node_id(),
+            term: leadership.term,
+            leader: leadership.leader,
+            members,
+            alarms: self.0.alarms.all(),
+            tokens: tokens
+                .filter(is_open)
+                .map(|(_, row)| (row.expires_at_us, row.voter))
+                .collect(),
+        }
+    }
+
+    async fn ask_status(&self, node_id: u64) -> Option<NodeStatus> {
+        let ask = |kind| {
+            let peers = &self.0.peers;
+            peers.request(node_id, Lane::Control, kind, Bytes::new(), STATUS_TIMEOUT)
+        };
+        match ask(STATUS_REQUEST).await {
+            Ok(status) => serde_json::from_slice(&status).ok(),
+            Err(PeerError::Failed(_)) => {
+                let status = ask(FIRST_STATUS_REQUEST).await.ok()?;
+                wire::decode::<FirstStatus>(&status).ok().map(NodeStatus::from)
+            }
+            Err(_) => None,
+        }
+    }
+}

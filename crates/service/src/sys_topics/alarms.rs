@@ -1,0 +1,52 @@
+//! The topics beneath `$SYS/broker/alarms`: one for each kind of alarm, with the ids of the affected nodes, or `none`;
+//! and `count`, the number of active alarms. They are updated at once when this node raises or clears an alarm, and
+//! within a second when another node does.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use banyan_alarms::AlarmKind;
+
+use super::publish;
+use crate::Service;
+
+/// Interval for checking the alarms of other nodes.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// Updates the topics.
+pub(super) async fn run(service: &Service) {
+    let mut changes = service.alarms().changes();
+    let mut published = BTreeMap::new();
+    loop {
+        let now = values(service);
+        for (name, value) in &now {
+            if published.get(name) != Some(value) {
+                publish(service, &format!("alarms/{name}"), value.clone());
+            }
+        }
+        published = now;
+        tokio::select! {
+            changed = changes.changed() => if changed.is_err() {
+                return;
+            },
+            () = tokio::time::sleep(INTERVAL) => {}
+        }
+    }
+}
+
+fn values(service: &Service) -> BTreeMap<&'static str, String> {
+    let alarms = service.alarms().all();
+    let mut values: BTreeMap<_, _> = AlarmKind::ALL.iter().map(|kind| (kind.name(), String::new())).collect();
+    for raised in &alarms {
+        let nodes = values.entry(raised.alarm.kind.name()).or_default();
+        if !nodes.is_empty() {
+            nodes.push(',');
+        }
+        nodes.push_str(&raised.alarm.node_id.to_string());
+    }
+    for nodes in values.values_mut().filter(|nodes| nodes.is_empty()) {
+        nodes.push_str("none");
+    }
+    values.insert("count", alarms.len().to_string());
+    values
+}

@@ -1,0 +1,44 @@
+//! `$SYS/sync/conflicts/DATABASE`: the number of documents in conflict. `$SYS/sync/jobs/NAME`: a job as JSON. An empty message follows
+//! their removal.
+
+use std::time::Duration;
+
+use banyan_core::state::{Databases, Jobs};
+use banyan_core::topic::TopicName;
+
+use crate::Service;
+use crate::jobs::describe;
+
+const INTERVAL: Duration = Duration::from_millis(250);
+
+/// Updates the topics.
+pub(super) async fn run(service: &Service) {
+    let (mut databases, mut jobs) = (Databases::default(), Jobs::default());
+    let publish = |rest: String, value: Option<String>| {
+        if let Ok(topic) = TopicName::parse(&format!("$SYS/sync/{rest}")) {
+            service.publish_status(&topic, value.unwrap_or_default().into());
+        }
+    };
+    loop {
+        let former = std::mem::replace(&mut databases, service.databases());
+        for name in former.differing(&databases) {
+            publish(
+                format!("conflicts/{name}"),
+                databases.get(name).map(|database| database.conflict_count.to_string()),
+            );
+        }
+        let former = std::mem::replace(&mut jobs, service.jobs());
+        for name in former
+            .keys()
+            .chain(jobs.keys())
+            .filter(|name| former.get(*name) != jobs.get(*name))
+        {
+            publish(
+                format!("jobs/{name}"),
+                jobs.get(name)
+                    .and_then(|job| serde_json::to_string(&describe(name, job)).ok()),
+            );
+        }
+        tokio::time::sleep(INTERVAL).await;
+    }
+}

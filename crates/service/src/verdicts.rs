@@ -1,0 +1,66 @@
+//! The exchange of verdicts on passwords between nodes.
+
+use std::collections::BTreeMap;
+use std::sync::Weak;
+use std::time::Duration;
+
+use banyan_peer::Lane;
+use banyan_security::VerdictCursor;
+use bytes::Bytes;
+use tokio::time::MissedTickBehavior;
+
+use crate::{Inner, Service};
+
+/// Kind of the request for the verdicts of a node after a [`VerdictCursor`].
+pub const VERDICTS_REQUEST: u8 = 0x53;
+const INTERVAL: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+impl Service {
+    pub(crate) fn answer_verdicts(&self, mut body: Bytes) -> Result<Bytes, String> {
+        let cursor = VerdictCursor::decode(&mut body).ok_or("the request has no cursor")?;
+        Ok(self.guard().verdicts_after(cursor).unwrap_or_default())
+    }
+
+    /// Learns what the member has found out since `cursor`.
+    async fn learn_verdicts(&self, node_id: u64, cursor: &mut VerdictCursor) {
+        loop {
+            let request = (self.0.peers).request(node_id, Lane::Control, VERDICTS_REQUEST, cursor.encode(), TIMEOUT);
+            // A member that does not answer is asked again.
+            let Ok(page) = request.await else { return };
+            let Some((next, has_more)) = self.guard().learn_verdicts(page) else {
+                return;
+            };
+            *cursor = next;
+            if !has_more {
+                return;
+            }
+        }
+    }
+}
+
+/// Asks the other members each second, while there are users.
+pub(crate) async fn learn_from_members(service: Weak<Inner>) {
+    let mut cursors: BTreeMap<u64, VerdictCursor> = BTreeMap::new();
+    let mut tick = tokio::time::interval(INTERVAL);
+    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        tick.tick().await;
+        let Some(service) = service.upgrade().map(Service) else {
+            return;
+        };
+        if !service.guard().shares_verdicts() {
+            continue;
+        }
+        let members = service.0.replica.members();
+        let others = members.iter().map(|member| member.node_id);
+        cursors = others
+            .filter(|id| *id != service.node_id())
+            .map(|id| (id, cursors.get(&id).copied().unwrap_or_default()))
+            .collect();
+        let asked = cursors
+            .iter_mut()
+            .map(|(id, cursor)| service.learn_verdicts(*id, cursor));
+        futures_util::future::join_all(asked).await;
+    }
+}

@@ -1,0 +1,69 @@
+//! Settings from the command line.
+
+use clap::{Arg, ArgAction, ArgMatches};
+
+use crate::error::Problem;
+use crate::keys::{KEYS, Key, Kind};
+use crate::value::{Source, Values};
+
+/// One flag per setting. Values are read as text and validated in [`crate::load`] like those of all other sources.
+#[must_use]
+pub fn arguments() -> Vec<Arg> {
+    KEYS.iter().copied().map(argument).collect()
+}
+
+fn argument(key: &'static Key) -> Arg {
+    // clap needs names that live as long as the process; there are few, and each is created once.
+    let flag: &'static str = key.flag().leak();
+    let argument = Arg::new(key.name).long(flag).help(help(key)).help_heading("Settings");
+    match &key.kind {
+        Kind::Text { choices, .. } if !choices.is_empty() => argument.value_name("WORD"),
+        Kind::Text { .. } => argument.value_name("TEXT"),
+        Kind::Switch => argument
+            .value_name("true|false")
+            .num_args(0..=1)
+            .default_missing_value("true")
+            .require_equals(true),
+        Kind::Number { bytes: true, .. } => argument.value_name("BYTES"),
+        Kind::Number { .. } => argument.value_name("NUMBER"),
+        Kind::List { .. } => argument.value_name("LIST").action(ArgAction::Append),
+    }
+}
+
+fn help(key: &Key) -> String {
+    let default = match &key.kind {
+        Kind::Text {
+            default: Some(default), ..
+        } => format!(" [default: {default}]"),
+        Kind::Number {
+            default: Some(default),
+            bytes: true,
+            ..
+        } => format!(" [default: {}]", size(*default)),
+        Kind::Number {
+            default: Some(default), ..
+        } => format!(" [default: {default}]"),
+        Kind::List { default } if !default.is_empty() => format!(" [default: {}]", default.join(",")),
+        _ => String::new(),
+    };
+    format!("{}{default} [env: {}]", key.help, key.variable())
+}
+
+fn size(bytes: u64) -> String {
+    if bytes.is_multiple_of(1 << 20) {
+        format!("{} MiB", bytes >> 20)
+    } else {
+        bytes.to_string()
+    }
+}
+
+/// Reads the settings given on the command line.
+pub(crate) fn read(matches: &ArgMatches, values: &mut Values, problems: &mut Vec<Problem>) {
+    for key in KEYS {
+        let Ok(Some(texts)) = matches.try_get_many::<String>(key.name) else {
+            continue; // not given
+        };
+        let text = texts.map(String::as_str).collect::<Vec<_>>().join(",");
+        problems.extend(values.put_text(key, &text, Source::Flag).err());
+    }
+}

@@ -1,0 +1,110 @@
+//! Definition of a setting: its name, its type, and its sources.
+
+use std::ops::RangeInclusive;
+
+/// One setting.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Key {
+    /// Name in the settings file; flag and variable are derived from it.
+    pub name: &'static str,
+    /// Type, range and default.
+    pub kind: Kind,
+    /// A valid line of the settings file, shown in error messages.
+    pub example: &'static str,
+    /// One line for `--help`.
+    pub help: &'static str,
+}
+
+/// Type, range and default of a setting.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// Text, either free or one of a few words.
+    Text {
+        /// `None`: derived from other settings, or required.
+        default: Option<&'static str>,
+        /// The words allowed; empty: any text.
+        choices: &'static [&'static str],
+    },
+    /// True or false; false by default.
+    Switch,
+    /// A whole number.
+    Number {
+        /// `None`: chosen by the node.
+        default: Option<u64>,
+        /// Least value.
+        min: u64,
+        /// Greatest value.
+        max: u64,
+        /// Whether it is a size in bytes, which may be written as `"64 MiB"`.
+        bytes: bool,
+    },
+    /// A list of texts.
+    List {
+        /// Default.
+        default: &'static [&'static str],
+    },
+}
+
+impl Key {
+    /// The flag, without its dashes: `data-dir`.
+    #[must_use]
+    pub fn flag(&self) -> String {
+        self.name.replace('_', "-")
+    }
+
+    /// The environment variable: `BANYAN_DATA_DIR`.
+    #[must_use]
+    pub fn variable(&self) -> String {
+        format!("BANYAN_{}", self.name.to_uppercase())
+    }
+}
+
+impl Kind {
+    /// The greatest number allowed; 0 if the values are not numbers.
+    pub(crate) const fn number_max(&self) -> u64 {
+        match self {
+            Self::Number { max, .. } => *max,
+            _ => 0,
+        }
+    }
+}
+
+/// Any text that is not empty.
+pub(crate) const fn text(default: Option<&'static str>) -> Kind {
+    Kind::Text { default, choices: &[] }
+}
+
+/// One of `choices`.
+pub(crate) const fn one_of(default: &'static str, choices: &'static [&'static str]) -> Kind {
+    Kind::Text {
+        default: Some(default),
+        choices,
+    }
+}
+
+pub(crate) const fn switch() -> Kind {
+    Kind::Switch
+}
+
+pub(crate) const fn list(default: &'static [&'static str]) -> Kind {
+    Kind::List { default }
+}
+
+pub(crate) const fn number(default: u64, range: RangeInclusive<u64>) -> Kind {
+    Kind::Number {
+        default: Some(default),
+        min: *range.start(),
+        max: *range.end(),
+        bytes: false,
+    }
+}
+
+/// A size in bytes.
+pub(crate) const fn bytes(default: u64, range: RangeInclusive<u64>) -> Kind {
+    Kind::Number {
+        default: Some(default),
+        min: *range.start(),
+        max: *range.end(),
+        bytes: true,
+    }
+}

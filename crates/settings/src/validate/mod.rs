@@ -1,0 +1,323 @@
+//! Checks of the meaning of settings, and of settings that depend on each other.
+
+mod listeners;
+
+use std::path::PathBuf;
+
+use tracing_subscriber::EnvFilter;
+
+use crate::address::{Address, InitialMember};
+use crate::error::{Problem, SettingsError};
+use crate::join_token::JoinToken;
+use crate::keys::{Derived, Key};
+use crate::value::Values;
+use crate::{Draft, Entry, Settings, keys};
+
+/// Converts values that are valid one by one into settings that are valid together.
+///
+/// # Errors
+/// All problems found.
+pub(crate) fn validate(values: &Values) -> Result<Draft, SettingsError> {
+    Validation {
+        values,
+        problems: Vec::new(),
+    }
+    .run()
+}
+
+struct Validation<'a> {
+    values: &'a Values,
+    problems: Vec<Problem>,
+}
+
+impl Validation<'_> {
+    fn run(mut self) -> Result<Draft, SettingsError> {
+        let data_dir = self.data_dir();
+        let listeners = self.client_listeners();
+        let tls = self.tls(&listeners);
+        let proxy_protocol = self.proxy_protocol();
+        let websocket_origins = self.websocket_origins();
+        let cors_origins = self.cors_origins();
+        let control_names = self.control_names();
+        let sync_remotes = self.sync_remotes();
+        let peer = self.address(&keys::PEER);
+        self.distinct_listeners(listeners.iter().flat_map(|(_, addresses)| addresses).chain(&peer));
+        let peer_tls = self.peer_tls();
+        let peer_advertise = peer.as_ref().and_then(|peer| self.peer_advertise(peer));
+        let mqtt_advertise = self.client_advertise(&keys::MQTT_ADVERTISE);
+        let mqtts_advertise = self.client_advertise(&keys::MQTTS_ADVERTISE);
+        let http_advertise = self.http_advertise();
+        let [mqtt, mqtts, http, https] = listeners.map(|(_, addresses)| addresses);
+        let (entry, node_id) = self.entry(peer_advertise.as_ref());
+        let timings_are_fixed = self.election();
+        self.otlp_endpoint();
+        self.log_filter();
+
+        match (data_dir, peer, peer_advertise) {
+            (Some(data_dir), Some(peer), Some(peer_advertise)) if self.problems.is_empty() => {
+                let derived = Derived {
+                    data_dir,
+                    node_id: 0, // set by `Draft::with_node_id`, the only way out of a draft
+                    mqtt,
+                    mqtts,
+                    http,
+                    https,
+                    tls,
+                    requires_credentials: self.values.is_given(&keys::ALLOW_ANONYMOUS)
+                        && !self.values.switch(&keys::ALLOW_ANONYMOUS),
+                    admin_password_file: self.values.text(&keys::ADMIN_PASSWORD_FILE).map(PathBuf::from),
+                    proxy_protocol,
+                    websocket_origins,
+                    cors_origins,
+                    control_names,
+                    sync_remotes,
+                    peer,
+                    peer_advertise,
+                    mqtt_advertise,
+                    mqtts_advertise,
+                    http_advertise,
+                    peer_tls,
+                    entry,
+                    timings_are_fixed,
+                };
+                Ok(Draft {
+                    node_id,
+                    settings: Settings::new(self.values, derived),
+                })
+            }
+            _ => Err(SettingsError {
+                problems: self.problems,
+            }),
+        }
+    }
+
+    fn problem(&mut self, key: &Key, message: String) {
+        self.problems.push(Problem {
+            place: self.values.place(key),
+            message,
+        });
+    }
+
+    fn otlp_endpoint(&mut self) {
+        let Some(endpoint) = self.values.text(&keys::OTLP_ENDPOINT) else {
+            return;
+        };
+        let host = endpoint.strip_prefix("http://").map(|rest| rest.trim_end_matches('/'));
+        if host.is_none_or(|host| host.is_empty() || host.contains(char::is_whitespace)) {
+            let message = format!(
+                "`otlp_endpoint` is `{endpoint}`; write the address of a collector that accepts OTLP over HTTP \
+                 without TLS: {}",
+                keys::OTLP_ENDPOINT.example
+            );
+            self.problem(&keys::OTLP_ENDPOINT, message);
+        }
+    }
+
+    fn data_dir(&mut self) -> Option<PathBuf> {
+        let data_dir = self.values.text(&keys::DATA_DIR).map(PathBuf::from);
+        if data_dir.is_none() {
+            let message = format!("`data_dir` is missing; for example: {}", keys::DATA_DIR.example);
+            self.problem(&keys::DATA_DIR, message);
+        }
+        data_dir
+    }
+
+    fn address(&mut self, key: &'static Key) -> Option<Address> {
+        let parsed = Address::parse(self.values.text(key)?);
+        parsed
+            .map_err(|error| self.problem(key, format!("`{}`: {error}", key.name)))
+            .ok()
+    }
+
+    fn listeners(&mut self, key: &'static Key) -> Vec<Address> {
+        let parsed: Vec<_> = self.values.list(key).iter().map(|text| Address::parse(text)).collect();
+        let mut addresses = Vec::with_capacity(parsed.len());
+        for address in parsed {
+            match address {
+                Ok(address) => addresses.push(address),
+                Err(error) => self.problem(key, format!("`{}`: {error}", key.name)),
+            }
+        }
+        addresses
+    }
+
+    fn peer_advertise(&mut self, peer: &Address) -> Option<Address> {
+        self.peers_prove_themselves(peer);
+        if self.values.is_given(&keys::PEER_ADVERTISE) {
+            let advertised = self.address(&keys::PEER_ADVERTISE)?;
+            if advertised.is_unspecified() || advertised.port() == 0 {
+                let message = format!(
+                    "`peer_advertise` is `{advertised}`, which is not an address to connect to; write the host and \
+                     port at which other nodes reach this one"
+                );
+                self.problem(&keys::PEER_ADVERTISE, message);
+            }
+            return Some(advertised);
+        }
+        if peer.is_unspecified() {
+            let message = format!(
+                "`peer` is `{peer}`, which listens on all interfaces, so other nodes need an address to connect to; \
+                 for example: {}",
+                keys::PEER_ADVERTISE.example
+            );
+            self.problem(&keys::PEER, message);
+        }
+        Some(peer.clone())
+    }
+
+    /// How the node enters a cluster, and its id if the settings contain it.
+    fn entry(&mut self, own_address: Option<&Address>) -> (Entry, Option<u64>) {
+        let node_id = self.values.number(&keys::NODE_ID);
+        let bootstrap = self.values.switch(&keys::BOOTSTRAP);
+        let members = self.members();
+        let join = self.listeners(&keys::JOIN);
+        let join_token = self.join_token();
+        if join.is_empty() && self.values.is_given(&keys::JOIN_TOKEN) && !bootstrap {
+            let message = format!(
+                "`join_token` needs `join`, the addresses of members; for example: {}",
+                keys::JOIN.example
+            );
+            self.problem(&keys::JOIN_TOKEN, message);
+        }
+        match (bootstrap, !join.is_empty()) {
+            (true, true) => {
+                let message = "`join` contradicts `bootstrap = true`: a node either creates a new cluster or joins \
+                 one; remove one of the two";
+                self.problem(&keys::JOIN, message.to_owned());
+                (Entry::None, node_id)
+            }
+            (false, true) => match join_token {
+                Some(token) => (Entry::Join(join, token), node_id),
+                None => {
+                    if !self.values.is_given(&keys::JOIN_TOKEN) {
+                        let message =
+                            "`join` needs `join_token`: run `banyanctl member add` on a member, which prints both";
+                        self.problem(&keys::JOIN, message.to_owned());
+                    }
+                    (Entry::None, node_id)
+                }
+            },
+            (true, false) => {
+                let node_id = self.own_member(&members, node_id, own_address);
+                (Entry::Bootstrap(members), node_id)
+            }
+            (false, false) => {
+                if !members.is_empty() {
+                    let message =
+                        "`members` is used only to create a cluster: add `bootstrap = true`, or remove `members`";
+                    self.problem(&keys::MEMBERS, message.to_owned());
+                }
+                (Entry::None, node_id)
+            }
+        }
+    }
+
+    fn join_token(&mut self) -> Option<JoinToken> {
+        let parsed = JoinToken::parse(self.values.text(&keys::JOIN_TOKEN)?);
+        parsed
+            .map_err(|error| self.problem(&keys::JOIN_TOKEN, format!("`join_token`: {error}")))
+            .ok()
+    }
+
+    fn members(&mut self) -> Vec<InitialMember> {
+        let mut members: Vec<InitialMember> = Vec::new();
+        for text in self.values.list(&keys::MEMBERS) {
+            match InitialMember::parse(&text) {
+                Ok(member)
+                    if members
+                        .iter()
+                        .any(|other| other.node_id == member.node_id || other.address == member.address) =>
+                {
+                    let message = format!("`members`: `{member}` has the id or the address of another member");
+                    self.problem(&keys::MEMBERS, message);
+                }
+                Ok(member) => members.push(member),
+                Err(error) => self.problem(&keys::MEMBERS, format!("`members`: {error}")),
+            }
+        }
+        members
+    }
+
+    /// Finds this node among the members of the new cluster, by its id or, without one, by its address.
+    fn own_member(
+        &mut self,
+        members: &[InitialMember],
+        node_id: Option<u64>,
+        own_address: Option<&Address>,
+    ) -> Option<u64> {
+        let own_address = own_address?; // reported already
+        if !self.values.is_given(&keys::MEMBERS) || members.is_empty() {
+            let message = format!(
+                "`bootstrap = true` needs the members of the new cluster; for this node alone: members = [\"{}@{own_address}\"]",
+                node_id.unwrap_or(1)
+            );
+            self.problem(&keys::BOOTSTRAP, message);
+            return node_id;
+        }
+        let by_address = members.iter().find(|member| member.address == *own_address);
+        let own = match node_id {
+            Some(id) => members.iter().find(|member| member.node_id == id),
+            None => by_address,
+        };
+        match (own, node_id) {
+            (Some(member), _) if member.address == *own_address => Some(member.node_id),
+            (Some(member), _) => {
+                let message = format!(
+                    "`members` contains `{member}`, but this node {} advertises `{own_address}`; set `peer_advertise` \
+                     to the address in `members`",
+                    member.node_id
+                );
+                self.problem(&keys::MEMBERS, message);
+                node_id
+            }
+            (None, Some(id)) => {
+                let message = format!("`members` does not contain this node; add \"{id}@{own_address}\"");
+                self.problem(&keys::MEMBERS, message);
+                node_id
+            }
+            (None, None) => {
+                let message = format!(
+                    "`members` does not contain this node: none has its address `{own_address}`; add it, and set its \
+                     id with `node_id`"
+                );
+                self.problem(&keys::MEMBERS, message);
+                None
+            }
+        }
+    }
+
+    /// Returns whether one of the timings was set.
+    fn election(&mut self) -> bool {
+        let timings = [
+            &keys::HEARTBEAT_MS,
+            &keys::ELECTION_TIMEOUT_MIN_MS,
+            &keys::ELECTION_TIMEOUT_MAX_MS,
+        ];
+        let [heartbeat, min, max] = timings.map(|key| self.values.number(key).unwrap_or_default());
+        if min < 2 * heartbeat {
+            let message = format!(
+                "`election_timeout_min_ms` is {min}, but must be at least twice `heartbeat_ms` ({heartbeat}), or one late \
+                 heartbeat starts an election"
+            );
+            self.problem(&keys::ELECTION_TIMEOUT_MIN_MS, message);
+        }
+        if max <= min {
+            let message = format!(
+                "`election_timeout_max_ms` is {max}, but must be greater than `election_timeout_min_ms` ({min}), or \
+                 elections fail because several nodes start them at the same time"
+            );
+            self.problem(&keys::ELECTION_TIMEOUT_MAX_MS, message);
+        }
+        timings.into_iter().any(|key| self.values.is_given(key))
+    }
+
+    fn log_filter(&mut self) {
+        let filter = self.values.text(&keys::LOG_FILTER).unwrap_or_default();
+        if let Err(error) = EnvFilter::try_new(filter) {
+            let message = format!(
+                "`log_filter` is not a list of tracing directives ({error}); for example: info,banyan_consensus=debug"
+            );
+            self.problem(&keys::LOG_FILTER, message);
+        }
+    }
+}

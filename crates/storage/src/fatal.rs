@@ -1,0 +1,89 @@
+//! Stops the node after a fatal error. The first fatal error ends the process.
+
+use std::sync::Arc;
+
+use banyan_core::feature::UnknownLevel;
+use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
+
+use crate::os_error::remedy_in;
+
+/// Instructions for a node whose state has diverged.
+pub const NEVER_AGAIN: &str = "do not start this node again: replace it with a new node that has an empty directory and a new id \
+                               (banyanctl member add --replace ID), and keep this directory to find the cause";
+
+/// A fatal error.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum FatalError {
+    /// Log or state could not be read or written, or contain impossible data.
+    #[error("storage failed: {}{}", .0, remedy_in(.0))]
+    Storage(String),
+    /// The state differs from that of a majority of the voters.
+    #[error("{0}; {NEVER_AGAIN}")]
+    Diverged(String),
+    /// The cluster uses a feature level that this node does not support.
+    #[error("{0}")]
+    Level(#[from] UnknownLevel),
+    /// According to the cluster this node has data, but its data directory is empty.
+    #[error(
+        "the data of node {0} is missing: node {0} was a member, but its data directory is empty or has no log. Put its data \
+         back. Otherwise, if a majority of the members has its data, run `banyanctl member add --replace {0}` and start this \
+         machine with the printed settings, an empty data directory and no `node_id`; if only a minority has, keep that data \
+         and run `banyanctl recover` there"
+    )]
+    DataGone(u64),
+    /// The node has an empty data directory, and the id of a member that was removed.
+    #[error(
+        "node {0} was removed from the cluster, and ids are never reused; let this machine enter with a join token (`banyanctl \
+         member add`) and without `node_id`"
+    )]
+    Removed(u64),
+    /// Consensus stopped.
+    #[error("consensus stopped: {0}")]
+    Consensus(String),
+}
+
+/// The fatal error of a node, shared by all components that can detect one.
+#[derive(Clone, Default)]
+pub struct Fatal(Arc<Inner>);
+
+#[derive(Default)]
+struct Inner {
+    error: Mutex<Option<FatalError>>,
+    token: CancellationToken,
+}
+
+impl Fatal {
+    /// Stops the node because of `error`. Later errors are ignored.
+    pub fn stop(&self, error: FatalError) {
+        let mut first = self.0.error.lock();
+        if first.is_none() {
+            tracing::error!(%error, "fatal error; shutting down");
+            *first = Some(error);
+        }
+        drop(first);
+        self.0.token.cancel();
+    }
+
+    /// Waits for a fatal error and returns it.
+    pub async fn wait(&self) -> FatalError {
+        self.0.token.cancelled().await;
+        self.0
+            .error
+            .lock()
+            .clone()
+            .unwrap_or_else(|| FatalError::Consensus("stopped".to_owned()))
+    }
+
+    /// The fatal error, if any.
+    #[must_use]
+    pub fn error(&self) -> Option<FatalError> {
+        self.0.error.lock().clone()
+    }
+
+    /// Whether the node is stopping because of a fatal error.
+    #[must_use]
+    pub fn is_stopping(&self) -> bool {
+        self.0.token.is_cancelled()
+    }
+}

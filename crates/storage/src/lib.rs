@@ -1,0 +1,25 @@
+//! Persistent storage of a node.
+//!
+//! | module | contents |
+//! |---|---|
+//! | [`disk`] | file access behind a trait, which the simulator replaces |
+//! | [`log`] | the Raft log and vote, in our own segment files |
+//! | [`lsm`] | the checkpointed state, in fjall; the only module that uses fjall |
+//! | `stores`, `open_error` | opening stores behind traits, which the simulator replaces |
+//! | [`os_error`] | errors of the operating system, and how to resolve them |
+//! | [`data_dir`] | the data directory: its lock and its node id |
+//! | [`diverged`] | the mark of a directory whose state has diverged |
+//! | [`fatal`] | errors that stop the node |
+
+pub mod data_dir;
+pub mod disk;
+pub mod diverged;
+pub mod fatal;
+pub mod log;
+pub mod lsm;
+mod open_error;
+pub mod os_error;
+mod stores;
+
+pub use open_error::StoreOpenError;
+pub use stores::{IndexStores, Stores};

@@ -1,0 +1,294 @@
+//! Writes a batch directly as tables.
+//!
+//! A batch in the journal is written twice, and each row is inserted into the memtable first. Sorted and ingested, it costs a third of the
+//! processor time. But every few tables start a compaction, however small they are, so small batches are better collected in the memtable.
+//!
+//! A start replays only the part of the journal that is newer than every row in the tables. So where the journal is used too, an ingestion must
+//! not consist of removals alone, which compaction drops. Every checkpoint contains its position.
+
+use std::time::Duration;
+
+use banyan_core::store::{SortedChanges, StoreError};
+use fjall::{Database, Keyspace};
+
+use super::error::store_error;
+
+/// Smallest [size](SortedChanges::bytes) of a batch that is ingested.
+pub(super) const BATCH_BYTES_MIN: usize = 16 * 1024 * 1024;
+/// Nothing is ingested at this many uncompacted tables, since a range reads all of them. At 30, fjall would halt the journal.
+const UNCOMPACTED_TABLES_MAX: usize = 25;
+/// Interval at which a waiting batch checks the compaction.
+const COMPACTION_INTERVAL: Duration = Duration::from_millis(20);
+/// The most intervals that it waits: half a minute, which also delays a shutdown.
+const COMPACTION_INTERVALS_MAX: usize = 1_500;
+
+/// Whether `changes` should be ingested.
+pub(super) fn is_worthwhile(changes: &dyn SortedChanges) -> bool {
+    changes.bytes() >= BATCH_BYTES_MIN
+}
+
+/// Waits, within a limit, while a compaction runs and `lsm` has no room for more tables. Returns whether it has room now. Otherwise the batch
+/// must go through the journal, which fjall halts if necessary.
+///
+/// Using the journal at once would take processor time from the compaction, and fill several memtables before it had to wait too.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "fjall signals nothing, and the simulator has another store"
+)]
+pub(super) fn wait_for_room(database: &Database, lsm: &Keyspace) -> bool {
+    pause_until_room(database, lsm, || std::thread::sleep(COMPACTION_INTERVAL))
+}
+
+fn pause_until_room(database: &Database, lsm: &Keyspace, mut pause: impl FnMut()) -> bool {
+    let has_room = || lsm.l0_table_count() < UNCOMPACTED_TABLES_MAX;
+    for _ in 0..COMPACTION_INTERVALS_MAX {
+        if has_room() || database.active_compactions() == 0 {
+            break;
+        }
+        pause();
+    }
+    has_room()
+}
+
+/// Writes `changes` to synced tables, and adds them to `lsm` in one step.
+pub(super) fn write(lsm: &Keyspace, changes: &dyn SortedChanges) -> Result<(), StoreError> {
+    // Ingestion flushes the memtable by itself, but then fjall would never start a new journal.
+    lsm.rotate_memtable().map_err(store_error)?;
+    let mut tables = lsm.start_ingestion().map_err(store_error)?;
+    let mut previous = Vec::new();
+    changes.for_each(&mut |key, value| {
+        // fjall would panic. A backup can cause this, by two topics with one position.
+        if key <= &previous[..] {
+            return Err(StoreError(
+                "a row occurs twice; if this is a restore, the backup is inconsistent: restore another one".to_owned(),
+            ));
+        }
+        key.clone_into(&mut previous);
+        let written = match value {
+            Some(value) => tables.write(key, value),
+            None => tables.write_tombstone(key),
+        };
+        written.map_err(store_error)
+    })?;
+    tables.finish().map_err(store_error)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::path::Path;
+    use std::sync::{Arc, OnceLock};
+
+    use banyan_core::store::{Direction, ReadView, SortedBatch, Store, WriteBatch};
+    use bytes::Bytes;
+    use fjall::KeyspaceCreateOptions;
+    use fjall::compaction::Leveled;
+    use fjall::compaction::filter::{CompactionFilter, Context, Factory, ItemAccessor, Verdict};
+    use tokio::time::Instant;
+
+    use super::*;
+    use crate::lsm::{LsmStore, LsmView, state_name};
+
+    fn open(directory: &Path) -> LsmStore {
+        LsmStore::open(directory, 1 << 20).expect("opens")
+    }
+
+    /// Rows with keys of one letter, in the given order; `-` removes.
+    fn batch(rows: &str) -> WriteBatch {
+        let row = |row: &str| {
+            let (key, value) = row.split_at(1);
+            (key.to_owned().into(), (value != "-").then(|| value.to_owned().into()))
+        };
+        rows.split(' ').map(row).collect()
+    }
+
+    /// Adds rows of `bytes` that cannot be compressed.
+    fn padded(mut batch: WriteBatch, bytes: usize) -> WriteBatch {
+        let noise: Bytes = (0..1024 * 1024_u32)
+            .map(|at| {
+                crc32c::crc32c(&at.to_be_bytes())
+                    .wrapping_mul(0x9E37_79B9)
+                    .to_be_bytes()[0]
+            })
+            .collect();
+        let padding = (0..bytes / noise.len()).map(|number| (format!("~{number}").into(), Some(noise.clone())));
+        batch.extend(padding);
+        batch
+    }
+
+    /// The rows of [`batch`], which ranges and lookups must agree on.
+    fn rows(view: &dyn ReadView) -> WriteBatch {
+        let in_order = view.range(b"", Some(b"~"), Direction::Ascending).map(Result::unwrap);
+        let in_order: WriteBatch = in_order.map(|(key, value)| (key, Some(value))).collect();
+        let by_key = (b'a'..=b'z').map(|key| (Bytes::from(vec![key]), view.get(&[key]).unwrap()));
+        assert_eq!(
+            by_key.filter(|(_, value)| value.is_some()).collect::<Vec<_>>(),
+            in_order
+        );
+        in_order
+    }
+
+    #[test]
+    fn large_and_small_batches_take_effect_in_their_order_also_after_reopening() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let mut store = open(directory.path());
+        for (written, padding, expected) in [
+            ("a1 b1 c1", 0, "a1 b1 c1"),
+            ("d2 b- a2", BATCH_BYTES_MIN, "a2 c1 d2"),
+            ("b3 d-", 0, "a2 b3 c1"),
+            ("c- d4", BATCH_BYTES_MIN, "a2 b3 d4"),
+            ("a- d5", BATCH_BYTES_MIN, "b3 d5"),
+        ] {
+            let before = store.view();
+            let rows_before = rows(&*before);
+            store.write(padded(batch(written), padding)).expect("writes");
+            assert_eq!(rows(&*store.view()), batch(expected), "after {written}");
+            assert_eq!(rows(&*before), rows_before, "an earlier view");
+            drop((before, store));
+            store = open(directory.path());
+            assert_eq!(rows(&*store.view()), batch(expected), "reopened after {written}");
+        }
+        // Compaction drops the removals, while the journal still contains the rows that they removed.
+        store.lsm().major_compact().expect("compacts");
+        drop(store);
+        assert_eq!(rows(&*open(directory.path()).view()), batch("b3 d5"));
+    }
+
+    #[test]
+    fn a_large_batch_bypasses_the_journal() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let store = open(directory.path());
+        store.write(batch("ain-the-journal")).expect("writes");
+        store
+            .write(padded(batch("bin-a-table"), BATCH_BYTES_MIN))
+            .expect("writes");
+        let journal = fs::read(directory.path().join("0.jnl")).expect("the journal");
+        let contains = |text: &str| String::from_utf8_lossy(&journal[..64 * 1024]).contains(text);
+        assert!(contains("in-the-journal") && !contains("in-a-table"));
+    }
+
+    #[test]
+    fn a_large_batch_that_meets_a_full_disk_changes_nothing() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let store = open(directory.path());
+        store.write(padded(batch("a1"), BATCH_BYTES_MIN)).expect("writes");
+        drop(store);
+        let store = open(directory.path());
+        // The last step writes the next list of tables.
+        for list in (0..10).map(|version| store.lsm().path().join(format!("v{version}"))) {
+            let _exists = std::os::unix::fs::symlink("/dev/full", list);
+        }
+        let error = store.write(padded(batch("a2 b2"), BATCH_BYTES_MIN)).expect_err("fails");
+        assert!(error.0.contains("No space left"), "{error}");
+        assert_eq!(rows(&*store.view()), batch("a1"));
+        assert_eq!(rows(&LsmView::new(&store.database, &store.lsm(), 0)), batch("a1"));
+        drop(store);
+        assert_eq!(rows(&*open(directory.path()).view()), batch("a1"));
+    }
+
+    #[test]
+    fn nothing_is_ingested_while_compaction_is_far_behind() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let database = Database::builder(directory.path()).open().expect("opens");
+        let never = Arc::new(Leveled::default().with_l0_threshold(u8::MAX));
+        let options = || KeyspaceCreateOptions::default().compaction_strategy(never);
+        let lsm = database.keyspace(&state_name(0), options).expect("opens");
+        let mut ingested = 0;
+        while wait_for_room(&database, &lsm) {
+            write(&lsm, &SortedBatch::from(batch("a1 z1"))).expect("ingests");
+            ingested += 1;
+            assert!(ingested < 2 * UNCOMPACTED_TABLES_MAX, "no limit");
+        }
+        assert!(ingested >= UNCOMPACTED_TABLES_MAX);
+        drop((lsm, database));
+
+        let store = open(directory.path());
+        store.write(padded(batch("a2"), BATCH_BYTES_MIN)).expect("writes");
+        assert_eq!(store.lsm().l0_table_count(), UNCOMPACTED_TABLES_MAX);
+        assert_eq!(rows(&*store.view()), batch("a2 z1"));
+    }
+
+    /// Holds compactions at their first row until it is set.
+    #[derive(Clone, Default)]
+    struct Release(Arc<OnceLock<()>>);
+
+    impl Factory for Release {
+        fn name(&self) -> &'static str {
+            "release"
+        }
+
+        fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
+            Box::new(self.clone())
+        }
+    }
+
+    /// Sets a [`Release`] when dropped: a database cannot close while its compaction is held.
+    struct Releasing(Release);
+
+    impl Drop for Releasing {
+        fn drop(&mut self) {
+            self.0.0.get_or_init(|| ());
+        }
+    }
+
+    impl CompactionFilter for Release {
+        fn filter_item(&mut self, _: ItemAccessor<'_>, _: &Context) -> lsm_tree::Result<Verdict> {
+            self.0.wait();
+            Ok(Verdict::Keep)
+        }
+    }
+
+    #[test]
+    fn a_batch_waits_for_a_running_compaction_up_to_a_limit() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let release = Release::default();
+        let factory: Arc<dyn Factory> = Arc::new(release.clone());
+        let database = Database::builder(directory.path())
+            .with_compaction_filter_factories(Arc::new(move |_| Some(Arc::clone(&factory))))
+            .worker_threads(1)
+            .open()
+            .expect("opens");
+        let lsm = database
+            .keyspace("state", KeyspaceCreateOptions::default)
+            .expect("opens");
+        let mut releasing = Some(Releasing(release));
+        while lsm.l0_table_count() < UNCOMPACTED_TABLES_MAX || database.active_compactions() == 0 {
+            write(&lsm, &SortedBatch::from(batch("a1 z1"))).expect("ingests");
+        }
+        let mut pauses = 0;
+        assert!(!pause_until_room(&database, &lsm, || pauses += 1));
+        assert_eq!(pauses, COMPACTION_INTERVALS_MAX);
+        let deadline = Instant::now() + Duration::from_secs(60);
+        let finish_compaction = || {
+            releasing = None;
+            while lsm.l0_table_count() >= UNCOMPACTED_TABLES_MAX {
+                assert!(Instant::now() < deadline, "the compaction has made no room");
+                std::thread::yield_now();
+            }
+        };
+        assert!(pause_until_room(&database, &lsm, finish_compaction));
+    }
+
+    #[test]
+    fn a_repeated_key_is_an_error() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let error = write(&open(directory.path()).lsm(), &SortedBatch::from(batch("a1 b1 a2"))).expect_err("fails");
+        assert!(error.0.contains("twice"), "{error}");
+    }
+
+    #[test]
+    fn the_journal_is_renewed_although_no_memtable_gets_full() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let store = open(directory.path());
+        // fjall begins a journal after 64 MB.
+        for _ in 0..5 {
+            store.write(padded(batch("a1"), BATCH_BYTES_MIN - 1)).expect("writes");
+            write(&store.lsm(), &SortedBatch::from(batch("a2"))).expect("ingests");
+        }
+        let deadline = Instant::now() + Duration::from_secs(60);
+        while directory.path().join("0.jnl").exists() {
+            assert!(Instant::now() < deadline, "the first journal is still there");
+            std::thread::yield_now();
+        }
+    }
+}

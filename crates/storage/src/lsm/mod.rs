@@ -1,0 +1,420 @@
+//! The checkpointed state, stored in fjall.
+//!
+//! The store is written only by whole checkpoints: each is one synced fjall batch or, if it is large, one ingestion. The
+//! Raft log is the only write-ahead log. Data that the store loses in a crash is rebuilt from it, because the log is
+//! purged only up to a checkpoint whose sync has returned.
+//!
+//! The contents are in the fjall keyspace (here: *lsm*) `state-N`. The lsm `store` contains the current N under the key
+//! `current`. A replacement (an installed snapshot) is loaded into `state-N+1` and becomes current by one synced write
+//! of `current`. The former contents are removed when their last view is dropped, or by the first write after a
+//! restart.
+
+mod cache;
+mod creation;
+mod error;
+mod indexes;
+mod ingest;
+mod journals;
+mod torn;
+mod view;
+mod workers;
+
+use std::path::Path;
+use std::sync::Arc;
+
+use banyan_core::store::{ReadView, Replacement, SortedBatch, SortedChanges, Store, StoreError, WriteBatch};
+use banyan_runtime::blocking;
+use bytes::Bytes;
+use fjall::compaction::Leveled;
+use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode};
+use parking_lot::{Mutex, RwLock};
+use rustix::process::{Resource, getrlimit};
+
+use self::error::{opening_error, store_error};
+pub use self::indexes::LsmIndexStores;
+pub use self::journals::rewrite_journals;
+use self::view::LsmView;
+use crate::{StoreOpenError, Stores};
+
+const CURRENT_KEY: &[u8] = b"current";
+const STORE_LSM: &str = "store";
+/// Smallest and largest size of each file that a replacement is written to, in bytes. The files are small enough that
+/// the log's syncs hardly wait for theirs, and large enough that a large state does not have too many of them.
+const LOAD_FILE_BYTES: (usize, usize) = (4 * 1024 * 1024, 64 * 1024 * 1024);
+/// The next file has this fraction of the size loaded so far, within [`LOAD_FILE_BYTES`].
+const LOAD_FILE_SHARE: usize = 64;
+/// Number of new tables that start a compaction. Each has keys from all over the state, so a compaction rewrites the whole level below;
+/// on the other hand, a range reads all new tables. The sizes of the levels are multiples of it.
+const TABLES_PER_COMPACTION: u8 = 8;
+
+/// A [`Store`] in a directory.
+pub struct LsmStore {
+    database: Database,
+    store: Keyspace,
+    current: Arc<RwLock<Current>>,
+    /// Contents that were not current when the store was opened. They are kept until the first write: if the store is
+    /// only read, `current` may not be on disk yet ([`rewrite_journals`]).
+    abandoned: Mutex<Vec<Keyspace>>,
+}
+
+struct Current {
+    generation: u64,
+    lsm: Keyspace,
+    /// Renewed by each write.
+    view: Arc<LsmView>,
+}
+
+impl Current {
+    fn new(database: &Database, generation: u64, lsm: Keyspace) -> Self {
+        // Tables that fit are cached soon after the start, when all rows are read to check their digest.
+        let view = Arc::new(LsmView::new(database, &lsm, database.cache_capacity()));
+        Self { generation, lsm, view }
+    }
+}
+
+impl LsmStore {
+    /// Opens the store in `directory`, or creates it. The caller holds the lock of the data directory.
+    ///
+    /// `cache_bytes` limits the block cache.
+    ///
+    /// # Errors
+    /// See [`StoreOpenError`].
+    pub fn open(directory: &Path, cache_bytes: u64) -> Result<Self, StoreOpenError> {
+        workers::listen();
+        creation::remove_unfinished(directory)?;
+        let open_error = |error| opening_error(directory, error);
+        let open = || open_database(directory, cache_bytes, FILES_SHARE);
+        let mut opened = open();
+        if matches!(opened, Err(fjall::Error::JournalRecovery(_)))
+            && torn::cut_torn_batch(directory).map_err(|error| StoreOpenError::of_io(directory, error))?
+        {
+            opened = open();
+        }
+        let database = opened.map_err(open_error)?;
+        let store = database
+            .keyspace(STORE_LSM, KeyspaceCreateOptions::default)
+            .map_err(open_error)?;
+        let generation = match store.get(CURRENT_KEY).map_err(open_error)? {
+            None => 0,
+            Some(value) => u64::from_be_bytes(
+                value
+                    .as_ref()
+                    .try_into()
+                    .map_err(|_| StoreOpenError::Damaged("the name of the current contents is invalid".to_owned()))?,
+            ),
+        };
+        let current = state_name(generation);
+        let mut names = database.list_keyspace_names();
+        names.retain(|name| name.as_ref() != STORE_LSM && name.as_ref() != current.as_str());
+        let abandoned = names
+            .iter()
+            .map(|name| database.keyspace(name, KeyspaceCreateOptions::default))
+            .collect::<Result<_, _>>()
+            .map_err(open_error)?;
+        let lsm = database.keyspace(&current, state_options).map_err(open_error)?;
+        Ok(Self {
+            current: Arc::new(RwLock::new(Current::new(&database, generation, lsm))),
+            database,
+            store,
+            abandoned: Mutex::new(abandoned),
+        })
+    }
+
+    fn remove_abandoned(&self) -> Result<(), StoreError> {
+        let abandoned = std::mem::take(&mut *self.abandoned.lock());
+        abandoned
+            .into_iter()
+            .try_for_each(|lsm| self.database.delete_keyspace(lsm))
+            .map_err(store_error)
+    }
+
+    fn lsm(&self) -> Keyspace {
+        self.current.read().lsm.clone()
+    }
+
+    fn write_to_journal(&self, lsm: &Keyspace, changes: &dyn SortedChanges) -> Result<(), StoreError> {
+        let mut batch = self.database.batch().durability(Some(PersistMode::SyncAll));
+        changes.for_each(&mut |key, value| {
+            match value {
+                Some(value) => batch.insert(lsm, key, value),
+                None => batch.remove(lsm, key),
+            }
+            Ok(())
+        })?;
+        batch.commit().map_err(store_error)
+    }
+}
+
+/// The state keeps at most a sixteenth of the limit of open files open: half of what clients leave to the node.
+const FILES_SHARE: u64 = 16;
+
+/// Opens [`LsmStore`]s: the state store of every node outside of simulations.
+#[derive(Debug, Default)]
+pub struct LsmStores;
+
+impl Stores for LsmStores {
+    fn open(&self, directory: &Path, cache_bytes: u64) -> Result<Arc<dyn Store>, StoreOpenError> {
+        Ok(Arc::new(LsmStore::open(directory, cache_bytes)?))
+    }
+}
+
+/// Opens a database that caches the descriptors of its tables in one `files_share`th of the limit of open files.
+fn open_database(directory: &Path, cache_bytes: u64, files_share: u64) -> fjall::Result<Database> {
+    let files_max = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    // The least that fjall accepts, and its default.
+    let cached_files = (files_max / files_share).clamp(10, 900) as usize;
+    blocking::run_where_workers_yield(|| {
+        cache::with_large_shards(|| Database::builder(directory).cache_size(cache_bytes))
+            .max_cached_files(Some(cached_files))
+            .worker_threads(1)
+            .manual_journal_persist(true)
+            .open()
+    })?
+}
+
+/// Options for new contents. Existing contents keep the options that fjall has stored with them.
+fn state_options() -> KeyspaceCreateOptions {
+    let leveled = Leveled::default().with_l0_threshold(TABLES_PER_COMPACTION);
+    KeyspaceCreateOptions::default().compaction_strategy(Arc::new(leveled))
+}
+
+fn state_name(generation: u64) -> String {
+    format!("state-{generation}")
+}
+
+impl Store for LsmStore {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        self.view().get(key)
+    }
+
+    fn view(&self) -> Arc<dyn ReadView> {
+        self.current.read().view.clone()
+    }
+
+    fn write(&self, batch: WriteBatch) -> Result<(), StoreError> {
+        self.write_sorted(&SortedBatch::from(batch))
+    }
+
+    fn write_sorted(&self, changes: &dyn SortedChanges) -> Result<(), StoreError> {
+        self.remove_abandoned()?;
+        let generation = self.current.read().generation;
+        let lsm = self.lsm();
+        if ingest::is_worthwhile(changes) && ingest::wait_for_room(&self.database, &lsm) {
+            ingest::write(&lsm, changes)?;
+        } else {
+            self.write_to_journal(&lsm, changes)?;
+        }
+        let written = Current::new(&self.database, generation, lsm);
+        let mut current = self.current.write();
+        // A write that was given up after a failure may end after a replacement.
+        let _former = (current.generation == generation).then(|| std::mem::replace(&mut *current, written));
+        drop(current);
+        Ok(())
+    }
+
+    fn begin_replacement(&self) -> Result<Box<dyn Replacement>, StoreError> {
+        self.remove_abandoned()?;
+        // An interrupted transfer may have left data under the next number, so it is cleared first.
+        let generation = self.current.read().generation + 1;
+        let name = state_name(generation);
+        if self.database.keyspace_exists(&name) {
+            let abandoned = self
+                .database
+                .keyspace(&name, KeyspaceCreateOptions::default)
+                .map_err(store_error)?;
+            self.database.delete_keyspace(abandoned).map_err(store_error)?;
+        }
+        let lsm = self.database.keyspace(&name, state_options).map_err(store_error)?;
+        Ok(Box::new(LsmReplacement {
+            database: self.database.clone(),
+            store: self.store.clone(),
+            current: Arc::clone(&self.current),
+            generation,
+            lsm,
+            last_key: None,
+            pending: Vec::new(),
+            pending_bytes: 0,
+            loaded_bytes: 0,
+        }))
+    }
+
+    fn failure(&self) -> Option<StoreError> {
+        let reason = workers::failure()?;
+        // It may be the failure of an index: only a call to this store shows whether it has failed itself. The call waits for a running write.
+        match blocking::read(true, || self.database.persist(PersistMode::Buffer)) {
+            Err(fjall::Error::Poisoned) => Some(StoreError(reason)),
+            _ => None,
+        }
+    }
+}
+
+struct LsmReplacement {
+    database: Database,
+    store: Keyspace,
+    current: Arc<RwLock<Current>>,
+    generation: u64,
+    lsm: Keyspace,
+    last_key: Option<Bytes>,
+    pending: Vec<(Bytes, Bytes)>,
+    pending_bytes: usize,
+    loaded_bytes: usize,
+}
+
+impl LsmReplacement {
+    /// Writes the pending rows to a sorted, synced file, bypassing journal and memtable, so that they are written only
+    /// once.
+    fn flush(&mut self) -> Result<(), StoreError> {
+        let load = |pending: &mut Vec<(Bytes, Bytes)>| {
+            let mut ingestion = self.lsm.start_ingestion()?;
+            for (key, value) in pending.drain(..) {
+                ingestion.write(&key[..], &value[..])?;
+            }
+            ingestion.finish()
+        };
+        load(&mut self.pending).map_err(store_error)?;
+        self.loaded_bytes += std::mem::take(&mut self.pending_bytes);
+        Ok(())
+    }
+}
+
+impl Replacement for LsmReplacement {
+    fn push(&mut self, key: Bytes, value: Bytes) -> Result<(), StoreError> {
+        if self.last_key.as_ref().is_some_and(|last| *last >= key) {
+            return Err(StoreError(
+                "the keys of a replacement are not in increasing order".to_owned(),
+            ));
+        }
+        self.last_key = Some(key.clone());
+        self.pending_bytes += key.len() + value.len();
+        self.pending.push((key, value));
+        let (fewest, most) = LOAD_FILE_BYTES;
+        if self.pending_bytes >= (self.loaded_bytes / LOAD_FILE_SHARE).clamp(fewest, most) {
+            self.flush()?;
+        }
+        Ok(())
+    }
+
+    fn install(mut self: Box<Self>) -> Result<(), StoreError> {
+        self.flush()?;
+        let mut batch = self.database.batch().durability(Some(PersistMode::SyncAll));
+        batch.insert(&self.store, CURRENT_KEY, self.generation.to_be_bytes().to_vec());
+        batch.commit().map_err(store_error)?;
+        let next = Current::new(&self.database, self.generation, self.lsm.clone());
+        let former = {
+            let mut current = self.current.write();
+            assert!(
+                current.generation < self.generation,
+                "a newer replacement was installed already"
+            );
+            std::mem::replace(&mut *current, next)
+        };
+        // The files are deleted when the last view of them is dropped.
+        self.database.delete_keyspace(former.lsm).map_err(store_error)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use banyan_core::store::Direction;
+
+    use super::*;
+
+    fn pairs(view: &dyn ReadView, direction: Direction) -> Vec<(Bytes, Bytes)> {
+        view.range(b"", None, direction)
+            .collect::<Result<_, _>>()
+            .expect("readable")
+    }
+
+    fn put(key: &'static str, value: &'static str) -> (Bytes, Option<Bytes>) {
+        (Bytes::from(key), Some(Bytes::from(value)))
+    }
+
+    #[test]
+    fn a_written_batch_survives_reopening() {
+        let directory = tempfile::tempdir().expect("a directory");
+        {
+            let store = LsmStore::open(directory.path(), 1 << 20).expect("opens");
+            store.write(vec![put("a", "1"), put("b", "2")]).expect("writes");
+            store.write(vec![(Bytes::from("a"), None)]).expect("writes");
+        }
+        let store = LsmStore::open(directory.path(), 1 << 20).expect("opens again");
+        assert_eq!(store.get(b"a"), Ok(None));
+        assert_eq!(store.get(b"b"), Ok(Some(Bytes::from("2"))));
+    }
+
+    #[test]
+    fn a_view_does_not_see_later_writes_and_reads_both_ways() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let store = LsmStore::open(directory.path(), 1 << 20).expect("opens");
+        store.write(vec![put("a", "1"), put("b", "2")]).expect("writes");
+        let view = store.view();
+        store.write(vec![put("a", "9"), put("c", "3")]).expect("writes");
+        let ascending = pairs(view.as_ref(), Direction::Ascending);
+        assert_eq!(ascending, vec![("a".into(), "1".into()), ("b".into(), "2".into())]);
+        let mut descending = pairs(view.as_ref(), Direction::Descending);
+        descending.reverse();
+        assert_eq!(ascending, descending);
+        assert_eq!(view.range(b"b", Some(b"a"), Direction::Ascending).count(), 0);
+    }
+
+    #[test]
+    fn a_replacement_shows_only_once_installed_and_survives_reopening() {
+        let directory = tempfile::tempdir().expect("a directory");
+        {
+            let store = LsmStore::open(directory.path(), 1 << 20).expect("opens");
+            store.write(vec![put("old", "1")]).expect("writes");
+            let before = store.view();
+
+            let mut dropped = store.begin_replacement().expect("begins");
+            dropped.push(Bytes::from("never"), Bytes::from("x")).expect("pushes");
+            drop(dropped);
+
+            let mut replacement = store.begin_replacement().expect("begins");
+            replacement.push(Bytes::from("new"), Bytes::from("2")).expect("pushes");
+            assert_eq!(store.get(b"new"), Ok(None));
+            replacement.install().expect("installs");
+            assert_eq!(store.get(b"old"), Ok(None));
+            assert_eq!(before.get(b"old"), Ok(Some(Bytes::from("1"))));
+            store.write(vec![put("later", "3")]).expect("writes");
+        }
+        let store = LsmStore::open(directory.path(), 1 << 20).expect("opens again");
+        let all = pairs(store.view().as_ref(), Direction::Ascending);
+        assert_eq!(all, vec![("later".into(), "3".into()), ("new".into(), "2".into())]);
+    }
+
+    #[test]
+    fn a_replacement_of_many_files_is_read_and_written_like_any_contents() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let key = |n: u32| Bytes::copy_from_slice(&n.to_be_bytes());
+        let value = Bytes::from(vec![7; 64 * 1024]);
+        let count = 5 * (LOAD_FILE_BYTES.0 / value.len()) as u32;
+        {
+            let store = LsmStore::open(directory.path(), 1 << 20).expect("opens");
+            let mut replacement = store.begin_replacement().expect("begins");
+            for n in 0..count {
+                replacement.push(key(n), value.clone()).expect("pushes");
+            }
+            replacement.install().expect("installs");
+            assert_eq!(pairs(store.view().as_ref(), Direction::Ascending).len(), count as usize);
+        }
+        let store = LsmStore::open(directory.path(), 1 << 20).expect("opens again");
+        assert_eq!(pairs(store.view().as_ref(), Direction::Ascending).len(), count as usize);
+        store
+            .write(vec![(key(0), None), (key(1), Some(Bytes::from("new")))])
+            .expect("writes");
+        drop(store);
+        let store = LsmStore::open(directory.path(), 1 << 20).expect("opens once more");
+        let all = pairs(store.view().as_ref(), Direction::Ascending);
+        assert_eq!(all.len(), count as usize - 1);
+        assert_eq!(all[0], (key(1), Bytes::from("new")));
+    }
+
+    #[test]
+    fn keys_of_a_replacement_must_increase() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let store = LsmStore::open(directory.path(), 1 << 20).expect("opens");
+        let mut replacement = store.begin_replacement().expect("begins");
+        replacement.push(Bytes::from("b"), Bytes::new()).expect("pushes");
+        assert!(replacement.push(Bytes::from("a"), Bytes::new()).is_err());
+    }
+}

@@ -1,0 +1,38 @@
+//! Opens stores behind traits, which the simulator replaces.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use banyan_core::store::Store;
+
+use crate::StoreOpenError;
+
+/// Opens the store of a node's state.
+pub trait Stores: Send + Sync {
+    /// Opens the store in `directory`, and creates it if it does not exist. `cache_bytes` limits its cache.
+    ///
+    /// # Errors
+    /// It is in use, or damaged.
+    fn open(&self, directory: &Path, cache_bytes: u64) -> Result<Arc<dyn Store>, StoreOpenError>;
+}
+
+/// The stores of the indexes of views, one in each directory. Calls may block.
+pub trait IndexStores: Send + Sync {
+    /// Opens a store, and creates it if it does not exist.
+    ///
+    /// # Errors
+    /// It is in use by another process, or damaged.
+    fn open(&self, directory: &Path) -> Result<Arc<dyn Store>, StoreOpenError>;
+
+    /// The directories of the stores in `parent`.
+    fn list(&self, parent: &Path) -> Vec<PathBuf>;
+
+    /// The size of an open store, bytes.
+    fn bytes(&self, directory: &Path) -> u64;
+
+    /// Removes a store, if it exists.
+    ///
+    /// # Errors
+    /// The store or a view of it is still in use, or its files cannot be removed.
+    fn remove(&self, directory: &Path) -> std::io::Result<()>;
+}

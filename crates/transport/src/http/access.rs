@@ -1,0 +1,327 @@
+//! Who sends a request, and whether the rules permit it.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::ops::Deref;
+use std::sync::Arc;
+
+use axum::body::{Body, HttpBody};
+use axum::extract::{ConnectInfo, FromRequestParts, Request};
+use axum::http::header::AUTHORIZATION;
+use axum::http::request::Parts;
+use axum::http::{Extensions, HeaderMap};
+use axum::response::Response;
+use banyan_api::problem::ProblemKind;
+use banyan_core::command::{ChangeSync, Command, Operation, RequestKey, Transaction};
+use banyan_core::security::{Action, ClusterRight};
+use banyan_core::state::Outcome;
+use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_runtime::net::Peer;
+use banyan_security::{Access, Credentials, Login, LoginError, Standing};
+use futures_util::StreamExt;
+
+use super::problem::{Answer, Failure};
+use super::query::Query;
+use super::{Http, changes, cors, couch, views};
+pub(super) use crate::request::failure::sentence;
+use crate::request::{Requester, transaction};
+
+/// The way in, for a node that requires credentials while nobody can create any.
+const FIRST_ADMINISTRATOR: &str = "This node has allow_anonymous = false, and the cluster has no administrator yet. Create one on \
+    the machine of a node, as root or the node's user: `banyanctl user recover admin --data-dir DIR` prints its password. DIR \
+    is the setting data_dir.";
+
+/// What a route needs before its handler runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Needs {
+    /// No credentials are looked at.
+    Nothing,
+    /// The handler checks the rights: they depend on a topic or an account.
+    ByHandler,
+    /// A right over the cluster.
+    Cluster(ClusterRight),
+    /// The right to change security, also while no other rules apply.
+    Security,
+}
+
+/// The HTTP interface, for the client of one request.
+#[derive(Clone)]
+pub(super) struct Caller {
+    http: Http,
+    /// What the client may do.
+    pub(super) access: Arc<Access>,
+    /// The address of the client.
+    pub(super) address: IpAddr,
+    /// The `Idempotency-Key` of the request, on routes that support it.
+    pub(super) key: Option<RequestKey>,
+    /// The name of a part of this node that acts as a client.
+    internal_name: Option<Arc<str>>,
+}
+
+impl Deref for Caller {
+    type Target = Http;
+
+    fn deref(&self) -> &Http {
+        &self.http
+    }
+}
+
+impl FromRequestParts<Http> for Caller {
+    type Rejection = std::convert::Infallible;
+
+    async fn from_request_parts(parts: &mut Parts, http: &Http) -> Result<Self, Self::Rejection> {
+        Ok(Self::of(http, &parts.extensions))
+    }
+}
+
+impl Caller {
+    /// The client of the request with `extensions`, after [`authorize`].
+    pub(super) fn of(http: &Http, extensions: &Extensions) -> Self {
+        let access = extensions.get::<Arc<Access>>().cloned();
+        Self {
+            http: http.clone(),
+            access: access.unwrap_or_else(Access::nobody),
+            address: address_of(extensions),
+            key: extensions.get().copied(),
+            internal_name: None,
+        }
+    }
+
+    /// A part of this node, with all rights.
+    pub(super) fn internal(http: &Http, name: &str) -> Self {
+        Self {
+            http: http.clone(),
+            access: Access::free(),
+            address: Ipv4Addr::LOCALHOST.into(),
+            key: None,
+            internal_name: Some(name.into()),
+        }
+    }
+
+    /// The name of the user.
+    pub(super) fn user(&self) -> Option<Arc<str>> {
+        self.internal_name.clone().or_else(|| self.access.user())
+    }
+
+    /// The name under which writes are stored.
+    pub(super) fn publisher(&self) -> bytes::Bytes {
+        match self.user() {
+            Some(user) => bytes::Bytes::copy_from_slice(user.as_bytes()),
+            None => bytes::Bytes::from_static(b"anonymous"),
+        }
+    }
+
+    /// Checks that the client may do `action` with `topic`, before the state is read: the answer must not tell whether the
+    /// topic exists.
+    pub(super) fn require(&self, action: Action, topic: &TopicName) -> Result<(), Failure> {
+        let required = self.access.require_topic(action, topic);
+        required.map_err(|refused| Failure::refused(&self.access, &refused))
+    }
+
+    /// Refuses a client without credentials that may read nothing of `filter`.
+    pub(super) fn require_some(&self, filter: Option<&TopicFilter>) -> Result<(), Failure> {
+        let required = self.access.require_some(filter);
+        required.map_err(|refused| Failure::refused(&self.access, &refused))
+    }
+
+    /// As [`require_some`](Self::require_some), for each of `filters`.
+    pub(super) fn require_some_of_each(&self, filters: &[TopicFilter]) -> Result<(), Failure> {
+        match filters {
+            [] => self.require_some(None),
+            _ => filters.iter().try_for_each(|filter| self.require_some(Some(filter))),
+        }
+    }
+
+    /// Judges `operation` without carrying it out.
+    pub(super) fn judge(&self, operation: &Operation) -> Result<(), Failure> {
+        let judged = self.access.judge(operation).map(drop);
+        judged.map_err(|refused| Failure::refused(&self.access, &refused))
+    }
+
+    /// Carries out `operation` and waits for its outcome.
+    pub(super) async fn write(&self, operation: impl Into<Operation>) -> Result<Outcome, Failure> {
+        self.write_with_key(operation.into(), self.key).await
+    }
+
+    /// As [`write`](Self::write), for one of several operations of a request.
+    pub(super) async fn write_with_key(
+        &self,
+        operation: Operation,
+        key: Option<RequestKey>,
+    ) -> Result<Outcome, Failure> {
+        let written = self
+            .service
+            .write(&self.access, Command::from(operation).with_key(key))
+            .await;
+        written.map_err(|error| Failure::not_written(&self.access, error))
+    }
+
+    /// Carries out `transaction` and waits for its outcome.
+    pub(super) async fn transact(&self, transaction: Transaction) -> Result<Outcome, Failure> {
+        let committed = transaction::commit(&self.requester(), transaction, None, self.key).await;
+        committed.map_err(|error| Failure::not_written(&self.access, error))
+    }
+
+    /// Carries out `change` and waits for its outcome.
+    pub(super) async fn change_sync(&self, change: ChangeSync) -> Result<Outcome, Failure> {
+        let changed = self.service.change_sync(&self.access, change).await;
+        changed.map_err(|error| Failure::not_written(&self.access, error))
+    }
+
+    /// The interface without the client.
+    pub(super) fn shared(&self) -> Http {
+        self.http.clone()
+    }
+
+    /// The client, for requests that MQTT has too.
+    pub(super) fn requester(&self) -> Requester {
+        Requester {
+            service: self.service.clone(),
+            access: Arc::clone(&self.access),
+            publisher: self.publisher(),
+            packet_bytes_max: self.settings.packet_bytes_max,
+        }
+    }
+}
+
+/// Checks that `request` may pass to the handler of its route, and adds the access to it. `None` if the route needs nothing.
+pub(super) async fn authorize(http: &Http, needs: Needs, request: &mut Request) -> Result<Option<Authorized>, Failure> {
+    if needs == Needs::Nothing {
+        return Ok(None);
+    }
+    let in_url = token_in_url(request)?;
+    let peer = request.extensions().get::<Peer>();
+    let login = Login {
+        credentials: match &in_url {
+            Some(token) => Credentials {
+                user: None,
+                password: Some(token.clone().into_bytes()),
+            },
+            None => shown(request.headers()),
+        },
+        client_id: None,
+        address: address_of(request.extensions()),
+        // Browsers show certificates also for pages of other origins.
+        certificate: match cors::is_own_page(request.headers()) {
+            true => peer.and_then(|peer| peer.certificate.clone()),
+            false => None,
+        },
+        is_exposed: peer.is_some_and(|peer| peer.is_exposed),
+    };
+    let access = admit(http, &login).await?;
+    if in_url.is_some() && !access.only_reads() {
+        return Err(Failure::parameter(
+            "access_token",
+            "its rules allow more than read. URLs end up in logs and histories: make a token that only reads.",
+        ));
+    }
+    let authorized = Authorized {
+        access,
+        needs,
+        is_read: request.method().is_safe(),
+        is_couch: couch::serves(request.uri().path()),
+    };
+    authorized.judge()?;
+    request.extensions_mut().insert(Arc::clone(&authorized.access));
+    Ok(Some(authorized))
+}
+
+/// A request that has passed [`authorize`].
+pub(super) struct Authorized {
+    access: Arc<Access>,
+    needs: Needs,
+    is_read: bool,
+    is_couch: bool,
+}
+
+impl Authorized {
+    fn judge(&self) -> Result<(), Failure> {
+        let judged = match self.needs {
+            Needs::Nothing | Needs::ByHandler => Ok(()),
+            Needs::Cluster(right) => self.access.require(right),
+            Needs::Security => self.access.require_administrator(),
+        };
+        judged.map_err(|refused| Failure::refused(&self.access, &refused))
+    }
+
+    /// Checks that the client may still receive `response`.
+    pub(super) fn confirm(self, response: Response) -> Answer {
+        if self.is_read {
+            // The answer may have waited for a later state, and its rules. If they end this access, topics are missing in it.
+            if let Standing::Ended(ended) = self.access.standing() {
+                return Err(Failure::refused(&self.access, &ended.into()));
+            }
+            self.judge()?;
+        }
+        Ok(match self.is_couch && response.body().size_hint().exact().is_none() {
+            true => response.map(|body| until_ended(body, self.access)),
+            false => response,
+        })
+    }
+}
+
+/// Aborts `body` when `access` has ended. A long response of `/couch` is read with the rights of its beginning.
+fn until_ended(body: Body, access: Arc<Access>) -> Body {
+    Body::from_stream(body.into_data_stream().map(move |chunk| match access.standing() {
+        Standing::Ended(ended) => Err(axum::Error::new(ended)),
+        Standing::Free | Standing::Bound(_) => chunk,
+    }))
+}
+
+/// `access_token` of a feed for `EventSource`, which cannot send headers. No other request may have its credentials in the URL.
+fn token_in_url(request: &Request) -> Result<Option<String>, Failure> {
+    let has_token = |query: &str| query.split('&').any(|pair| pair.starts_with("access_token="));
+    let uri = request.uri();
+    let parameters = match uri.path() {
+        changes::PATH => changes::PARAMETERS,
+        path if views::is_feed(path) => views::FEED_PARAMETERS,
+        _ => return Ok(None),
+    };
+    if request.headers().contains_key(AUTHORIZATION) || !uri.query().is_some_and(has_token) {
+        return Ok(None);
+    }
+    let query = Query::parse_with_filters(uri.query(), parameters)?;
+    match query.get("feed") {
+        Some("eventsource") => Ok(query.get("access_token").map(str::to_owned)),
+        _ => Err(Failure::parameter(
+            "access_token",
+            "works only with feed=eventsource. Send the header Authorization instead.",
+        )),
+    }
+}
+
+fn address_of(extensions: &Extensions) -> IpAddr {
+    let peer = extensions.get::<ConnectInfo<SocketAddr>>();
+    peer.map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |ConnectInfo(peer)| peer.ip())
+}
+
+fn shown(headers: &HeaderMap) -> Credentials {
+    let header = headers.get(AUTHORIZATION);
+    // Other bytes prove nothing either.
+    let credentials = header.map(|header| Credentials::from_authorization(header.to_str().unwrap_or("?")));
+    credentials.unwrap_or_default()
+}
+
+async fn admit(http: &Http, login: &Login) -> Result<Arc<Access>, Failure> {
+    let guard = http.service.guard();
+    let admitted = match guard.admit_now(login) {
+        Some(admitted) => admitted,
+        None => Box::pin(guard.admit_later(login)).await,
+    };
+    admitted.map_err(|error| {
+        let kind = match error {
+            LoginError::Invalid | LoginError::ClientId => ProblemKind::InvalidCredentials,
+            LoginError::Required => ProblemKind::CredentialsRequired,
+            LoginError::TooManyAttempts => ProblemKind::TooManyRequests,
+        };
+        let needs_first = guard.requires_credentials() && guard.rules().directory().administrators().is_empty();
+        let detail = match (guard.is_waiting(), needs_first) {
+            (true, _) => {
+                "The first administrator of this new cluster is being created; try again when the node is ready."
+                    .to_owned()
+            }
+            (false, true) => format!("{} {FIRST_ADMINISTRATOR}", sentence(&error)),
+            (false, false) => sentence(&error),
+        };
+        Failure::new(kind, detail)
+    })
+}

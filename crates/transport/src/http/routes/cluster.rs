@@ -1,0 +1,169 @@
+//! The routes for operators: sessions, members, and the node itself.
+
+use banyan_api::backlog::Backlogs;
+use banyan_api::cluster::{ClusterStatus, Health, Members, MembershipChange};
+use banyan_api::drain::Drain;
+use banyan_api::group::Groups;
+use banyan_api::history::ClusterHistory;
+use banyan_api::problem::ProblemKind::*;
+use banyan_api::session::{Kicked, Session, Sessions};
+
+use super::parameters::{CONSISTENCY, CURSOR, DRY_RUN, REVISION, limit};
+use super::{ADMIN, DELETE, GET, MONITOR, OPERATE, OPTIONS, POST, Route, route};
+use crate::http::access::Needs::Nothing;
+use crate::http::openapi::Values::{Between, Flag, Number, OneOf, Text};
+use crate::http::openapi::{self, Description, Parameter, anything, bytes, call, path, query, schema};
+use crate::http::{backlogs, cluster, drain, groups, health, members, metrics, sessions, snapshot, websocket};
+
+const CLIENT_ID: Parameter = path("client_id", Text, "The MQTT client identifier.");
+const ID: Parameter = path("id", Number, "The id of the member.");
+
+pub(super) fn sessions() -> Vec<Route> {
+    let paged = |id, summary, limit_max| {
+        let contains = query("contains", Text, "Only names with this text, ignoring case.");
+        call(id, summary)
+            .with(&[contains, limit(limit_max), CURSOR])
+            .with(CONSISTENCY)
+            .fails(&[InvalidCursor])
+    };
+    let one = |id, summary| call(id, summary).with(&[CLIENT_ID]).fails(&[SessionNotFound]);
+    let list = paged("list_sessions", "List MQTT sessions", 1_000)
+        .with(&[query(
+            "order",
+            OneOf(&["client_id", "lag"]),
+            "`lag`: furthest behind first, one page only.",
+        )])
+        .returns::<Sessions>();
+    let show = one("get_session", "Read a session")
+        .with(CONSISTENCY)
+        .returns::<Session>();
+    let kick = one("end_session", "End a session").returns::<Kicked>();
+    let groups = paged("list_groups", "List shared subscriptions", 200).returns::<Groups>();
+    let backlogs = call("list_backlogs", "List the filters with the most stored messages")
+        .with(&[query(
+            "limit",
+            Number,
+            "Number of filters: 20 by default, at most 1,000.",
+        )])
+        .with(CONSISTENCY)
+        .returns::<Backlogs>();
+    vec![
+        route(GET, "/v1/sessions", OPERATE, sessions::list).is(list),
+        route(GET, "/v1/sessions/{*client_id}", OPERATE, sessions::show).is(show),
+        route(DELETE, "/v1/sessions/{*client_id}", OPERATE, sessions::kick).is(kick),
+        route(GET, "/v1/groups", OPERATE, groups::list).is(groups),
+        route(GET, "/v1/backlogs", OPERATE, backlogs::list).is(backlogs),
+    ]
+}
+
+pub(super) fn members() -> Vec<Route> {
+    let status = call("get_cluster", "Read members and alarms").returns::<ClusterStatus>();
+    let history = call("get_history", "Read the recent load").returns::<ClusterHistory>();
+    let list = call("list_members", "List members").returns::<Members>();
+    let backup = call("get_snapshot", "Download a backup")
+        .with(&[query(
+            "rate",
+            Number,
+            "Bytes per second: 32 MiB by default, 0 for no limit.",
+        )])
+        .with(CONSISTENCY)
+        .responds(
+            200,
+            "The whole state at one revision.",
+            &[(banyan_backup::MEDIA_TYPE, bytes)],
+        )
+        .sets(&[REVISION]);
+    let add = change("add_member", "Create a join token").with(&[
+        query("learner", Flag, "The new member gets no vote."),
+        query("replaces", Number, "This member leaves once the new one votes."),
+        query(
+            "expires_s",
+            Between(1, 604_800),
+            "Lifetime of the token; 3,600 by default.",
+        ),
+    ]);
+    let remove = change("remove_member", "Remove a member").with(&[ID]);
+    let act = change("change_member", "Promote, demote or replace").with(&[
+        ID,
+        path("action", OneOf(&["promote", "demote", "replace"]), "The change."),
+        query("with", Number, "For `replace`: the member that takes over."),
+    ]);
+    let lead = change("transfer_leader", "Transfer the leadership").with(&[query("to", Number, "The next leader.")]);
+    let mut routes = vec![
+        route(GET, "/v1/cluster", MONITOR, cluster::get_status).is(status),
+        route(GET, "/v1/cluster/history", MONITOR, cluster::get_history).is(history),
+        route(GET, "/v1/cluster/snapshot", ADMIN, snapshot::get).is(backup),
+        route(GET, "/v1/cluster/members", MONITOR, cluster::get_members).is(list),
+        route(POST, "/v1/cluster/members", ADMIN, members::add).is(add),
+        route(DELETE, "/v1/cluster/members/{id}", OPERATE, members::remove).is(remove),
+        route(POST, "/v1/cluster/members/{id}/{action}", OPERATE, members::act).is(act),
+        route(POST, "/v1/cluster/leader", OPERATE, members::lead).is(lead),
+    ];
+    routes.extend(drains());
+    routes
+}
+
+fn change(id: &'static str, summary: &'static str) -> Description {
+    call(id, summary)
+        .with(&[DRY_RUN])
+        .returns::<MembershipChange>()
+        .fails(&[MemberNotFound, UnsafeChange])
+}
+
+fn drains() -> [Route; 3] {
+    const PATH: &str = "/v1/cluster/members/{id}/drain";
+    let drain = |id, summary| {
+        call(id, summary)
+            .with(&[path("id", Text, "The id of the member, or `self`.")])
+            .returns::<Drain>()
+            .fails(&[MemberNotFound])
+    };
+    let begin = drain("begin_drain", "Drain a member").fails(&[UnsafeChange]).with(&[
+        query("rate", Number, "Clients to disconnect per second; 0: all at once."),
+        query("for_good", Flag, "Redirects the clients permanently."),
+        query("force", Flag, "Drains even if the quorum needs the member."),
+        DRY_RUN,
+    ]);
+    [
+        route(GET, PATH, MONITOR, drain::progress).is(drain("get_drain", "Read the progress of a drain")),
+        route(POST, PATH, OPERATE, drain::begin).is(begin),
+        route(DELETE, PATH, OPERATE, drain::undo).is(drain("end_drain", "End a drain")),
+    ]
+}
+
+pub(super) fn node() -> Vec<Route> {
+    let metrics = call("get_metrics", "Read the metrics").responds(
+        200,
+        "For Prometheus.",
+        &[
+            ("text/plain", schema::<String>),
+            ("application/openmetrics-text", schema::<String>),
+        ],
+    );
+    let live = call("is_live", "Check that the node runs").returns::<Health>();
+    let ready = call("is_ready", "Check that the node can serve")
+        .returns::<Health>()
+        .fails(&[Unavailable]);
+    let mqtt = call("connect_mqtt", "MQTT over WebSocket")
+        .responds(101, "A WebSocket with the subprotocol `mqtt`.", &[])
+        .fails(&[InvalidHeader, OriginNotAllowed]);
+    let json = call("get_openapi", "This description as JSON").responds(
+        200,
+        "OpenAPI 3.1.",
+        &[("application/json", anything)],
+    );
+    let html = call("get_docs", "This description as a page").responds(
+        200,
+        "Works offline.",
+        &[("text/html", schema::<String>)],
+    );
+    vec![
+        route(GET, "/metrics", MONITOR, metrics::get).is(metrics),
+        route(GET, "/health/live", Nothing, health::live).is(live),
+        route(GET, "/health/ready", Nothing, health::ready).is(ready),
+        route(OPTIONS, "/health/ready", Nothing, health::ready),
+        route(GET, "/mqtt", Nothing, websocket::upgrade).is(mqtt),
+        route(GET, "/openapi.json", Nothing, openapi::json).is(json),
+        route(GET, "/docs", Nothing, openapi::html).is(html),
+    ]
+}

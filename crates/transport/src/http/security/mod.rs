@@ -1,0 +1,304 @@
+//! `/v1/security`: the mode, users, roles, tokens and issuers.
+
+pub(super) mod check;
+pub(super) mod issuers;
+pub(super) mod me;
+mod passwords;
+pub(super) mod roles;
+pub(super) mod sign_in;
+pub(super) mod tokens;
+pub(super) mod users;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Json;
+use axum::body::Body;
+use axum::http::header::ETAG;
+use axum::http::{HeaderMap, HeaderValue, Uri};
+use axum::response::{IntoResponse, Response};
+use banyan_api::problem::ProblemKind;
+use banyan_api::security::{LIMIT_MAX, Refusal, Refusals, SecurityChanged, SecurityPage, SecurityStatus, SetMode};
+use banyan_core::command::{ChangeSecurity, Condition, Operation, SecurityChange};
+use banyan_core::feature::HAS_SECURITY;
+use banyan_core::security::{Directory, Mode, Rule, is_name};
+use banyan_core::state::{Outcome, SecurityRefusal};
+use imbl::OrdMap;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::time::Instant;
+
+use super::access::{Caller, sentence};
+use super::problem::{Answer, Failure};
+use super::query::{self, Query};
+use super::{body, conditions};
+
+/// How long a change that takes rights away waits for all members.
+const SPREAD_TIMEOUT: Duration = Duration::from_secs(2);
+/// Interval at which they are asked.
+const SPREAD_INTERVAL: Duration = Duration::from_millis(50);
+
+/// `GET /v1/security`
+pub(super) async fn status(caller: Caller, uri: Uri) -> Answer {
+    Query::parse(uri.query(), &[])?;
+    let directory = caller.service.guard().rules().directory();
+    let administrators = directory.administrators().iter().map(ToString::to_string);
+    let status = SecurityStatus {
+        mode: directory.mode().name().to_owned(),
+        revision: directory.revision(),
+        administrators: administrators.collect(),
+        users: directory.users().len(),
+        roles: directory.roles().len(),
+        tokens: directory.tokens().len(),
+    };
+    Ok(tagged(directory.revision(), Json(status).into_response()))
+}
+
+/// `PUT /v1/security`
+pub(super) async fn set_mode(caller: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
+    Query::parse(uri.query(), &[])?;
+    let SetMode { mode } = read(&caller, &headers, body).await?;
+    let known = Mode::ALL.into_iter().find(|known| known.name() == mode);
+    let mode = known.ok_or_else(|| invalid("mode: write open, observe or enforce."))?;
+    change(&caller, &headers, SecurityChange::SetMode(mode)).await
+}
+
+/// `GET /v1/security/refusals`
+pub(super) async fn refusals(caller: Caller, uri: Uri) -> Answer {
+    Query::parse(uri.query(), &[])?;
+    let (refusals, silent) = caller.service.refusals().await;
+    let mut items: Vec<_> = refusals
+        .into_iter()
+        .map(|(refusal, occurrence)| Refusal {
+            address: refusal.address,
+            client: refusal.client,
+            user: refusal.user,
+            action: refusal.action,
+            topic: refusal.topic,
+            reason: refusal.reason,
+            count: occurrence.count,
+            last: occurrence.last,
+        })
+        .collect();
+    items.sort_by_key(|refusal| std::cmp::Reverse(refusal.last));
+    Ok(Json(Refusals { items, silent }).into_response())
+}
+
+/// Changes security, and answers with the members that do not know of it yet.
+async fn change(caller: &Caller, headers: &HeaderMap, change: SecurityChange) -> Answer {
+    let changed = apply(caller, headers, change).await?;
+    answer(caller, &changed, Vec::new()).await
+}
+
+async fn answer(caller: &Caller, revision: &Changed, warnings: Vec<String>) -> Answer {
+    let changed = SecurityChanged {
+        revision: revision.number,
+        pending: if revision.revokes {
+            pending(caller, revision.number).await
+        } else {
+            Vec::new()
+        },
+        warnings,
+    };
+    Ok(tagged(revision.number, Json(changed).into_response()))
+}
+
+/// The revision of a change.
+struct Changed {
+    number: u64,
+    revokes: bool,
+}
+
+async fn apply(caller: &Caller, headers: &HeaderMap, change: SecurityChange) -> Result<Changed, Failure> {
+    apply_if(caller, conditions::of_change(headers)?, change).await
+}
+
+async fn apply_if(caller: &Caller, condition: Condition, change: SecurityChange) -> Result<Changed, Failure> {
+    let needed = change.feature_level();
+    let what = if needed > HAS_SECURITY {
+        "an issuer with `ca` or `deny`"
+    } else {
+        "security"
+    };
+    let level = caller.service.require_level(needed, what).await;
+    level.map_err(|error| Failure::new(ProblemKind::UnsafeChange, sentence(&error)))?;
+    if !change.is_within_limits() {
+        return Err(refused(SecurityRefusal::TooLong));
+    }
+    let text = describe(&change);
+    let operation = Operation::Security(Box::new(ChangeSecurity { condition, change }));
+    match caller.write(operation).await? {
+        Outcome::SecurityChanged { revision, revokes } => {
+            let by = caller.access.user();
+            tracing::info!(target: "audit", by = by.as_deref(), revision, change = text, "security changed");
+            Ok(Changed {
+                number: revision,
+                revokes,
+            })
+        }
+        Outcome::SecurityRefused(refusal) => Err(refused(refusal)),
+        Outcome::NotFound => Err(not_found()),
+        other => Err(Failure::of_outcome(&other)),
+    }
+}
+
+/// The change for the log, without secrets.
+fn describe(change: &SecurityChange) -> String {
+    match change {
+        SecurityChange::SetMode(mode) => format!("mode {}", mode.name()),
+        SecurityChange::PutUser { name, user, .. } => {
+            let roles: Vec<_> = user.roles.iter().map(AsRef::as_ref).collect();
+            format!("user {name} set: roles {}", roles.join(","))
+        }
+        SecurityChange::SetPassword { name, .. } => format!("password of {name} set"),
+        SecurityChange::DeleteUser(name) => format!("user {name} deleted"),
+        SecurityChange::PutRole { name, rules } => {
+            let rules: Vec<_> = rules.iter().map(ToString::to_string).collect();
+            format!("role {name} set: {}", rules.join("; "))
+        }
+        SecurityChange::DeleteRole(name) => format!("role {name} deleted"),
+        SecurityChange::AddToken { id, token } => format!("token {id} for {} created", token.user),
+        SecurityChange::DeleteToken(id) => format!("token {id} deleted"),
+        SecurityChange::PutIssuer { name, issuer, .. } => format!("issuer {name} set: {}", issuer.issuer),
+        SecurityChange::DeleteIssuer(name) => format!("issuer {name} deleted"),
+        SecurityChange::UseTokens(ids) => format!("{} tokens used", ids.len()),
+    }
+}
+
+fn refused(refusal: SecurityRefusal) -> Failure {
+    let kind = match refusal {
+        SecurityRefusal::LastAdministrator => ProblemKind::LastAdministrator,
+        SecurityRefusal::RoleInUse => ProblemKind::RoleInUse,
+        SecurityRefusal::UnknownRole
+        | SecurityRefusal::UnknownUser
+        | SecurityRefusal::Everyone
+        | SecurityRefusal::TooLong => ProblemKind::InvalidBody,
+        SecurityRefusal::FixedRole | SecurityRefusal::TokenExists | SecurityRefusal::TooMany => {
+            ProblemKind::UnsafeChange
+        }
+    };
+    Failure::new(kind, sentence(&refusal))
+}
+
+/// Waits until all members have applied `revision`; returns those that have not in time.
+async fn pending(caller: &Caller, revision: u64) -> Vec<u64> {
+    let deadline = Instant::now() + SPREAD_TIMEOUT;
+    loop {
+        let status = caller.service.status().await;
+        let has_applied = |node: &banyan_service::NodeStatus| node.revision >= revision;
+        let lagging = status
+            .members
+            .iter()
+            .filter(|member| !member.node.as_ref().is_some_and(has_applied));
+        let lagging: Vec<_> = lagging.map(|member| member.node_id).collect();
+        if lagging.is_empty() || Instant::now() >= deadline {
+            return lagging;
+        }
+        tokio::time::sleep(SPREAD_INTERVAL).await;
+    }
+}
+
+async fn read<T: DeserializeOwned>(caller: &Caller, headers: &HeaderMap, body: Body) -> Result<T, Failure> {
+    let body = body::read(caller, headers, body).await?;
+    serde_json::from_slice(&body).map_err(|error| invalid(&format!("{error}.")))
+}
+
+fn invalid(detail: &str) -> Failure {
+    Failure::new(ProblemKind::InvalidBody, detail)
+}
+
+fn not_found() -> Failure {
+    Failure::new(
+        ProblemKind::AccountNotFound,
+        "List what exists with GET /v1/security/users, roles, tokens or issuers.",
+    )
+}
+
+fn rules(texts: &[String]) -> Result<Vec<Rule>, Failure> {
+    let parse = |(at, text): (usize, &String)| {
+        let parsed = text.parse();
+        parsed.map_err(|error| invalid(&format!("Rule {} (`{text}`): {error}.", at + 1)))
+    };
+    texts.iter().enumerate().map(parse).collect()
+}
+
+/// The name at the end of the path, percent-decoded once.
+fn name_of_path(uri: &Uri) -> Result<String, Failure> {
+    let raw = uri.path().rsplit('/').next().unwrap_or_default();
+    let name = query::percent_decode(raw).and_then(|name| String::from_utf8(name).ok());
+    name.filter(|name| is_name(name)).ok_or_else(|| {
+        let detail =
+            "A name has 1 to 128 bytes, does not begin with $, and contains none of / + # : nor control characters.";
+        Failure::new(ProblemKind::InvalidParameter, detail)
+    })
+}
+
+/// An answer with the entity tag for `If-Match`.
+fn tagged(revision: u64, mut response: Response) -> Response {
+    if let Ok(tag) = HeaderValue::from_str(&format!("\"{revision}\"")) {
+        response.headers_mut().insert(ETAG, tag);
+    }
+    response
+}
+
+/// All accounts of one kind, in pages.
+fn list_of<T, A: Serialize>(
+    caller: &Caller,
+    uri: &Uri,
+    items: impl Fn(&Directory) -> &OrdMap<Arc<str>, Arc<T>>,
+    render: impl Fn(&str, &T) -> A,
+) -> Answer {
+    let query = Query::parse(uri.query(), &["limit", "cursor"])?;
+    let directory = caller.service.guard().rules().directory();
+    page(
+        caller,
+        &query,
+        items(&directory),
+        |_| true,
+        |name, item| render(name, item),
+    )
+}
+
+/// The account that the path names, with its revision.
+fn one_of<T, A: Serialize>(
+    caller: &Caller,
+    uri: &Uri,
+    items: impl Fn(&Directory) -> &OrdMap<Arc<str>, Arc<T>>,
+    render: impl Fn(&str, &T) -> (u64, A),
+) -> Answer {
+    Query::parse(uri.query(), &[])?;
+    let name = name_of_path(uri)?;
+    let directory = caller.service.guard().rules().directory();
+    let item = items(&directory).get(&*name).ok_or_else(not_found)?;
+    let (revision, answer) = render(&name, item);
+    Ok(tagged(revision, Json(answer).into_response()))
+}
+
+/// A page of `items` after the cursor in `query`.
+fn page<T, A: Serialize>(
+    caller: &Caller,
+    query: &Query,
+    items: &OrdMap<Arc<str>, T>,
+    select: impl Fn(&T) -> bool,
+    render: impl Fn(&str, &T) -> A,
+) -> Answer {
+    let limit = match query.number::<usize>("limit")? {
+        None => LIMIT_MAX,
+        Some(limit) if (1..=LIMIT_MAX).contains(&limit) => limit,
+        Some(_) => return Err(Failure::parameter("limit", format_args!("write 1 to {LIMIT_MAX}."))),
+    };
+    let after = query
+        .get("cursor")
+        .map_or(std::ops::Bound::Unbounded, std::ops::Bound::Excluded);
+    let mut rest = items
+        .range::<_, str>((after, std::ops::Bound::Unbounded))
+        .filter(|(_, item)| select(item));
+    let taken: Vec<_> = rest.by_ref().take(limit).collect();
+    let last = taken.last().map(|(name, _)| name.to_string());
+    let page = SecurityPage {
+        revision: caller.service.guard().rules().directory().revision(),
+        next: rest.next().and(last),
+        items: taken.into_iter().map(|(name, item)| render(name, item)).collect(),
+    };
+    Ok(Json(page).into_response())
+}

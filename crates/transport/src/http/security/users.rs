@@ -1,0 +1,138 @@
+//! `/v1/security/users`
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::http::{HeaderMap, Uri};
+use banyan_api::security as api;
+use banyan_core::command::{Kick, Operation, SecurityChange};
+use banyan_core::security::{Bounds, Credential, Directory, User, is_name};
+use banyan_runtime::net::network::Network;
+use banyan_security::{Access, TokenText, is_jwt};
+use banyan_service::Service;
+
+use super::passwords::PasswordChange;
+use super::{change, invalid, list_of, name_of_path, one_of, read};
+use crate::http::access::Caller;
+use crate::http::problem::{Answer, Failure};
+use crate::http::query::Query;
+
+/// Sessions that are looked through at a time after their user was deleted.
+const SESSIONS_CHUNK: usize = 1_000;
+
+pub(in crate::http) async fn list(caller: Caller, uri: Uri) -> Answer {
+    list_of(&caller, &uri, Directory::users, render)
+}
+
+pub(in crate::http) async fn get(caller: Caller, uri: Uri) -> Answer {
+    one_of(&caller, &uri, Directory::users, |name, user| {
+        (user.revision, render(name, user))
+    })
+}
+
+pub(in crate::http) async fn put(caller: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
+    Query::parse(uri.query(), &["keep_connections"])?;
+    let name = Arc::<str>::from(name_of_path(&uri)?);
+    if TokenText::is_meant(&name) || is_jwt(&name) {
+        return Err(invalid("A user name must not begin like a token (bnyn_, eyJ)."));
+    }
+    let settings: api::UserSettings = read(&caller, &headers, body).await?;
+    if let Some(wrong) = settings
+        .attributes
+        .keys()
+        .chain(&settings.roles)
+        .find(|name| !is_name(name))
+    {
+        return Err(invalid(&format!("`{wrong}` is not a valid name.")));
+    }
+    let bounds = bounds(settings.client_ids, settings.networks)?;
+    let password_change = PasswordChange::begin(&caller, &uri, &name).await?;
+    let (keeps_password, password) = match settings.password {
+        None => (true, None),
+        Some(None) => (false, None),
+        Some(Some(password)) => (false, Some(password_change.hash(password).await?)),
+    };
+    let user = User {
+        roles: settings.roles.iter().map(|role| Arc::from(role.as_str())).collect(),
+        attributes: settings.attributes,
+        bounds,
+        certificate: settings.certificate,
+        disabled: settings.disabled,
+        password,
+        created: 0,
+        revision: 0,
+    };
+    let put = SecurityChange::PutUser {
+        name,
+        user,
+        keeps_password,
+    };
+    password_change.finish(&headers, put).await
+}
+
+/// Deletes a user, its tokens and its sessions.
+pub(in crate::http) async fn delete(caller: Caller, uri: Uri, headers: HeaderMap) -> Answer {
+    Query::parse(uri.query(), &[])?;
+    let name = name_of_path(&uri)?;
+    let directory = caller.service.guard().rules().directory();
+    let former = directory.user(&name).map(|user| user.created);
+    let answer = change(&caller, &headers, SecurityChange::DeleteUser(Arc::from(name))).await?;
+    if let Some(created) = former {
+        // They are of no use to anybody else, so the answer need not wait for them.
+        tokio::spawn(end_sessions(caller.service.clone(), created));
+    }
+    Ok(answer)
+}
+
+/// Ends the sessions of the deleted user, or issuer, that was created at this revision. Those that are left, because this node
+/// stops, expire.
+pub(super) async fn end_sessions(service: Service, created: u64) {
+    let view = service.local_view();
+    let mut after: Option<bytes::Bytes> = None;
+    loop {
+        let sessions = view.sessions_after(after.as_deref(), SESSIONS_CHUNK);
+        let is_former = |owner: &Credential| owner.created == created;
+        for session in sessions
+            .iter()
+            .filter(|session| session.credential.as_ref().is_some_and(is_former))
+        {
+            let client_id = session.client_id.clone();
+            let ended = service
+                .write(&Access::free(), Operation::Kick(Kick { client_id }))
+                .await;
+            if let Err(error) = ended {
+                tracing::info!(%error, "a session of a deleted user is left until it expires");
+            }
+        }
+        match sessions.last() {
+            Some(last) => after = Some(last.client_id.clone()),
+            None => return,
+        }
+    }
+}
+
+pub(super) fn bounds(client_ids: Option<Vec<String>>, networks: Option<Vec<String>>) -> Result<Bounds, Failure> {
+    for network in networks.iter().flatten() {
+        network
+            .parse::<Network>()
+            .map_err(|error| invalid(&format!("networks: {error}.")))?;
+    }
+    Ok(Bounds { client_ids, networks })
+}
+
+fn render(name: &str, user: &User) -> api::User {
+    api::User {
+        name: name.to_owned(),
+        settings: api::UserSettings {
+            roles: user.roles.iter().map(ToString::to_string).collect(),
+            attributes: user.attributes.clone(),
+            client_ids: user.bounds.client_ids.clone(),
+            networks: user.bounds.networks.clone(),
+            certificate: user.certificate,
+            disabled: user.disabled,
+            password: None,
+        },
+        has_password: user.password.is_some(),
+        revision: user.revision,
+    }
+}

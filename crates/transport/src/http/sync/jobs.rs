@@ -1,0 +1,168 @@
+//! Lists, sets, starts and removes jobs.
+
+use axum::Json;
+use axum::body::Body;
+use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::response::IntoResponse;
+use banyan_api::job::{JobList, JobSettings};
+use banyan_api::problem::ProblemKind;
+use banyan_api::record::encode_base64;
+use banyan_api::url::RemoteUrl;
+use banyan_core::command::{ChangeJob, ChangeSync, JobChange, SyncChange};
+use banyan_core::keyspace::sync::Job;
+use banyan_core::limits::JOB_NAME_BYTES_MAX;
+use banyan_core::state::{Jobs, Outcome, SyncRefusal};
+use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_service::Consistency;
+use banyan_service::jobs::{command, describe};
+use bytes::Bytes;
+
+use super::{databases, read};
+use crate::http::access::Caller;
+use crate::http::body;
+use crate::http::problem::{Answer, Failure};
+use crate::http::query::Query;
+
+/// Largest settings of a job, with its secret, bytes.
+const SETTINGS_BYTES_MAX: usize = 16 * 1024;
+
+pub async fn list(http: Caller, uri: Uri) -> Answer {
+    let view = read(&http, &uri).await?;
+    let items = view.jobs().iter().map(|(name, job)| describe(name, job)).collect();
+    Ok(Json(JobList {
+        now: http.service.log_time_us(),
+        items,
+    })
+    .into_response())
+}
+
+pub async fn get(http: Caller, uri: Uri) -> Answer {
+    show(read(&http, &uri).await?.jobs(), name_of(&uri)?)
+}
+
+pub async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
+    Query::parse(uri.query(), &[])?;
+    let name = name_of(&uri)?;
+    let (settings, secret) = parse(&body::read(&http, &headers, body).await?)?;
+    let (topic, view) = (TopicName::parse(&settings.database)?, read(&http, &uri).await?);
+    if !settings.paused || !view.jobs().contains_key(name) {
+        databases::find(&view, &topic)?;
+    }
+    let revision = view.jobs().get(name).map_or(0, |job| job.revision);
+    let former = view
+        .jobs()
+        .get(name)
+        .map(|job| describe(name, job).settings)
+        .unwrap_or_default();
+    // A secret never goes to another server than the one it was given for.
+    let has_same_login = (&former.remote, &former.user) == (&settings.remote, &settings.user);
+    if settings.user.is_some() && secret.is_none() && !has_same_login {
+        return Err(Failure::body("password: give it with a new user or remote."));
+    }
+    let selection = |one: &JobSettings| (one.database.clone(), one.filter.clone(), one.direction);
+    let change = JobChange::Put {
+        definition: serde_json::to_vec(&settings).unwrap_or_default().into(),
+        secret: secret.or((!has_same_login).then(Bytes::new)),
+        is_paused: settings.paused,
+        starts_over: !has_same_login || selection(&former) != selection(&settings),
+    };
+    let change = SyncChange::Job(ChangeJob {
+        name: name.to_owned(),
+        revision,
+        change,
+    });
+    commit(&http, ChangeSync { topic, change }).await?;
+    let status = if revision == 0 {
+        StatusCode::CREATED
+    } else {
+        StatusCode::OK
+    };
+    Ok((status, show(&http.service.jobs(), name)?).into_response())
+}
+
+/// Answers with the job as it was.
+pub async fn delete(http: Caller, uri: Uri) -> Answer {
+    Query::parse(uri.query(), &[])?;
+    let (name, jobs) = (name_of(&uri)?, read(&http, &uri).await?.jobs().clone());
+    commit(&http, command(name, find(&jobs, name)?, JobChange::Delete)).await?;
+    show(&jobs, name)
+}
+
+pub async fn run(http: Caller, uri: Uri) -> Answer {
+    let starts_over = Query::parse(uri.query(), &["from_start"])?.flag("from_start", false)?;
+    let name = name_of(&uri)?;
+    let job = find(http.service.read(Consistency::Linearizable).await?.jobs(), name)?.clone();
+    if job.is_paused {
+        return Err(Failure::new(ProblemKind::JobPaused, "Resume it first."));
+    }
+    let change = JobChange::Put {
+        definition: job.definition.clone(),
+        secret: None,
+        is_paused: false,
+        starts_over,
+    };
+    commit(&http, command(name, &job, change)).await?;
+    show(&http.service.jobs(), name)
+}
+
+/// The settings without their secret, and that as the header `Authorization`.
+fn parse(body: &[u8]) -> Result<(JobSettings, Option<Bytes>), Failure> {
+    if body.len() > SETTINGS_BYTES_MAX {
+        return Err(Failure::body(format!("Write at most {SETTINGS_BYTES_MAX} bytes.")));
+    }
+    let mut settings: JobSettings = serde_json::from_slice(body).map_err(|error| Failure::body(format!("{error}.")))?;
+    RemoteUrl::parse(&settings.remote).map_err(|advice| Failure::body(format!("remote: {advice}.")))?;
+    if let Some(filter) = &settings.filter {
+        TopicFilter::parse(filter).and_then(|_| TopicFilter::parse(&format!("{}/{filter}", settings.database)))?;
+    }
+    let secret = match (&settings.user, settings.password.take(), settings.token.take()) {
+        (_, None, None) => None,
+        (Some(user), Some(password), None) => Some(format!(
+            "Basic {}",
+            encode_base64(format!("{user}:{password}").as_bytes())
+        )),
+        (None, None, Some(token)) if token.is_empty() => Some(token),
+        (None, None, Some(token)) if token.bytes().all(|byte| byte.is_ascii_graphic()) => {
+            Some(format!("Bearer {token}"))
+        }
+        _ => {
+            return Err(Failure::body(
+                "Give either user and password, or a token without blanks.",
+            ));
+        }
+    };
+    Ok((settings, secret.map(Bytes::from)))
+}
+
+async fn commit(http: &Caller, change: ChangeSync) -> Result<(), Failure> {
+    match http.change_sync(change).await? {
+        Outcome::Synced => Ok(()),
+        Outcome::SyncRefused(SyncRefusal::Conflict) => {
+            Err(Failure::unavailable("Another request has changed the job. Try again."))
+        }
+        other => Err(Failure::of_outcome(&other)),
+    }
+}
+
+fn name_of(uri: &Uri) -> Result<&str, Failure> {
+    let is_plain = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'-');
+    let is_valid = |name: &&str| {
+        (1..=JOB_NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(is_plain) && !name.starts_with(['_', '-'])
+    };
+    let advice =
+        format!("write up to {JOB_NAME_BYTES_MAX} lowercase letters and digits, with `_` or `-` after the first.");
+    uri.path()
+        .split('/')
+        .nth(4)
+        .filter(is_valid)
+        .ok_or_else(|| Failure::parameter("name", advice))
+}
+
+fn find<'a>(jobs: &'a Jobs, name: &str) -> Result<&'a Job, Failure> {
+    jobs.get(name)
+        .ok_or_else(|| Failure::new(ProblemKind::JobNotFound, format!("No job has the name {name}.")))
+}
+
+fn show(jobs: &Jobs, name: &str) -> Answer {
+    Ok(Json(describe(name, find(jobs, name)?)).into_response())
+}

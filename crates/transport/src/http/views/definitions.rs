@@ -1,0 +1,126 @@
+//! Defines, shows and deletes views.
+
+use axum::Json;
+use axum::body::Body;
+use axum::http::header::ETAG;
+use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::response::IntoResponse;
+use banyan_api::problem::ProblemKind;
+use banyan_api::view::{ViewDefined, ViewList, ViewState};
+use banyan_api::write::DeleteAnswer;
+use banyan_core::command::{ChangeView, ViewChange};
+use banyan_core::limits::{FUNCTION_VIEWS_MAX, VIEWS_MAX};
+use banyan_core::state::Outcome;
+use banyan_index::Definition;
+use banyan_runtime::blocking;
+use banyan_service::Consistency;
+use banyan_views::ViewError;
+
+use super::name_of;
+use crate::http::access::Caller;
+use crate::http::conditions::{self, View, entity_tag};
+use crate::http::problem::{Answer, Failure};
+use crate::http::query::Query;
+use crate::http::{body, consistency};
+use crate::request::require_upgrade;
+
+pub(in crate::http) async fn list(http: Caller, uri: Uri) -> Answer {
+    Ok(Json(read_all(&http, &uri).await?).into_response())
+}
+
+pub(in crate::http) async fn get(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
+    let name = name_of(&uri)?;
+    let view = read_all(&http, &uri)
+        .await?
+        .items
+        .into_iter()
+        .find(|view| view.name == name);
+    let view = view.ok_or_else(|| Failure::of_view(&http.access, ViewError::NotFound))?;
+    let latest = view.replacement.as_ref().unwrap_or(&view.active).revision;
+    // Never 304: the tag is that of the definition, and the indexes change without it.
+    conditions::judge_read(&headers, latest, View::Payload)?;
+    Ok(([(ETAG, entity_tag(latest, View::Payload))], Json(view)).into_response())
+}
+
+pub(in crate::http) async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
+    let name = name_of(&uri)?;
+    let is_dry_run = Query::parse(uri.query(), &["dry_run"])?.flag("dry_run", false)?;
+    let body = body::read(&http, &headers, body).await?;
+    let definition = blocking::compute(move || Definition::parse(&body)).await?;
+    let (views, refuse) = (http.service.views(), |error| Failure::of_view(&http.access, error));
+    if is_dry_run {
+        let state = http.service.read(Consistency::Linearizable).await?;
+        return Ok(Json(views.try_out(&http.access, definition, state).await.map_err(refuse)?).into_response());
+    }
+    let put = ViewChange::Put {
+        text: definition.text.clone().into(),
+        has_function: definition.has_function(),
+    };
+    views.check(definition).await.map_err(refuse)?;
+    let (status, revision) = match change(&http, &name, &headers, put).await? {
+        Outcome::Applied {
+            revision,
+            created: true,
+        } => (StatusCode::CREATED, revision),
+        Outcome::Applied { revision, .. } | Outcome::Unchanged { revision } => (StatusCode::OK, revision),
+        other => return Err(not_changed(&http, &other)),
+    };
+    let state = if views.answers_by(&name, revision) {
+        ViewState::Active
+    } else {
+        ViewState::Building
+    };
+    Ok((
+        status,
+        [(ETAG, entity_tag(revision, View::Payload))],
+        Json(ViewDefined { revision, state }),
+    )
+        .into_response())
+}
+
+pub(in crate::http) async fn delete(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
+    Query::parse(uri.query(), &[])?;
+    match change(&http, &name_of(&uri)?, &headers, ViewChange::Delete).await? {
+        Outcome::Deleted { revision } => Ok(Json(DeleteAnswer {
+            revision: Some(revision),
+            deleted: true,
+            superseded_by: None,
+        })
+        .into_response()),
+        other => Err(not_changed(&http, &other)),
+    }
+}
+
+async fn read_all(http: &Caller, uri: &Uri) -> Result<ViewList, Failure> {
+    let query = Query::parse(uri.query(), &["consistency", "at_least"])?;
+    let state = consistency::read(http, &query).await?.view;
+    Ok(ViewList {
+        revision: state.revision,
+        items: http.service.views().describe(state.catalog()).await,
+    })
+}
+
+async fn change(http: &Caller, name: &str, headers: &HeaderMap, change: ViewChange) -> Result<Outcome, Failure> {
+    let condition = conditions::of_change(headers)?;
+    require_upgrade(&http.service, "a view").await?;
+    http.write(ChangeView {
+        name: name.to_owned(),
+        condition,
+        change,
+    })
+    .await
+}
+
+fn not_changed(http: &Caller, outcome: &Outcome) -> Failure {
+    match outcome {
+        Outcome::NotFound => Failure::of_view(&http.access, ViewError::NotFound),
+        Outcome::TooManyViews => Failure::new(
+            ProblemKind::TooManyViews,
+            format!(
+                "A cluster has at most {VIEWS_MAX} views, {FUNCTION_VIEWS_MAX} of them with a function. Delete one."
+            ),
+        ),
+        Outcome::ConditionFailed { current } => Failure::condition_failed("view", *current),
+        other => Failure::of_outcome(other),
+    }
+}

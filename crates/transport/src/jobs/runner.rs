@@ -1,0 +1,249 @@
+//! Runs one job: an attempt lasts until its first error, and the next continues from the checkpoints.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use banyan_api::job::{FlowProgress, JobDirection, JobProgress, JobSettings, JobState};
+use banyan_api::url::RemoteUrl;
+use banyan_core::keyspace::sync::Job;
+use banyan_service::Service;
+use banyan_service::jobs::describe;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::flow::Flow;
+use super::side::Side;
+use super::{JobError, JobParts, Result, excerpt};
+
+/// The first and the longest wait after an error. Each is twice as long as the one before.
+const WAITS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(300));
+/// After an attempt that has made progress, or has worked for so long, the waits begin again.
+const STEADY_TIME: Duration = Duration::from_secs(60);
+/// Interval at which a changed progress is stored.
+const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+/// Digests are compared after so long without a change.
+const QUIET_TIME: Duration = Duration::from_secs(1);
+/// Interval of further comparisons, for changes that no direction of the job reads.
+const COMPARE_INTERVAL: Duration = Duration::from_secs(60);
+
+/// One job at one revision of its settings.
+pub(super) struct Runner {
+    parts: Arc<JobParts>,
+    pub(super) name: String,
+    pub(super) job: Job,
+    pub(super) settings: JobSettings,
+    progress: Mutex<JobProgress>,
+    /// The directions that have not completed a batch in this attempt. The last error is shown until then.
+    unproven: Mutex<Vec<JobDirection>>,
+    /// Whether this attempt has copied a revision or advanced a checkpoint.
+    has_progressed: AtomicBool,
+    changed: watch::Sender<()>,
+}
+
+impl Runner {
+    pub(super) fn new(parts: Arc<JobParts>, name: &str, job: &Job) -> Self {
+        let described = describe(name, job);
+        Self {
+            parts,
+            name: described.name,
+            job: job.clone(),
+            settings: described.settings,
+            progress: described.progress.into(),
+            unproven: Mutex::default(),
+            has_progressed: AtomicBool::default(),
+            changed: watch::Sender::default(),
+        }
+    }
+
+    pub(super) fn service(&self) -> &Service {
+        &self.parts.service
+    }
+
+    pub(super) async fn run(self) {
+        let is_done = || self.progress.lock().state == JobState::Done;
+        if is_done() {
+            return;
+        }
+        tracing::info!(job = self.name, remote = self.settings.remote, "sync job started");
+        let keep_reporting = async {
+            loop {
+                sleep(REPORT_INTERVAL).await;
+                if let (true, Ok(())) = (is_done(), self.report().await) {
+                    return;
+                }
+            }
+        };
+        tokio::join!(self.retry_until_done(), keep_reporting);
+    }
+
+    pub(super) async fn report(&self) -> Result<()> {
+        let progress = self.progress.lock().clone();
+        let is_stored = self.service().report_job(&self.name, &self.job, progress).await;
+        is_stored
+            .then_some(())
+            .ok_or_else(|| JobError::new("this cluster: the progress could not be stored"))
+    }
+
+    /// Records that `direction` has completed a batch.
+    pub(super) fn has_worked(&self, direction: JobDirection) {
+        let (mut unproven, mut progress) = (self.unproven.lock(), self.progress.lock());
+        unproven.retain(|other| *other != direction);
+        if unproven.is_empty() && progress.error.take().is_some() {
+            (progress.state, progress.next_try_at) = (JobState::Running, None);
+            tracing::info!(job = self.name, "sync job recovered");
+        }
+    }
+
+    /// Records that the next attempt has less to do.
+    pub(super) fn note_progress(&self) {
+        self.has_progressed.store(true, Ordering::Relaxed);
+    }
+
+    /// Records that documents have changed on one side.
+    pub(super) fn note_change(&self) {
+        self.progress.lock().in_sync = None;
+        self.changed.send_replace(());
+    }
+
+    async fn retry_until_done(&self) {
+        let mut wait = WAITS.0;
+        loop {
+            let own = Side::own(&self.parts, &self.name, &self.job.database);
+            let begun = Instant::now();
+            let Err(error) = Box::pin(self.attempt(&own)).await else {
+                break;
+            };
+            let was_steady = begun.elapsed() >= STEADY_TIME && self.unproven.lock().is_empty();
+            if self.has_progressed.swap(false, Ordering::Relaxed) || was_steady {
+                wait = WAITS.0;
+            }
+            self.wait_after(&error, wait.max(error.retry_after), &own).await;
+            wait = (wait * 2).min(WAITS.1);
+        }
+        self.progress.lock().state = JobState::Done;
+        tracing::info!(job = self.name, "sync job done");
+    }
+
+    async fn wait_after(&self, error: &JobError, wait: Duration, own: &Side) {
+        let (error, until) = (excerpt(&error.text), Instant::now() + wait);
+        tracing::warn!(job = self.name, error, wait_s = wait.as_secs(), "sync job failed");
+        {
+            let mut progress = self.progress.lock();
+            (progress.state, progress.error, progress.in_sync) = (JobState::Waiting, Some(error), None);
+            progress.next_try_at = Some(self.service().log_time_us() + wait.as_micros() as u64);
+        }
+        if self.has(JobDirection::Pull) {
+            self.set_pending(JobDirection::Pull, None);
+        }
+        // Counting revises documents, so it is as rare as the attempts.
+        if self.has(JobDirection::Push) {
+            self.set_pending(
+                JobDirection::Push,
+                self.flow(JobDirection::Push, own).count_pending().await,
+            );
+        }
+        sleep_until(until).await;
+    }
+
+    async fn attempt(&self, own: &Side) -> Result<()> {
+        let directions = [JobDirection::Push, JobDirection::Pull];
+        *self.unproven.lock() = directions
+            .into_iter()
+            .filter(|direction| self.has(*direction))
+            .collect();
+        let other = &self.connect().await?;
+        let (push, pull) = (self.flow(JobDirection::Push, own), self.flow(JobDirection::Pull, other));
+        let run_both = || async { tokio::try_join!(push.run(other), pull.run(own)) };
+        tokio::select! {
+            biased;
+            result = run_both() => result?,
+            never = self.keep_comparing(own, other) => match never {},
+        };
+        for flow in [&push, &pull] {
+            if self.has(flow.direction) {
+                flow.source.wait_for_pace().await?;
+            }
+        }
+        // What has arrived may have closed branches, which the other side needs too.
+        run_both().await?;
+        self.compare(own, other).await;
+        Ok(())
+    }
+
+    async fn connect(&self) -> Result<Side> {
+        let view = self.service().local_view();
+        // The secret of newer settings may be for another server.
+        if view
+            .jobs()
+            .get(&self.name)
+            .is_none_or(|job| job.revision != self.job.revision)
+        {
+            return Err(JobError::new("the job has changed"));
+        }
+        if view.databases().get(&self.job.database).is_none() {
+            return Err(JobError::new(
+                "this cluster: the database was dropped; create it again, or remove the job",
+            ));
+        }
+        let secret = view.job_secret(&self.name).map_err(JobError::new)?;
+        drop(view);
+        let url = RemoteUrl::parse(&self.settings.remote).map_err(JobError::new)?;
+        Side::other(&self.parts, url, secret.as_deref()).await
+    }
+
+    async fn keep_comparing(&self, own: &Side, other: &Side) -> Infallible {
+        let mut changed = self.changed.subscribe();
+        let is_behind = || {
+            let is_starting = !self.unproven.lock().is_empty();
+            let progress = self.progress.lock();
+            is_starting || progress.push.behind_since.or(progress.pull.behind_since).is_some()
+        };
+        loop {
+            while timeout(QUIET_TIME, changed.changed()).await.is_ok() || is_behind() {}
+            self.compare(own, other).await;
+            let _ = timeout(COMPARE_INTERVAL, changed.changed()).await;
+        }
+    }
+
+    async fn compare(&self, own: &Side, other: &Side) {
+        if other.is_banyan && self.settings.filter.is_none() {
+            let changed = self.changed.subscribe();
+            let (own, other) = tokio::join!(own.digest(), other.digest());
+            let digests = own.zip(other).filter(|_| matches!(changed.has_changed(), Ok(false)));
+            self.progress.lock().in_sync = digests.map(|(own, other)| own == other);
+        }
+    }
+
+    /// Whether the job has `direction`.
+    pub(super) fn has(&self, direction: JobDirection) -> bool {
+        [JobDirection::Both, direction].contains(&self.settings.direction)
+    }
+
+    pub(super) fn set_pending(&self, direction: JobDirection, pending: Option<u64>) {
+        let now_us = self.service().log_time_us();
+        self.update(direction, |flow| {
+            flow.pending = pending;
+            flow.behind_since = (pending != Some(0)).then(|| flow.behind_since.unwrap_or(now_us));
+        });
+    }
+
+    pub(super) fn update(&self, direction: JobDirection, change: impl FnOnce(&mut FlowProgress)) {
+        let progress = &mut *self.progress.lock();
+        change(if direction == JobDirection::Push {
+            &mut progress.push
+        } else {
+            &mut progress.pull
+        });
+    }
+
+    const fn flow<'a>(&'a self, direction: JobDirection, source: &'a Side) -> Flow<'a> {
+        Flow {
+            runner: self,
+            direction,
+            source,
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! Buffers that connections borrow only while they need them: an idle connection has none.
+
+use std::cell::RefCell;
+use std::future::poll_fn;
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use banyan_runtime::net::BoxStream;
+use bytes::{Buf, BytesMut};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+/// Largest size of one read, bytes.
+pub(super) const READ_BYTES: usize = 16 * 1024;
+/// Capacity of a borrowed buffer, bytes.
+const WRITE_BYTES: usize = 16 * 1024;
+/// Number of free buffers that each thread keeps.
+const SPARE_COUNT: usize = 16;
+/// Larger buffers are freed.
+pub(super) const SPARE_BYTES_MAX: usize = 256 * 1024;
+
+thread_local! {
+    static READ: RefCell<Box<[u8]>> = RefCell::new(vec![0; READ_BYTES].into());
+    static SPARE: RefCell<Vec<BytesMut>> = const { RefCell::new(Vec::new()) };
+}
+
+/// Waits for data and appends it to `to`; returns 0 at the end of the stream. Cancelling loses nothing.
+///
+/// Data is read into a buffer of the thread first, so that a waiting connection needs no buffer.
+pub(super) async fn read(reader: &mut (impl AsyncRead + Unpin), to: &mut BytesMut) -> io::Result<usize> {
+    poll_fn(|cx| poll_read(reader, to, cx)).await
+}
+
+fn poll_read(
+    reader: &mut (impl AsyncRead + Unpin),
+    to: &mut BytesMut,
+    cx: &mut Context<'_>,
+) -> Poll<io::Result<usize>> {
+    READ.with_borrow_mut(|bytes| {
+        let mut bytes = ReadBuf::new(bytes);
+        ready!(Pin::new(reader).poll_read(cx, &mut bytes))?;
+        to.extend_from_slice(bytes.filled());
+        Poll::Ready(Ok(bytes.filled().len()))
+    })
+}
+
+/// The result of a write or a read; `None` if the stream was not ready for it.
+type Transferred = Option<io::Result<usize>>;
+
+/// Writes from `from` and [reads](read) into `to`, until one of them or both have a result. Cancelling loses nothing.
+pub(super) fn exchange(
+    stream: &mut BoxStream,
+    from: &mut BytesMut,
+    mut to: Option<&mut BytesMut>,
+) -> impl Future<Output = (Transferred, Transferred)> {
+    let result_of = |poll| {
+        if let Poll::Ready(result) = poll {
+            Some(result)
+        } else {
+            None
+        }
+    };
+    poll_fn(move |cx| {
+        let written = (!from.is_empty()).then(|| Pin::new(&mut *stream).poll_write(cx, from));
+        let written = written.and_then(result_of);
+        if let Some(Ok(count)) = written {
+            from.advance(count);
+        }
+        match (written, to.as_mut().and_then(|to| result_of(poll_read(stream, to, cx)))) {
+            (None, None) => Poll::Pending,
+            results => Poll::Ready(results),
+        }
+    })
+}
+
+/// Allocates capacity for `buffer`, if it has none.
+pub(super) fn lend(buffer: &mut BytesMut) {
+    if buffer.capacity() == 0 {
+        *buffer = SPARE.with_borrow_mut(Vec::pop).unwrap_or_default();
+        buffer.reserve(WRITE_BYTES);
+    }
+}
+
+/// Takes the allocation of `buffer` back, if it is empty.
+pub(super) fn give_back(buffer: &mut BytesMut) {
+    if !buffer.is_empty() {
+        return;
+    }
+    if buffer.try_reclaim(WRITE_BYTES) && buffer.capacity() <= SPARE_BYTES_MAX {
+        SPARE.with_borrow_mut(|spare| {
+            if spare.len() < SPARE_COUNT {
+                spare.push(std::mem::take(buffer));
+            }
+        });
+    }
+    *buffer = BytesMut::new();
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncWriteExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn what_is_read_is_appended() {
+        let (mut near, mut far) = tokio::io::duplex(1024);
+        let mut read_so_far = BytesMut::from("a");
+        far.write_all(b"bc").await.unwrap();
+        assert_eq!(read(&mut near, &mut read_so_far).await.unwrap(), 2);
+        drop(far);
+        assert_eq!(read(&mut near, &mut read_so_far).await.unwrap(), 0);
+        assert_eq!(read_so_far, "abc");
+    }
+
+    #[test]
+    fn a_buffer_is_lent_until_it_is_empty() {
+        let mut buffer = BytesMut::new();
+        lend(&mut buffer);
+        buffer.extend_from_slice(b"packet");
+        give_back(&mut buffer);
+        assert_eq!(buffer, "packet", "the buffer is in use");
+        let all = buffer.split_to(6);
+        drop(all);
+        give_back(&mut buffer);
+        assert_eq!(buffer.capacity(), 0);
+        let mut other = BytesMut::new();
+        lend(&mut other);
+        assert!(other.is_empty() && other.capacity() >= WRITE_BYTES);
+    }
+
+    #[test]
+    fn few_and_small_ones_are_kept() {
+        for bytes in std::iter::repeat_n(WRITE_BYTES, 2 * SPARE_COUNT).chain([2 * SPARE_BYTES_MAX]) {
+            give_back(&mut BytesMut::with_capacity(bytes));
+        }
+        let kept = SPARE.with_borrow(|spare| spare.iter().map(BytesMut::capacity).collect::<Vec<_>>());
+        assert_eq!(kept.len(), SPARE_COUNT);
+        assert!(kept.iter().all(|bytes| *bytes <= SPARE_BYTES_MAX));
+    }
+}

@@ -1,0 +1,111 @@
+//! Counts large incoming packets against the input budget.
+//!
+//! A packet is kept in memory until it is complete, even if a client sends it slowly or never finishes it. So it reserves
+//! its size first, and the node does not read from the client while it waits for that.
+
+use banyan_budget::{Budget, Pace, Reservation, Waiting};
+use banyan_core::limits::PACKET_BYTES_LIMIT;
+use tokio::time::Instant;
+
+use super::buffers::READ_BYTES;
+
+/// The reservation of one connection for the packet that it is receiving.
+#[derive(Default)]
+pub(super) enum LargePacket {
+    /// No large packet is being received.
+    #[default]
+    None,
+    /// Waiting for the budget. The node does not read from the client.
+    Waiting(Box<Waiting>),
+    /// The packet can be received.
+    Granted(Box<(Reservation, Pace)>),
+}
+
+impl LargePacket {
+    /// Reserves the `announced` size of the packet at the start of the receive buffer, unless that is done already.
+    pub(super) fn reserve(&mut self, announced: usize, input: &Budget) {
+        if announced > READ_BYTES && matches!(self, Self::None) {
+            let bytes = announced.min(PACKET_BYTES_LIMIT as usize);
+            *self = match input.try_reserve(bytes) {
+                Some(reservation) => Self::Granted(Box::new((reservation, Pace::start()))),
+                None => Self::Waiting(Box::new(input.reserve(bytes))),
+            };
+        }
+    }
+
+    /// Whether the node must not read from the client.
+    pub(super) const fn is_waiting(&self) -> bool {
+        matches!(self, Self::Waiting(_))
+    }
+
+    /// Waits for the reservation; never returns if there is none to wait for. If cancelled, the connection keeps its
+    /// place in the queue.
+    pub(super) async fn granted(&mut self) {
+        let Self::Waiting(waiting) = self else {
+            return std::future::pending().await;
+        };
+        *self = Self::Granted(Box::new((waiting.await, Pace::start())));
+    }
+
+    /// Counts `bytes` from the client.
+    pub(super) fn received(&mut self, bytes: usize) {
+        if let Self::Granted(granted) = self {
+            granted.1.moved(bytes);
+        }
+    }
+
+    /// The next time at which [`Self::is_stalled`] can become true.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        match self {
+            Self::Granted(granted) => Some(granted.1.deadline()),
+            Self::None | Self::Waiting(_) => None,
+        }
+    }
+
+    /// Whether the client sends its packet too slowly while others wait. Never while the node `is_pausing` the client.
+    pub(super) fn is_stalled(&mut self, is_pausing: bool, input: &Budget) -> bool {
+        let Self::Granted(granted) = self else { return false };
+        let (reservation, pace) = &mut **granted;
+        if is_pausing {
+            *pace = Pace::start();
+        }
+        pace.is_stalled(reservation.bytes()) && input.is_contended()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LARGE: usize = 4 * 1024 * 1024;
+
+    fn reserved(input: &Budget, bytes: usize) -> LargePacket {
+        let mut packet = LargePacket::None;
+        packet.reserve(bytes, input);
+        packet
+    }
+
+    /// Whether a check within ten seconds finds `packet` stalled.
+    async fn stalls(packet: &mut LargePacket, is_pausing: bool, input: &Budget) -> bool {
+        let mut is_stalled = false;
+        for _ in 0..10 {
+            tokio::time::sleep_until(packet.deadline().unwrap()).await;
+            is_stalled |= packet.is_stalled(is_pausing, input);
+        }
+        is_stalled
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn silent_client_is_stalled_only_while_others_wait() {
+        let input = Budget::new(2 * LARGE);
+        let mut silent = reserved(&input, LARGE);
+        assert!(!stalls(&mut silent, false, &input).await, "no client waits");
+        let mut next = reserved(&input, LARGE);
+        assert!(next.is_waiting() && !reserved(&input, 2 * READ_BYTES).is_waiting());
+        assert!(!stalls(&mut silent, true, &input).await, "the node does not read");
+        assert!(stalls(&mut silent, false, &input).await);
+        drop(silent);
+        next.granted().await;
+        assert!(!next.is_waiting());
+    }
+}

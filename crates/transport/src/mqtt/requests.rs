@@ -1,0 +1,351 @@
+//! Commands that a connection proposes to the cluster, and how it handles the results.
+
+use std::io;
+
+use banyan_core::command::{Command, Connect, Disconnect, Event, Operation, Sender};
+use banyan_core::state::Outcome;
+use banyan_mqtt::codec;
+use banyan_mqtt::connection::effect::{
+    Authenticated, Effect, ProposeResult, RegisterResult, Registered, SubscribeRequest, SubscribeResult, Token,
+};
+use banyan_mqtt::reason::ReasonCode;
+use banyan_security::{Credentials, Ended, Login, LoginError, Refused};
+use banyan_service::{Completion, Connecting, ProposeError, Reply, RequestId};
+use bytes::Bytes;
+use tokio::time::Instant;
+
+use super::buffers;
+use super::held::{Admitted, Decided};
+use super::task::Task;
+use super::turns::Turn;
+
+/// A pending request of this connection.
+pub(super) enum SessionRequest {
+    Connect(Connecting, Box<Authenticated>, Turn),
+    /// With the time at which it was received.
+    Subscribe(SubscribeRequest, Instant),
+    /// After rights have grown.
+    SubscribeAnew(SubscribeRequest),
+    Unsubscribe(Token),
+    /// Removes shared subscriptions that the client may not have any more.
+    Lost,
+    Progress(Option<Turn>),
+}
+
+impl Task {
+    pub(super) fn carry_out(&mut self) {
+        buffers::lend(&mut self.write);
+        let mut effects = std::mem::take(&mut self.effects);
+        for effect in effects.drain(..) {
+            match effect {
+                Effect::Send(packet) => codec::encode(&packet, self.connection.version(), &mut self.write),
+                Effect::Authenticated(authenticated) => self.connect(authenticated),
+                Effect::Renew(token) => self.renew(token),
+                Effect::Propose { token, command } => {
+                    let completion = Completion::connection(&self.answers, RequestId::Packet(token));
+                    self.service.propose(&self.access, self.keyed(command), completion);
+                }
+                Effect::Transact { token, sender, request } => self.begin_transaction(token, sender, *request),
+                Effect::PublishEvent(event) => self.publish_event(event),
+                Effect::Subscribe(request) => {
+                    let filters = request.subscriptions.iter().map(|new| &new.filter);
+                    filters.for_each(|filter| self.access.observe_filter(filter));
+                    self.request_subscribe(request);
+                }
+                Effect::Unsubscribe { token, filters } => self.request_unsubscribe(token, filters),
+                Effect::Acknowledged { packet_id, kind } => {
+                    if let Some(driver) = &mut self.driver {
+                        driver.acknowledge(packet_id, kind);
+                    }
+                }
+                Effect::Close(disconnect) => {
+                    self.leave(disconnect);
+                    self.close();
+                }
+            }
+        }
+        // Handling an effect may have added new ones. Reuse the allocation of the old list if the new one is empty.
+        if self.effects.is_empty() {
+            self.effects = effects;
+        } else {
+            self.carry_out();
+        }
+    }
+
+    /// Publishes an event of QoS 0, whose publisher gets no answer.
+    fn publish_event(&self, mut event: Event) {
+        self.service.control_names().take_write_id(&mut event.metadata);
+        // One that the rules do not permit is dropped, and recorded.
+        let _ = self.service.publish_event(&self.access, event);
+    }
+
+    /// Handles the outcome of a message that the client has published.
+    pub(super) fn on_outcome(&mut self, token: Token, reply: Reply) {
+        let result = match reply {
+            Err(ProposeError::Refused(Refused::Denied(denied))) => ProposeResult::Denied(denied.to_string()),
+            Err(ProposeError::Refused(Refused::Ended(ended))) => return self.end(code_of(ended), &ended.to_string()),
+            Ok(outcome) => ProposeResult::Outcome(outcome),
+            Err(ProposeError::Unavailable(reason)) => ProposeResult::Unavailable(reason),
+            Err(ProposeError::Full(reason)) => ProposeResult::Full(reason.to_string()),
+            Err(ProposeError::Unknown(reason)) => ProposeResult::Unknown(reason),
+        };
+        self.connection.on_outcome(token, result, &mut self.effects);
+    }
+
+    /// Proposes `operation` on behalf of this connection.
+    pub(super) fn request(&mut self, operation: Operation, request: SessionRequest) {
+        self.release_progress(None);
+        let fence = self.driver.as_ref().map(|driver| driver.outbox().id());
+        let command = Command {
+            sender: fence.map(|fence| Sender { fence, packet_id: None }),
+            operation,
+            key: None,
+        };
+        let number = self.asked_count;
+        self.asked_count += 1;
+        self.session_requests.insert(number, request);
+        self.service.propose(
+            &self.access,
+            command,
+            Completion::connection(&self.answers, RequestId::Session(number)),
+        );
+    }
+
+    /// Handles the result of a proposed operation.
+    ///
+    /// # Errors
+    /// The state could not be read.
+    pub(super) fn on_answer(&mut self, number: u64, reply: Reply) -> io::Result<()> {
+        let Some(request) = self.session_requests.remove(&number) else {
+            return Ok(());
+        };
+        match (request, reply) {
+            (SessionRequest::Connect(connecting, authenticated, _turn), reply) => {
+                return self.connected(connecting, &authenticated, reply);
+            }
+            (_, Ok(Outcome::Fenced)) => self.end(ReasonCode::SessionTakenOver, ""),
+            (_, Ok(Outcome::TooLate)) => self.end(ReasonCode::ServerBusy, "not committed in time; connect again"),
+            (SessionRequest::Progress(_turn), Ok(_)) => {
+                if let Some(driver) = &mut self.driver {
+                    driver.committed(&mut self.connection, &mut self.effects, &mut self.write);
+                }
+                self.carry_out();
+            }
+            (SessionRequest::Subscribe(request, received), Ok(_)) => self.subscribed(request, received),
+            (SessionRequest::Subscribe(request, _), Err(ProposeError::Unavailable(reason))) => {
+                let result = SubscribeResult::Unavailable(reason);
+                self.connection.on_subscribed(request.token, result, &mut self.effects);
+            }
+            (SessionRequest::SubscribeAnew(request), Ok(_)) => self.subscribed_anew(request),
+            (SessionRequest::Unsubscribe(token), Ok(_)) => {
+                let unsubscribed = self.unsubscribed(token);
+                unsubscribed.map_err(|error| io::Error::other(error.to_string()))?;
+            }
+            (SessionRequest::Lost, Ok(_)) => {
+                let read = self.driver.as_ref().map_or(Ok(()), |driver| driver.read_assigned());
+                read.map_err(|error| io::Error::other(error.to_string()))?;
+            }
+            (_, Err(ProposeError::Refused(Refused::Ended(ended)))) => self.end(code_of(ended), &ended.to_string()),
+            // It is unknown whether the state has changed, and it may lack acknowledgements.
+            (_, Err(error)) => self.end(ReasonCode::ServerBusy, &error.to_string()),
+        }
+        Ok(())
+    }
+
+    fn end(&mut self, reason: ReasonCode, text: &str) {
+        self.connection.on_shutdown(reason, text, &mut self.effects);
+        self.carry_out();
+    }
+
+    /// Checks the credentials and registers the client identifier.
+    fn connect(&mut self, mut authenticated: Box<Authenticated>) {
+        let login = self.login(&mut authenticated);
+        let ready = self.service.is_ready();
+        if ready.is_ok()
+            && let Some(turn) = self.settings.connect_turns.try_take()
+            && let Some(admitted) = self.service.guard().admit_now(&login)
+        {
+            return self.decided(admitted.map_or_else(Decided::Refused, |access| {
+                Decided::Admitted(authenticated, access, turn)
+            }));
+        }
+        self.held = self
+            .settings
+            .held
+            .hold(&self.service, &self.settings.connect_turns, authenticated, login);
+        if self.held.is_none() {
+            let reason = ready.err().unwrap_or_else(|| "too many clients wait".to_owned());
+            self.close_without_connack(&reason);
+        }
+    }
+
+    /// Takes the credentials out of a CONNECT.
+    fn login(&self, authenticated: &mut Authenticated) -> Login {
+        let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
+        Login {
+            credentials: Credentials {
+                user: authenticated.user_name.take().as_ref().map(text),
+                password: authenticated.password.take().map(Into::into),
+            },
+            client_id: Some(text(&authenticated.client_id)),
+            address: self.peer.address.ip(),
+            certificate: self.peer.certificate.clone(),
+            is_exposed: self.peer.is_exposed,
+        }
+    }
+
+    /// Continues a held CONNECT, or AUTH: the node is ready and has checked the credentials, or the time has passed.
+    pub(super) fn decided(&mut self, decided: Decided) {
+        self.held = None;
+        match decided {
+            Decided::Admitted(authenticated, access, turn) => {
+                self.access = access;
+                self.register(authenticated, turn);
+            }
+            Decided::Unavailable(reason) => self.close_without_connack(&reason),
+            Decided::Renewed(admitted) => self.renewed(admitted),
+            Decided::Refused(error) => {
+                let reason = match error {
+                    LoginError::Invalid => ReasonCode::BadUserNameOrPassword,
+                    LoginError::Required => ReasonCode::NotAuthorized,
+                    LoginError::ClientId => ReasonCode::ClientIdentifierNotValid,
+                    LoginError::TooManyAttempts => ReasonCode::ConnectionRateExceeded,
+                };
+                self.refuse(reason, error.to_string());
+            }
+        }
+    }
+
+    /// Checks a newer token of this client.
+    fn renew(&mut self, token: Bytes) {
+        let login = Login {
+            credentials: Credentials {
+                user: None,
+                password: Some(token.into()),
+            },
+            client_id: Some(String::from_utf8_lossy(self.connection.client_id()).into_owned()),
+            address: self.peer.address.ip(),
+            certificate: None,
+            is_exposed: self.peer.is_exposed,
+        };
+        let service = self.service.clone();
+        self.held = Some(Box::pin(async move {
+            Decided::Renewed(service.guard().admit_later(&login).await)
+        }));
+    }
+
+    fn renewed(&mut self, admitted: Admitted) {
+        let renewed = admitted.and_then(|access| self.access.renew(&access));
+        if renewed.is_ok() {
+            self.forget_rules();
+        }
+        let error = renewed.err().map(|error| error.to_string());
+        let result = error.as_deref().map_or(Ok(()), Err);
+        self.connection.on_renewed(result, &mut self.effects);
+        self.carry_out();
+    }
+
+    fn refuse(&mut self, reason: ReasonCode, detail: String) {
+        let (result, now_ms) = (RegisterResult::Refused(reason, detail), self.now_ms());
+        self.connection.on_registered(result, now_ms, &mut self.effects);
+    }
+
+    fn register(&mut self, authenticated: Box<Authenticated>, turn: Turn) {
+        let connect = Connect {
+            client_id: authenticated.client_id.clone(),
+            clean_start: authenticated.clean_start,
+            expiry_s: authenticated.session_expiry_s,
+            will: authenticated.will.clone(),
+            credential: self.access.credential(),
+            reads: self.access.readable(None).mark(),
+        };
+        let operation = Operation::Connect(connect);
+        if let Err(refused) = self.access.judge(&operation) {
+            return self.refuse(ReasonCode::NotAuthorized, format!("the will: {refused}"));
+        }
+        let connecting = self.service.connecting(authenticated.client_id.clone());
+        self.request(operation, SessionRequest::Connect(connecting, authenticated, turn));
+    }
+
+    /// Closes without a CONNACK, so that the client reconnects.
+    fn close_without_connack(&mut self, reason: &str) {
+        self.settings.held.log_closed(reason);
+        let now_ms = self.now_ms();
+        self.connection
+            .on_registered(RegisterResult::Unavailable, now_ms, &mut self.effects);
+    }
+
+    fn connected(&mut self, connecting: Connecting, authenticated: &Authenticated, reply: Reply) -> io::Result<()> {
+        let registered = match reply {
+            Ok(Outcome::Connected { fence, session_present }) => self
+                .attach(fence, session_present, authenticated)?
+                .ok_or_else(|| "the client has connected again".to_owned()),
+            Ok(Outcome::NotOwner) => {
+                connecting.resolve();
+                let detail = "the session of this client identifier belongs to another user";
+                self.refuse(ReasonCode::ClientIdentifierNotValid, detail.to_owned());
+                return Ok(());
+            }
+            Ok(other) => Err(format!("unexpected outcome for CONNECT: {other:?}")),
+            Err(ProposeError::Unknown(reason)) => {
+                // Dropping `connecting` ends the connection if the state has registered it.
+                self.close_without_connack(&reason);
+                return Ok(());
+            }
+            Err(error) => Err(error.to_string()),
+        };
+        connecting.resolve();
+        match registered {
+            Ok(registered) => {
+                let (result, now_ms) = (RegisterResult::Registered(registered), self.now_ms());
+                self.connection.on_registered(result, now_ms, &mut self.effects);
+            }
+            Err(reason) => self.close_without_connack(&reason),
+        }
+        Ok(())
+    }
+
+    /// Attaches this connection, which the state has registered as `fence`. `None` if the client has connected again
+    /// since.
+    fn attach(
+        &mut self,
+        fence: u64,
+        session_present: bool,
+        authenticated: &Authenticated,
+    ) -> io::Result<Option<Registered>> {
+        let settings = &self.settings.delivery;
+        let attached = self
+            .service
+            .attach(fence, session_present, authenticated, &self.access, settings);
+        let attached = attached.map_err(|error| io::Error::other(error.to_string()))?;
+        Ok(attached.map(|(driver, registered)| {
+            self.driver = Some(Box::new(driver));
+            Registered {
+                cluster_id: self.service.cluster_id(),
+                time_us: self.service.log_time_us(),
+                ..registered
+            }
+        }))
+    }
+
+    /// Ends the connection with `disconnect`, which the state records after the last acknowledgements. Only the first
+    /// call has an effect.
+    pub(super) fn leave(&mut self, disconnect: Disconnect) {
+        self.release_progress(None);
+        if let Some(progress) = self.driver.as_mut().and_then(|driver| driver.final_progress()) {
+            self.request(Operation::Progress(progress), SessionRequest::Progress(None));
+        }
+        if let Some(driver) = self.driver.take() {
+            self.service.depart(driver.outbox().id(), disconnect);
+        }
+    }
+}
+
+/// The DISCONNECT reason for a client that may not do anything any more.
+fn code_of(ended: Ended) -> ReasonCode {
+    match ended {
+        Ended::Revoked => ReasonCode::NotAuthorized,
+        Ended::Expired => ReasonCode::MaximumConnectTime,
+        Ended::Unproven => ReasonCode::AdministrativeAction,
+    }
+}

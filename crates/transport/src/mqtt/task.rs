@@ -1,0 +1,556 @@
+//! The task of one connection: socket, timers and events.
+//!
+//! It owns the socket and the state machine. In each iteration it moves the messages that can be sent into the write
+//! buffer, then waits for the first event: received bytes, room in the socket, results of writes, responses of the
+//! cluster, new deliveries, or a deadline. Everything that became ready is sent with one write.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use banyan_core::command::{Operation, Unsubscribe};
+use banyan_mqtt::codec;
+use banyan_mqtt::connection::effect::Effect;
+use banyan_mqtt::connection::{Connection, FilterLimit};
+use banyan_mqtt::packet::QoS;
+use banyan_mqtt::reason::ReasonCode;
+use banyan_runtime::net::rarely::Rarely;
+use banyan_runtime::net::{BoxStream, MessageTooLarge, Peer};
+use banyan_runtime::simulation;
+use banyan_security::{Access, Standing};
+use banyan_service::clients::{Driver, LOST};
+use banyan_service::{Answers, RequestId, Service};
+use bytes::BytesMut;
+use futures_util::StreamExt;
+use futures_util::future::OptionFuture;
+use futures_util::stream::FuturesUnordered;
+use tokio::io::AsyncWriteExt;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::admission::AdmissionPermit;
+use super::held::Held;
+use super::large_packets::LargePacket;
+use super::requests::SessionRequest;
+use super::subscribe::Subscribing;
+use super::transaction::RunningTransaction;
+use super::turns::WaitingProgress;
+use super::{MqttSettings, buffers};
+
+/// Size at which no further messages are added to the write buffer, bytes.
+pub(super) const WRITE_BYTES_TARGET: usize = 64 * 1024;
+/// Size of unsent data at which the node stops reading from the client, bytes.
+const WRITE_BYTES_MAX: usize = 4 * WRITE_BYTES_TARGET;
+/// Number of SUBSCRIBEs with unsent retained messages at which the node stops reading from the client, unless they wait
+/// for its acknowledgements.
+const REPLAYS_MAX: usize = 8;
+/// The same limit while they wait for acknowledgements. A client that reaches it is disconnected.
+const REPLAYS_WAITING_MAX: usize = 4096;
+/// Time for a client to read the last bytes before the connection is cut.
+const LINGER: Duration = Duration::from_secs(2);
+/// Time for a redirected client to acknowledge received messages, so that it does not receive them again elsewhere.
+const SETTLE: Duration = Duration::from_millis(500);
+/// Time to acknowledge pending writes when the node stops or redirects the client.
+const DRAIN: Duration = Duration::from_secs(2);
+
+/// Serves one connection until it ends, and holds its `permit` so long.
+///
+/// This is no `async fn`, whose future would keep room for the arguments beside the [`Task`] that they are moved into.
+pub(super) fn run(
+    stream: BoxStream,
+    peer: Peer,
+    service: Service,
+    settings: Arc<MqttSettings>,
+    stop: CancellationToken,
+    permit: AdmissionPermit,
+) -> impl Future<Output = ()> {
+    let connection = Connection::new(Arc::clone(&settings.connection), service.random(), 0);
+    let mut task = Task {
+        stream,
+        connection,
+        peer,
+        access: Access::nobody(),
+        rights: 0,
+        service,
+        settings,
+        start: Instant::now(),
+        held: None,
+        transaction: None,
+        driver: None,
+        read: BytesMut::new(),
+        large_packet: LargePacket::None,
+        write: BytesMut::new(),
+        write_bytes: 0,
+        effects: Vec::new(),
+        answers: Arc::default(),
+        session_requests: BTreeMap::new(),
+        waiting_progress: None,
+        asked_count: 0,
+        subscribing: None,
+        yielded: false,
+        closing: false,
+    };
+    async move {
+        let result = task.serve(&stop).await;
+        task.count();
+        // If no reason was recorded before, the connection was lost.
+        task.leave(LOST);
+        if let Err(error) = result {
+            tracing::debug!(address = %task.peer.address, %error, "connection ended");
+        }
+        drop((task, permit));
+    }
+}
+
+pub(super) struct Task {
+    stream: BoxStream,
+    pub(super) connection: Connection,
+    /// The address of the client.
+    pub(super) peer: Peer,
+    /// What the client may do: nothing before its credentials are checked.
+    pub(super) access: Arc<Access>,
+    /// Revision of the rules that the connection has.
+    rights: u64,
+    pub(super) service: Service,
+    pub(super) settings: Arc<MqttSettings>,
+    start: Instant,
+    /// A CONNECT that waits for a leader, or the check of credentials.
+    pub(super) held: Option<Held>,
+    /// The transaction in progress.
+    pub(super) transaction: Option<RunningTransaction>,
+    /// Sends messages to the client, from CONNACK until the connection is known to end.
+    pub(super) driver: Option<Box<Driver>>,
+    read: BytesMut,
+    /// Reservation for the packet at the start of `read`.
+    large_packet: LargePacket,
+    pub(super) write: BytesMut,
+    /// Memory of `write`: it keeps the size that it has reached until it is empty.
+    write_bytes: u32,
+    pub(super) effects: Vec<Effect>,
+    /// Results for messages published by the client, and for `session_requests`.
+    pub(super) answers: Arc<Answers>,
+    pub(super) session_requests: BTreeMap<u64, SessionRequest>,
+    pub(super) waiting_progress: Option<Box<WaitingProgress>>,
+    pub(super) asked_count: u64,
+    /// `None` while there are none: an empty set owns memory.
+    pub(super) subscribing: Option<FuturesUnordered<Subscribing>>,
+    /// A replay has more to read after other tasks have run.
+    yielded: bool,
+    closing: bool,
+}
+
+impl Task {
+    async fn serve(&mut self, stop: &CancellationToken) -> io::Result<()> {
+        let stopped = pin!(stop.cancelled());
+        let mut stopped = Rarely::new(stopped);
+        // Postponing a timer is cheaper than making a new one, and each packet postpones the keep alive.
+        let mut timer = pin!(tokio::time::sleep_until(self.start));
+        let mut draining: Option<Instant> = None;
+        let mut settling: Option<Instant> = None;
+        loop {
+            if !self.closing {
+                if draining.is_none() && self.is_handed_over() {
+                    let until = *settling.get_or_insert_with(|| Instant::now() + SETTLE);
+                    if self.is_settled() || Instant::now() >= until {
+                        draining = Some(Instant::now() + DRAIN);
+                    }
+                }
+                self.check_close(draining);
+                if draining.is_none() {
+                    // Handle bytes that were left unread while the client had too much unsent data.
+                    self.take_bytes();
+                }
+                // A client being redirected gets no new messages.
+                self.pump(if settling.is_some() { 0 } else { WRITE_BYTES_TARGET })?;
+            }
+            if self.closing {
+                return Box::pin(self.finish()).await;
+            }
+            // While a CONNECT is held, read only to detect that the client has disconnected: it may have reconnected by
+            // then.
+            let is_watched = self.held.is_some() && self.read.is_empty();
+            let wants_read = (self.wants_read() || is_watched) && draining.is_none();
+            self.rest();
+            let deadline = self.deadline(draining.or(settling));
+            if let Some(deadline) = deadline.filter(|deadline| *deadline != timer.deadline()) {
+                timer.as_mut().reset(deadline);
+            }
+            let driver = &mut self.driver;
+            let wait_delivery = async {
+                match driver {
+                    Some(driver) => driver.wait().await,
+                    None => std::future::pending().await,
+                }
+            };
+            let held = &mut self.held;
+            let wait_held = async {
+                match held {
+                    Some(held) => held.await,
+                    None => std::future::pending().await,
+                }
+            };
+            tokio::select! {
+                (written, read) = buffers::exchange(&mut self.stream, &mut self.write, wants_read.then_some(&mut self.read)) => {
+                    // A failed write fails again. First handle what the client has sent: a DISCONNECT cancels its will.
+                    let written = written.filter(|written| written.is_ok() || read.is_none());
+                    if let Some(written) = written.transpose()? {
+                        self.count_sent(written)?;
+                    }
+                    if let Some(count) = read.transpose().inspect_err(|error| self.report_too_large(error))? {
+                        if count == 0 {
+                            return Ok(());
+                        }
+                        self.service.traffic().received(count);
+                        self.large_packet.received(count);
+                    }
+                }
+                answers = self.answers.take() => {
+                    let is_late = answers.iter().any(|(id, _)| matches!(id, RequestId::Packet(_)));
+                    if is_late && let Some(late) = simulation::late_answer() {
+                        tokio::time::sleep(late).await;
+                    }
+                    for (id, reply) in answers {
+                        match id {
+                            RequestId::Packet(token) => self.on_outcome(token, reply),
+                            RequestId::Session(number) => {
+                                // Flush pending packets first to preserve their order.
+                                self.carry_out();
+                                self.on_answer(number, reply)?;
+                            }
+                        }
+                    }
+                    self.take_bytes();
+                }
+                () = self.large_packet.granted(), if self.large_packet.is_waiting() => {}
+                () = tokio::task::yield_now(), if self.yielded => {}
+                Some(Some(prepared)) = OptionFuture::from(self.subscribing.as_mut().map(StreamExt::next)) => {
+                    self.subscribe_prepared(*prepared);
+                    self.take_bytes();
+                }
+                Some(turn) = OptionFuture::from(self.waiting_progress.as_mut().map(|waiting| &mut waiting.turn)) => {
+                    self.release_progress(Some(turn));
+                }
+                decided = wait_held => {
+                    self.decided(decided);
+                    self.take_bytes();
+                }
+                Some((token, ended)) = OptionFuture::from(self.transaction.as_mut()) => {
+                    self.end_transaction(token, ended);
+                    self.take_bytes();
+                }
+                () = wait_delivery => {}
+                () = &mut timer, if deadline.is_some() => {
+                    if let Some(driver) = &mut self.driver {
+                        driver.end_leases(Instant::now());
+                    }
+                    if self.large_packet.is_waiting() {
+                        self.connection.on_stall();
+                    }
+                    let now_ms = self.now_ms();
+                    self.connection.on_tick(now_ms, &mut self.effects);
+                    self.check_stalled()?;
+                    self.carry_out();
+                }
+                () = &mut stopped, if draining.is_none() => draining = Some(Instant::now() + DRAIN),
+            }
+        }
+    }
+
+    fn count_sent(&mut self, written: usize) -> io::Result<()> {
+        if written == 0 {
+            return Err(io::ErrorKind::WriteZero.into());
+        }
+        self.service.traffic().sent(written);
+        if let Some(driver) = &mut self.driver {
+            driver.count_sent(written);
+        }
+        self.count();
+        Ok(())
+    }
+
+    /// Ends the connection if the client holds memory that others wait for, and does not transfer it.
+    fn check_stalled(&mut self) -> io::Result<()> {
+        let budgets = self.service.budgets();
+        let is_pausing = !self.connection.wants_read();
+        let text = if self.large_packet.is_stalled(is_pausing, &budgets.input) {
+            budgets.log_stalled(self.peer.address, "input");
+            (self.read, self.large_packet) = (BytesMut::new(), LargePacket::None);
+            "the packet arrived too slowly while other clients waited to send theirs"
+        } else if self.driver.as_mut().is_some_and(|driver| driver.is_stalled()) {
+            budgets.log_stalled(self.peer.address, "output");
+            "messages were taken too slowly while other clients waited for theirs"
+        } else {
+            return Ok(());
+        };
+        // A DISCONNECT would wait behind the unsent bytes, and keep their memory.
+        if !self.write.is_empty() {
+            return Err(io::Error::other(text));
+        }
+        self.connection
+            .on_shutdown(ReasonCode::QuotaExceeded, text, &mut self.effects);
+        Ok(())
+    }
+
+    /// Frees buffers and collections that are empty, and counts the others.
+    fn rest(&mut self) {
+        if self.read.is_empty() {
+            self.read = BytesMut::new();
+        }
+        if self.session_requests.is_empty() {
+            // An empty `BTreeMap` that was used before still owns memory.
+            self.session_requests = BTreeMap::new();
+        }
+        self.subscribing.take_if(|subscribing| subscribing.is_empty());
+        self.effects = Vec::new();
+        buffers::give_back(&mut self.write);
+        self.write_bytes = match self.write.is_empty() {
+            true => 0,
+            false => self.write_bytes.max(self.write.len() as u32),
+        };
+        if let Some(driver) = &mut self.driver {
+            driver.count_output(
+                self.write_bytes as usize,
+                !self.connection.can_deliver(QoS::AtLeastOnce),
+            );
+        }
+    }
+
+    /// Whether to read more from the client. Not while it does not read what it is sent.
+    fn wants_read(&self) -> bool {
+        // If the client's receive window is full, only its acknowledgements let the replays continue, so they must be
+        // read.
+        let has_room = self.connection.can_deliver(QoS::AtLeastOnce);
+        let replays_max = if has_room { REPLAYS_MAX } else { REPLAYS_WAITING_MAX };
+        self.connection.wants_read()
+            && !self.large_packet.is_waiting()
+            && self.write.len() < WRITE_BYTES_MAX
+            && self.replay_count() < replays_max
+    }
+
+    /// Number of replays and requests to the cluster that are not finished.
+    fn replay_count(&self) -> usize {
+        let replays = self.driver.as_ref().map_or(0, |driver| driver.replay_count());
+        replays + self.subscribing.as_ref().map_or(0, FuturesUnordered::len) + self.session_requests.len()
+    }
+
+    pub(super) fn now_ms(&self) -> u64 {
+        u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX)
+    }
+
+    fn deadline(&self, draining: Option<Instant>) -> Option<Instant> {
+        let timer = self
+            .connection
+            .deadline_ms()
+            .map(|ms| self.start + Duration::from_millis(ms));
+        let delivery = self.driver.as_ref().and_then(|driver| driver.deadline());
+        [timer, draining, delivery, self.large_packet.deadline()]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+
+    /// Whether the client is to be redirected to another node.
+    fn is_handed_over(&self) -> bool {
+        self.driver
+            .as_ref()
+            .is_some_and(|driver| driver.outbox().is_handed_over())
+    }
+
+    /// Whether the client has acknowledged all messages and has no pending requests to the cluster.
+    fn is_settled(&self) -> bool {
+        self.connection.inflight_count() == 0 && !self.has_session_requests()
+    }
+
+    fn has_session_requests(&self) -> bool {
+        !self.session_requests.is_empty() || self.waiting_progress.is_some()
+    }
+
+    /// Ends the connection if the cluster, the broker or the node requests it.
+    fn check_close(&mut self, draining: Option<Instant>) {
+        let asked = self.driver.as_ref().and_then(|driver| driver.outbox().close_reason());
+        let is_waiting = self.connection.has_pending_writes() || self.has_session_requests();
+        let drained = draining.is_some_and(|until| !is_waiting || Instant::now() >= until);
+        let (reason, text) = match asked {
+            Some(reason) => (reason, explanation(reason)),
+            None if self.replay_count() >= REPLAYS_WAITING_MAX => (
+                ReasonCode::QuotaExceeded,
+                "too many subscriptions wait for acknowledgements of their retained messages",
+            ),
+            None if drained && let Some(hand_over) = self.service.drain().hand_over(self.settings.transport) => {
+                self.connection.on_hand_over(hand_over, &mut self.effects);
+                return self.carry_out();
+            }
+            None if drained => {
+                let reason = match self.settings.connection.server_reference {
+                    Some(_) => ReasonCode::UseAnotherServer,
+                    None => ReasonCode::ServerShuttingDown,
+                };
+                (reason, "the node is shutting down; connect to another")
+            }
+            None => return,
+        };
+        self.connection.on_shutdown(reason, text, &mut self.effects);
+        self.carry_out();
+    }
+
+    /// Adds the counters of the connection to those of the node.
+    pub(super) fn count(&mut self) {
+        let counters = self.connection.take_counters();
+        self.service.traffic().add(&counters);
+    }
+
+    /// Passes received bytes to the connection, as far as it accepts them.
+    fn take_bytes(&mut self) {
+        let before = self.read.len();
+        self.handle_bytes();
+        self.report_refusals();
+        if self.read.len() < before && !matches!(std::mem::take(&mut self.large_packet), LargePacket::None) {
+            // The bytes after a large packet would keep its memory.
+            self.read = BytesMut::from(&self.read[..]);
+        }
+        if let Some(announced) = codec::announced_len(&self.read).filter(|_| self.connection.is_connected()) {
+            self.large_packet.reserve(announced, &self.service.budgets().input);
+        }
+    }
+
+    /// Judges everything anew, because the client has shown another credential.
+    pub(super) fn forget_rules(&mut self) {
+        self.rights = u64::MAX;
+        if let (Some(driver), Some(credential)) = (&mut self.driver, self.access.credential()) {
+            driver.renew(credential);
+        }
+    }
+
+    /// Lets the connection refuse subscriptions by the latest rules.
+    fn follow_rules(&mut self) {
+        let revision = self.access.revision();
+        if std::mem::replace(&mut self.rights, revision) != revision {
+            self.connection.set_rights(match self.access.standing() {
+                Standing::Bound(rights) => Some(rights),
+                Standing::Free | Standing::Ended(_) => None,
+            });
+        }
+    }
+
+    fn handle_bytes(&mut self) {
+        self.follow_rules();
+        loop {
+            let now_ms = self.now_ms();
+            let before = self.read.len();
+            if self.wants_read() && before > 0 {
+                self.connection.on_bytes(&mut self.read, now_ms, &mut self.effects);
+            }
+            if self.effects.is_empty() {
+                return;
+            }
+            self.carry_out();
+            if self.closing || self.read.len() == before {
+                return;
+            }
+        }
+    }
+
+    /// Logs packets and filters that the connection has refused because of a setting.
+    fn report_refusals(&mut self) {
+        if let Some(bytes) = self.connection.take_refused_packet() {
+            let bytes_max = self.settings.connection.packet_bytes_max;
+            let client_id = self.connection.client_id();
+            self.settings.refusals.packet(client_id, bytes, bytes_max);
+        }
+        match self.connection.take_refused_filters() {
+            Some(refused) if refused.limit == Some(FilterLimit::Rules) => {
+                let filter = String::from_utf8_lossy(&refused.first);
+                self.access.record_filter(&filter, &refused.detail);
+            }
+            Some(refused) => self.settings.refusals.filters(self.connection.client_id(), &refused),
+            None => {}
+        }
+    }
+
+    /// Logs `error` if it reports a message of the underlying protocol that exceeds the largest packet.
+    fn report_too_large(&self, error: &io::Error) {
+        let source = error.get_ref();
+        if let Some(MessageTooLarge { bytes }) = source.and_then(|source| source.downcast_ref()) {
+            let bytes_max = self.settings.connection.packet_bytes_max;
+            let client_id = self.connection.client_id();
+            self.settings.refusals.packet(client_id, *bytes, bytes_max);
+        }
+    }
+
+    /// Ends all work for the client except sending the write buffer.
+    pub(super) fn close(&mut self) {
+        self.closing = true;
+    }
+
+    /// Writes the messages that can be sent now to the write buffer, up to `bytes_target`.
+    fn pump(&mut self, bytes_target: usize) -> io::Result<()> {
+        self.yielded = false;
+        let Some(driver) = &mut self.driver else {
+            return Ok(());
+        };
+        if self.write.len() < WRITE_BYTES_TARGET && self.write_bytes as usize > buffers::SPARE_BYTES_MAX {
+            // The end of a large message would keep its memory.
+            (self.write, self.write_bytes) = (BytesMut::from(&self.write[..]), 0);
+        }
+        buffers::lend(&mut self.write);
+        let pumped = driver.pump(&mut self.connection, &mut self.write, bytes_target);
+        let step = pumped.map_err(|error| io::Error::other(error.to_string()))?;
+        self.yielded = step.yields;
+        // Before the progress, which records that they were read by these rules.
+        if !step.grown.is_empty() {
+            self.subscribe_anew(step.grown);
+        }
+        if let Some(progress) = step.propose {
+            self.request_progress(progress);
+        }
+        if !step.lost.is_empty() {
+            let unsubscribe = Unsubscribe { filters: step.lost };
+            self.request(Operation::Unsubscribe(unsubscribe), SessionRequest::Lost);
+        }
+        Ok(())
+    }
+
+    /// Sends the remaining data and closes the connection so that the client can read the last packet.
+    async fn finish(&mut self) -> io::Result<()> {
+        let farewell = async {
+            self.stream.write_all_buf(&mut self.write).await?;
+            self.stream.shutdown().await?;
+            // Closing with unread bytes would reset the connection and discard the last packet.
+            while buffers::read(&mut self.stream, &mut self.read).await? > 0 {
+                self.read.clear();
+            }
+            Ok(())
+        };
+        tokio::time::timeout(LINGER, farewell).await.unwrap_or(Ok(()))
+    }
+}
+
+/// The reason string that the client receives with the reason code.
+fn explanation(reason: ReasonCode) -> &'static str {
+    match reason {
+        ReasonCode::QuotaExceeded => "the node could not buffer all changes for the client; subscribe again",
+        ReasonCode::UseAnotherServer => "the cluster has lost contact with this node; connect to another",
+        ReasonCode::NotAuthorized => "the user or token was deleted or disabled",
+        ReasonCode::MaximumConnectTime => "the credentials have expired",
+        ReasonCode::AdministrativeAction => "the session was ended, or the cluster began to enforce its rules",
+        _ => "",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn size_of_output<A, B, C, D, E, F, R>(_: impl Fn(A, B, C, D, E, F) -> R) -> usize {
+        size_of::<R>()
+    }
+
+    /// Each idle connection owns one of these.
+    #[test]
+    fn a_task_is_small() {
+        let bytes = size_of_output(run);
+        assert!(bytes <= 2_048, "{bytes}");
+    }
+}

@@ -1,0 +1,226 @@
+//! Why a request was not served, as a problem (RFC 9457). Its kind depends on what the client should do next.
+
+use banyan_api::problem::{Problem, ProblemKind};
+use banyan_core::limits::{DEFAULTS_MAX, TRANSACTION_EXAMINED_BYTES_MAX};
+use banyan_core::state::{Outcome, PatchError, SyncRefusal};
+use banyan_core::store::StoreError;
+use banyan_core::topic::{TopicFilterError, TopicNameError};
+use banyan_security::{Access, LoginError, Refused};
+use banyan_service::ProposeError;
+
+/// Longest detail, bytes. Parsers quote their input, which escapes can make several times as large as a packet.
+const DETAIL_BYTES_MAX: usize = 4096;
+
+/// Why a request was not served.
+#[derive(Debug, Clone)]
+pub(crate) struct Failure(pub(crate) Box<Problem>);
+
+impl Failure {
+    /// A problem of `kind`; `detail` says how to correct the request.
+    pub(crate) fn new(kind: ProblemKind, detail: impl Into<String>) -> Self {
+        let mut detail = detail.into();
+        if detail.len() > DETAIL_BYTES_MAX {
+            detail.replace_range(detail.floor_char_boundary(DETAIL_BYTES_MAX).., "…");
+        }
+        Self(Box::new(Problem::new(kind, detail)))
+    }
+
+    /// An invalid body.
+    pub(crate) fn body(detail: impl Into<String>) -> Self {
+        Self::new(ProblemKind::InvalidBody, detail)
+    }
+
+    /// The same problem, of the element `index` of the array `member` in the body.
+    pub(crate) fn at(mut self, member: &str, index: usize) -> Self {
+        self.0.detail.insert_str(0, &format!("{member}[{index}]: "));
+        self
+    }
+
+    /// The body of the response.
+    pub(crate) fn to_json(&self) -> Vec<u8> {
+        serde_json::to_vec(&self.0).unwrap_or_default()
+    }
+
+    /// As [`to_json`](Self::to_json), with the detail cut as far as `bytes_max` requires.
+    pub(crate) fn into_json_within(mut self, bytes_max: usize) -> Vec<u8> {
+        let excess = self.to_json().len().saturating_sub(bytes_max);
+        let detail = &mut self.0.detail;
+        detail.truncate(detail.floor_char_boundary(detail.len().saturating_sub(excess)));
+        self.to_json()
+    }
+
+    /// The problem itself, for a response that contains several.
+    pub(crate) fn into_problem(self) -> Problem {
+        *self.0
+    }
+
+    /// The request had no effect and can be repeated.
+    pub(crate) fn unavailable(reason: &str) -> Self {
+        Self::new(ProblemKind::Unavailable, reason)
+    }
+
+    /// A condition on a topic or view is not met; `current` is its revision, or 0.
+    pub(crate) fn condition_failed(noun: &str, current: u64) -> Self {
+        let detail = if current == 0 {
+            format!("The {noun} does not exist. To create it, send no condition, or the one that it is absent.")
+        } else {
+            format!("The {noun} is at revision {current}. Read it again, then retry with that revision.")
+        };
+        let mut failure = Self::new(ProblemKind::ConditionFailed, detail);
+        failure.0.current_revision = Some(current);
+        failure
+    }
+
+    /// The error for an outcome other than success.
+    pub(crate) fn of_outcome(outcome: &Outcome) -> Self {
+        match *outcome {
+            Outcome::ConditionFailed { current } => Self::condition_failed("topic", current),
+            Outcome::TimestampAhead { ahead_us } => Self::new(
+                ProblemKind::TimestampAhead,
+                format!(
+                    "The timestamp is {} s ahead of the cluster's clock; at most {} s are allowed. Correct the \
+                     sender's clock, or omit the timestamp.",
+                    banyan_api::timestamp::format_us(ahead_us),
+                    banyan_api::timestamp::format_us(banyan_core::limits::TIMESTAMP_AHEAD_MAX_US),
+                ),
+            ),
+            Outcome::NotFound => topic_not_found(),
+            Outcome::Aborted { reason, .. } => match reason {
+                PatchError::NotFound => Self::new(
+                    ProblemKind::TopicNotFound,
+                    "Only a value can be patched. Write one first.",
+                ),
+                PatchError::NotJson => Self::new(
+                    ProblemKind::NotJson,
+                    "Only JSON can be patched. Write the whole value instead.",
+                ),
+                PatchError::TooLarge => Self::new(
+                    ProblemKind::PayloadTooLarge,
+                    "The patched value would exceed the packet size. Split it into several topics.",
+                ),
+            },
+            Outcome::TooCostly => Self::new(
+                ProblemKind::PayloadTooLarge,
+                format!(
+                    "The values to compare and patch have more than {TRANSACTION_EXAMINED_BYTES_MAX} bytes. Compare \
+                     revisions instead, or split the transaction."
+                ),
+            ),
+            Outcome::KeyReused => Self::new(
+                ProblemKind::KeyReused,
+                "Nothing was written. Repeat the first request unchanged, or choose a new key.",
+            ),
+            Outcome::TooManyKeys => Self::new(
+                ProblemKind::TooManyRequests,
+                "Too many idempotency keys were used in the last ten minutes. Nothing was written; try again later.",
+            ),
+            Outcome::TooManyDefaults => Self::new(
+                ProblemKind::UnsafeChange,
+                format!("At most {DEFAULTS_MAX} subtrees can have defaults. Set them for an enclosing subtree."),
+            ),
+            Outcome::SyncRefused(refusal) => {
+                let kind = match refusal {
+                    SyncRefusal::NoDatabase | SyncRefusal::Skipped => ProblemKind::DatabaseNotFound,
+                    SyncRefusal::TooManyJobs => ProblemKind::TooManyJobs,
+                    SyncRefusal::Overlaps => ProblemKind::DatabasesOverlap,
+                    SyncRefusal::TooManyDatabases => ProblemKind::TooManyDatabases,
+                    SyncRefusal::Conflict | SyncRefusal::MissingAttachment => ProblemKind::RevisionNotCurrent,
+                };
+                Self::new(kind, sentence(&refusal))
+            }
+            Outcome::TooLate => {
+                Self::unavailable("The write was not committed in time and was dropped. Send it again.")
+            }
+            _ => Self::new(ProblemKind::Internal, "The write returned an unexpected outcome."),
+        }
+    }
+}
+
+/// The topic does not exist.
+pub(crate) fn topic_not_found() -> Failure {
+    Failure::new(
+        ProblemKind::TopicNotFound,
+        "Topics below it may exist: list them with prefix=.",
+    )
+}
+
+/// The error for a body, or a record made from it, that is too large.
+pub(crate) fn too_large(bytes_max: usize) -> Failure {
+    Failure::new(
+        ProblemKind::PayloadTooLarge,
+        format!("Payload, topic and properties may take at most {bytes_max} bytes together."),
+    )
+}
+
+/// `text` as a sentence of a problem's detail.
+pub(crate) fn sentence(text: &dyn std::fmt::Display) -> String {
+    let text = text.to_string();
+    let mut letters = text.chars();
+    let first = letters.next().into_iter().flat_map(char::to_uppercase);
+    first.chain(letters).chain(['.']).collect()
+}
+
+impl Failure {
+    /// The rules do not permit the request.
+    pub(crate) fn refused(access: &Access, refused: &Refused) -> Self {
+        let detail = sentence(refused);
+        if access.is_mistaken() && matches!(refused, Refused::Ended(_)) {
+            // They were compared with the users and tokens of an older state.
+            return Self::new(
+                ProblemKind::Unavailable,
+                "The credentials must be checked again, because this node has caught up. Send the request again.",
+            );
+        }
+        if access.is_mistaken() {
+            return Self::new(ProblemKind::InvalidCredentials, sentence(&LoginError::Invalid));
+        }
+        match (access.credential(), refused) {
+            (None, _) => Self::new(
+                ProblemKind::CredentialsRequired,
+                format!("{detail} Send a token (Authorization: Bearer), or a user name with its password (Basic)."),
+            ),
+            (Some(_), Refused::Ended(_)) => Self::new(ProblemKind::InvalidCredentials, detail),
+            (Some(_), Refused::Denied(_)) => Self::new(ProblemKind::Forbidden, detail),
+        }
+    }
+
+    /// The write of a client with `access` has no outcome.
+    pub(crate) fn not_written(access: &Access, error: ProposeError) -> Self {
+        match error {
+            ProposeError::Refused(refused) => Self::refused(access, &refused),
+            ProposeError::Unavailable(reason) => {
+                Self::unavailable(&format!("{reason}. Nothing was written; try again."))
+            }
+            ProposeError::Full(reason) => Self::new(
+                ProblemKind::InsufficientStorage,
+                format!("{reason}. Nothing was written. Only deletes are accepted until there is free space."),
+            ),
+            ProposeError::Unknown(reason) => Self::new(
+                ProblemKind::OutcomeUnknown,
+                format!("{reason}. The write may or may not take effect; read the topic before you write again."),
+            ),
+        }
+    }
+}
+
+impl From<StoreError> for Failure {
+    fn from(error: StoreError) -> Self {
+        tracing::error!(%error, "cannot read storage for a request");
+        Self::new(
+            ProblemKind::Internal,
+            "The node cannot read its storage. Use another node.",
+        )
+    }
+}
+
+impl From<TopicNameError> for Failure {
+    fn from(error: TopicNameError) -> Self {
+        Self::new(ProblemKind::InvalidTopic, error.to_string())
+    }
+}
+
+impl From<TopicFilterError> for Failure {
+    fn from(error: TopicFilterError) -> Self {
+        Self::new(ProblemKind::InvalidFilter, error.to_string())
+    }
+}

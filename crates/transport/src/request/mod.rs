@@ -1,0 +1,87 @@
+//! JSON requests and answers that HTTP and MQTT have in common, translated to and from commands.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `failure` | why a request was not served |
+//! | `message` | a value or event as an operation |
+//! | `names` | unknown names: which are refused, and which are listed as ignored |
+//! | `patch` | a merge patch as a step |
+//! | `record` | a record as JSON |
+//! | `transaction` | from the text of a transaction to its answer |
+//! | `cost` | the topics that a command may examine |
+//! | `key`, `write_id` | idempotency keys |
+//!
+//! No client input may cause a panic: the lints deny unwrapping and indexing here.
+#![cfg_attr(
+    not(test),
+    deny(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)
+)]
+
+pub(crate) mod cost;
+pub(crate) mod failure;
+pub(crate) mod key;
+pub(crate) mod message;
+pub(crate) mod names;
+pub(crate) mod patch;
+pub(crate) mod record;
+pub(crate) mod transaction;
+pub(crate) mod write_id;
+
+use std::sync::Arc;
+
+use banyan_api::problem::ProblemKind;
+use banyan_api::record::within_bounds;
+use banyan_core::feature::{HAS_SYNC, HAS_TRANSACTIONS, HAS_VIEWS};
+use banyan_security::Access;
+use banyan_service::Service;
+use bytes::Bytes;
+
+use self::failure::{Failure, sentence};
+
+/// Largest size of a PUBLISH without topic, metadata and payload, bytes: fixed header, topic length, packet identifier,
+/// property length, message expiry, and the properties that a delivery adds.
+const PUBLISH_OVERHEAD_BYTES_MAX: u32 = 128;
+
+/// The client that sends a request, on either transport.
+#[derive(Clone)]
+pub(crate) struct Requester {
+    pub(crate) service: Service,
+    pub(crate) access: Arc<Access>,
+    /// The name under which its writes are stored.
+    pub(crate) publisher: Bytes,
+    /// The setting of that name.
+    pub(crate) packet_bytes_max: u32,
+}
+
+/// Largest size of topic, metadata and payload that can be delivered as one packet, bytes.
+pub(crate) const fn record_bytes_max(packet_bytes_max: u32) -> u32 {
+    packet_bytes_max.saturating_sub(PUBLISH_OVERHEAD_BYTES_MAX)
+}
+
+/// Refuses `what`, which came with transactions, views and databases, until all members support it.
+pub(crate) async fn require_upgrade(service: &Service, what: &'static str) -> Result<(), Failure> {
+    let level = service
+        .require_level(HAS_TRANSACTIONS.max(HAS_VIEWS).max(HAS_SYNC), what)
+        .await;
+    level.map_err(|error| {
+        // Without a quorum, this node may not have applied the level yet.
+        let is_temporary = error.by.is_empty() || service.is_ready().is_err();
+        let kind = if is_temporary {
+            ProblemKind::Unavailable
+        } else {
+            ProblemKind::UpgradeIncomplete
+        };
+        Failure::new(kind, sentence(&error))
+    })
+}
+
+/// The text of a JSON body, if it is within the limits of depth and number length.
+pub(crate) fn json_text(body: &[u8]) -> Result<&str, Failure> {
+    let text = std::str::from_utf8(body).map_err(|_| Failure::body("The body is not UTF-8."))?;
+    match within_bounds(text) {
+        true => Ok(text),
+        false => Err(Failure::body(
+            "The body is nested too deeply or contains a number that is too long.",
+        )),
+    }
+}

@@ -1,0 +1,301 @@
+//! Reads one snapshot to its end, page by page, with the rights of a client.
+//!
+//! A cursor names the snapshot and the node that keeps it. It contains the position of the last returned item, never that of a hidden one.
+
+use std::sync::Arc;
+
+use banyan_consensus::wire;
+use banyan_core::planted::{Bug, planted};
+use banyan_core::security::ClusterRight;
+use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_index::{Chunk, Content, Item, Query, Snapshot, Subject};
+use banyan_runtime::blocking;
+use banyan_security::{Access, Standing};
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::remote::Source;
+use crate::{ViewError, Views, opaque};
+
+/// A page takes no further item once it has this many bytes.
+const PAGE_BYTES: usize = 4 * 1024 * 1024;
+
+/// Most items that are read at a time.
+const CHUNK_ITEMS: usize = 1_024;
+
+/// Identifies a snapshot, and a node that has it.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(crate) struct SnapshotId {
+    pub(crate) node_id: u64,
+    pub(crate) definition: u64,
+    pub(crate) revision: u64,
+}
+
+impl SnapshotId {
+    /// Snapshots with the same key are equal on all nodes.
+    pub(crate) const fn key(self) -> (u64, u64) {
+        (self.definition, self.revision)
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Cursor {
+    id: SnapshotId,
+    /// The part after the last returned item.
+    query: Query,
+    /// A hash of the whole query.
+    fingerprint: u64,
+}
+
+/// A query that is being read.
+pub struct Reading {
+    views: Arc<Views>,
+    access: Arc<Access>,
+    name: String,
+    /// Until a snapshot is chosen: the oldest revision that may answer.
+    revision_min: Option<u64>,
+    /// The snapshot, if this node has it.
+    snapshot: Option<Arc<Snapshot>>,
+    cursor: Cursor,
+    has_more: bool,
+}
+
+impl Views {
+    /// Begins to read the view `name`, at `revision_min` or later.
+    pub fn query(self: &Arc<Self>, access: &Arc<Access>, name: String, revision_min: u64, query: Query) -> Reading {
+        let cursor = Cursor {
+            id: SnapshotId::default(),
+            fingerprint: fingerprint(&query),
+            query,
+        };
+        Reading {
+            revision_min: Some(if planted(Bug::P36) { 0 } else { revision_min }),
+            ..self.reading(access, name, cursor)
+        }
+    }
+
+    /// Continues a query.
+    ///
+    /// # Errors
+    /// [`ViewError::InvalidCursor`].
+    pub fn resume(self: &Arc<Self>, access: &Arc<Access>, name: String, cursor: &str) -> Result<Reading, ViewError> {
+        let cursor = opaque::decode(&name, cursor).ok_or(ViewError::InvalidCursor)?;
+        Ok(self.reading(access, name, cursor))
+    }
+
+    fn reading(self: &Arc<Self>, access: &Arc<Access>, name: String, cursor: Cursor) -> Reading {
+        Reading {
+            views: Arc::clone(self),
+            access: Arc::clone(access),
+            name,
+            revision_min: None,
+            snapshot: self.leases.get(cursor.id.key()),
+            cursor,
+            has_more: false,
+        }
+    }
+
+    /// Waits for a snapshot of this node, as [`snapshot`](Self::snapshot) does, and names it.
+    pub(crate) async fn choose(
+        self: &Arc<Self>,
+        access: &Access,
+        name: &str,
+        revision: u64,
+    ) -> Result<(SnapshotId, Arc<Snapshot>), ViewError> {
+        let (active, snapshot) = self.snapshot(access, name, revision).await?;
+        Ok((
+            SnapshotId {
+                node_id: self.parts.replica.node_id(),
+                definition: active.handle.id,
+                revision: snapshot.revision(),
+            },
+            snapshot,
+        ))
+    }
+
+    pub(crate) async fn read_chunk(
+        &self,
+        id: SnapshotId,
+        snapshot: Arc<Snapshot>,
+        query: Query,
+        items_max: usize,
+    ) -> Result<Chunk, ViewError> {
+        let turn = Arc::clone(&self.query_turns).acquire_owned().await;
+        let read = blocking::run(move || {
+            // Held by the thread, which continues if the client disconnects.
+            let _turn = turn;
+            query.read(&snapshot, items_max.min(CHUNK_ITEMS))
+        });
+        read.await.map_err(|error| self.on_damage(id.definition, error))
+    }
+}
+
+fn fingerprint(query: &Query) -> u64 {
+    xxh3_64(&wire::encode(query).unwrap_or_default())
+}
+
+impl Reading {
+    /// The revision of the items that were returned.
+    #[must_use]
+    pub const fn revision(&self) -> u64 {
+        self.cursor.id.revision
+    }
+
+    /// The revision of their definition.
+    #[must_use]
+    pub const fn definition(&self) -> u64 {
+        self.cursor.id.definition
+    }
+
+    /// Whether an item follows those that were returned.
+    #[must_use]
+    pub const fn has_more(&self) -> bool {
+        self.has_more
+    }
+
+    /// Whether this began as `query`.
+    #[must_use]
+    pub fn continues(&self, query: &Query) -> bool {
+        self.cursor.fingerprint == fingerprint(query)
+    }
+
+    /// The cursor of the remaining items, if there are any. The snapshot is kept for it.
+    #[must_use]
+    pub fn cursor(&self) -> Option<String> {
+        if let Some(snapshot) = self.snapshot.as_ref().filter(|_| self.has_more) {
+            self.views.leases.keep(self.cursor.id.key(), Arc::clone(snapshot));
+        }
+        self.has_more.then(|| opaque::encode(&self.name, &self.cursor))
+    }
+
+    /// Waits until this node has the snapshot to read, so that [`next`](Self::next) does not. Returns false if the view is not
+    /// built here.
+    ///
+    /// # Errors
+    /// See [`ViewError`].
+    pub async fn wait_for_snapshot(&mut self) -> Result<bool, ViewError> {
+        let Some(revision) = self.revision_min else {
+            return Ok(true);
+        };
+        if self.views.active(&self.name)?.handle.revision().is_none() {
+            return Ok(false);
+        }
+        let (id, snapshot) = self.views.choose(&self.access, &self.name, revision).await?;
+        (self.cursor.id, self.snapshot, self.revision_min) = (id, Some(snapshot), None);
+        Ok(true)
+    }
+
+    /// The part of the query after the returned items.
+    #[must_use]
+    pub fn position(&self) -> Query {
+        self.cursor.query.clone()
+    }
+
+    /// Continues at an earlier [`position`](Self::position), because the items since then were discarded.
+    pub fn return_to(&mut self, position: Query) {
+        self.cursor.query = position;
+    }
+
+    /// Returns the next items that the client may see, at most `items_max`.
+    ///
+    /// # Errors
+    /// See [`ViewError`].
+    pub async fn next(&mut self, items_max: usize) -> Result<Vec<Item>, ViewError> {
+        let (mut items, mut bytes) = (Vec::new(), 0);
+        // One more shows whether the page is the last.
+        let (mut unread, mut chunk_max) = (self.cursor.query.clone(), items_max.saturating_add(1));
+        self.has_more = 'pages: loop {
+            let (filter, chunk) = self.fetch(&unread, chunk_max).await?;
+            let standing = self.judge(&filter)?;
+            chunk.items.last().inspect(|last| unread.skip_through(last));
+            for item in chunk.items.into_iter().filter(|item| is_visible(item, &standing)) {
+                if items.len() == items_max || bytes >= PAGE_BYTES {
+                    break 'pages true;
+                }
+                bytes += item.bytes();
+                items.push(item);
+            }
+            if !chunk.more {
+                break false;
+            }
+            chunk_max = chunk_max.saturating_mul(2);
+        };
+        items.last().inspect(|last| self.cursor.query.skip_through(last));
+        Ok(items)
+    }
+
+    /// Counts the groups, or else the rows.
+    ///
+    /// # Errors
+    /// See [`ViewError`].
+    pub async fn count(&mut self) -> Result<u64, ViewError> {
+        let of_rows = !matches!(self.cursor.query.subject, Subject::Groups(_));
+        if of_rows {
+            self.cursor.query.subject = Subject::Groups(0);
+        }
+        let weight = |item: &Item| match item.content {
+            Content::Group(totals) if of_rows => totals.count,
+            _ => 1,
+        };
+        let mut count = 0;
+        loop {
+            count += self.next(CHUNK_ITEMS - 1).await?.iter().map(weight).sum::<u64>();
+            if !self.has_more {
+                return Ok(count);
+            }
+        }
+    }
+
+    /// Applies the rules of the moment to a view of `filter`.
+    fn judge(&self, filter: &TopicFilter) -> Result<Standing, ViewError> {
+        match self.cursor.query.subject {
+            Subject::Rows | Subject::Records => {}
+            Subject::Groups(_) => self.access.require_whole_view(filter)?,
+            Subject::Errors => self.access.require(ClusterRight::Admin)?,
+        }
+        match self.access.standing() {
+            Standing::Ended(ended) => Err(ViewError::Refused(ended.into())),
+            standing => Ok(standing),
+        }
+    }
+
+    /// Reads the first items of `query`, whoever may see them. Also returns the filter of the view.
+    async fn fetch(&mut self, query: &Query, items_max: usize) -> Result<(TopicFilter, Chunk), ViewError> {
+        let Self { views, name, .. } = self;
+        if let Some(revision) = self.revision_min.take() {
+            let is_built = views.active(name)?.handle.revision().is_some();
+            if !is_built
+                && let Some((id, read)) = views
+                    .request_chunk(Source::Fresh(name.clone(), revision), query, items_max)
+                    .await
+            {
+                self.cursor.id = id;
+                return Ok(read);
+            }
+            let (id, snapshot) = views.choose(&self.access, name, revision).await?;
+            (self.cursor.id, self.snapshot) = (id, Some(snapshot));
+        }
+        let Some(snapshot) = self.snapshot.clone() else {
+            let answer = views
+                .request_chunk(Source::Kept(self.cursor.id), query, items_max)
+                .await;
+            return answer.map(|(_, read)| read).ok_or(ViewError::Expired);
+        };
+        self.cursor.id.node_id = views.parts.replica.node_id();
+        Ok((
+            snapshot.filter.clone(),
+            views
+                .read_chunk(self.cursor.id, snapshot, query.clone(), items_max)
+                .await?,
+        ))
+    }
+}
+
+fn is_visible(item: &Item, standing: &Standing) -> bool {
+    let topic = match &item.content {
+        Content::Row { topic, .. } => topic,
+        Content::Error(error) => &error.topic,
+        Content::Group(_) => return true,
+    };
+    matches!(standing, Standing::Free) || TopicName::parse(topic).is_ok_and(|topic| standing.may_read(&topic))
+}

@@ -1,0 +1,111 @@
+//! Reads the index of another member: for a cursor that it has issued, or while this node has no index. The requesting node applies the
+//! client's rights.
+
+use std::sync::Arc;
+
+use banyan_consensus::wire;
+use banyan_core::topic::TopicFilter;
+use banyan_index::{Chunk, Query};
+use banyan_peer::Lane;
+use banyan_security::Access;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use crate::fresh::BEHIND_TIMEOUT;
+use crate::query::SnapshotId;
+use crate::{ViewError, Views};
+
+/// Kind of the request for items of a view.
+pub const CHUNK_REQUEST: u8 = 0x55;
+
+/// The snapshot to read.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Source {
+    /// One of this view, with at least this revision.
+    Fresh(String, u64),
+    Kept(SnapshotId),
+}
+
+#[derive(Serialize, Deserialize)]
+struct ChunkRequest {
+    source: Source,
+    query: Query,
+    items_max: usize,
+}
+
+#[derive(Serialize, Deserialize)]
+struct ChunkAnswer {
+    id: SnapshotId,
+    filter: String,
+    chunk: Chunk,
+}
+
+impl Views {
+    /// Reads from the first member that has `source`.
+    pub(crate) async fn request_chunk(
+        &self,
+        source: Source,
+        query: &Query,
+        items_max: usize,
+    ) -> Option<(SnapshotId, (TopicFilter, Chunk))> {
+        let peers = &self.parts.peers;
+        let mut candidates = self.other_members();
+        candidates.retain(|node_id| match source {
+            Source::Fresh(..) => peers.is_connected(*node_id, Lane::Control),
+            Source::Kept(id) => id.node_id == *node_id,
+        });
+        let request = wire::encode(&ChunkRequest {
+            source,
+            query: query.clone(),
+            items_max,
+        })
+        .ok()?;
+        let begun = Instant::now();
+        for node_id in candidates {
+            let timeout = BEHIND_TIMEOUT.checked_sub(begun.elapsed())?;
+            if let Ok(answer) = peers
+                .request(node_id, Lane::Control, CHUNK_REQUEST, request.clone(), timeout)
+                .await
+            {
+                let ChunkAnswer { id, filter, chunk } = wire::decode(&answer).ok()?;
+                return Some((id, (TopicFilter::parse(&filter).ok()?, chunk)));
+            }
+        }
+        None
+    }
+
+    /// Answers [`CHUNK_REQUEST`].
+    ///
+    /// # Errors
+    /// This node does not have the snapshot.
+    pub async fn answer_chunk(self: &Arc<Self>, request: &Bytes) -> Result<Bytes, String> {
+        let request = wire::decode(request).map_err(|error| error.to_string())?;
+        let answer = self.read_for_member(request).await.map_err(|error| error.to_string())?;
+        wire::encode(&answer).map_err(|error| error.to_string())
+    }
+
+    async fn read_for_member(
+        self: &Arc<Self>,
+        ChunkRequest {
+            source,
+            query,
+            items_max,
+        }: ChunkRequest,
+    ) -> Result<ChunkAnswer, ViewError> {
+        let (id, snapshot) = match source {
+            Source::Kept(id) => (id, self.leases.get(id.key()).ok_or(ViewError::Expired)?),
+            Source::Fresh(name, _) if self.active(&name)?.handle.revision().is_none() => {
+                return Err(ViewError::Building(None));
+            }
+            Source::Fresh(name, revision) => self.choose(&Access::free(), &name, revision).await?,
+        };
+        // The member may end its page anywhere in the chunk.
+        self.leases.keep(id.key(), Arc::clone(&snapshot));
+        Ok(ChunkAnswer {
+            id,
+            filter: snapshot.filter.to_string(),
+            chunk: self.read_chunk(id, snapshot, query, items_max).await?,
+        })
+    }
+}

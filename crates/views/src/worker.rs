@@ -1,0 +1,300 @@
+//! The task that builds one index and keeps it current.
+//!
+//! While no query waits, it works on a low-priority thread and rests between steps. There is no queue: a longer rest only means that
+//! more writes of one topic are indexed as one. A waiting query ends the rest, and the work moves to an ordinary thread.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use banyan_api::view::{BuildProgress, ViewState};
+use banyan_core::command::ViewChange;
+use banyan_core::planted::{Bug, planted};
+use banyan_core::state::StateView;
+use banyan_core::store::StoreError;
+use banyan_core::topic::TopicFilter;
+use banyan_function::{EngineError, Purpose};
+use banyan_index::{IndexError, Indexer, Mapper, count_records};
+use banyan_runtime::simulation::FaultPoint;
+use banyan_runtime::{blocking, simulation};
+use banyan_storage::StoreOpenError;
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::handle::IndexHandle;
+use crate::supervisor::Space;
+use crate::{Views, pace};
+
+/// A rest lasts this many times as long as the step before it, within the following bounds.
+const REST_FACTOR: u32 = 9;
+const REST_MIN: Duration = Duration::from_millis(10);
+const REST_MAX: Duration = Duration::from_secs(1);
+const FOLLOWED_REST_MAX: Duration = Duration::from_millis(100);
+
+/// Changes in memory at which a checkpoint is written, bytes.
+const CHECKPOINT_BYTES: usize = 16 * 1024 * 1024;
+/// Longest time between checkpoints: the work that a crash can cost.
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(20);
+
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+
+const NO_SPACE: &str = "the disk is nearly full; free some space";
+
+/// Why the work on an index has stopped.
+enum Interruption {
+    /// The index is intact.
+    Pause(String),
+    /// The index must be built again.
+    Discard(String),
+    /// The function does not return, and would not on any node.
+    Silent,
+}
+
+impl<E: Into<IndexError>> From<E> for Interruption {
+    fn from(error: E) -> Self {
+        match error.into() {
+            IndexError::Store(StoreError(reason)) => Self::Discard(reason),
+            IndexError::Engine(EngineError::Silent) => Self::Silent,
+            IndexError::Engine(error) => Self::Pause(error.to_string()),
+        }
+    }
+}
+
+/// Works on the index of `handle`, and begins again after every failure.
+pub(crate) async fn run(views: Arc<Views>, handle: Arc<IndexHandle>) {
+    loop {
+        let (mut space, mut damage) = (views.space.subscribe(), handle.damage.subscribe());
+        let interruption = tokio::select! {
+            biased;
+            _ = space.wait_for(|space| *space == Space::Exhausted) => Interruption::Discard(NO_SPACE.to_owned()),
+            Ok(error) = damage.wait_for(Option::is_some) => Interruption::Discard(error.iter().map(ToString::to_string).collect()),
+            Err(interruption) = maintain(&views, &handle) => interruption,
+        };
+        match interruption {
+            Interruption::Pause(_) if planted(Bug::P39) => return,
+            Interruption::Pause(reason) => handle.pause(&reason),
+            Interruption::Discard(reason) => discard(&views, &handle, &reason).await,
+            Interruption::Silent => {
+                handle.pause("the function does not return");
+                views.propose(&handle.name, ViewChange::Fail(handle.id)).await;
+            }
+        }
+        sleep(RETRY_PAUSE).await;
+    }
+}
+
+/// Removes the index as soon as its last reader has ended.
+async fn discard(views: &Views, handle: &IndexHandle, reason: &str) {
+    handle.pause(reason);
+    loop {
+        views.leases.retain(|(definition, _)| *definition != handle.id);
+        let (stores, directory) = (Arc::clone(&views.parts.indexes), handle.directory.clone());
+        if blocking::run(move || stores.remove(&directory)).await.is_ok() {
+            handle.damage.send_replace(None);
+            return;
+        }
+        sleep(REST_MAX).await;
+    }
+}
+
+async fn maintain(views: &Views, handle: &IndexHandle) -> Result<Infallible, Interruption> {
+    let definition = handle
+        .definition
+        .clone()
+        .map_err(|error| Interruption::Pause(format!("upgrade this node: {error}")))?;
+    let (functions, indexes, directory, filter) = (
+        Arc::clone(&views.parts.functions),
+        Arc::clone(&views.parts.indexes),
+        handle.directory.clone(),
+        definition.filter.clone(),
+    );
+    let opened = blocking::run(move || {
+        let mapper = Mapper::start(definition, &*functions, Purpose::Index)?;
+        match indexes.open(&directory) {
+            Ok(store) => Ok(Indexer::open(store, mapper)?),
+            Err(StoreOpenError::Damaged(reason)) => Err(Interruption::Discard(reason)),
+            Err(StoreOpenError::Io { error, .. }) => {
+                Err(Interruption::Pause(format!("cannot open the index: {error}")))
+            }
+            Err(StoreOpenError::InUse) => Err(Interruption::Pause("another process uses the index".to_owned())),
+        }
+    });
+    let mut worker = Worker {
+        views,
+        handle,
+        indexer: Arc::new(Mutex::new(opened.await?)),
+        saved_at: Instant::now(),
+    };
+    if !worker.indexer.lock().is_scanned() {
+        worker.build(filter).await?;
+    }
+    loop {
+        let begun = Instant::now();
+        let revision = worker.step().await?;
+        worker.rest(begun.elapsed(), revision).await;
+    }
+}
+
+struct Worker<'a> {
+    views: &'a Views,
+    handle: &'a IndexHandle,
+    /// Shared with the thread that works on it, which this task waits for.
+    indexer: Arc<Mutex<Indexer>>,
+    saved_at: Instant,
+}
+
+impl Worker<'_> {
+    async fn build(&mut self, filter: TopicFilter) -> Result<(), Interruption> {
+        let IndexHandle { name, id, .. } = self.handle;
+        let resumed = self.indexer.lock().statistics().scanned;
+        let (_, state) = self.state(0).await;
+        self.report(Some(BuildProgress {
+            done: resumed,
+            total: state.topic_count,
+            seconds_left: 0,
+        }));
+        let total = self.work(move |_| Ok(count_records(&state, &filter)?)).await?;
+        tracing::info!(
+            view = name,
+            definition = id,
+            done = resumed,
+            total,
+            "index build started"
+        );
+        let begun = Instant::now();
+        while !self.indexer.lock().is_scanned() {
+            while *self.views.space.borrow() != Space::Enough {
+                self.handle.pause(NO_SPACE);
+                sleep(REST_MAX).await;
+            }
+            *self.handle.behind_since.lock() = None;
+            let (_, state) = self.state(0).await;
+            let done = self
+                .work(move |indexer| indexer.scan(&state).map(|()| indexer.statistics().scanned))
+                .await?;
+            let left_s =
+                begun.elapsed().as_secs_f64() * total.saturating_sub(done) as f64 / (done - resumed).max(1) as f64;
+            self.report(Some(BuildProgress {
+                done,
+                total: total.max(done),
+                seconds_left: left_s.ceil() as u64,
+            }));
+            self.save_if_due().await?;
+        }
+        self.work(Indexer::checkpoint).await?;
+        tracing::info!(
+            view = name,
+            definition = id,
+            took_ms = begun.elapsed().as_millis(),
+            "index built"
+        );
+        Ok(())
+    }
+
+    /// Publishes a newer snapshot, and returns its revision.
+    async fn step(&mut self) -> Result<u64, IndexError> {
+        let applied = self.views.parts.replica.applied().revision;
+        let unwatched = self.handle.revision().filter(|_| !self.handle.is_followed());
+        let (taken, state) = self
+            .state(unwatched.map_or(applied, |revision| applied.min(revision + 1)))
+            .await;
+        self.indexer.lock().begin_step(state);
+        let snapshot = loop {
+            match self.work(Indexer::continue_step).await? {
+                Some(snapshot) => break snapshot,
+                None => self.save_if_due().await?,
+            }
+        };
+        let revision = snapshot.revision();
+        let is_behind = self.views.parts.replica.applied().revision > revision;
+        *self.handle.behind_since.lock() = is_behind.then_some(taken);
+        self.report(None);
+        let former = self.handle.snapshot.send_replace(Some(Arc::new(snapshot)));
+        // It may hold the last reference to a whole layer of the state.
+        tokio::spawn(blocking::run_in_background(move || drop(former)));
+        self.save_if_due().await?;
+        Ok(revision)
+    }
+
+    /// Waits until the next step is due, after one that `took` so long and ended at `revision`.
+    async fn rest(&self, took: Duration, revision: u64) {
+        let longest = if self.handle.is_followed() {
+            FOLLOWED_REST_MAX
+        } else {
+            REST_MAX
+        };
+        let end = Instant::now() + (took * REST_FACTOR).clamp(REST_MIN, longest);
+        // An idle index steps too: its snapshot would keep the store from freeing the rows of sessions, which take no revision.
+        if timeout(CHECKPOINT_INTERVAL, self.views.applied(revision + 1))
+            .await
+            .is_ok()
+        {
+            self.handle.behind_since.lock().get_or_insert_with(Instant::now);
+        }
+        let _ = tokio::time::timeout_at(end, self.handle.until_wanted()).await;
+    }
+
+    /// A view of the state that has at least `revision` and suits the index, with the time at which it was taken.
+    async fn state(&self, revision: u64) -> (Instant, StateView) {
+        let revision = revision.max(self.indexer.lock().revision_min()).max(self.handle.id);
+        self.views.applied(revision).await;
+        let mut recent = self.views.recent_state.lock();
+        recent.take_if(|(taken, state)| state.revision < revision || taken.elapsed() > REST_MAX);
+        recent
+            .get_or_insert_with(|| (Instant::now(), self.views.parts.replica.view()))
+            .clone()
+    }
+
+    async fn save_if_due(&mut self) -> Result<(), IndexError> {
+        let is_due = self.indexer.lock().statistics().unsaved_bytes >= CHECKPOINT_BYTES
+            || self.saved_at.elapsed() >= CHECKPOINT_INTERVAL
+            || simulation::is_triggered(FaultPoint::EarlyCheckpoint);
+        if is_due && !self.indexer.lock().is_saved() {
+            self.work(Indexer::checkpoint).await?;
+            self.saved_at = Instant::now();
+        }
+        Ok(())
+    }
+
+    async fn work<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut Indexer) -> Result<T, IndexError> + Send + 'static,
+    ) -> Result<T, IndexError> {
+        let indexer = Arc::clone(&self.indexer);
+        let work = move || work(&mut indexer.lock());
+        let (is_faulty, is_built) = (
+            self.indexer.lock().meets_mostly_faults(),
+            self.handle.revision().is_some(),
+        );
+        let turn = tokio::select! {
+            biased;
+            () = self.handle.until_wanted() => return blocking::run(work).await,
+            turn = self.views.pace.turn(is_faulty, is_built && self.must_keep_up()) => turn,
+        };
+        let applied = || self.views.parts.replica.applied().revision;
+        let (begun, revision) = (Instant::now(), applied());
+        let (result, waited) = blocking::run_in_background(move || pace::with_contention(work)).await;
+        if let Some(turn) = turn {
+            turn.end(begun.elapsed(), waited, applied().saturating_sub(revision));
+        }
+        result
+    }
+
+    /// Whether the index has followers, or is a replacement: that becomes active only once it has caught up.
+    fn must_keep_up(&self) -> bool {
+        let catalog = self.views.parts.replica.catalog();
+        let is_replacement = catalog
+            .get(&self.handle.name)
+            .is_some_and(|view| view.active.revision < self.handle.id);
+        is_replacement || self.handle.is_followed()
+    }
+
+    /// Updates the status of the index, which is built unless it has a `progress`.
+    fn report(&self, progress: Option<BuildProgress>) {
+        let statistics = self.indexer.lock().statistics();
+        let mut status = self.handle.status.lock();
+        status.state = progress.map_or(ViewState::Active, |_| ViewState::Building);
+        (status.reason, status.progress) = (None, progress);
+        (status.rows, status.errors) = (statistics.rows, statistics.errors);
+    }
+}
