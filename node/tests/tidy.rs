@@ -40,6 +40,57 @@ fn used_by<'a>(name: &str, graph: &'a Graph) -> BTreeSet<&'a str> {
     used
 }
 
+/// The code in a file or below a folder, without comments and tests.
+fn code_in(path: &Path) -> String {
+    let name = path.file_stem().expect("a name").to_string_lossy();
+    if name.ends_with("_test") || name == "testing" {
+        return String::new();
+    }
+    if let Ok(entries) = fs::read_dir(path) {
+        return entries.map(|entry| code_in(&entry.expect("an entry").path())).collect();
+    }
+    let text = fs::read_to_string(path).expect("a source file");
+    let lines = text.lines().take_while(|line| *line != "mod tests {");
+    lines.filter(|line| !line.trim_start().starts_with("//")).collect()
+}
+
+/// The words after each `crate::` in `code`: one, or all within braces.
+fn named_modules(code: &str) -> BTreeSet<String> {
+    let is_separator = |character: char| !character.is_alphanumeric() && character != '_';
+    let names = code
+        .split("crate::")
+        .skip(1)
+        .filter_map(|rest| match rest.strip_prefix('{') {
+            Some(list) => list.split('}').next(),
+            None => rest.split(is_separator).next(),
+        });
+    names
+        .flat_map(|names| names.split(is_separator))
+        .map(str::to_owned)
+        .collect()
+}
+
+/// Each of the other crates has one subject.
+#[test]
+fn modules_of_different_subjects_have_no_cycle() {
+    for folder in ["crates/core", "crates/runtime", "crates/transport", "node"] {
+        let mut modules = Graph::new();
+        for entry in fs::read_dir(root().join(folder).join("src")).expect("sources") {
+            let path = entry.expect("an entry").path();
+            let name = path.file_stem().expect("a name").to_string_lossy().into_owned();
+            let mut used = named_modules(&code_in(&path));
+            used.remove(&name);
+            modules.insert(name, used);
+        }
+        let in_cycles = Vec::from_iter(
+            modules
+                .iter()
+                .filter(|(name, _)| used_by(name, &modules).contains(name.as_str())),
+        );
+        assert!(in_cycles.is_empty(), "{folder}: {in_cycles:?}");
+    }
+}
+
 #[test]
 fn banyanctl_contains_no_server() {
     let crates = crates();

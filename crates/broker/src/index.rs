@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeBounds;
 use std::sync::Arc;
 
-use banyan_core::keyspace::MessagePosition;
+use banyan_core::position::MessagePosition;
 use banyan_core::security::is_covered;
 use banyan_core::small_map::SmallMap;
 use banyan_core::topic::{FilterTrie, SubscriptionFilter, TopicFilter};

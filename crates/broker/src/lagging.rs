@@ -22,7 +22,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_budget::SMALL_BYTES_MAX;
-use banyan_core::keyspace::MessagePosition;
+use banyan_core::position::MessagePosition;
 use banyan_core::state::{StateView, Waiting, WaitingRow};
 use banyan_core::store::StoreError;
 use banyan_mqtt::reason::ReasonCode;

@@ -4,8 +4,9 @@ use std::sync::OnceLock;
 
 use banyan_budget::{Budget, Reservation, SMALL_BYTES_MAX};
 use banyan_core::command::Event;
-use banyan_core::keyspace::{MessagePosition, TopicRecord};
+use banyan_core::keyspace::TopicRecord;
 use banyan_core::metadata::Metadata;
+use banyan_core::position::MessagePosition;
 use banyan_core::state::{Change, ChangeKind};
 use banyan_core::topic::TopicName;
 use banyan_mqtt::connection::Connection;

@@ -22,7 +22,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use banyan_budget::Budget;
-use banyan_core::keyspace::{Gap, MessagePosition};
+use banyan_core::gap::Gap;
+use banyan_core::position::MessagePosition;
 use banyan_mqtt::packet::QoS;
 use banyan_mqtt::reason::ReasonCode;
 use banyan_security::Access;

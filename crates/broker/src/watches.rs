@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use banyan_consensus::changes::{ChangeBatch, is_event};
-use banyan_core::keyspace::MessagePosition;
+use banyan_core::position::MessagePosition;
 use banyan_core::topic::{FilterTrie, TopicFilter};
 use parking_lot::Mutex;
 use tokio::sync::Notify;

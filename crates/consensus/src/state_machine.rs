@@ -12,7 +12,6 @@ use std::sync::{Arc, OnceLock};
 use banyan_core::command::Entry;
 use banyan_core::feature::{FeatureLevel, UnknownLevel};
 use banyan_core::keyspace::catalog::Catalog;
-use banyan_core::planted;
 use banyan_core::security::Directory;
 use banyan_core::state::{
     self, AppliedId, ApplyError, Assigned, BatchOutcome, Closed, OpenError, OriginOpened, State, StateView,
@@ -289,7 +288,7 @@ impl SharedState {
     /// Applies an entry of commands to `state`.
     fn apply_to(&self, state: &mut State, id: AppliedId, entry: &Bytes) -> AppliedCommands {
         let begun = Instant::now();
-        let entry = &planted::altered(state, entry);
+        let entry = &banyan_core::state::altered(state, entry);
         let result = state.apply(id, entry);
         self.publish_definitions(state);
         self.record_digest(state, id);

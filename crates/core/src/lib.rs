@@ -22,15 +22,22 @@
 //! | [`planted`] | deliberate bugs that the simulator must find; none in a release |
 //! | [`small_map`] | an ordered map that is small while it has few entries |
 //! | [`timestamp`] | timestamps as decimal numbers |
+//! | [`position`] | the place of a message in the order of all changes |
+//! | [`gap`] | revisions whose messages a session has missed |
+//! | [`wire`] | the fields of commands and rows as bytes |
+//! | [`authorize`] | whether the rights of a client permit an operation |
 
+pub mod authorize;
 pub mod command;
 pub mod control;
 pub mod feature;
+pub mod gap;
 pub mod json;
 pub mod keyspace;
 pub mod limits;
 pub mod metadata;
 pub mod planted;
+pub mod position;
 pub mod security;
 pub mod small_map;
 pub mod spelling;
@@ -39,3 +46,4 @@ pub mod store;
 pub mod sync;
 pub mod timestamp;
 pub mod topic;
+pub mod wire;

@@ -1,19 +1,13 @@
 //! Planted bugs, which prove that the simulator finds them. Released programs never contain them.
 //!
 //! Most bugs are planted outside of the product: in the simulator's disks, stores and network, and in the entries that
-//! nodes apply ([`altered`]). The simulator lists each bug with its effect and the promise that it must break
+//! nodes apply ([`altered`](crate::state::altered())). The simulator lists each bug with its effect and the promise that it must break
 //! (`sim/src/bugs/mod.rs`).
 //!
 //! [`Bug`] contains the others, which only the node's own code can have. Each is one line there.
 //!
 //! Without the feature `planted-bugs`, [`planted`] is always `false`, and the compiler removes the code of the bugs.
 //! With it, [`plant`] selects one for the calling thread.
-
-use std::borrow::Cow;
-
-use bytes::Bytes;
-
-use crate::state::State;
 
 /// A bug in the node's code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -88,9 +82,6 @@ pub enum Bug {
     Notice,
 }
 
-/// Returns the entry that a node applies to its state instead of the one in its log.
-pub type Alter = fn(&mut State, &Bytes) -> Bytes;
-
 #[cfg(all(feature = "planted-bugs", not(debug_assertions)))]
 compile_error!(
     "planted bugs are for tests and the simulator: they cannot be compiled without debug assertions, as in a release build"
@@ -100,11 +91,10 @@ compile_error!(
 mod chosen {
     use std::cell::Cell;
 
-    use super::{Alter, Bug, Bytes, Cow, State};
+    use super::Bug;
 
     thread_local! {
         static PLANTED: Cell<Option<Bug>> = const { Cell::new(None) };
-        static ALTER: Cell<Option<Alter>> = const { Cell::new(None) };
     }
 
     /// Plants `bug` for this thread, in place of the previous one.
@@ -112,37 +102,20 @@ mod chosen {
         PLANTED.set(bug);
     }
 
-    /// Makes the nodes of this thread apply what `alter` returns.
-    pub fn alter(alter: Option<Alter>) {
-        ALTER.set(alter);
-    }
-
     /// Whether `bug` is planted on this thread.
     #[must_use]
     pub fn planted(bug: Bug) -> bool {
         PLANTED.get() == Some(bug)
     }
-
-    /// The entry to apply to `state` for the committed `entry`.
-    #[must_use]
-    pub fn altered<'a>(state: &mut State, entry: &'a Bytes) -> Cow<'a, Bytes> {
-        ALTER
-            .get()
-            .map_or(Cow::Borrowed(entry), |alter| Cow::Owned(alter(state, entry)))
-    }
 }
 
 #[cfg(not(feature = "planted-bugs"))]
 mod chosen {
-    use super::{Alter, Bug, Bytes, Cow, State};
+    use super::Bug;
 
     /// Does nothing: this program contains no planted bugs.
     #[inline(always)]
     pub const fn plant(_: Option<Bug>) {}
-
-    /// Does nothing: this program contains no planted bugs.
-    #[inline(always)]
-    pub const fn alter(_: Option<Alter>) {}
 
     /// Always false: this program contains no planted bugs.
     #[inline(always)]
@@ -150,13 +123,6 @@ mod chosen {
     pub const fn planted(_: Bug) -> bool {
         false
     }
-
-    /// Always `entry`: this program contains no planted bugs.
-    #[inline(always)]
-    #[must_use]
-    pub const fn altered<'a>(_: &mut State, entry: &'a Bytes) -> Cow<'a, Bytes> {
-        Cow::Borrowed(entry)
-    }
 }
 
-pub use chosen::{alter, altered, plant, planted};
+pub use chosen::{plant, planted};

@@ -6,7 +6,7 @@
 
 use std::fmt;
 
-use banyan_core::keyspace::MessagePosition;
+use banyan_core::position::MessagePosition;
 
 /// The position of a reader in a feed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -18,8 +18,9 @@ use std::time::Duration;
 
 use banyan_broker::{Delivery, Item, Message, Outbox};
 use banyan_core::command::{Progress, ReplayFrom};
-use banyan_core::keyspace::{Gap, MessagePosition};
+use banyan_core::gap::Gap;
 use banyan_core::limits::GROUP_WINDOW_MIN;
+use banyan_core::position::MessagePosition;
 use banyan_core::store::StoreError;
 use banyan_core::topic::SubscriptionFilter;
 use banyan_mqtt::connection::deliver::DeliverResult;

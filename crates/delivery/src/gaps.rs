@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use banyan_broker::{Delivery, Message};
 use banyan_core::command::Event;
-use banyan_core::keyspace::Gap;
+use banyan_core::gap::Gap;
 use banyan_core::metadata::Metadata;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::topic::TopicName;

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use banyan_broker::{Marker, Message};
 use banyan_core::command::ReplayFrom;
-use banyan_core::keyspace::MessagePosition;
+use banyan_core::position::MessagePosition;
 use banyan_core::state::StateView;
 use banyan_core::store::StoreError;
 use banyan_core::topic::{SubscriptionFilter, TopicFilter};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use banyan_broker::{Delivery, DeliveryOptions, Message, Outbox, qos_of};
 use banyan_core::command::SessionSubscription;
-use banyan_core::keyspace::MessagePosition;
+use banyan_core::position::MessagePosition;
 use banyan_core::state::{Session, StateView};
 use banyan_core::store::StoreError;
 use banyan_core::topic::{FilterTrie, SubscriptionFilter, ViewFilter};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use banyan_core::keyspace::MessagePosition;
+use banyan_core::position::MessagePosition;
 use banyan_core::topic::TopicName;
 use imbl::Vector;
 

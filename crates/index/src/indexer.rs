@@ -8,8 +8,9 @@
 
 use std::sync::Arc;
 
-use banyan_core::keyspace::{MessagePosition, Selection, TopicRecord};
+use banyan_core::keyspace::{Selection, TopicRecord};
 use banyan_core::planted::{Bug, planted};
+use banyan_core::position::MessagePosition;
 use banyan_core::state::StateView;
 use banyan_core::store::Direction::Ascending;
 use banyan_core::store::{Store, StoreError};

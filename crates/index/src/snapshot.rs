@@ -1,6 +1,6 @@
 //! An index and the state, both at one revision.
 
-use banyan_core::keyspace::MessagePosition;
+use banyan_core::position::MessagePosition;
 use banyan_core::state::StateView;
 use banyan_core::store::{LayeredView, StoreError};
 use banyan_core::topic::TopicFilter;

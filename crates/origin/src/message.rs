@@ -1,6 +1,7 @@
 //! Events between nodes: one-way messages that bypass the log, on the lane of the origins.
 
-use banyan_core::command::{Batch, BatchBuilder, BatchId, Command, DecodeError, Event, Operation, ViewChange, Will};
+use banyan_core::command::{Batch, BatchBuilder, BatchId, Command, Event, Operation, ViewChange, Will};
+use banyan_core::wire::DecodeError;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 /// An event of QoS 0 for the receiver's own subscribers: a batch with a single command and no origin.

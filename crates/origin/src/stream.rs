@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use banyan_core::authorize::Sight;
 use banyan_core::command::{Batch, BatchBuilder, BatchId, Command, Operation};
 use banyan_core::limits::{BATCH_BYTES_TARGET, BATCH_COMMANDS_MAX};
 use banyan_core::planted::{Bug, planted};
-use banyan_core::security::Sight;
 use banyan_core::state::{BatchOutcome, Disposition, OriginOpened, Outcome};
 use banyan_runtime::simulation;
 use banyan_runtime::simulation::FaultPoint;

@@ -4,12 +4,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use banyan_core::authorize::{Denied, Sight};
 use banyan_core::command::{Operation, SecurityChange};
 use banyan_core::keyspace::Scan;
 use banyan_core::planted::{Bug, planted};
-use banyan_core::security::{
-    Action, ClusterRight, Credential, Denied, EVERYONE, Mode, Rights, Rule, Sight, is_covered,
-};
+use banyan_core::security::{Action, ClusterRight, Credential, EVERYONE, Mode, Rights, Rule, is_covered};
 use banyan_core::topic::{SubscriptionFilter, TopicFilter, TopicName};
 use parking_lot::{Mutex, RwLock};
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 pub use banyan_broker::{ChangeWatch, Message, Tap};
 use banyan_budget::Budgets;
-use banyan_core::keyspace::MessagePosition;
+use banyan_core::position::MessagePosition;
 use banyan_security::Readable;
 
 use crate::Service;

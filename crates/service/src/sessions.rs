@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use banyan_core::keyspace::MessagePosition;
+use banyan_core::position::MessagePosition;
 use banyan_core::state::{Change, ChangeKind, Group, Session, StateView, SubscriptionRow, WaitingRow};
 use banyan_core::topic::{FilterTrie, SubscriptionFilter};
 use banyan_runtime::blocking;

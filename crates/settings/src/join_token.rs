@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-use banyan_core::keyspace::member::TokenHash;
+use banyan_core::command::TokenHash;
 
 const PREFIX: &str = "banyan-";
 

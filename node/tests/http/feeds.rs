@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use banyan_core::keyspace::MessagePosition;
+use banyan_core::position::MessagePosition;
 use banyan_core::topic::TopicFilter;
 use banyan_testing::wait::until;
 use banyan_transport::http::HttpSettings;

@@ -17,7 +17,9 @@ mod index;
 pub mod log;
 pub mod store;
 
-use banyan_core::planted::{self, Alter, Bug};
+use banyan_core::planted;
+use banyan_core::planted::Bug;
+use banyan_core::state::Alter;
 
 use self::disk::DiskBug;
 use self::store::StoreBug;
@@ -133,11 +135,11 @@ impl PlantedBug {
 /// Plants the parts of `bug` that are in the code of the nodes of this thread, in place of earlier ones.
 pub fn plant(bug: Option<&PlantedBug>) {
     planted::plant(None);
-    planted::alter(None);
+    banyan_core::state::alter_entries(None);
     for place in bug.map_or(&[][..], |bug| bug.planted_in) {
         match place {
             PlantedIn::Code(bug) => planted::plant(Some(*bug)),
-            PlantedIn::Entries(alter) => planted::alter(Some(*alter)),
+            PlantedIn::Entries(alter) => banyan_core::state::alter_entries(Some(*alter)),
             _ => {}
         }
     }

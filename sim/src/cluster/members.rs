@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use banyan_consensus::types::{LogId, StoredMembership};
 use banyan_consensus::wire;
-use banyan_core::keyspace::member::MemberGoal;
+use banyan_core::command::MemberGoal;
 use banyan_node::server::Server;
 use banyan_storage::log::{EntryKind, LogEntry};
 use openraft::async_runtime::watch::WatchReceiver;

@@ -133,8 +133,8 @@ pub(super) mod testing {
     use banyan_core::command::{
         Command, Connect, Operation, Progress, Sent, SessionSubscription, StoredOptions, Subscribe, Will,
     };
-    use banyan_core::keyspace::MessagePosition;
     use banyan_core::metadata::Metadata;
+    use banyan_core::position::MessagePosition;
     use banyan_core::topic::{SubscriptionFilter, TopicName};
     use bytes::Bytes;
 

@@ -4,17 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use banyan_core::command::{
-    self, Batch, BatchId, ChangeSecurity, Command, DecodeError, Entry, Item, MemberChange, Operation, Sender,
+    Batch, BatchId, ChangeSecurity, Command, Entry, Item, MemberChange, MemberGoal, Operation, Sender,
 };
 use banyan_core::feature::{FeatureLevel, RESTARTS_REVISIONS};
-use banyan_core::keyspace::member::MemberGoal;
 use banyan_core::keyspace::origin::{OriginRow, origin_key};
 use banyan_core::keyspace::tombstone::tombstone_key;
 use banyan_core::keyspace::{RecordFields, Tombstone, topic_key};
-use banyan_core::limits;
 use banyan_core::metadata::Metadata;
 use banyan_core::state::TombstoneBounds;
 use banyan_core::topic::TopicName;
+use banyan_core::wire::DecodeError;
+use banyan_core::{command, limits};
 use bytes::Bytes;
 
 use super::rows::Rows;

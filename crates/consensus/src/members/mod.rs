@@ -13,8 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_core::command::MemberChange;
-use banyan_core::keyspace::member::MemberGoal;
+use banyan_core::command::{MemberChange, MemberGoal};
 use banyan_core::state::{Admission, Members};
 use bytes::Bytes;
 use openraft::async_runtime::Instant as _;

@@ -7,7 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use banyan_core::keyspace::member::{MemberGoal, MemberRow};
+use banyan_core::command::MemberGoal;
+use banyan_core::keyspace::member::MemberRow;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::state::Members;
 use serde::{Deserialize, Serialize};

@@ -1,6 +1,6 @@
 //! Requests to the leader about the membership, and its refusals.
 
-use banyan_core::keyspace::member::TokenHash;
+use banyan_core::command::TokenHash;
 use serde::{Deserialize, Serialize};
 
 use crate::types::NodeId;

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 
-use super::wire::{FieldReader, put_block};
-use super::{Command, DecodeError};
+use super::Command;
 use crate::feature::{FeatureLevel, HAS_SECURITY};
 use crate::limits::BATCH_COMMANDS_MAX;
+use crate::wire::{DecodeError, FieldReader, put_block};
 
 const VERSION: u8 = 1;
 /// The rules follow the commands.

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 
-use super::wire::{FieldReader, put_field, put_long_field};
-use super::{Condition, DecodeError};
+use super::Condition;
+use crate::wire::{DecodeError, FieldReader, put_field, put_long_field};
 
 const PUT: u8 = 1;
 const DELETE: u8 = 2;

@@ -5,11 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use proptest::prelude::*;
 
-use super::*;
+use super::{MemberGoal, *};
 use crate::feature::{DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_SECURITY, KEEPS_PAYLOAD_FORMAT_0};
-use crate::keyspace::MessagePosition;
-use crate::keyspace::member::MemberGoal;
 use crate::metadata::{Metadata, MetadataBuilder};
+use crate::position::MessagePosition;
 use crate::security::{Bounds, Claims, Credential, Issuer, Mode, Token, User};
 use crate::topic::{SubscriptionFilter, TopicFilter, TopicName};
 
@@ -260,7 +259,7 @@ fn sync_changes() -> impl Iterator<Item = SyncChange> {
             bytes: "x".into(),
         },
         SyncChange::PutLocal {
-            name: crate::keyspace::sync::LocalName::new("user".into(), "id".into()).unwrap(),
+            name: crate::sync::LocalName::new("user".into(), "id".into()).unwrap(),
             version: 1,
             members: None,
         },
@@ -448,8 +447,8 @@ fn raw_batch(body: &[u8]) -> Bytes {
 fn window_and_gaps_need_their_level() {
     let mut operation = Operation::Progress(Progress {
         window: Some(512),
-        noticed: Some(crate::keyspace::Gap { from: 1, through: 2 }),
-        gap: Some(crate::keyspace::Gap { from: 3, through: 4 }),
+        noticed: Some(crate::gap::Gap { from: 1, through: 2 }),
+        gap: Some(crate::gap::Gap { from: 3, through: 4 }),
         ..Progress::default()
     });
     let commands = vec![Command::of(1, operation.clone())];

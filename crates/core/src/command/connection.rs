@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 
-use super::wire::{FieldReader, put_field};
-use super::{DecodeError, Will};
+use super::Will;
 use crate::security::Credential;
+use crate::wire::{DecodeError, FieldReader, put_field};
 
 const CLEAN_START: u8 = 0b01;
 const WILL: u8 = 0b10;

@@ -2,9 +2,8 @@
 
 use std::num::NonZeroU32;
 
-use super::DecodeError;
-use super::wire::{FieldReader, put_field};
 use crate::topic::TopicName;
+use crate::wire::{DecodeError, FieldReader, put_field};
 
 /// The values that writes to a subtree get for fields that they omit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 
-use super::wire::{FieldReader, put_block};
-use super::{Batch, DecodeError, MemberChange};
+use super::{Batch, MemberChange};
 use crate::feature::{FeatureLevel, HAS_SYNC, HAS_TRANSACTIONS};
+use crate::wire::{DecodeError, FieldReader, put_block};
 
 const VERSION: u8 = 1;
 const HEADER_BYTES: usize = 1 + 8;

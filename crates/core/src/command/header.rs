@@ -1,8 +1,7 @@
 //! The optional fields that puts, deletes and events have in common, after one byte of flags: among them the condition of
 //! a write.
 
-use super::DecodeError;
-use super::wire::FieldReader;
+use crate::wire::{DecodeError, FieldReader};
 
 const TIMESTAMP: u8 = 0b0000_0001;
 const EXPIRY: u8 = 0b0000_0010;

@@ -8,9 +8,8 @@
 
 use bytes::Bytes;
 
-use super::DecodeError;
-use super::wire::{FieldReader, put_field, put_long_field, put_option};
 use crate::limits::JOB_NAME_BYTES_MAX;
+use crate::wire::{DecodeError, FieldReader, put_field, put_long_field, put_option};
 
 const PUT: u8 = 1;
 const DELETE: u8 = 2;

@@ -5,17 +5,46 @@
 
 use bytes::Bytes;
 
-use super::DecodeError;
-use super::wire::{FieldReader, put_field};
 use crate::feature::FeatureLevel;
-use crate::keyspace::member::{MemberGoal, TokenHash};
 use crate::limits::MEMBER_ADDRESS_BYTES_MAX;
+use crate::wire::{DecodeError, FieldReader, put_field};
 
 const ISSUE_TOKEN: u8 = 1;
 const ENTER: u8 = 2;
 const SET_GOAL: u8 = 3;
 const REPLACE: u8 = 4;
 const FORGET: u8 = 5;
+
+/// SHA-256 of the secret of a token. The state never contains the secret itself.
+pub type TokenHash = [u8; 32];
+
+/// The goal of a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[repr(u8)]
+pub enum MemberGoal {
+    /// Receives the log, without a vote.
+    Learner = 1,
+    /// Has a vote, once it has caught up.
+    Voter = 2,
+    /// Leaves the cluster after its clients are disconnected. This cannot be undone.
+    Leaves = 3,
+    /// It has left. Its id is never used again.
+    Gone = 4,
+}
+
+impl MemberGoal {
+    /// The goal with this byte.
+    #[must_use]
+    pub const fn from_u8(byte: u8) -> Option<Self> {
+        match byte {
+            1 => Some(Self::Learner),
+            2 => Some(Self::Voter),
+            3 => Some(Self::Leaves),
+            4 => Some(Self::Gone),
+            _ => None,
+        }
+    }
+}
 
 /// A change of the desired membership. The leader refuses changes that Raft's membership does not allow, before they
 /// reach the log; changes that contradict the stored rows have no effect. Repeating a change has no effect.

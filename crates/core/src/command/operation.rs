@@ -1,15 +1,15 @@
 //! The operations that clients request.
 
 use super::header::{DELETE_FLAGS, Header, PUT_FLAGS};
-use super::wire::FieldReader;
 use super::{
-    CaughtUp, ChangeSecurity, ChangeSync, ChangeView, Connect, DecodeError, Delete, DeleteFilter, Disconnect, Event,
-    Kick, Progress, Put, Release, SetDefaults, Subscribe, Transaction, Unsubscribe,
+    CaughtUp, ChangeSecurity, ChangeSync, ChangeView, Connect, Delete, DeleteFilter, Disconnect, Event, Kick, Progress,
+    Put, Release, SetDefaults, Subscribe, Transaction, Unsubscribe,
 };
 use crate::feature::{
     DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_GROUP_WINDOWS, HAS_SECURITY, HAS_SYNC, HAS_TRANSACTIONS, HAS_VIEWS,
     STORES_GAPS,
 };
+use crate::wire::{DecodeError, FieldReader};
 
 const PUT: u8 = 1;
 const DELETE: u8 = 2;

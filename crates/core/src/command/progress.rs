@@ -1,12 +1,13 @@
 //! Records the progress of a session's messages, in both directions.
 
+use super::ReplayFrom;
 use super::subscribe::{decode_replay, encode_replay, replay_kind};
-use super::wire::{FieldReader, put_count, put_field, put_position};
-use super::{DecodeError, ReplayFrom};
-use crate::keyspace::{Gap, MessagePosition};
+use crate::gap::Gap;
 use crate::limits::CAUGHT_UP_FENCES_MAX;
+use crate::position::MessagePosition;
 use crate::security::Credential;
 use crate::topic::SubscriptionFilter;
+use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_position};
 
 const CURSOR: u8 = 0b001;
 const READS: u8 = 0b010;

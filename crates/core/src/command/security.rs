@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use super::wire::{FieldReader, put_count, put_field};
-use super::{Condition, DecodeError};
+use super::Condition;
 use crate::feature::{FeatureLevel, HAS_CA_ISSUERS, HAS_SECURITY};
 use crate::limits::{ISSUER_DENIED_MAX, ISSUER_KEYS_BYTES_MAX, SECURITY_LIST_MAX, SECURITY_TEXT_BYTES_MAX};
 use crate::security::{Bounds, Issuer, Mode, Rule, Token, User};
+use crate::wire::{DecodeError, FieldReader, put_count, put_field};
 
 const SET_MODE: u8 = 1;
 const PUT_USER: u8 = 2;

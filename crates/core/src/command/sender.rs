@@ -1,8 +1,8 @@
 //! Commands: operations with the connection that sent them.
 
-use super::wire::FieldReader;
-use super::{DecodeError, Operation, Step};
+use super::{Operation, Step};
 use crate::feature::{FeatureLevel, HAS_TRANSACTIONS};
+use crate::wire::{DecodeError, FieldReader};
 
 /// Kind byte of the prefix that contains the sender. No operation uses it.
 const SENDER: u8 = 0x20;

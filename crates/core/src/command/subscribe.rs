@@ -1,9 +1,8 @@
 //! Adds subscriptions to a session, and removes them.
 
-use super::DecodeError;
-use super::wire::{FieldReader, put_count, put_field, put_position};
-use crate::keyspace::MessagePosition;
+use crate::position::MessagePosition;
 use crate::topic::{SubscriptionFilter, TopicName};
+use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_position};
 
 const QOS: u8 = 0b0000_0011;
 const NO_LOCAL: u8 = 0b0000_0100;

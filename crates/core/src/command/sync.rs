@@ -14,11 +14,10 @@
 
 use bytes::Bytes;
 
-use super::wire::{FieldReader, put_count, put_field, put_long_field, put_option};
-use super::{ChangeJob, Condition, DecodeError};
-use crate::keyspace::sync::{DatabaseSettings, LocalName};
-use crate::sync::{BlobId, Content, Rev, RevId};
+use super::{ChangeJob, Condition};
+use crate::sync::{BlobId, Content, DatabaseSettings, LocalName, Rev, RevId};
 use crate::topic::TopicName;
+use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_long_field, put_option};
 
 const PUT_DATABASE: u8 = 1;
 const DROP_DATABASE: u8 = 2;

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 
+use super::Operation;
 use super::header::{EVENT_FLAGS, Header};
-use super::wire::{FieldReader, put_block, put_count, put_field, put_long_field};
-use super::{DecodeError, Operation};
 use crate::store::Direction;
 use crate::topic::{TopicFilter, TopicName};
+use crate::wire::{DecodeError, FieldReader, put_block, put_count, put_field, put_long_field};
 
 /// Runs `then` if all `tests` hold, else `otherwise`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

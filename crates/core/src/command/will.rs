@@ -2,10 +2,9 @@
 
 use bytes::Bytes;
 
-use super::DecodeError;
-use super::wire::{FieldReader, put_field};
 use crate::metadata::Metadata;
 use crate::topic::TopicName;
+use crate::wire::{DecodeError, FieldReader, put_field};
 
 const QOS: u8 = 0b0011;
 const RETAIN: u8 = 0b0100;

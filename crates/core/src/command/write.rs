@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 
+use super::Condition;
 use super::header::{DELETE_FLAGS, EVENT_FLAGS, Header, PUT_FLAGS};
-use super::wire::{FieldReader, put_field};
-use super::{Condition, DecodeError};
 use crate::metadata::Metadata;
 use crate::topic::{TopicFilter, TopicName};
+use crate::wire::{DecodeError, FieldReader, put_field};
 
 /// Sets a topic's value: a retained PUBLISH with a payload, or HTTP PUT.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -12,10 +12,11 @@
 
 use bytes::{Buf, Bytes};
 
+use super::KeyKind;
 use super::record::FormatError;
-use super::{KeyKind, MessagePosition};
-use crate::command::wire::put_position;
+use crate::position::MessagePosition;
 use crate::topic::TopicFilter;
+use crate::wire::put_position;
 
 /// The start of every key.
 pub const BACKLOG_PREFIX: [u8; 2] = [KeyKind::Group as u8, 0xFF];

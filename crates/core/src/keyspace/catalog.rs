@@ -11,8 +11,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::{FormatError, KeyKind};
-use crate::command::DecodeError;
-use crate::command::wire::{FieldReader, put_long_field};
+use crate::wire::{DecodeError, FieldReader, put_long_field};
 
 const VERSION: u8 = 1;
 

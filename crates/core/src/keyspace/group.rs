@@ -18,9 +18,10 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
+use super::KeyKind;
 use super::record::FormatError;
-use super::{KeyKind, MessagePosition};
 use crate::limits::{CLIENT_ID_BYTES_MAX, STORE_KEY_BYTES_MAX, TOPIC_BYTES_MAX};
+use crate::position::MessagePosition;
 
 const VERSION: u8 = 1;
 /// Format with gaps: from feature level 3 on, and only while messages from before a restore are waiting.

@@ -21,6 +21,7 @@ use bytes::{Buf, BufMut, Bytes};
 
 use super::KeyKind;
 use super::record::FormatError;
+use crate::command::{MemberGoal, TokenHash};
 
 const VERSION: u8 = 1;
 const MEMBER: u8 = 1;
@@ -28,37 +29,6 @@ const TOKEN: u8 = 2;
 const MEMBER_BYTES_MIN: usize = 26;
 const TOKEN_BYTES: usize = 34;
 const BECOMES_VOTER: u8 = 1;
-
-/// SHA-256 of the secret of a token. The state never contains the secret itself.
-pub type TokenHash = [u8; 32];
-
-/// The goal of a node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-#[repr(u8)]
-pub enum MemberGoal {
-    /// Receives the log, without a vote.
-    Learner = 1,
-    /// Has a vote, once it has caught up.
-    Voter = 2,
-    /// Leaves the cluster after its clients are disconnected. This cannot be undone.
-    Leaves = 3,
-    /// It has left. Its id is never used again.
-    Gone = 4,
-}
-
-impl MemberGoal {
-    /// The goal with this byte.
-    #[must_use]
-    pub const fn from_u8(byte: u8) -> Option<Self> {
-        match byte {
-            1 => Some(Self::Learner),
-            2 => Some(Self::Voter),
-            3 => Some(Self::Leaves),
-            4 => Some(Self::Gone),
-            _ => None,
-        }
-    }
-}
 
 /// The desired state of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -24,9 +24,10 @@ use bytes::{BufMut, Bytes};
 use super::buffer::shared_buffer;
 use super::change::{position_key, position_of_key};
 use super::record::FormatError;
-use super::{KeyKind, MessagePosition, TopicRecord};
+use super::{KeyKind, TopicRecord};
 use crate::limits::{MESSAGE_BACKLOGS_MAX, TOPIC_BYTES_MAX};
 use crate::metadata::Metadata;
+use crate::position::MessagePosition;
 use crate::topic::TopicName;
 
 const VERSION: u8 = 1;

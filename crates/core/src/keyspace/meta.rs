@@ -35,9 +35,10 @@
 
 use bytes::Bytes;
 
+use super::KeyKind;
 use super::record::FormatError;
-use super::{KeyKind, MessagePosition};
 use crate::feature::FeatureLevel;
+use crate::position::MessagePosition;
 
 /// Format of the first feature level.
 const VERSION_FIRST: u8 = 2;

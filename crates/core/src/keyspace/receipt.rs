@@ -9,7 +9,7 @@
 use bytes::Bytes;
 
 use super::{FormatError, KeyKind};
-use crate::command::wire::FieldReader;
+use crate::wire::FieldReader;
 
 const KIND: u8 = KeyKind::Receipt as u8;
 const BY_ID: u8 = 0x02;

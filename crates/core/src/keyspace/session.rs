@@ -25,11 +25,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use super::record::FormatError;
-use super::{Gap, KeyKind, MessagePosition, Subscriptions};
-use crate::command::DecodeError;
-use crate::command::wire::{FieldReader, put_count, put_field, put_position};
+use super::{KeyKind, Subscriptions};
+use crate::gap::Gap;
 use crate::limits::GROUP_WINDOW_MIN;
+use crate::position::MessagePosition;
 use crate::security::Credential;
+use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_position};
 
 const VERSION: u8 = 1;
 

@@ -11,8 +11,8 @@ use bytes::Bytes;
 use super::KeyKind;
 use super::record::FormatError;
 use crate::command::SessionSubscription;
-use crate::command::wire::FieldReader;
 use crate::topic::SubscriptionFilter;
+use crate::wire::FieldReader;
 
 const VERSION: u8 = 1;
 
@@ -59,7 +59,7 @@ impl SubscriptionRow {
             let since = reader.u64()?;
             let subscription = SessionSubscription::decode(reader)?;
             reader.finish()?;
-            Ok::<_, crate::command::DecodeError>(Self { subscription, since })
+            Ok::<_, crate::wire::DecodeError>(Self { subscription, since })
         };
         read(&mut reader).map_err(|_| FormatError::new("subscription", "is malformed"))
     }

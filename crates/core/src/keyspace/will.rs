@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::KeyKind;
 use super::record::FormatError;
 use crate::command::Will;
-use crate::command::wire::FieldReader;
+use crate::wire::FieldReader;
 
 const VERSION: u8 = 1;
 

@@ -13,9 +13,10 @@
 //! | `warnings` | valid rules that do not mean what they seem to mean |
 //! | `pattern` | filters with placeholders for the name of the user and the like |
 //! | `overlap` | what two filters have in common |
-//! | `rights`, `judge` | the rules of a client, and the decisions |
+//! | `rights` | the rules of a client, by which [`crate::authorize`] decides |
 //! | `credential`, `account` | who a client is; users, roles, tokens and issuers |
 //! | `directory` | all of them, and the rights that follow |
+//! | `fields` | their encoding, in commands as in rows |
 //!
 //! A `deny` that matches refuses; otherwise an `allow` that matches permits; otherwise the answer is no. The order of rules
 //! has no meaning. `deny` exists for writing only, so the right to read is a set of filters, and what a client may read of a
@@ -25,7 +26,7 @@
 mod account;
 mod credential;
 mod directory;
-mod judge;
+mod fields;
 mod overlap;
 mod pattern;
 mod rights;
@@ -35,7 +36,6 @@ mod warnings;
 pub use account::{Bounds, COMMON_NAME, Issuer, Mode, Role, Token, User, password_series};
 pub use credential::{Claims, Credential, NAME_BYTES_MAX, is_name};
 pub use directory::{ADMIN, Directory, EVERYONE};
-pub use judge::{Denied, Sight};
 pub use overlap::{is_covered, meet};
 pub use pattern::{FilterPattern, Subject};
 pub use rights::{Rights, RuleSet, deciding_rule};

@@ -10,8 +10,8 @@ use bytes::Bytes;
 
 use super::State;
 use super::digest::RowSum;
-use crate::keyspace::MessagePosition;
 use crate::keyspace::backlog::{BacklogEntry, BacklogName, BacklogRow, VALUE_BYTES};
+use crate::position::MessagePosition;
 
 /// Size of the collected rows at which they are written: a few thousand, which take a millisecond or two.
 const BYTES_MAX: usize = 256 * 1024;

@@ -4,13 +4,14 @@ use bytes::Bytes;
 
 use super::write::MissingExpiry;
 use super::{AppliedId, Assigned, BatchOutcome, Change, Closed, Disposition, OriginOpened, Outcome, Retention, State};
-use crate::command::{Batch, BatchId, Command, DecodeError, Entry, Item, Operation, Sender};
+use crate::authorize::Sight;
+use crate::command::{Batch, BatchId, Command, Entry, Item, Operation, Sender};
 use crate::feature::{FeatureLevel, UnknownLevel};
 use crate::keyspace::FormatError;
 use crate::limits::SESSION_CHUNK_MAX;
 use crate::planted::{Bug, planted};
-use crate::security::Sight;
 use crate::store::StoreError;
+use crate::wire::DecodeError;
 
 /// The results of applying an entry.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -23,8 +23,9 @@ use super::{ApplyError, OpenError, Retention, State, StateView};
 use crate::feature::HAS_BACKLOGS;
 use crate::keyspace::backlog::{BACKLOG_PREFIX, BacklogEntry, BacklogName, BacklogRow, entry_range, parse_entry};
 use crate::keyspace::message::{message_key, message_of_key};
-use crate::keyspace::{FormatError, KeyKind, Message, MessageContent, MessagePosition};
+use crate::keyspace::{FormatError, KeyKind, Message, MessageContent};
 use crate::limits::TRIM_CHUNK_BYTES_MAX;
+use crate::position::MessagePosition;
 use crate::store::{Direction, ReadView, StoreError};
 use crate::topic::{SubscriptionFilter, TopicFilter};
 

@@ -13,7 +13,8 @@ use super::{ChangeRow, MatchingChanges, StateView, Waiting};
 use crate::keyspace::message::message_key;
 use crate::keyspace::plan::FilterPlan;
 use crate::keyspace::topic::topic_of_stored;
-use crate::keyspace::{FormatError, KeyKind, MessagePosition, Tombstone, TopicRecord};
+use crate::keyspace::{FormatError, KeyKind, Tombstone, TopicRecord};
+use crate::position::MessagePosition;
 use crate::store::{Direction, ReadView, StoreError};
 use crate::topic::TopicFilter;
 

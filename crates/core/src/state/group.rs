@@ -13,8 +13,8 @@ use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
 
 use super::StateView;
-use crate::keyspace::MessagePosition;
 use crate::keyspace::group::RevisionGap;
+use crate::position::MessagePosition;
 use crate::topic::{FilterTrie, SharedFilter, TopicName};
 
 /// A session as a member of a group.

@@ -7,7 +7,8 @@ use super::session::Kept;
 use super::{ApplyError, OpenError, Session, State};
 use crate::keyspace::backlog::BACKLOG_PREFIX;
 use crate::keyspace::group::{GroupKey, GroupRow, group_key, group_of_key, returned_key};
-use crate::keyspace::{FormatError, KeyKind, MessagePosition};
+use crate::keyspace::{FormatError, KeyKind};
+use crate::position::MessagePosition;
 use crate::store::Direction;
 use crate::topic::SubscriptionFilter;
 

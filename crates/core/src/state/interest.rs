@@ -12,9 +12,9 @@ use imbl::{OrdMap, OrdSet};
 
 use super::appended::TailId;
 use super::positions::Positions;
-use crate::keyspace::MessagePosition;
 use crate::keyspace::backlog::{BacklogEntry, BacklogName};
 use crate::limits::MESSAGE_BACKLOGS_MAX;
+use crate::position::MessagePosition;
 use crate::topic::{FilterTrie, TopicFilter, TopicName};
 
 /// The messages that a subscription requires while its session is disconnected.

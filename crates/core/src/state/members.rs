@@ -7,11 +7,9 @@ use bytes::Bytes;
 
 use super::digest::RowSum;
 use super::{Applied, ApplyError, OpenError, State};
-use crate::command::MemberChange;
+use crate::command::{MemberChange, MemberGoal, TokenHash};
 use crate::keyspace::KeyKind;
-use crate::keyspace::member::{
-    MemberGoal, MemberKey, MemberRow, TokenHash, TokenRow, member_key, member_of_key, token_key,
-};
+use crate::keyspace::member::{MemberKey, MemberRow, TokenRow, member_key, member_of_key, token_key};
 use crate::keyspace::origin::origin_key;
 use crate::limits::{JOIN_TOKENS_MAX, SESSION_CHUNK_MAX};
 use crate::store::Direction;

@@ -22,7 +22,8 @@ use super::{ApplyError, Change, ChangeKind, DeleteCause, State};
 use crate::feature::HAS_BACKLOGS;
 use crate::keyspace::backlog::BacklogEntry;
 use crate::keyspace::message::message_key;
-use crate::keyspace::{Message, MessageContent, MessagePosition, RecordHead};
+use crate::keyspace::{Message, MessageContent, RecordHead};
+use crate::position::MessagePosition;
 use crate::topic::TopicName;
 
 impl Change {

@@ -42,6 +42,7 @@
 //! | `view` | queries on a frozen state |
 //! | `image` | a frozen state as rows, without derived ones: backups |
 //! | `founding` | starting a cluster with the state of another one |
+//! | `alter` | planted bugs in entries |
 //!
 //! # Rules of `apply`
 //!
@@ -81,6 +82,7 @@
 //!     is completed.
 //! 17. A command whose key has a receipt changes nothing, and gets the stored outcome.
 
+mod alter;
 mod appended;
 mod apply;
 mod backlog;
@@ -139,6 +141,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+pub use self::alter::{Alter, alter_entries, altered};
 pub use self::apply::{Applied, ApplyError};
 pub use self::checkpoint::{FrozenState, OpenError};
 pub use self::digest::Digest;
@@ -167,7 +170,7 @@ use crate::keyspace::catalog::Catalog;
 pub use crate::keyspace::meta::AppliedId;
 use crate::keyspace::meta::Position;
 use crate::keyspace::receipt::ReceiptTotals;
-pub use crate::keyspace::{InFlight, LiveConnection, MessagePosition, Session, SubscriptionRow};
+pub use crate::keyspace::{InFlight, LiveConnection, Session, SubscriptionRow};
 use crate::security::Directory;
 use crate::store::Layered;
 

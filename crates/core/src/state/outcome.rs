@@ -294,5 +294,5 @@ pub struct Assigned {
     /// The RETAIN flag is delivered as it was published.
     pub retain_as_published: bool,
     /// The gap of the session, of which its client must be notified first.
-    pub gap: Option<crate::keyspace::Gap>,
+    pub gap: Option<crate::gap::Gap>,
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::keyspace::MessagePosition;
+use crate::position::MessagePosition;
 
 /// A multiset of positions. It allocates nothing while all are equal, as for the one subscriber of a device's filter.
 #[derive(Debug, Default)]

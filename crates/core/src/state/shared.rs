@@ -26,13 +26,15 @@ use super::receiver::receiver;
 use super::waiting::{PositionReader, Waiting};
 use super::{ApplyError, Assigned, Change, ChangeKind, Session, State};
 use crate::feature::{HAS_GROUP_WINDOWS, SERVES_GROUPS_ALIKE};
+use crate::gap::Gap;
+use crate::keyspace::FormatError;
 use crate::keyspace::backlog::BacklogName;
 use crate::keyspace::group::RevisionGap;
-use crate::keyspace::{FormatError, Gap, MessagePosition};
 use crate::limits::{
     ASSIGN_CHUNK_MESSAGES_MAX, ENTRY_SERVE_ROWS_MAX, GROUP_SERVE_BYTES_MAX, GROUP_SERVE_REVISIONS,
     GROUP_SERVE_ROW_BYTES, GROUP_SERVE_ROWS,
 };
+use crate::position::MessagePosition;
 use crate::store::StoreError;
 use crate::topic::SharedFilter;
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::rows::{Current, TopicKey};
 use super::write::MissingExpiry;
 use super::{Applied, ApplyError, Outcome, State};
+use crate::authorize::Sight;
 use crate::command::{Condition, Expectation, ListStep, Operation, Patch, Put, Step, Test, Transaction};
 use crate::json::Json;
 use crate::keyspace::{Scan, Selection, TopicRecord, topic_key};
@@ -12,7 +13,6 @@ use crate::limits::{
     DELETE_FILTER_TOPICS_MAX, ENTRY_READ_BYTES_MAX, TRANSACTION_EXAMINED_BYTES_MAX, TRANSACTION_READ_BYTES_MAX,
     TRANSACTION_SCAN_BYTES,
 };
-use crate::security::Sight;
 use crate::store::LayeredView;
 use crate::topic::TopicName;
 

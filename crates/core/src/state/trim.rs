@@ -14,8 +14,9 @@ use bytes::Bytes;
 use super::{ApplyError, State};
 use crate::feature::HAS_BACKLOGS;
 use crate::keyspace::message::{message_key, message_of_key};
-use crate::keyspace::{KeyKind, Message, MessagePosition};
+use crate::keyspace::{KeyKind, Message};
 use crate::limits::{TRIM_CHUNK_BYTES_MAX, TRIM_CHUNK_MESSAGES_MAX};
+use crate::position::MessagePosition;
 use crate::store::{Direction, ReadView, StoreError};
 
 /// Rows that [`State::trim_due`] examines: more than one, because a recently superseded old record is stored as a young

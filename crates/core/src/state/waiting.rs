@@ -20,8 +20,9 @@ use crate::keyspace::message::{message_key, message_of_key};
 use crate::keyspace::record::FormatError;
 use crate::keyspace::tombstone::tombstone_key;
 use crate::keyspace::topic::{stored_topic, topic_of_stored};
-use crate::keyspace::{KeyKind, Message, MessageContent, MessagePosition, Tombstone, TopicRecord, topic_key};
+use crate::keyspace::{KeyKind, Message, MessageContent, Tombstone, TopicRecord, topic_key};
 use crate::metadata::Metadata;
+use crate::position::MessagePosition;
 use crate::store::{Direction, LayeredView, RangeIter, ReadView, StoreError};
 use crate::topic::{TopicFilter, TopicName};
 

@@ -12,6 +12,7 @@ use super::testing::*;
 use super::*;
 use crate::command::{Delete, Event, Item, Operation, Put};
 use crate::feature::FeatureLevel;
+use crate::position::MessagePosition;
 use crate::topic::{TopicFilter, TopicName};
 
 const TOPICS: [&str; 5] = ["a", "a/b", "a/c", "b", "c/d"];

@@ -7,11 +7,9 @@
 
 use bytes::Bytes;
 
-use crate::command::DecodeError;
-use crate::command::wire::{FieldReader, put_count, put_field, put_long_field, put_option};
-use crate::keyspace::TopicRecord;
 use crate::limits::BLOB_PIECE_BYTES;
 use crate::metadata::Metadata;
+use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_long_field, put_option};
 
 /// SHA-256 of the bytes of an attachment. Equal attachments are stored once.
 pub type BlobId = [u8; 32];
@@ -47,17 +45,6 @@ pub struct Attachment {
 }
 
 impl Content {
-    /// The content of a value.
-    #[must_use]
-    pub fn of_record(record: &TopicRecord) -> Self {
-        Self {
-            payload: record.payload(),
-            metadata: record.metadata(),
-            expires_at_us: record.expires_at_us(),
-            attachments: Vec::new(),
-        }
-    }
-
     /// Approximate size in a command, bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {

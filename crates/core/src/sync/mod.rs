@@ -10,17 +10,23 @@
 //! | `tree` | the branches of a document and their winner, as in CouchDB |
 //! | `closing` | the branches that values end |
 //! | `pace` | how often a topic that never rests gets a revision |
+//! | `settings` | the settings of a database |
+//! | `local_name` | the names of `_local` documents |
 
 mod closing;
 mod content;
+mod local_name;
 mod pace;
 mod rev;
+mod settings;
 mod tree;
 
 #[cfg(test)]
 mod sync_test;
 
 pub use content::{Attachment, BlobId, Content};
+pub use local_name::LocalName;
 pub use pace::Pace;
 pub use rev::{InvalidRev, Rev, RevId};
+pub use settings::DatabaseSettings;
 pub use tree::{Leaf, RevTree};

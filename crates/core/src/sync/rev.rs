@@ -16,9 +16,8 @@ use md5::{Digest, Md5};
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 
 use super::Content;
-use crate::command::DecodeError;
-use crate::command::wire::FieldReader;
 use crate::planted::{Bug, planted};
+use crate::wire::{DecodeError, FieldReader};
 
 /// Longest id, bytes.
 const ID_BYTES_MAX: usize = 64;

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::*;
-use crate::command::wire::FieldReader;
 use crate::limits::{ENDED_BRANCHES_MAX, HISTORY_REVISIONS, LIVE_BRANCHES_MAX, TREE_REVISIONS_MAX};
+use crate::wire::FieldReader;
 
 fn rev(text: &str) -> Rev {
     text.parse().unwrap()

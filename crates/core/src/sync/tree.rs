@@ -10,9 +10,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::{Rev, RevId};
-use crate::command::DecodeError;
-use crate::command::wire::FieldReader;
 use crate::limits::{ENDED_BRANCHES_MAX, HISTORY_REVISIONS, LIVE_BRANCHES_MAX, TREE_REVISIONS_MAX};
+use crate::wire::{DecodeError, FieldReader};
 
 const LIVE: u8 = 1;
 const DELETED: u8 = 2;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use banyan_broker::Broker;
 use banyan_core::command::{CaughtUp, Operation};
-use banyan_core::keyspace::MessagePosition;
 use banyan_core::limits::CAUGHT_UP_FENCES_MAX;
+use banyan_core::position::MessagePosition;
 use banyan_origin::{Completion, Origin};
 
 /// Shortest time between the beginnings of two rounds.

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use banyan_core::keyspace::MessagePosition;
 use banyan_core::planted::{Bug, planted};
+use banyan_core::position::MessagePosition;
 use banyan_core::store::Direction::Ascending;
 use banyan_core::store::StoreError;
 use banyan_core::topic::TopicName;

@@ -4,8 +4,9 @@
 //! every topic of the subtree if that is less work. Any reader takes its next step, and may be cancelled during it.
 
 use banyan_core::command::{ChangeSync, SyncChange};
+use banyan_core::keyspace::KeyKind;
 use banyan_core::keyspace::sync::Database;
-use banyan_core::keyspace::{KeyKind, MessagePosition};
+use banyan_core::position::MessagePosition;
 use banyan_core::state::{Outcome, StateView};
 use banyan_core::store::StoreError;
 use banyan_core::topic::TopicName;

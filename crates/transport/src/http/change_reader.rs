@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use banyan_api::changes::ChangeItem;
 use banyan_api::record::Record;
-use banyan_core::keyspace::MessagePosition;
+use banyan_core::position::MessagePosition;
 use banyan_core::state::{ChangeRow, StateView};
 use banyan_core::store::StoreError;
 use banyan_core::topic::TopicFilter;

@@ -16,7 +16,7 @@ use axum::response::Response;
 use banyan_api::changes::ChangesPage;
 use banyan_api::list::{LIMIT_DEFAULT, LIMIT_MAX};
 use banyan_api::problem::ProblemKind;
-use banyan_core::keyspace::MessagePosition;
+use banyan_core::position::MessagePosition;
 use banyan_core::state::StateView;
 use banyan_service::lists::PAGE_BYTES_MAX;
 use tokio::sync::OwnedSemaphorePermit;

@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::http::{HeaderMap, Uri};
 use banyan_api::cluster::{Alarm, ClusterStatus, Member, Members, OpenToken};
-use banyan_core::keyspace::member::MemberGoal;
+use banyan_core::command::MemberGoal;
 use banyan_service::status::ClusterAlarm;
 use banyan_service::{MemberRole, MemberStatus};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use banyan_core::keyspace::member::MemberGoal;
+use banyan_core::command::MemberGoal;
 use banyan_core::state::Members;
 
 use crate::history::MembershipSeen;

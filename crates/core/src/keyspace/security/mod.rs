@@ -23,17 +23,14 @@
 //! x*      count u16 | x …        text: length u16 | UTF-8
 //! ```
 
-mod fields;
-
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::KeyKind;
 use super::record::FormatError;
-use crate::command::DecodeError;
-use crate::command::wire::FieldReader;
 use crate::security::{Issuer, Mode, Role, Token, User};
+use crate::wire::{DecodeError, FieldReader};
 
 const VERSION: u8 = 1;
 

@@ -7,10 +7,9 @@
 use bytes::Bytes;
 
 use super::{Row, Table};
-use crate::command::DecodeError;
-use crate::command::wire::{FieldReader, put_numbers};
 use crate::limits::UNUSED_BLOB_AGE_US;
 use crate::sync::BlobId;
+use crate::wire::{DecodeError, FieldReader, put_numbers};
 
 /// Bytes that one or more attachments have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -7,16 +7,13 @@
 //! subtree   live, deleted, bytes, revised through: u64 each | digest u128 | dropped through position
 //! ```
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 
 use super::Row;
-use crate::command::DecodeError;
-use crate::command::wire::{FieldReader, put_count, put_field, put_numbers, put_option, put_position};
-use crate::keyspace::MessagePosition;
-use crate::limits::{KEEP_DELETIONS_S, PACE_INTERVAL_S};
-use crate::topic::{TopicFilter, TopicName};
+use crate::position::MessagePosition;
+use crate::sync::DatabaseSettings;
+use crate::topic::TopicName;
+use crate::wire::{DecodeError, FieldReader, put_field, put_numbers, put_option, put_position};
 
 /// A subtree whose topics are documents.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,17 +61,6 @@ pub enum Phase {
     Dropping = 2,
 }
 
-/// The settings of a database.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DatabaseSettings {
-    /// Topics that are not documents.
-    pub skip: Arc<[TopicFilter]>,
-    /// Seconds between the revisions of a topic that never rests; 0: no limit.
-    pub pace_s: u32,
-    /// Seconds for which a deleted document is stored.
-    pub keep_deletions_s: u32,
-}
-
 /// The totals of the documents beneath a topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Subtree {
@@ -117,37 +103,6 @@ impl Database {
             dropped_through: self.dropped_through,
             ..Subtree::default()
         }
-    }
-}
-
-impl Default for DatabaseSettings {
-    fn default() -> Self {
-        Self {
-            skip: Arc::default(),
-            pace_s: PACE_INTERVAL_S,
-            keep_deletions_s: KEEP_DELETIONS_S,
-        }
-    }
-}
-
-impl DatabaseSettings {
-    pub(crate) const fn pace_us(&self) -> u64 {
-        self.pace_s as u64 * 1_000_000
-    }
-
-    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
-        put_count(out, self.skip.len());
-        self.skip.iter().for_each(|filter| put_field(out, filter.as_bytes()));
-        out.extend(self.pace_s.to_be_bytes());
-        out.extend(self.keep_deletions_s.to_be_bytes());
-    }
-
-    pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        Ok(Self {
-            skip: reader.list(|reader| Ok(reader.filter()?.detach()))?.into(),
-            pace_s: reader.u32()?,
-            keep_deletions_s: reader.u32()?,
-        })
     }
 }
 

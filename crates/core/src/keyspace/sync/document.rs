@@ -7,14 +7,14 @@
 
 use bytes::Bytes;
 
-use super::{Database, DatabaseSettings, END, MALFORMED, Row, Table};
-use crate::command::DecodeError;
-use crate::command::wire::{FieldReader, put_count, put_numbers, put_option, put_position};
+use super::{Database, END, MALFORMED, Row, Table};
+use crate::keyspace::FormatError;
 use crate::keyspace::topic::stored_topic;
-use crate::keyspace::{FormatError, MessagePosition};
 use crate::limits::LOST_EDIT_AGE_US;
-use crate::sync::{Pace, Rev, RevTree};
+use crate::position::MessagePosition;
+use crate::sync::{DatabaseSettings, Pace, Rev, RevTree};
 use crate::topic::TopicName;
+use crate::wire::{DecodeError, FieldReader, put_count, put_numbers, put_option, put_position};
 
 /// A topic as clients of the CouchDB protocol see it. Times are log time.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

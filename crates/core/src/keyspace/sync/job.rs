@@ -10,10 +10,9 @@
 use bytes::Bytes;
 
 use super::Row;
-use crate::command::DecodeError;
-use crate::command::wire::{FieldReader, put_field, put_numbers};
 use crate::keyspace::KeyKind;
 use crate::topic::TopicName;
+use crate::wire::{DecodeError, FieldReader, put_field, put_numbers};
 
 /// A job.
 #[derive(Debug, Clone, PartialEq, Eq)]

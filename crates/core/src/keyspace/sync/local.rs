@@ -7,19 +7,11 @@
 use bytes::Bytes;
 
 use super::{Database, END, Row, Table};
-use crate::command::DecodeError;
-use crate::command::wire::{FieldReader, put_numbers};
 use crate::keyspace::topic::stored_topic;
-use crate::limits::{SECURITY_TEXT_BYTES_MAX, TOPIC_BYTES_MAX};
 use crate::planted::{Bug, planted};
+use crate::sync::LocalName;
 use crate::topic::TopicName;
-
-/// Names a `_local` document within a subtree. Each user has its own.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LocalName {
-    pub(crate) user: String,
-    pub(crate) id: String,
-}
+use crate::wire::{DecodeError, FieldReader, put_numbers};
 
 /// A `_local` document.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,13 +27,6 @@ pub struct Local {
 }
 
 impl LocalName {
-    /// `user` is empty for anonymous clients. `None` if the id is empty, or one of both is too long.
-    #[must_use]
-    pub fn new(user: String, id: String) -> Option<Self> {
-        let is_valid = user.len() <= SECURITY_TEXT_BYTES_MAX && (1..=TOPIC_BYTES_MAX).contains(&id.len());
-        is_valid.then_some(Self { user, id })
-    }
-
     pub(crate) fn key_in(&self, subtree: &TopicName) -> Bytes {
         let (user, id) = (self.user.as_bytes(), self.id.as_bytes());
         Table::Local.key(&[&stored_topic(subtree), END, user, END, id])

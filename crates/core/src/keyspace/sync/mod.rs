@@ -26,16 +26,15 @@ mod local;
 use bytes::Bytes;
 
 pub use self::blob::{Blob, blob_key, piece_key};
-pub use self::database::{Database, DatabaseSettings, Phase, Subtree};
+pub use self::database::{Database, Phase, Subtree};
 pub use self::document::{Document, LostEdit, change_key, content_key, position_of_key};
 pub use self::job::{Job, secret_key};
-pub use self::local::{Local, LocalName, local_age_key};
+pub use self::local::{Local, local_age_key};
 use super::topic::{STORED_SEPARATOR, STORED_SUBTREE_END, stored_topic, topic_of_stored};
-use super::{FormatError, KeyKind};
-use crate::command::DecodeError;
-use crate::command::wire::FieldReader;
+use super::{FormatError, KeyKind, TopicRecord};
 use crate::sync::Content;
 use crate::topic::TopicName;
+use crate::wire::{DecodeError, FieldReader};
 
 const VERSION: u8 = 1;
 
@@ -143,6 +142,19 @@ pub(crate) trait Row: Sized {
         match (reader.u8(), Self::decode(&mut reader), reader.finish()) {
             (Ok(VERSION), Ok(value), Ok(())) => Ok(value),
             _ => Err(MALFORMED),
+        }
+    }
+}
+
+impl Content {
+    /// The content of a value.
+    #[must_use]
+    pub fn of_record(record: &TopicRecord) -> Self {
+        Self {
+            payload: record.payload(),
+            metadata: record.metadata(),
+            expires_at_us: record.expires_at_us(),
+            attachments: Vec::new(),
         }
     }
 }

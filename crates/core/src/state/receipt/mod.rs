@@ -10,7 +10,6 @@ use bytes::Bytes;
 
 use super::{ApplyError, OpenError, Outcome, State};
 use crate::command::RequestKey;
-use crate::command::wire::FieldReader;
 use crate::keyspace::KeyKind;
 use crate::keyspace::receipt::{
     MALFORMED, ReceiptTotals, TOTALS_KEY, VERSION, receipt_age_key, receipt_age_of_key, receipt_key,
@@ -19,6 +18,7 @@ use crate::limits::{
     ENTRY_READ_BYTES_MAX, RECEIPT_AGE_US, RECEIPT_BYTES_MAX, RECEIPT_CHUNK_MAX, RECEIPTS_MAX, TRIM_CHUNK_BYTES_MAX,
 };
 use crate::store::{Direction, ReadView};
+use crate::wire::FieldReader;
 
 /// Only receipts of transactions are larger, bytes.
 const LARGE_BYTES: usize = 256;

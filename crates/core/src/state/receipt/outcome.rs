@@ -9,10 +9,9 @@
 //! result   0 u8 | outcome, not 12; or 1 u8 | more u8 | count u32 | (length u16 | topic | length u32 | record)*
 //! ```
 
-use crate::command::DecodeError;
-use crate::command::wire::{FieldReader, put_count, put_field, put_long_field};
 use crate::keyspace::TopicRecord;
 use crate::state::{Outcome, PatchError, StepResult, Transacted};
+use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_long_field};
 
 /// Appends the encoding. `None` for outcomes that decide no write, so that a repetition is applied.
 pub(super) fn encode(outcome: &Outcome, out: &mut Vec<u8>) -> Option<()> {

@@ -6,9 +6,10 @@ use bytes::Bytes;
 
 use crate::command::{BatchId, Connect, ReplayFrom, Will};
 use crate::keyspace::session::session_key;
-use crate::keyspace::{LiveConnection, MessagePosition, Session};
+use crate::keyspace::{LiveConnection, Session};
 use crate::limits::GROUP_WINDOW_MIN;
 use crate::planted::{Bug, planted};
+use crate::position::MessagePosition;
 use crate::security::{Credential, Mode};
 use crate::state::{Applied, ApplyError, CloseReason, Closed, Outcome, State};
 use crate::topic::SubscriptionFilter;

@@ -1,8 +1,9 @@
 //! The subscriptions of a session as [holders](crate::state::interest) of their filters.
 
 use super::replace::for_each_difference;
-use crate::keyspace::{MessagePosition, Session, SubscriptionRow};
+use crate::keyspace::{Session, SubscriptionRow};
 use crate::limits::EXACT_CURSOR_SUBSCRIPTIONS_MAX;
+use crate::position::MessagePosition;
 use crate::state::interest::{Interest, Wants};
 use crate::topic::{SubscriptionFilter, TopicFilter};
 

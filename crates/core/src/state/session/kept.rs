@@ -5,9 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::holders::waits_for;
-use crate::command::wire::{FieldReader, put_block};
 use crate::keyspace::{FormatError, Session, SubscriptionRow};
 use crate::topic::SubscriptionFilter;
+use crate::wire::{FieldReader, put_block};
 
 /// A session with more subscriptions and unfinished messages than this would take long to unpack.
 const PARTS_MAX: usize = 16;

@@ -6,8 +6,10 @@ use bytes::Bytes;
 
 use super::subscribe::copied;
 use crate::command::{CaughtUp, Progress, Sent};
-use crate::keyspace::{Gap, InFlight, MessagePosition, Session};
+use crate::gap::Gap;
+use crate::keyspace::{InFlight, Session};
 use crate::limits::{GROUP_WINDOW_MAX, GROUP_WINDOW_MIN};
+use crate::position::MessagePosition;
 use crate::state::{ApplyError, Outcome, State};
 
 impl State {

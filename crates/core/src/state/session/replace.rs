@@ -10,7 +10,8 @@ use bytes::Bytes;
 
 use crate::keyspace::session::session_key;
 use crate::keyspace::subscription::subscription_key;
-use crate::keyspace::{InFlight, MessagePosition, Session, SubscriptionRow, Subscriptions};
+use crate::keyspace::{InFlight, Session, SubscriptionRow, Subscriptions};
+use crate::position::MessagePosition;
 use crate::state::digest::RowSum;
 use crate::state::{ApplyError, State};
 use crate::topic::SubscriptionFilter;

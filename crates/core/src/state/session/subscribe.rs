@@ -6,7 +6,8 @@ use bytes::Bytes;
 
 use super::holders::waits_for;
 use crate::command::{SessionSubscription, Subscribe, Unsubscribe};
-use crate::keyspace::{MessagePosition, Session, SubscriptionRow};
+use crate::keyspace::{Session, SubscriptionRow};
+use crate::position::MessagePosition;
 use crate::state::{ApplyError, Outcome, State};
 
 impl State {

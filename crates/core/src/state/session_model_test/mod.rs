@@ -35,6 +35,7 @@ use crate::command::{
 use crate::keyspace::session::NEVER_EXPIRES;
 use crate::limits::TIMESTAMP_AHEAD_MAX_US;
 use crate::metadata::Metadata;
+use crate::position::MessagePosition;
 use crate::store::{MemoryStore, Store};
 use crate::topic::SubscriptionFilter;
 

@@ -15,6 +15,7 @@ use crate::command::{
 use crate::limits::{
     ENTRY_SERVE_ROWS_MAX, GROUP_SERVE_REVISIONS, GROUP_SERVE_ROWS, GROUP_WINDOW_MAX, GROUP_WINDOW_MIN,
 };
+use crate::position::MessagePosition;
 use crate::topic::{SubscriptionFilter, TopicName};
 
 mod random;

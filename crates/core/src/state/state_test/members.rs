@@ -3,8 +3,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::command::MemberChange;
-use crate::keyspace::member::{MemberGoal, TokenHash};
+use crate::command::{MemberChange, MemberGoal, TokenHash};
 use crate::limits::JOIN_TOKENS_MAX;
 
 const TOKEN: TokenHash = [1; 32];

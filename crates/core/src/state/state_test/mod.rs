@@ -12,6 +12,7 @@ use crate::keyspace::Tombstone;
 use crate::keyspace::scan::Selection;
 use crate::limits::TIMESTAMP_AHEAD_MAX_US;
 use crate::metadata::{Metadata, MetadataBuilder};
+use crate::position::MessagePosition;
 use crate::store::{Direction, MemoryStore, Store};
 use crate::topic::{SubscriptionFilter, TopicFilter};
 

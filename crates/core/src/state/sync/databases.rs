@@ -4,11 +4,12 @@ use imbl::ordmap::{DiffItem, OrdMap};
 
 use super::SyncRefusal;
 use crate::command::Condition;
-use crate::keyspace::MessagePosition;
-use crate::keyspace::sync::{Database, DatabaseSettings, Phase, Row, Table};
+use crate::keyspace::sync::{Database, Phase, Row, Table};
 use crate::limits::DATABASES_MAX;
+use crate::position::MessagePosition;
 use crate::state::{Applied, ApplyError, OpenError, Outcome, State};
 use crate::store::{Direction, ReadView};
+use crate::sync::DatabaseSettings;
 use crate::topic::TopicName;
 
 /// All databases. Cheap to clone.

@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::keyspace::MessagePosition;
 use crate::keyspace::sync::{Database, Document, LostEdit, Subtree, Table, change_key, content_key, due_key};
 use crate::keyspace::topic::stored_topic;
 use crate::limits::{DOCUMENT_COST_BYTES, LOST_EDITS_MAX, REVISION_COST_BYTES};
+use crate::position::MessagePosition;
 use crate::state::{ApplyError, State};
 use crate::sync::{Content, Rev};
 use crate::topic::TopicName;

@@ -4,15 +4,15 @@ use bytes::Bytes;
 
 use super::Databases;
 use crate::keyspace::sync::{
-    Database, Document, Local, LocalName, Row, Subtree, Table, change_key, content_key, key_after, piece_key,
-    position_of_key,
+    Database, Document, Local, Row, Subtree, Table, change_key, content_key, key_after, piece_key, position_of_key,
 };
 use crate::keyspace::topic::{STORED_SEPARATOR, STORED_SUBTREE_END, stored_topic, topic_of_stored};
-use crate::keyspace::{FormatError, KeyKind, MessagePosition};
+use crate::keyspace::{FormatError, KeyKind};
+use crate::position::MessagePosition;
 use crate::state::StateView;
 use crate::state::waiting::damaged;
 use crate::store::{Direction, RangeIter, ReadView, StoreError};
-use crate::sync::{BlobId, Content, Rev};
+use crate::sync::{BlobId, Content, LocalName, Rev};
 use crate::topic::TopicName;
 
 type Result<T> = std::result::Result<T, StoreError>;

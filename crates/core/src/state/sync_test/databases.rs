@@ -2,10 +2,10 @@
 
 use super::*;
 use crate::keyspace::KeyKind;
-use crate::keyspace::sync::{Database, LocalName, Subtree};
+use crate::keyspace::sync::{Database, Subtree};
 use crate::state::SyncRefusal;
 use crate::store::{Direction, ReadView};
-use crate::sync::Attachment;
+use crate::sync::{Attachment, LocalName};
 use crate::topic::TopicFilter;
 
 const BLOB: [u8; 32] = [7; 32];

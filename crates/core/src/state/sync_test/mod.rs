@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 use super::testing::*;
 use super::{Change, Outcome};
 use crate::command::{ChangeSync, Condition, DocumentWrite, Item, Revision, SyncChange};
-use crate::keyspace::sync::{DatabaseSettings, Document};
+use crate::keyspace::sync::Document;
 use crate::limits::HISTORY_REVISIONS;
-use crate::sync::{Content, Rev, RevTree};
+use crate::sync::{Content, DatabaseSettings, Rev, RevTree};
 
 const LAMP: &str = "home/kitchen/lamp";
 const SECOND_US: u64 = 1_000_000;

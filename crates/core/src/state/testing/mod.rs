@@ -22,8 +22,9 @@ use crate::keyspace::message::message_of_key;
 use crate::keyspace::meta::{POSITION_KEY, Position};
 use crate::keyspace::tombstone::{tombstone_age_key, tombstone_age_of_key};
 use crate::keyspace::topic::stored_topic;
-use crate::keyspace::{GroupRow, KeyKind, Message, MessageContent, MessagePosition, Tombstone, TopicRecord};
+use crate::keyspace::{GroupRow, KeyKind, Message, MessageContent, Tombstone, TopicRecord};
 use crate::metadata::Metadata;
+use crate::position::MessagePosition;
 use crate::store::{Direction, MemoryStore, ReadView, Store, WriteBatch};
 use crate::topic::{SubscriptionFilter, TopicFilter, TopicName};
 

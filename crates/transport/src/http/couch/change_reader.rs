@@ -1,7 +1,7 @@
 //! Reads the rows of `_changes` from a position, chunk by chunk. It holds no view in between.
 
 use banyan_api::problem::ProblemKind;
-use banyan_core::keyspace::MessagePosition;
+use banyan_core::position::MessagePosition;
 use banyan_core::store::{Direction, StoreError};
 use banyan_core::topic::TopicName;
 use banyan_couch::{FirstPass, Parts, Seq, Shown};

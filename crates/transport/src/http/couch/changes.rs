@@ -7,7 +7,7 @@ use banyan_api::EVENT_STREAM;
 use banyan_api::job::PENDING_MAX;
 use banyan_api::problem::ProblemKind;
 use banyan_budget::Busy;
-use banyan_core::keyspace::MessagePosition;
+use banyan_core::position::MessagePosition;
 use banyan_core::store::Direction;
 use banyan_couch::{Parts, Seq};
 use banyan_service::documents::{OpenSubtree, ReviseError};

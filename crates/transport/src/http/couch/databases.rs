@@ -7,9 +7,9 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::Condition;
-use banyan_core::keyspace::sync::DatabaseSettings;
 use banyan_core::security::ClusterRight;
 use banyan_core::state::Outcome;
+use banyan_core::sync::DatabaseSettings;
 use banyan_service::Consistency;
 use serde_json::json;
 

@@ -3,8 +3,8 @@
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use banyan_core::command::SyncChange;
-use banyan_core::keyspace::sync::LocalName;
 use banyan_core::limits::TOPIC_BYTES_MAX;
+use banyan_core::sync::LocalName;
 use banyan_couch::id::LOCAL;
 use banyan_couch::{Incoming, Invalid, check_portable};
 use serde::de::IgnoredAny;

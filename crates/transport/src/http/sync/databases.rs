@@ -7,9 +7,10 @@ use axum::response::IntoResponse;
 use banyan_api::problem::ProblemKind;
 use banyan_api::sync::{self as api, DatabaseList};
 use banyan_core::command::{ChangeSync, Condition, SyncChange};
-use banyan_core::keyspace::sync::{Database, DatabaseSettings};
+use banyan_core::keyspace::sync::Database;
 use banyan_core::security::meet;
 use banyan_core::state::{Outcome, StateView};
+use banyan_core::sync::DatabaseSettings;
 use banyan_core::topic::{TopicFilter, TopicName};
 
 use super::read;

@@ -1,7 +1,7 @@
 //! Judges requests that change something. Requests that read are given narrowed filters instead; see [`Rights::readable`].
 
-use super::{Action, Actions, ClusterRight, Rights};
 use crate::command::{ChangeSync, Condition, DocumentWrite, Operation, Step, SyncChange, Transaction, Will};
+use crate::security::{Action, Actions, ClusterRight, Rights};
 use crate::topic::{SubscriptionFilter, TopicFilter, TopicName, ViewFilter};
 
 /// The right that a client lacks for a request.

@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::command::DecodeError;
-use crate::command::wire::{FieldReader, put_count, put_field};
 use crate::security::{Bounds, Claims, Credential, Issuer, Mode, Role, Rule, Token, User};
+use crate::wire::{DecodeError, FieldReader, put_count, put_field};
 
 const CERTIFICATE: u8 = 0b001;
 const DISABLED: u8 = 0b010;
@@ -64,12 +63,12 @@ impl User {
 }
 
 impl Role {
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.revision.to_be_bytes());
         put_texts(out, &self.rules);
     }
 
-    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+    pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         Ok(Self {
             revision: reader.u64()?,
             rules: reader.list(FieldReader::rule)?,

@@ -1,13 +1,15 @@
 //! Reads and writes the fields of commands.
 
+mod error;
+
 use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::DecodeError;
-use crate::keyspace::MessagePosition;
+pub use self::error::DecodeError;
 use crate::limits::CLIENT_ID_BYTES_MAX;
 use crate::metadata::Metadata;
+use crate::position::MessagePosition;
 use crate::topic::{SubscriptionFilter, TopicFilter, TopicName};
 
 /// Reads consecutive fields from a range of `source`, with checks. Variable fields are slices of it, not copies.

@@ -1,7 +1,6 @@
 //! The revisions in which a session may have missed messages.
 
-use crate::command::DecodeError;
-use crate::command::wire::FieldReader;
+use crate::wire::{DecodeError, FieldReader};
 
 /// Retention has dropped messages in these revisions that a session had not received.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
