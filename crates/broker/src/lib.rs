@@ -351,7 +351,7 @@ impl Broker {
 
     /// Delivers an event of QoS 0, which is not in the log, to the connection `id`, selected by a shared subscription.
     pub fn deliver_event(&self, id: ConnectionId, subscription_id: Option<u32>, event: Event, received_at_us: u64) {
-        let may_read = |outbox: &Arc<Outbox>| outbox.access().standing().may_read(&event.topic);
+        let may_read = |outbox: &Arc<Outbox>| outbox.access().permissions().may_read(&event.topic);
         let Some(outbox) = self.connection(id).filter(may_read) else {
             return;
         };

@@ -353,10 +353,10 @@ impl Outbox {
 
     /// Removes the waiting messages of topics that the client may not read any more.
     pub fn withdraw_unreadable(&self) {
-        let standing = self.access.standing();
+        let permissions = self.access.permissions();
         let mut queue = self.queue.lock();
         let needed_refill = self.needs_refill(&queue);
-        queue.withdraw(|delivery| !standing.may_receive(delivery.message.topic()));
+        queue.withdraw(|delivery| !permissions.may_receive(delivery.message.topic()));
         self.wake_backlog(&queue, needed_refill);
     }
 

@@ -1,4 +1,4 @@
-//! Judges requests that change something. Requests that read are given narrowed filters instead; see [`Rights::readable`].
+//! Authorizes requests that change something. Requests that read are given narrowed filters instead; see [`Rights::readable`].
 
 use crate::command::{ChangeSync, Condition, DocumentWrite, Operation, Step, SyncChange, Transaction, Will};
 use crate::security::{Action, Actions, ClusterRight, Rights};
@@ -42,15 +42,15 @@ impl Action {
 }
 
 impl Rights {
-    /// Judges `operation` of the user `user`.
+    /// Authorizes `operation` of the user `user`.
     ///
     /// # Errors
     /// The right that is missing.
-    pub fn judge(&self, operation: &Operation, user: Option<&str>) -> Result<Sight, Denied> {
+    pub fn authorize(&self, operation: &Operation, user: Option<&str>) -> Result<Sight, Denied> {
         match operation {
-            Operation::Put(put) => self.judge_write(Action::Put, &put.topic, put.condition),
-            Operation::Delete(delete) => self.judge_write(Action::Delete, &delete.topic, delete.condition),
-            Operation::Event(event) => self.judge_write(Action::Event, &event.topic, Condition::None),
+            Operation::Put(put) => self.authorize_write(Action::Put, &put.topic, put.condition),
+            Operation::Delete(delete) => self.authorize_write(Action::Delete, &delete.topic, delete.condition),
+            Operation::Event(event) => self.authorize_write(Action::Event, &event.topic, Condition::None),
             Operation::DeleteFilter(delete) => {
                 let lacking = [Action::Read, Action::Delete]
                     .into_iter()
@@ -63,26 +63,26 @@ impl Rights {
             Operation::Connect(connect) => match &connect.will {
                 // The answer to CONNECT says nothing about the topic of the will.
                 Some(will) => self
-                    .judge_write(Action::of_will(will), &will.topic, Condition::None)
+                    .authorize_write(Action::of_will(will), &will.topic, Condition::None)
                     .map(|_| Sight::Full),
                 None => Ok(Sight::Full),
             },
             Operation::Subscribe(subscribe) => {
                 let shared = subscribe.subscriptions.iter().map(|subscription| &subscription.filter);
                 for filter in shared {
-                    self.judge_shared(filter)?;
+                    self.authorize_shared(filter)?;
                 }
                 Ok(Sight::Full)
             }
-            Operation::Transaction(transaction) => self.judge_transaction(transaction),
+            Operation::Transaction(transaction) => self.authorize_transaction(transaction),
             Operation::SetDefaults(_) | Operation::ChangeView(_) => self.require(ClusterRight::Admin),
-            Operation::Sync(sync) => self.judge_sync(sync),
+            Operation::Sync(sync) => self.authorize_sync(sync),
             Operation::Kick(_) => self.require(ClusterRight::Operate),
             Operation::Security(change) => match change.is_about(user) {
                 true => Ok(Sight::Full),
                 false => self.require(ClusterRight::Admin),
             },
-            Operation::Blind(operation) => self.judge(operation, user),
+            Operation::Blind(operation) => self.authorize(operation, user),
             Operation::Disconnect(_)
             | Operation::Unsubscribe(_)
             | Operation::Release(_)
@@ -91,12 +91,12 @@ impl Rights {
         }
     }
 
-    /// Judges a shared subscription, which must lie within the rules: its group hands a message to one member only. Others
+    /// Authorizes a shared subscription, which must lie within the rules: its group hands a message to one member only. Others
     /// are narrowed.
     ///
     /// # Errors
     /// A part of the filter may not be read.
-    pub fn judge_shared(&self, filter: &SubscriptionFilter) -> Result<(), Denied> {
+    pub fn authorize_shared(&self, filter: &SubscriptionFilter) -> Result<(), Denied> {
         match filter {
             SubscriptionFilter::Shared(_) if !self.permit_all(Action::Read, filter.filter()) => {
                 Err(denied(Action::Read, filter.filter()))
@@ -105,12 +105,12 @@ impl Rights {
         }
     }
 
-    /// Judges any subscription: a part of it must be readable. For a view, the right to read records suffices.
+    /// Authorizes any subscription: a part of it must be readable. For a view, the right to read records suffices.
     ///
     /// # Errors
     /// Nothing of the filter may be read, or of a shared one not everything.
-    pub fn judge_subscription(&self, filter: &SubscriptionFilter) -> Result<(), Denied> {
-        self.judge_shared(filter)?;
+    pub fn authorize_subscription(&self, filter: &SubscriptionFilter) -> Result<(), Denied> {
+        self.authorize_shared(filter)?;
         let records =
             ViewFilter::of(filter.filter()).and_then(|view| view.rows.or_else(|| TopicFilter::parse("#").ok()));
         let mut filters = records.iter().chain([filter.filter()]);
@@ -129,8 +129,8 @@ impl Rights {
         }
     }
 
-    /// Judges every part of both branches, so that a refusal does not depend on the state.
-    fn judge_transaction(&self, transaction: &Transaction) -> Result<Sight, Denied> {
+    /// Authorizes every part of both branches, so that a refusal does not depend on the state.
+    fn authorize_transaction(&self, transaction: &Transaction) -> Result<Sight, Denied> {
         let read = |topic: &TopicName| match self.permit(Action::Read, topic) {
             true => Ok(()),
             false => Err(denied(Action::Read, topic)),
@@ -140,13 +140,13 @@ impl Rights {
         for step in transaction.steps() {
             match step {
                 Step::Write(write) => {
-                    if self.judge(write, None)? == Sight::Blind {
+                    if self.authorize(write, None)? == Sight::Blind {
                         sight = Sight::Blind;
                     }
                 }
                 Step::Get(topic) => read(topic)?,
                 Step::Patch(patch) => {
-                    self.judge_write(Action::Put, &patch.topic, Condition::Present)?;
+                    self.authorize_write(Action::Put, &patch.topic, Condition::Present)?;
                 }
                 Step::List(list) => {
                     if let Some(filter) = list
@@ -163,27 +163,27 @@ impl Rights {
     }
 
     /// An edit needs the right to read too, since its outcome depends on the stored revisions.
-    fn judge_sync(&self, ChangeSync { topic, change }: &ChangeSync) -> Result<Sight, Denied> {
-        let judge = |action| self.judge_write(action, topic, Condition::Present);
+    fn authorize_sync(&self, ChangeSync { topic, change }: &ChangeSync) -> Result<Sight, Denied> {
+        let authorize = |action| self.authorize_write(action, topic, Condition::Present);
         match change {
             SyncChange::PutDatabase { .. }
             | SyncChange::DropDatabase { .. }
             | SyncChange::Revise { .. }
             | SyncChange::Job(_) => self.require(ClusterRight::Admin),
-            SyncChange::PutLocal { .. } => self.judge_some_write(topic).map(|()| Sight::Full),
+            SyncChange::PutLocal { .. } => self.authorize_some_write(topic).map(|()| Sight::Full),
             SyncChange::Write { write, .. } if !matches!(write, DocumentWrite::Resolve { .. }) => {
                 for revision in write.revisions() {
-                    judge(if revision.is_live { Action::Put } else { Action::Delete })?;
+                    authorize(if revision.is_live { Action::Put } else { Action::Delete })?;
                 }
                 Ok(Sight::Full)
             }
-            SyncChange::Write { .. } | SyncChange::PutPiece { .. } => judge(Action::Put),
+            SyncChange::Write { .. } | SyncChange::PutPiece { .. } => authorize(Action::Put),
         }
     }
 
     /// # Errors
     /// The client may write nothing in `subtree`.
-    pub fn judge_some_write(&self, subtree: &TopicName) -> Result<(), Denied> {
+    pub fn authorize_some_write(&self, subtree: &TopicName) -> Result<(), Denied> {
         let text = format!("{subtree}/#");
         match TopicFilter::parse(&text).is_ok_and(|filter| self.allow_some_write(&filter)) {
             true => Ok(()),
@@ -191,7 +191,7 @@ impl Rights {
         }
     }
 
-    fn judge_write(&self, action: Action, topic: &TopicName, condition: Condition) -> Result<Sight, Denied> {
+    fn authorize_write(&self, action: Action, topic: &TopicName, condition: Condition) -> Result<Sight, Denied> {
         let permitted: Actions = self.actions(topic);
         let may_read = permitted.contains(Action::Read);
         if !permitted.contains(action) {

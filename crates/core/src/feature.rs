@@ -17,23 +17,23 @@ use std::fmt;
 pub struct FeatureLevel(u16);
 
 /// The changes of each level, in order.
-pub const LEVELS: [Brings; 4] = [
-    Brings {
+pub const LEVELS: [LevelInfo; 4] = [
+    LevelInfo {
         level: FeatureLevel(1),
         version: "0.1",
         what: "the first version",
     },
-    Brings {
+    LevelInfo {
         level: FeatureLevel(2),
         version: "0.1",
         what: "the feature level in the state; join tokens and membership changes; delivery to shared groups that are behind does not depend on checkpoints",
     },
-    Brings {
+    LevelInfo {
         level: FeatureLevel(3),
         version: "0.2",
         what: "empty retained messages are delivered even if the topic holds no value; payload format indicator 0 is stored; a restored or recovered cluster continues with revisions that the former one never reached; users, roles and tokens; transactions, idempotency keys and defaults of subtrees; views; databases, documents and jobs",
     },
-    Brings {
+    LevelInfo {
         level: FeatureLevel(4),
         version: "0.3",
         what: "members refuse nodes of earlier versions, which can found a cluster of the same id again; a new password takes rights away and deletes sign-in tokens; fast members of shared groups get more messages at a time; retention of messages by filter; notices of dropped messages are repeated until acknowledged; certificate authorities as issuers",
@@ -56,7 +56,7 @@ pub const KEEPS_PAYLOAD_FORMAT_0: FeatureLevel = FeatureLevel(3);
 pub const RESTARTS_REVISIONS: FeatureLevel = FeatureLevel(3);
 
 /// The state contains users, roles and tokens; commands carry who sent them, and batches the rules by which they were
-/// judged.
+/// authorized.
 pub const HAS_SECURITY: FeatureLevel = FeatureLevel(3);
 
 /// Transactions, idempotency keys with their receipts, defaults of subtrees, and deletes by filter that keep changed topics.
@@ -90,7 +90,7 @@ pub const HAS_CA_ISSUERS: FeatureLevel = FeatureLevel(4);
 
 /// The changes of a level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Brings {
+pub struct LevelInfo {
     /// The level.
     pub level: FeatureLevel,
     /// The first version that supports the level.

@@ -66,7 +66,7 @@ pub enum Bug {
     P53,
     /// A member of a shared subscription keeps it without the right to read its topics.
     P54,
-    /// A batch that was judged by older rules is applied.
+    /// A batch that was authorized by older rules is applied.
     P56,
     /// After a restart or an installed snapshot, the rules do not apply until they change.
     P57,

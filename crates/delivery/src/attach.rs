@@ -58,7 +58,7 @@ pub fn attach(
         broker.attach(&outbox, [], []);
         Driver::new(context, outbox, Recording::SharedExactlyOnce, settings)
     }
-    .judged_by(rules, session.reads);
+    .authorized_by(rules, session.reads);
     if replicated && let Err(error) = broker.catch_up(driver.outbox(), &view) {
         registry.depart(fence, LOST);
         return Err(error);

@@ -46,7 +46,7 @@ use crate::{Context, DeliverySettings};
 
 /// In place of the revision of the rules: the client may not receive anything, and its connection ends soon.
 pub(crate) const PAUSED: u64 = u64::MAX;
-/// In place of the revision of the rules: the client has shown another credential, and nothing was judged by it yet.
+/// In place of the revision of the rules: the client has presented another credential, and nothing was authorized by it yet.
 pub(crate) const RENEWED: u64 = u64::MAX - 1;
 /// Longest delay of an acknowledgement, to record it with others or with the next message. What a client has acknowledged this
 /// shortly before its node dies is sent again.
@@ -388,7 +388,7 @@ impl Driver {
             return Ok(true);
         }
         let view = self.context.state.view();
-        let standing = self.outbox.access().standing();
+        let permissions = self.outbox.access().permissions();
         while let Some(resend) = self.resends.front() {
             if out.len() >= bytes_target || self.room.is_waiting() {
                 return Ok(false);
@@ -400,7 +400,7 @@ impl Driver {
                 from: revision,
                 through: revision,
             });
-            let finished = match message.filter(|change| standing.may_receive(&change.topic)) {
+            let finished = match message.filter(|change| permissions.may_receive(&change.topic)) {
                 Some(change) => {
                     let message = Message::of_change(&change, view.log_time_us);
                     if !self.room.admit(message.bytes(), false) {
@@ -562,10 +562,10 @@ impl Driver {
             return;
         }
         let state = Arc::clone(&self.context.state);
-        let standing = self.outbox.access().standing();
+        let permissions = self.outbox.access().permissions();
         for outgoing in messages {
             // The rules may have changed since it was collected.
-            let finished = match outgoing.topic().is_none_or(|topic| standing.may_receive(topic)) {
+            let finished = match outgoing.topic().is_none_or(|topic| permissions.may_receive(topic)) {
                 true => outgoing.send(connection, || state.log_time_us(), out),
                 false if outgoing.is_shared() => {
                     // Its group gives it to another member once this connection has ended.

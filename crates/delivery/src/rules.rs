@@ -5,7 +5,7 @@ use banyan_broker::DeliveryOptions;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::security::Credential;
 use banyan_core::topic::{SubscriptionFilter, TopicFilter};
-use banyan_security::Standing;
+use banyan_security::Permissions;
 
 use crate::driver::{PAUSED, RENEWED};
 use crate::{Driver, Recording};
@@ -13,7 +13,7 @@ use crate::{Driver, Recording};
 impl Driver {
     /// The driver of a client whose subscriptions were made under the rules of this revision, and whose session has read what
     /// `reads` stands for.
-    pub(crate) fn judged_by(mut self, rules: u64, reads: u32) -> Self {
+    pub(crate) fn authorized_by(mut self, rules: u64, reads: u32) -> Self {
         (self.rules, self.reads) = (rules, reads);
         if self.other_reads().is_some() {
             // They have changed since the client has connected.
@@ -24,7 +24,7 @@ impl Driver {
         self
     }
 
-    /// Judges the subscriptions anew: the client has shown `credential`, which its session keeps from now on.
+    /// Authorizes the subscriptions anew: the client has presented `credential`, which its session keeps from now on.
     pub fn renew(&mut self, credential: Credential) {
         self.rules = RENEWED;
         self.next.progress.credential = Some(Box::new(credential));
@@ -62,10 +62,10 @@ impl Driver {
         if !is_changed && revision == 0 {
             return Some(Vec::new());
         }
-        let rights = match access.standing() {
-            Standing::Free => None,
-            Standing::Bound(rights) => Some(rights),
-            Standing::Ended(_) => {
+        let rights = match access.permissions() {
+            Permissions::Unrestricted => None,
+            Permissions::Limited(rights) => Some(rights),
+            Permissions::Ended(_) => {
                 self.rules = PAUSED;
                 return None;
             }
@@ -90,7 +90,7 @@ impl Driver {
         let rows = session.iter().flat_map(|session| session.subscriptions.values());
         let lost = rows
             .map(|row| &row.subscription.filter)
-            .filter(|filter| rights.judge_shared(filter).is_err() && !planted(Bug::P54));
+            .filter(|filter| rights.authorize_shared(filter).is_err() && !planted(Bug::P54));
         let lost: Vec<_> = lost.cloned().collect();
         if !lost.is_empty() {
             // The group gives their messages to other members.

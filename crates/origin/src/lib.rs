@@ -10,8 +10,8 @@
 //! *unknown*. Batches carry a deadline in log time, so that a command cannot take effect long after its client's
 //! timeout.
 //!
-//! Commands of clients are judged when their batch is sealed. If rights are taken away before it is applied, it goes back, is
-//! judged again, and nothing newer is sealed before it.
+//! Commands of clients are authorized when their batch is sealed. If rights are taken away before it is applied, it goes back, is
+//! authorized again, and nothing newer is sealed before it.
 //!
 //! | module | responsibility |
 //! |---|---|
@@ -164,7 +164,7 @@ impl Origin {
         self.propose_as(None, command, completion);
     }
 
-    /// As [`propose`](Self::propose), for a client with `access`, which is judged when the command is sent.
+    /// As [`propose`](Self::propose), for a client with `access`, which is authorized when the command is sent.
     pub fn propose_as(&self, access: Option<&Arc<Access>>, command: impl Into<Command>, completion: Completion) {
         let command = command.into();
         let bytes = message::command_bytes(&command);
@@ -467,7 +467,7 @@ impl Driver {
             return;
         };
         let (now, log_now_us) = (Instant::now(), self.replica.log_time_us());
-        // Read before the judgement: if the rules change in between, the batch goes back.
+        // Read before the authorization: if the rules change in between, the batch goes back.
         let rules = self.directory.borrow().revoked();
         while let Some(batch) = self.stream.next_batch(now, log_now_us, rules) {
             if !self.hand_over(leader, term, batch) {

@@ -11,7 +11,7 @@ pub const EVENT: u8 = 0x03;
 /// big-endian), subscription identifier (u32, big-endian; 0: none), then as [`EVENT`].
 pub const SHARED_EVENT: u8 = 0x04;
 
-/// Encodes an event for [`EVENT`], judged by `rules`: the revision of the last change that took rights away, or 0 if none apply.
+/// Encodes an event for [`EVENT`], authorized by `rules`: the revision of the last change that took rights away, or 0 if none apply.
 #[must_use]
 pub fn encode_event(event: &Event, rules: u64) -> Bytes {
     let mut builder = BatchBuilder::new();
@@ -21,17 +21,17 @@ pub fn encode_event(event: &Event, rules: u64) -> Bytes {
         incarnation: 0,
         sequence: 0,
     };
-    builder.finish_judged(id, 0, rules)
+    builder.finish_authorized(id, 0, rules)
 }
 
-/// An event, and the revision of the rules that it was judged by.
-pub type JudgedEvent = (Event, u64);
+/// An event, and the revision of the rules that it was authorized by.
+pub type AuthorizedEvent = (Event, u64);
 
 /// Decodes the body of [`EVENT`].
 ///
 /// # Errors
 /// The body is invalid.
-pub fn decode_event(body: Bytes) -> Result<JudgedEvent, DecodeError> {
+pub fn decode_event(body: Bytes) -> Result<AuthorizedEvent, DecodeError> {
     let batch = Batch::parse(body)?;
     let mut commands = batch.commands();
     match commands.next().transpose()?.map(|command| command.operation) {
@@ -54,7 +54,7 @@ pub fn encode_shared_event(fence: u64, subscription_id: Option<u32>, event: &Byt
 ///
 /// # Errors
 /// The body is invalid.
-pub fn decode_shared_event(mut body: Bytes) -> Result<(u64, Option<u32>, JudgedEvent), DecodeError> {
+pub fn decode_shared_event(mut body: Bytes) -> Result<(u64, Option<u32>, AuthorizedEvent), DecodeError> {
     let fence = body.try_get_u64().map_err(|_| DecodeError::Truncated)?;
     let subscription_id = body.try_get_u32().map_err(|_| DecodeError::Truncated)?;
     Ok((fence, Some(subscription_id).filter(|id| *id > 0), decode_event(body)?))

@@ -136,7 +136,7 @@ struct InFlight {
     /// The waiting clients, one per command; empty once they were notified that the outcome is unknown.
     waiters: Vec<Waiter>,
     deadline: Instant,
-    /// The rules by which the commands were judged.
+    /// The rules by which the commands were authorized.
     rules: u64,
     /// Connections that have lost a command since it was sealed. If it comes back, their commands in it are dropped too.
     cut_off: BTreeSet<u64>,
@@ -178,7 +178,7 @@ pub struct Stream {
     queue: VecDeque<Queued>,
     /// Size of the commands that have overtaken others, less their share of the batches since.
     overtaking_bytes: usize,
-    /// Commands that came back to be judged again. They go before all others, once no more can come back.
+    /// Commands that came back to be authorized again. They go before all others, once no more can come back.
     returned: VecDeque<Queued>,
     in_flight: VecDeque<InFlight>,
     /// When a batch was last applied, or all were last sent.
@@ -250,7 +250,7 @@ impl Stream {
         if self.is_held_up() || self.in_flight.len() >= IN_FLIGHT_MAX {
             return None;
         }
-        // Batches judged by older rules may come back, and must not be overtaken.
+        // Batches authorized by older rules may come back, and must not be overtaken.
         if self.in_flight.front().is_some_and(|oldest| oldest.rules != rules) {
             return None;
         }
@@ -289,7 +289,7 @@ impl Stream {
             let mut waiter = Waiter::new(&command.operation, completion, received);
             match access
                 .as_ref()
-                .map_or(Ok(Sight::Full), |access| access.judge(&command.operation))
+                .map_or(Ok(Sight::Full), |access| access.authorize(&command.operation))
             {
                 Ok(Sight::Full) => {}
                 Ok(Sight::Blind) if planted(Bug::P53) => {}
@@ -304,7 +304,7 @@ impl Stream {
             waiters.push(waiter);
             drop(reserved);
             if matches!(command.operation, Operation::Security(_)) {
-                // What follows is judged by the new rules.
+                // What follows is authorized by the new rules.
                 break;
             }
         }
@@ -321,7 +321,7 @@ impl Stream {
             incarnation,
             sequence,
         };
-        let batch = builder.finish_judged(id, log_now_us.saturating_add(left_us), rules);
+        let batch = builder.finish_authorized(id, log_now_us.saturating_add(left_us), rules);
         if self.in_flight.is_empty() {
             self.moved_at = Some(now);
         }
@@ -338,7 +338,7 @@ impl Stream {
         Some(batch)
     }
 
-    /// Keeps the commands of a batch that came back, to be judged again.
+    /// Keeps the commands of a batch that came back, to be authorized again.
     fn take_back(&mut self, returned: InFlight) {
         let batch = Batch::parse(returned.batch).expect("this node has sealed it");
         let mut waiters = returned.waiters.into_iter();
@@ -442,7 +442,7 @@ impl Stream {
                     oldest.sequence, outcome.id.sequence,
                     "the stream was applied out of order"
                 );
-                if outcomes.first() == Some(&Outcome::Rejudge) {
+                if outcomes.first() == Some(&Outcome::Reauthorize) {
                     self.take_back(oldest);
                     return false;
                 }

@@ -434,7 +434,7 @@ fn a_dropped_command_is_unknown() {
 
 /// Rights were taken away while two batches were on their way: their commands are sent again, before all later ones.
 #[tokio::test(start_paused = true)]
-async fn batches_judged_by_older_rules_come_back_in_order() {
+async fn batches_authorized_by_older_rules_come_back_in_order() {
     let mut stream = open_stream();
     let now = Instant::now();
     let mut replies = Vec::new();
@@ -454,7 +454,7 @@ async fn batches_judged_by_older_rules_come_back_in_order() {
     send(&mut stream, "3");
     assert!(stream.next_batch(now, 0, 6).is_none(), "the first two may come back");
     for sequence in [1, 2] {
-        assert!(!stream.on_outcome(taken(sequence, vec![Outcome::Rejudge])));
+        assert!(!stream.on_outcome(taken(sequence, vec![Outcome::Reauthorize])));
     }
     let batch = Batch::parse(stream.next_batch(now, 0, 6).unwrap()).unwrap();
     let payloads: Vec<_> = batch
@@ -495,7 +495,7 @@ fn a_command_that_comes_back_too_late_is_not_overtaken() {
         let mut stream = open_stream();
         let (now, mut reply) = send_timed_out_and_later(&mut stream);
         for sequence in 1..=2 {
-            stream.on_outcome(taken(sequence, vec![Outcome::Rejudge]));
+            stream.on_outcome(taken(sequence, vec![Outcome::Reauthorize]));
             assert!(stream.next_batch(now, 0, 6).is_none(), "{back_before_expiry}");
             if sequence == back_before_expiry {
                 let cut_off = stream.expire(now);
@@ -508,7 +508,7 @@ fn a_command_that_comes_back_too_late_is_not_overtaken() {
     }
 }
 
-/// They are judged by the rules that the change has made.
+/// They are authorized by the rules that the change has made.
 #[test]
 fn nothing_follows_a_change_of_rules_in_its_batch() {
     let mut stream = open_stream();

@@ -22,7 +22,7 @@ const EXPIRY_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Debug)]
 pub struct Access {
     /// It can show a newer credential.
-    who: RwLock<Who>,
+    principal: RwLock<Principal>,
     client_id: String,
     address: Option<IpAddr>,
     /// `None`: no rules apply to it.
@@ -34,34 +34,34 @@ pub struct Access {
 
 /// Who the client is.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Who {
-    /// It has shown no credentials.
+pub(crate) enum Principal {
+    /// It has presented no credentials.
     Anonymous,
     /// It has proved who it is.
     User(Proved),
     /// It was let in while no rules applied, and has not proved who it is.
     Unproven,
-    /// As [`Unproven`](Self::Unproven), although it has shown credentials: they are wrong.
-    Mistaken,
+    /// As [`Unproven`](Self::Unproven), although it has presented credentials: they are wrong.
+    InvalidCredentials,
     /// Its credentials were not checked yet.
     Unknown,
 }
 
-/// The standing at one revision of the rules.
+/// The permissions at one revision of the rules.
 #[derive(Debug, Default)]
 struct Known {
     revision: u64,
-    standing: Option<Standing>,
+    permissions: Option<Permissions>,
     expires_at_us: Option<u64>,
 }
 
 /// What the rules say about a client at present.
 #[derive(Debug, Clone)]
-pub enum Standing {
+pub enum Permissions {
     /// No rules apply.
-    Free,
+    Unrestricted,
     /// It has these rights.
-    Bound(Arc<Rights>),
+    Limited(Arc<Rights>),
     /// It may not do anything, and its connection ends.
     Ended(Ended),
 }
@@ -153,13 +153,13 @@ impl Readable {
     }
 }
 
-impl Standing {
+impl Permissions {
     /// Whether the client may read `topic`.
     #[must_use]
     pub fn may_read(&self, topic: &TopicName) -> bool {
         match self {
-            Self::Free => true,
-            Self::Bound(rights) => rights.permit(Action::Read, topic),
+            Self::Unrestricted => true,
+            Self::Limited(rights) => rights.permit(Action::Read, topic),
             Self::Ended(_) => false,
         }
     }
@@ -172,9 +172,9 @@ impl Standing {
 }
 
 impl Access {
-    pub(crate) fn new(who: Who, login: &Login, rules: &Rules, requires_credentials: bool) -> Arc<Self> {
+    pub(crate) fn new(principal: Principal, login: &Login, rules: &Rules, requires_credentials: bool) -> Arc<Self> {
         Arc::new(Self {
-            who: RwLock::new(who),
+            principal: RwLock::new(principal),
             client_id: login.client_id.clone().unwrap_or_default(),
             address: Some(login.address),
             rules: Some(rules.clone()),
@@ -187,7 +187,7 @@ impl Access {
     #[must_use]
     pub fn free() -> Arc<Self> {
         Arc::new(Self {
-            who: RwLock::new(Who::Anonymous),
+            principal: RwLock::new(Principal::Anonymous),
             client_id: String::new(),
             address: None,
             rules: None,
@@ -200,7 +200,7 @@ impl Access {
     #[must_use]
     pub fn nobody() -> Arc<Self> {
         Arc::new(Self {
-            who: RwLock::new(Who::Unknown),
+            principal: RwLock::new(Principal::Unknown),
             client_id: String::new(),
             address: None,
             rules: None,
@@ -212,9 +212,9 @@ impl Access {
     /// How the client has proved who it is.
     #[must_use]
     pub fn credential(&self) -> Option<Credential> {
-        match &*self.who.read() {
-            Who::User(proved) => Some(proved.credential.clone()),
-            Who::Anonymous | Who::Unproven | Who::Mistaken | Who::Unknown => None,
+        match &*self.principal.read() {
+            Principal::User(proved) => Some(proved.credential.clone()),
+            Principal::Anonymous | Principal::Unproven | Principal::InvalidCredentials | Principal::Unknown => None,
         }
     }
 
@@ -223,24 +223,24 @@ impl Access {
     /// # Errors
     /// It is of another user.
     pub fn renew(&self, other: &Self) -> Result<(), LoginError> {
-        let newer = other.who.read().clone();
+        let newer = other.principal.read().clone();
         let user = |proved: &Proved| (Arc::clone(&proved.credential.user), proved.credential.created);
-        let mut who = self.who.write();
-        if let (Who::User(former), Who::User(newer)) = (&*who, &newer)
+        let mut principal = self.principal.write();
+        if let (Principal::User(former), Principal::User(newer)) = (&*principal, &newer)
             && user(former) != user(newer)
         {
             return Err(LoginError::Invalid);
         }
         match newer {
-            Who::User(_) => {
-                *who = newer;
+            Principal::User(_) => {
+                *principal = newer;
                 // Elsewhere it is locked while the other is.
-                drop(who);
+                drop(principal);
                 *self.known.lock() = Known::default();
             }
-            Who::Anonymous => return Err(LoginError::Required),
+            Principal::Anonymous => return Err(LoginError::Required),
             // In an open cluster wrong credentials have no effect.
-            Who::Unproven | Who::Mistaken | Who::Unknown => {}
+            Principal::Unproven | Principal::InvalidCredentials | Principal::Unknown => {}
         }
         Ok(())
     }
@@ -249,7 +249,7 @@ impl Access {
     #[must_use]
     pub fn only_reads(&self) -> bool {
         let (Some(credential), Some(rules)) = (self.credential(), &self.rules) else {
-            // Without a valid token the request is judged as any other.
+            // Without a valid token the request is checked as any other.
             return true;
         };
         let directory = rules.directory();
@@ -264,10 +264,10 @@ impl Access {
         }
     }
 
-    /// Whether it has shown wrong credentials, which do not matter while no rules apply.
+    /// Whether it has presented wrong credentials, which do not matter while no rules apply.
     #[must_use]
     pub fn is_mistaken(&self) -> bool {
-        *self.who.read() == Who::Mistaken
+        *self.principal.read() == Principal::InvalidCredentials
     }
 
     /// The name of the user.
@@ -284,34 +284,36 @@ impl Access {
 
     /// What the rules say about the client at present.
     #[must_use]
-    pub fn standing(&self) -> Standing {
+    pub fn permissions(&self) -> Permissions {
         if self.is_unknown() {
-            return Standing::Ended(Ended::Unproven);
+            return Permissions::Ended(Ended::Unproven);
         }
         match self.rules.as_ref().filter(|rules| rules.are_enforced()) {
-            Some(rules) => self.standing_by(rules),
-            None => self.ended_without_rules().map_or(Standing::Free, Standing::Ended),
+            Some(rules) => self.permissions_by(rules),
+            None => self
+                .ended_without_rules()
+                .map_or(Permissions::Unrestricted, Permissions::Ended),
         }
     }
 
     /// The end of its credentials, if this node requires them in every mode.
     fn ended_without_rules(&self) -> Option<Ended> {
-        match self.standing_by(self.rules.as_ref().filter(|_| self.requires_credentials)?) {
-            Standing::Ended(ended) => Some(ended),
-            Standing::Free | Standing::Bound(_) => None,
+        match self.permissions_by(self.rules.as_ref().filter(|_| self.requires_credentials)?) {
+            Permissions::Ended(ended) => Some(ended),
+            Permissions::Unrestricted | Permissions::Limited(_) => None,
         }
     }
 
     /// What `rules` say about the client, whether they apply or not.
-    fn standing_by(&self, rules: &Rules) -> Standing {
+    fn permissions_by(&self, rules: &Rules) -> Permissions {
         let directory = rules.directory();
         let revision = directory.rights_revision();
         let mut known = self.known.lock();
-        if known.revision != revision && !planted(Bug::P50) || known.standing.is_none() {
+        if known.revision != revision && !planted(Bug::P50) || known.permissions.is_none() {
             let credential = self.credential();
             *known = Known {
                 revision,
-                standing: Some(self.judged_by(rules)),
+                permissions: Some(self.authorized_by(rules)),
                 expires_at_us: credential.and_then(|credential| directory.expires_at_us(&credential)),
             };
         }
@@ -319,18 +321,18 @@ impl Access {
             .expires_at_us
             .is_some_and(|expires_at_us| expires_at_us <= rules.log_time_us())
         {
-            return Standing::Ended(Ended::Expired);
+            return Permissions::Ended(Ended::Expired);
         }
-        known.standing.clone().unwrap_or(Standing::Ended(Ended::Revoked))
+        known.permissions.clone().unwrap_or(Permissions::Ended(Ended::Revoked))
     }
 
-    fn judged_by(&self, rules: &Rules) -> Standing {
+    fn authorized_by(&self, rules: &Rules) -> Permissions {
         if self.is_unproven() {
-            return Standing::Ended(Ended::Unproven);
+            return Permissions::Ended(Ended::Unproven);
         }
         match rules.rights(self.credential().as_ref(), &self.client_id) {
-            Some(rights) if !self.is_outdated(rules) => Standing::Bound(rights),
-            _ => Standing::Ended(Ended::Revoked),
+            Some(rights) if !self.is_outdated(rules) => Permissions::Limited(rights),
+            _ => Permissions::Ended(Ended::Revoked),
         }
     }
 
@@ -338,25 +340,28 @@ impl Access {
     /// identifier is no longer accepted.
     #[must_use]
     pub fn has_lost_login(&self) -> bool {
-        matches!(self.standing(), Standing::Ended(_))
+        matches!(self.permissions(), Permissions::Ended(_))
             && self.rules.as_ref().is_some_and(|rules| self.is_outdated(rules))
     }
 
     fn is_outdated(&self, rules: &Rules) -> bool {
         let client_id = Some(self.client_id.as_str()).filter(|client_id| !client_id.is_empty());
-        match (&*self.who.read(), self.address) {
-            (Who::User(proved), Some(address)) => proved.check(&rules.directory(), address, client_id).is_err(),
+        match (&*self.principal.read(), self.address) {
+            (Principal::User(proved), Some(address)) => proved.check(&rules.directory(), address, client_id).is_err(),
             _ => false,
         }
     }
 
     /// Whether its credentials were not checked yet: it is no client.
     fn is_unknown(&self) -> bool {
-        self.rules.is_none() && *self.who.read() == Who::Unknown
+        self.rules.is_none() && *self.principal.read() == Principal::Unknown
     }
 
     fn is_unproven(&self) -> bool {
-        matches!(*self.who.read(), Who::Unproven | Who::Mistaken)
+        matches!(
+            *self.principal.read(),
+            Principal::Unproven | Principal::InvalidCredentials
+        )
     }
 
     /// Resolves when its credentials have expired; never if they do not expire, or no rules apply then.
@@ -367,16 +372,16 @@ impl Access {
             // Log time is an estimate, which can step back.
             let left = Duration::from_micros(expires_at_us.saturating_sub(rules.log_time_us()));
             tokio::time::sleep(left.max(EXPIRY_INTERVAL)).await;
-            if let Standing::Ended(_) = self.standing() {
+            if let Permissions::Ended(_) = self.permissions() {
                 return;
             }
         }
         std::future::pending::<()>().await;
     }
 
-    /// Applies `judge` to the rights of the client; without rules, everything is permitted. While the cluster only observes its
+    /// Applies `authorize` to the rights of the client; without rules, everything is permitted. While the cluster only observes its
     /// rules, a refusal has no effect. Each is recorded.
-    fn decide<T>(&self, all: T, judge: impl FnOnce(&Rights) -> Result<T, Denied>) -> Result<T, Refused> {
+    fn decide<T>(&self, all: T, authorize: impl FnOnce(&Rights) -> Result<T, Denied>) -> Result<T, Refused> {
         if self.is_unknown() {
             return Err(Ended::Unproven.into());
         }
@@ -389,24 +394,24 @@ impl Access {
         {
             return Err(ended.into());
         }
-        let standing = match mode {
+        let permissions = match mode {
             Mode::Open => return Ok(all),
-            Mode::Enforce => self.standing_by(rules),
-            // It would not be connected. Judged by the role `everyone`, its requests show which rights it lacks.
+            Mode::Enforce => self.permissions_by(rules),
+            // It would not be connected. Checked against the role `everyone`, its requests show which rights it lacks.
             Mode::Observe if self.is_unproven() => {
                 let of_everyone = rules.rights(None, &self.client_id);
-                of_everyone.map_or(Standing::Free, Standing::Bound)
+                of_everyone.map_or(Permissions::Unrestricted, Permissions::Limited)
             }
-            Mode::Observe => self.standing_by(rules),
+            Mode::Observe => self.permissions_by(rules),
         };
-        let judged = match standing {
-            Standing::Free => return Ok(all),
-            Standing::Bound(rights) => judge(&rights).map_err(Refused::from),
-            Standing::Ended(ended) => Err(ended.into()),
+        let authorized = match permissions {
+            Permissions::Unrestricted => return Ok(all),
+            Permissions::Limited(rights) => authorize(&rights).map_err(Refused::from),
+            Permissions::Ended(ended) => Err(ended.into()),
         };
-        let Err(refused) = &judged else {
+        let Err(refused) = &authorized else {
             // The answers are those of an open cluster too.
-            return if mode == Mode::Observe { Ok(all) } else { judged };
+            return if mode == Mode::Observe { Ok(all) } else { authorized };
         };
         let (action, topic) = match refused {
             Refused::Denied(Denied::Topic { action, topic }) => (action.name().to_owned(), Some(topic.clone())),
@@ -416,7 +421,7 @@ impl Access {
         self.record(rules, action, topic, refused.to_string());
         match mode {
             Mode::Observe => Ok(all),
-            Mode::Open | Mode::Enforce => judged,
+            Mode::Open | Mode::Enforce => authorized,
         }
     }
 
@@ -447,7 +452,7 @@ impl Access {
     pub fn observe_filter(&self, filter: &SubscriptionFilter) {
         if self.rules.as_ref().is_some_and(|rules| rules.mode() == Mode::Observe) {
             // It has no effect.
-            let _ = self.decide((), |rights| rights.judge_subscription(filter));
+            let _ = self.decide((), |rights| rights.authorize_subscription(filter));
         }
     }
 
@@ -457,34 +462,34 @@ impl Access {
             let directory = rules.directory();
             directory.role(EVERYONE).is_some_and(|role| !role.rules.is_empty())
         };
-        let error = match *self.who.read() {
-            // It would be admitted, and its requests judged.
-            Who::Unproven if self.client_id.is_empty() || self.rules.as_ref().is_some_and(has_rights) => return,
-            Who::Unproven => LoginError::Required,
-            Who::Mistaken => LoginError::Invalid,
-            Who::Anonymous | Who::User(_) | Who::Unknown => return,
+        let error = match *self.principal.read() {
+            // It would be admitted, and its requests checked.
+            Principal::Unproven if self.client_id.is_empty() || self.rules.as_ref().is_some_and(has_rights) => return,
+            Principal::Unproven => LoginError::Required,
+            Principal::InvalidCredentials => LoginError::Invalid,
+            Principal::Anonymous | Principal::User(_) | Principal::Unknown => return,
         };
         if let Some(rules) = self.rules.as_ref().filter(|rules| rules.mode() == Mode::Observe) {
             self.record(rules, "connect".to_owned(), None, error.to_string());
         }
     }
 
-    /// Judges a request that changes something.
+    /// Authorizes a request that changes something.
     ///
     /// # Errors
     /// It is refused.
-    pub fn judge(&self, operation: &Operation) -> Result<Sight, Refused> {
+    pub fn authorize(&self, operation: &Operation) -> Result<Sight, Refused> {
         if matches!(operation, Operation::Security(_)) {
-            self.judge_security(operation)?;
+            self.authorize_security(operation)?;
             return Ok(Sight::Full);
         }
         // The user matters for changes of security alone.
-        self.decide(Sight::Full, |rights| rights.judge(operation, None))
+        self.decide(Sight::Full, |rights| rights.authorize(operation, None))
     }
 
     /// Once there is an administrator, the rules for changes of security apply in every mode: otherwise a client could
     /// prepare a way in.
-    fn judge_security(&self, operation: &Operation) -> Result<(), Refused> {
+    fn authorize_security(&self, operation: &Operation) -> Result<(), Refused> {
         let Some(rights) = self.rights_over_security()? else {
             return Ok(());
         };
@@ -493,8 +498,8 @@ impl Access {
         {
             return Ok(());
         }
-        let judged = rights.judge(operation, self.user().as_deref());
-        judged.map(drop).map_err(|denied| match operation {
+        let authorized = rights.authorize(operation, self.user().as_deref());
+        authorized.map(drop).map_err(|denied| match operation {
             Operation::Security(change) if self.is_about_own_tokens(&change.change) => {
                 Refused::Denied(Denied::Cluster(ClusterRight::Mint))
             }
@@ -573,7 +578,7 @@ impl Access {
         if directory.mode() != Mode::Enforce && directory.administrators().is_empty() {
             return Ok(None);
         }
-        if let Standing::Ended(ended) = self.standing() {
+        if let Permissions::Ended(ended) = self.permissions() {
             return Err(ended.into());
         }
         if self.is_outdated(rules) {
@@ -647,13 +652,13 @@ impl Access {
     /// The client may read nothing of `filter`.
     pub fn require_part_of(&self, filter: &TopicFilter) -> Result<(), Refused> {
         let filter = SubscriptionFilter::Plain(filter.clone());
-        self.decide((), |rights| rights.judge_subscription(&filter))
+        self.decide((), |rights| rights.authorize_subscription(&filter))
     }
 
     /// # Errors
     /// The client may write nothing in `subtree`.
     pub fn require_some_write(&self, subtree: &TopicName) -> Result<(), Refused> {
-        self.decide((), |rights| rights.judge_some_write(subtree))
+        self.decide((), |rights| rights.authorize_some_write(subtree))
     }
 
     /// Whether a copy of `filters` as of `revision` may have been read with other rights than the client has now.
@@ -680,13 +685,13 @@ impl Access {
     /// What the client may read of `filter`; `None`: all of it.
     #[must_use]
     pub fn among(&self, filter: &TopicFilter) -> Option<Vec<TopicFilter>> {
-        match self.standing() {
-            Standing::Free => None,
-            Standing::Bound(rights) => {
+        match self.permissions() {
+            Permissions::Unrestricted => None,
+            Permissions::Limited(rights) => {
                 let readable = rights.readable(filter);
                 (readable != [filter.clone()]).then_some(readable)
             }
-            Standing::Ended(_) => Some(Vec::new()),
+            Permissions::Ended(_) => Some(Vec::new()),
         }
     }
 

@@ -70,16 +70,20 @@ mod tests {
     #[test]
     fn credentials_are_read_from_both_schemes() {
         let text = |text: &str| Some(text.to_owned());
-        let shown = |header: &str| {
+        let presented = |header: &str| {
             let Credentials { user, password } = Credentials::from_authorization(header);
             (user, password.map(|password| String::from_utf8(password).unwrap()))
         };
-        assert_eq!(shown("Bearer bnyn_a_b"), (None, text("bnyn_a_b")));
-        assert_eq!(shown("bearer  x "), (None, text("x")));
-        assert_eq!(shown("Basic YW5uOmE6Yg=="), (text("ann"), text("a:b")));
-        assert_eq!(shown("Basic YW5uOg=="), (text("ann"), None));
+        assert_eq!(presented("Bearer bnyn_a_b"), (None, text("bnyn_a_b")));
+        assert_eq!(presented("bearer  x "), (None, text("x")));
+        assert_eq!(presented("Basic YW5uOmE6Yg=="), (text("ann"), text("a:b")));
+        assert_eq!(presented("Basic YW5uOg=="), (text("ann"), None));
         for wrong in ["", "Basic", "Basic ?", "Basic YW5u", "Digest a", "x"] {
-            assert_ne!(shown(wrong), (None, None), "{wrong}: wrong credentials are not none");
+            assert_ne!(
+                presented(wrong),
+                (None, None),
+                "{wrong}: wrong credentials are not none"
+            );
         }
         assert!(!format!("{:?}", Credentials::from_authorization("Bearer secret")).contains("secret"));
     }

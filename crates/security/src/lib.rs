@@ -1,13 +1,13 @@
-//! Who the clients of this node are, and what they may do at present.
+//! Authenticates the clients of this node, and authorizes their requests.
 //!
-//! Every client has an [`Access`]: whatever reads asks it for narrowed filters, and its writes are judged when they are
+//! Every client has an [`Access`]: whatever reads asks it for narrowed filters, and its writes are authorized when they are
 //! sealed into a batch. It follows the rules that this node has applied, so nothing has to be told when they change.
 //!
 //! | module | responsibility |
 //! |---|---|
 //! | `rules` | the rules that this node has applied, compiled |
 //! | `access` | what one client may do |
-//! | `credentials` | what clients show |
+//! | `credentials` | the credentials that clients present |
 //! | `login` | from credentials to an access |
 //! | `proof` | the result of a login, and whether it still holds |
 //! | `password` | hashes of passwords, a few at a time |
@@ -20,8 +20,8 @@
 //! | `authorities` | certificates of CAs that are issuers |
 //! | `uses` | which tokens are in use |
 //! | `attempts` | limit for failed logins |
-//! | `turns` | who may have a password checked next |
-//! | `verdicts` | what passwords have turned out to be |
+//! | `keyed_semaphore` | limits the password checks of each address |
+//! | `password_cache` | the results of password checks |
 //! | [`certificates`] | a certificate authority, for `banyanctl cert` and the playground |
 
 mod access;
@@ -30,8 +30,10 @@ mod authorities;
 pub mod certificates;
 mod credentials;
 mod jwt;
+mod keyed_semaphore;
 mod login;
 mod password;
+mod password_cache;
 mod proof;
 mod rebinding;
 pub mod recovery;
@@ -39,18 +41,17 @@ mod refusals;
 mod rules;
 pub mod sign_in;
 mod token;
-mod turns;
 mod uses;
-mod verdicts;
 
-pub use access::{Access, Ended, Readable, Refused, Standing};
+pub use access::{Access, Ended, Permissions, Readable, Refused};
 pub use authorities::usable_authorities;
 pub use credentials::Credentials;
 pub use jwt::{is_jwt, usable_keys, verify as verify_jwt};
-pub use login::{Guard, GuardSettings, Login, LoginError};
+pub use login::{Authenticator, AuthenticatorSettings, Login, LoginError};
 pub use password::{hash_now, hash_successor, hash_with_salt};
 pub use rebinding::OwnNames;
 pub use refusals::{Occurrence, Refusal, Refusals};
 pub use rules::Rules;
 pub use token::{TokenText, random_text};
-pub use verdicts::VerdictCursor;
+
+pub use self::password_cache::PasswordCacheCursor;

@@ -12,13 +12,13 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
-use crate::access::{Access, Who};
+use crate::access::{Access, Principal};
 use crate::attempts::Attempts;
-use crate::password::{Passwords, Shown};
+use crate::keyed_semaphore::KeyedSemaphore;
+use crate::password::{Passwords, Presented};
 use crate::proof::{Means, Proved};
-use crate::turns::Turns;
 use crate::uses::Uses;
-use crate::{Credentials, Refusal, Rules, TokenText, VerdictCursor, authorities, is_jwt, jwt};
+use crate::{Credentials, PasswordCacheCursor, Refusal, Rules, TokenText, authorities, is_jwt, jwt};
 
 /// A client that connects, or sends a request.
 #[derive(Debug, Clone)]
@@ -41,7 +41,7 @@ pub enum LoginError {
     /// The credentials are of no use: a client does not learn why.
     #[error("the credentials are unknown, wrong or expired, or not valid from this network")]
     Invalid,
-    /// It has shown none.
+    /// It has presented none.
     #[error(
         "credentials are required: a user name with a password, a token, or the certificate of a user who may log in with one"
     )]
@@ -54,9 +54,9 @@ pub enum LoginError {
     TooManyAttempts,
 }
 
-/// Settings of a [`Guard`].
+/// Settings of a [`Authenticator`].
 #[derive(Debug, Clone, Copy)]
-pub struct GuardSettings {
+pub struct AuthenticatorSettings {
     /// Whether only valid credentials are accepted, even while no rules apply.
     pub requires_credentials: bool,
     /// Whether this is a new cluster in which the rules apply from the beginning.
@@ -71,30 +71,30 @@ pub struct GuardSettings {
 pub type CatchUp = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// Lets clients in.
-pub struct Guard {
+pub struct Authenticator {
     rules: Rules,
-    settings: GuardSettings,
+    settings: AuthenticatorSettings,
     passwords: Passwords,
     attempts: Attempts,
     /// One password at a time for each pair that [`Attempts`] counts: guesses cannot run side by side, and what the first has found
     /// out, the others need not compute.
-    pairs: Turns<(IpAddr, String)>,
+    pairs: KeyedSemaphore<(IpAddr, String)>,
     failures: AtomicU64,
     uses: Uses,
     exposed: LogLimit,
     catch_up: CatchUp,
 }
 
-impl Guard {
+impl Authenticator {
     /// Lets clients in by `rules`. `catch_up` is called before credentials are refused that this node may not know yet.
     #[must_use]
-    pub fn new(rules: Rules, settings: GuardSettings, random: &dyn Random, catch_up: CatchUp) -> Self {
+    pub fn new(rules: Rules, settings: AuthenticatorSettings, random: &dyn Random, catch_up: CatchUp) -> Self {
         Self {
             rules,
             settings,
             passwords: Passwords::new(settings.password_checks_max, random),
             attempts: Attempts::default(),
-            pairs: Turns::new(1),
+            pairs: KeyedSemaphore::new(1),
             failures: AtomicU64::new(0),
             uses: Uses::default(),
             exposed: LogLimit::fading(),
@@ -137,7 +137,7 @@ impl Guard {
         self.admit(proved, login, &self.rules.directory())
     }
 
-    /// Whether another node may know what the client has shown.
+    /// Whether another node may know what the client has presented.
     fn may_be_new(&self, proved: &Result<Proved, LoginError>, login: &Login, directory: &Directory) -> bool {
         let is_unknown = match (proved, &login.certificate) {
             (Err(LoginError::Invalid), _) => true,
@@ -183,12 +183,12 @@ impl Guard {
 
     /// Right passwords that this node has learnt of after `cursor`, for another node.
     #[must_use]
-    pub fn verdicts_after(&self, cursor: VerdictCursor) -> Option<Bytes> {
+    pub fn verdicts_after(&self, cursor: PasswordCacheCursor) -> Option<Bytes> {
         self.shares_verdicts().then(|| self.passwords.verdicts().page(cursor))
     }
 
     /// Learns from a page of another node. Returns where the next one begins, and whether there is more.
-    pub fn learn_verdicts(&self, page: Bytes) -> Option<(VerdictCursor, bool)> {
+    pub fn learn_verdicts(&self, page: Bytes) -> Option<(PasswordCacheCursor, bool)> {
         self.passwords.verdicts().learn(page)
     }
 
@@ -226,7 +226,7 @@ impl Guard {
         directory: &Directory,
     ) -> Result<Arc<Access>, LoginError> {
         let has_rights = || directory.role(EVERYONE).is_some_and(|role| !role.rules.is_empty());
-        let who = match proved {
+        let principal = match proved {
             Ok(proved) => {
                 if login.is_exposed
                     && let Some(more) = self.exposed.pass()
@@ -236,24 +236,24 @@ impl Guard {
                         "credentials have arrived without TLS from another machine: others may have read them; use mqtts and https"
                     );
                 }
-                Who::User(proved)
+                Principal::User(proved)
             }
-            Err(LoginError::Required) if !self.is_strict(directory) => Who::Unproven,
-            Err(_) if !self.is_strict(directory) => Who::Mistaken,
-            // An HTTP request without credentials is judged like any other: its answer says what is missing.
+            Err(LoginError::Required) if !self.is_strict(directory) => Principal::Unproven,
+            Err(_) if !self.is_strict(directory) => Principal::InvalidCredentials,
+            // An HTTP request without credentials is checked like any other: its answer says what is missing.
             Err(LoginError::Required)
                 if !self.settings.requires_credentials
                     && !self.is_waiting_for(directory)
                     && (login.client_id.is_none() || has_rights()) =>
             {
-                Who::Anonymous
+                Principal::Anonymous
             }
             Err(error) => {
                 self.record(login, error);
                 return Err(error);
             }
         };
-        let access = Access::new(who, login, &self.rules, self.settings.requires_credentials);
+        let access = Access::new(principal, login, &self.rules, self.settings.requires_credentials);
         access.observe_login();
         Ok(access)
     }
@@ -263,36 +263,36 @@ impl Guard {
         let proved = match self.proof(login, &directory) {
             Proof::None => return Err(LoginError::Required),
             Proof::Settled(proved) => proved.ok_or(LoginError::Invalid)?,
-            Proof::Password(shown) => {
-                if shown.hash.is_none() && !self.is_strict(&directory) {
+            Proof::Password(presented) => {
+                if presented.hash.is_none() && !self.is_strict(&directory) {
                     return Err(LoginError::Invalid);
                 }
-                let is_right = self.is_right(shown, attempt).await?;
-                let proved = Proved::by_password(&directory, shown.name).filter(|_| is_right);
+                let is_right = self.is_right(presented, attempt).await?;
+                let proved = Proved::by_password(&directory, presented.name).filter(|_| is_right);
                 proved.ok_or(LoginError::Invalid)?
             }
         };
         within_bounds(proved, login, &directory)
     }
 
-    async fn is_right(&self, shown: Shown<'_>, attempt: Attempt) -> Result<bool, LoginError> {
+    async fn is_right(&self, presented: Presented<'_>, attempt: Attempt) -> Result<bool, LoginError> {
         let turn = self
             .pairs
-            .take((shown.address.to_canonical(), shown.name.to_owned()))
+            .take((presented.address.to_canonical(), presented.name.to_owned()))
             .await;
-        if let Some(verdict) = self.passwords.remembered(shown) {
+        if let Some(verdict) = self.passwords.remembered(presented) {
             return Ok(verdict);
         }
         if attempt == Attempt::First {
-            if !self.attempts.may_try(shown.address, shown.name, Instant::now()) {
+            if !self.attempts.may_try(presented.address, presented.name, Instant::now()) {
                 return Err(LoginError::TooManyAttempts);
             }
             // Before the check, because the client may not wait for its end.
-            self.attempts.fail(shown.address, shown.name, Instant::now());
+            self.attempts.fail(presented.address, presented.name, Instant::now());
         }
-        let is_right = self.passwords.check(shown, turn).await;
+        let is_right = self.passwords.check(presented, turn).await;
         if is_right {
-            self.attempts.forgive(shown.address, shown.name);
+            self.attempts.forgive(presented.address, presented.name);
         }
         Ok(is_right)
     }
@@ -320,16 +320,16 @@ impl Guard {
                 .map_or(Proof::None, |certificate| self.proof_of(certificate, directory)),
             (Some(name), Some(password)) if name.len() <= NAME_BYTES_MAX => {
                 let user = directory.user(name).filter(|user| !user.disabled);
-                let shown = Shown {
+                let presented = Presented {
                     address: login.address,
                     name,
                     password,
                     hash: user.and_then(|user| user.password.as_deref()),
                 };
-                match self.passwords.remembered(shown) {
+                match self.passwords.remembered(presented) {
                     Some(true) => Proof::Settled(Proved::by_password(directory, name)),
                     Some(false) => Proof::Settled(None),
-                    None => Proof::Password(shown),
+                    None => Proof::Password(presented),
                 }
             }
             _ => Proof::Settled(None),
@@ -350,11 +350,11 @@ impl Guard {
     }
 
     fn user_of_token(&self, text: &str, directory: &Directory) -> Option<Credential> {
-        let shown = TokenText::parse(text)?;
-        let (id, token) = directory.tokens().get_key_value(&*shown.id)?;
+        let presented = TokenText::parse(text)?;
+        let (id, token) = directory.tokens().get_key_value(&*presented.id)?;
         let credential = directory
             .credential(&token.user, Some(id))
-            .filter(|_| token.hash == shown.hash())?;
+            .filter(|_| token.hash == presented.hash())?;
         let now_us = self.rules.log_time_us();
         // It ends with the one that has made it.
         let is_current = |token: &Arc<Token>| token.ends_at_us().is_none_or(|ends_at_us| ends_at_us > now_us);
@@ -393,7 +393,7 @@ fn within_bounds(proved: Proved, login: &Login, directory: &Directory) -> Result
     Ok(proved)
 }
 
-/// A login that this node could not judge yet is judged twice, but counted once.
+/// A login that this node could not check yet is checked twice, but counted once.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Attempt {
     First,
@@ -402,10 +402,10 @@ enum Attempt {
 
 /// What credentials prove.
 enum Proof<'a> {
-    /// The client has shown none.
+    /// The client has presented none.
     None,
     /// Who it is; `None`: the credentials are wrong.
     Settled(Option<Proved>),
     /// This password has to be checked.
-    Password(Shown<'a>),
+    Password(Presented<'a>),
 }

@@ -11,8 +11,8 @@ use banyan_runtime::blocking;
 use banyan_runtime::random::Random;
 use tokio::sync::Semaphore;
 
-use crate::turns::Turns;
-use crate::verdicts::{Fingerprint, Verdicts};
+use crate::keyed_semaphore::KeyedSemaphore;
+use crate::password_cache::{Fingerprint, PasswordCache};
 
 /// Memory of one hash, KiB.
 const MEMORY_KIB: u32 = 19 * 1024;
@@ -77,7 +77,7 @@ fn is_right(password: &[u8], hash: &str) -> bool {
 
 /// A password that a client has sent.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Shown<'a> {
+pub(crate) struct Presented<'a> {
     pub(crate) address: IpAddr,
     pub(crate) name: &'a str,
     pub(crate) password: &'a [u8],
@@ -85,7 +85,7 @@ pub(crate) struct Shown<'a> {
     pub(crate) hash: Option<&'a str>,
 }
 
-impl Shown<'_> {
+impl Presented<'_> {
     fn fingerprint(&self) -> Fingerprint {
         Fingerprint::new(self.name, self.password, self.hash.unwrap_or(NOBODY))
     }
@@ -96,8 +96,8 @@ pub(crate) struct Passwords {
     /// One permit for each hash that may be computed at a time.
     room: Arc<Semaphore>,
     /// No address can have more than these in the queue for `room`, so that all others come soon.
-    addresses: Turns<IpAddr>,
-    verdicts: Verdicts,
+    addresses: KeyedSemaphore<IpAddr>,
+    verdicts: PasswordCache,
 }
 
 impl Passwords {
@@ -105,30 +105,30 @@ impl Passwords {
     pub(crate) fn new(checks_max: usize, random: &dyn Random) -> Self {
         Self {
             room: Arc::new(Semaphore::new(checks_max.max(1))),
-            addresses: Turns::new(checks_max.max(1)),
-            verdicts: Verdicts::new(random.next_u64()),
+            addresses: KeyedSemaphore::new(checks_max.max(1)),
+            verdicts: PasswordCache::new(random.next_u64()),
         }
     }
 
     /// The verdict, if this password was compared with this hash before.
-    pub(crate) fn remembered(&self, shown: Shown<'_>) -> Option<bool> {
-        self.verdicts.get(shown.fingerprint())
+    pub(crate) fn remembered(&self, presented: Presented<'_>) -> Option<bool> {
+        self.verdicts.get(presented.fingerprint())
     }
 
     /// What has turned out before.
-    pub(crate) fn verdicts(&self) -> &Verdicts {
+    pub(crate) fn verdicts(&self) -> &PasswordCache {
         &self.verdicts
     }
 
     /// Whether the password is right. Without a hash it is not, after the same time. Drops `held` at the end of the work, which
     /// continues if the client has disconnected.
-    pub(crate) async fn check(&self, shown: Shown<'_>, held: impl Send + 'static) -> bool {
-        let fingerprint = shown.fingerprint();
-        let turn = self.addresses.take(shown.address.to_canonical()).await;
+    pub(crate) async fn check(&self, presented: Presented<'_>, held: impl Send + 'static) -> bool {
+        let fingerprint = presented.fingerprint();
+        let turn = self.addresses.take(presented.address.to_canonical()).await;
         // The semaphore is never closed.
         let permit = Arc::clone(&self.room).acquire_owned().await;
-        let hash = shown.hash.unwrap_or(NOBODY).to_owned();
-        let password = shown.password.to_vec();
+        let hash = presented.hash.unwrap_or(NOBODY).to_owned();
+        let password = presented.password.to_vec();
         // Thousands may log in at once: clients that are connected already have priority.
         let is_right = blocking::run_in_background(move || {
             let is_right = is_right(&password, &hash);
@@ -153,15 +153,15 @@ mod tests {
         let hash = hash_successor("secret".to_owned(), None, false, &SystemRandom).await;
         assert!(hash.starts_with("$argon2id$v=19$m=19456,t=2,p=1$"), "{hash}");
         let passwords = Passwords::new(1, &SystemRandom);
-        let shown = |name, password, hash| Shown {
+        let presented = |name, password, hash| Presented {
             address: IpAddr::from([127, 0, 0, 1]),
             name,
             password,
             hash,
         };
         let (right, wrong) = (
-            shown("ann", b"secret", Some(&hash)),
-            shown("ann", b"Secret", Some(&hash)),
+            presented("ann", b"secret", Some(&hash)),
+            presented("ann", b"Secret", Some(&hash)),
         );
         assert_eq!(passwords.remembered(right), None);
         assert!(passwords.check(right, ()).await && !passwords.check(wrong, ()).await);
@@ -169,9 +169,9 @@ mod tests {
             (passwords.remembered(right), passwords.remembered(wrong)),
             (Some(true), Some(false))
         );
-        assert!(!passwords.check(shown("bob", b"secret", None), ()).await);
+        assert!(!passwords.check(presented("bob", b"secret", None), ()).await);
         assert_eq!(
-            passwords.remembered(shown("eve", b"secret", None)),
+            passwords.remembered(presented("eve", b"secret", None)),
             None,
             "as for a user who exists"
         );

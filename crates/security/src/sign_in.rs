@@ -12,7 +12,7 @@ use tokio::time::Instant;
 /// Largest number of them per credential, expired ones included, so that no user can fill the cluster's table of tokens.
 const TOKENS_MAX: usize = 32;
 
-/// Most sign-ins of a user at one node in a minute. The end of each token makes all nodes judge their pending writes again.
+/// Most sign-ins of a user at one node in a minute. The end of each token makes all nodes authorize their pending writes again.
 const PER_MINUTE_MAX: usize = 60;
 
 /// The sign-ins of the last minute at this node, oldest first.

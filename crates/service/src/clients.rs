@@ -14,7 +14,7 @@ pub use banyan_delivery::session::LOST;
 pub use banyan_delivery::{DeliverySettings, Driver, replay_from};
 use banyan_mqtt::connection::effect::{Authenticated, Registered};
 use banyan_mqtt::reason::ReasonCode;
-use banyan_security::{Access, Ended, Standing};
+use banyan_security::{Access, Ended, Permissions};
 use bytes::Bytes;
 use tokio::time::{Instant, MissedTickBehavior};
 
@@ -86,14 +86,14 @@ const RULES_CONNECTIONS_MAX: usize = 2_500;
 const AFTER_CHANGE: Duration = Duration::from_secs(1);
 /// Interval at which repeated refusals are logged, and uses of tokens recorded.
 const MINUTE: Duration = Duration::from_secs(60);
-/// Interval at which existing connections are judged while the cluster observes its rules.
+/// Interval at which existing connections are checked while the cluster observes its rules.
 const OBSERVE_INTERVAL: Duration = Duration::from_secs(20 * 60);
 
 impl Service {
     /// Ends the connections of clients that may not do anything any more, and lets the others notice new rules. Runs as long as
     /// the node.
     pub async fn follow_rules(self) {
-        let rules = self.guard().rules().clone();
+        let rules = self.authenticator().rules().clone();
         let mut directory = rules.follow();
         let mut tick = tokio::time::interval(RULES_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -112,7 +112,7 @@ impl Service {
                     Ok(()) => changed_at = Instant::now(),
                     Err(_) => return,
                 },
-                _ = tick.tick(), if mode == Mode::Enforce || self.guard().requires_credentials() || !stale.is_empty() => {}
+                _ = tick.tick(), if mode == Mode::Enforce || self.authenticator().requires_credentials() || !stale.is_empty() => {}
                 _ = minute.tick() => {
                     rules.summarize_refusals();
                     // Rights that end must not wait for a leader.
@@ -150,10 +150,10 @@ impl Service {
                 false => RULES_CONNECTIONS_MAX,
             };
             for outbox in self.0.broker.connections_in_turn(&mut next, count_max) {
-                match outbox.access().standing() {
-                    Standing::Ended(Ended::Revoked) => outbox.close(ReasonCode::NotAuthorized),
-                    Standing::Ended(Ended::Expired) => outbox.close(ReasonCode::MaximumConnectTime),
-                    Standing::Ended(Ended::Unproven) if unproven_left >= 1.0 => {
+                match outbox.access().permissions() {
+                    Permissions::Ended(Ended::Revoked) => outbox.close(ReasonCode::NotAuthorized),
+                    Permissions::Ended(Ended::Expired) => outbox.close(ReasonCode::MaximumConnectTime),
+                    Permissions::Ended(Ended::Unproven) if unproven_left >= 1.0 => {
                         unproven_left -= 1.0;
                         outbox.close(ReasonCode::AdministrativeAction);
                     }
@@ -170,7 +170,7 @@ impl Service {
     async fn record_uses(self) {
         let connections = self.0.broker.connections().into_iter();
         let credentials = connections.filter_map(|outbox| outbox.access().credential());
-        for ids in self.guard().take_uses(credentials).chunks(SECURITY_LIST_MAX) {
+        for ids in self.authenticator().take_uses(credentials).chunks(SECURITY_LIST_MAX) {
             let change = ChangeSecurity {
                 condition: Condition::None,
                 change: SecurityChange::UseTokens(ids.to_vec()),

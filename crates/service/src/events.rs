@@ -29,7 +29,7 @@ impl PeerEvents {
         Self { broker, replica }
     }
 
-    /// Whether this node and the one that has judged an event have the same rules. Otherwise it is dropped: its publisher, or a
+    /// Whether this node and the one that has authorized an event have the same rules. Otherwise it is dropped: its publisher, or a
     /// subscriber here, may have lost a right.
     fn has(&self, rules: u64) -> bool {
         enforced_rules(&self.replica.directory()) == rules

@@ -52,7 +52,7 @@ impl Service {
     }
 
     async fn rules_changed_after(&self, revision: u64) {
-        let (mut rules, mut applied) = (self.guard().rules().follow(), self.applied_revision());
+        let (mut rules, mut applied) = (self.authenticator().rules().follow(), self.applied_revision());
         let changed = rules
             .wait_for(|rules| rules.revision() > revision)
             .await

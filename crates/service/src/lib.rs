@@ -20,7 +20,7 @@
 //! | [`metrics`] | metrics |
 //! | [`needle`] | search for a text, ignoring case |
 //! | [`sessions`] | waiting messages of sessions and groups |
-//! | `refusals`, `verdicts` | what the nodes tell each other about logins |
+//! | `refusals`, `password_cache` | what the nodes tell each other about logins |
 //! | [`peer_requests`], [`events`] | requests and events from other nodes |
 //! | this one | the [`Service`] itself |
 
@@ -38,12 +38,12 @@ pub mod lists;
 pub mod members;
 pub mod metrics;
 pub mod needle;
+mod password_cache;
 pub mod peer_requests;
 mod refusals;
 pub mod sessions;
 pub mod status;
 pub mod sys_topics;
-mod verdicts;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -65,7 +65,7 @@ use banyan_peer::{Lane, Peers};
 use banyan_runtime::net::Net;
 use banyan_runtime::random::Random;
 use banyan_runtime::trace::{Telemetry, context};
-use banyan_security::{Access, Guard, GuardSettings, Refused, Rules};
+use banyan_security::{Access, Authenticator, AuthenticatorSettings, Refused, Rules};
 use banyan_views::{ViewParts, Views};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -126,7 +126,7 @@ pub struct ServiceSettings {
     /// Counts client connections.
     pub connections: ConnectionGauges,
     /// How clients are let in.
-    pub guard: GuardSettings,
+    pub authenticator: AuthenticatorSettings,
     /// The user properties that have a meaning.
     pub control_names: ControlNames,
 }
@@ -158,7 +158,7 @@ struct Inner {
     delivery: Arc<banyan_delivery::Context>,
     peers: Peers,
     alarms: Alarms,
-    guard: Guard,
+    authenticator: Authenticator,
     drain: Drain,
     list_views: ListViews,
     views: Arc<Views>,
@@ -218,7 +218,7 @@ impl Service {
             alarms: alarms.clone(),
         });
         let inner = Arc::new(Inner {
-            guard: Guard::new(rules, settings.guard, &*components.random, catch_up),
+            authenticator: Authenticator::new(rules, settings.authenticator, &*components.random, catch_up),
             list_views: ListViews::new(settings.view_lease, LIST_VIEWS_MAX),
             views: Arc::clone(&views),
             settings,
@@ -247,7 +247,7 @@ impl Service {
             started: Instant::now(),
         });
         tokio::spawn(remove_ended_groups(Arc::downgrade(&inner)));
-        tokio::spawn(verdicts::learn_from_members(Arc::downgrade(&inner)));
+        tokio::spawn(password_cache::learn_from_members(Arc::downgrade(&inner)));
         Self(inner)
     }
 
@@ -313,8 +313,8 @@ impl Service {
 
     /// Lets clients in.
     #[must_use]
-    pub fn guard(&self) -> &Guard {
-        &self.0.guard
+    pub fn authenticator(&self) -> &Authenticator {
+        &self.0.authenticator
     }
 
     /// The user properties that have a meaning at this node.
@@ -359,7 +359,7 @@ impl Service {
     pub fn publish_event(&self, access: &Access, event: Event) -> Result<(), Refused> {
         let rules = events::enforced_rules(&self.0.replica.directory());
         let operation = Operation::Event(event);
-        access.judge(&operation)?;
+        access.authorize(&operation)?;
         if let Operation::Event(event) = operation {
             self.send_event(event, rules);
         }
@@ -578,7 +578,7 @@ impl Service {
         if self.staleness().is_none_or(|age| age > APPLY_LAG_MAX) {
             return Err("this node lags behind the cluster".to_owned());
         }
-        if self.guard().is_waiting() {
+        if self.authenticator().is_waiting() {
             return Err("the first administrator (`admin_password_file`) does not exist yet".to_owned());
         }
         Ok(())

@@ -311,12 +311,12 @@ impl Service {
         families.counter(
             "banyan_refusals",
             "Requests that the rules have refused, or would refuse while the cluster observes them.",
-            self.guard().rules().refusals().total(),
+            self.authenticator().rules().refusals().total(),
         );
         families.counter(
             "banyan_login_failures",
             "Logins with wrong credentials that were refused.",
-            self.guard().failure_count(),
+            self.authenticator().failure_count(),
         );
         let traffic = self.0.broker.traffic();
         let counts = traffic.counts();

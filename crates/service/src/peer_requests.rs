@@ -14,9 +14,9 @@ use crate::drain::DRAIN_REQUEST;
 use crate::first_status::FirstStatus;
 use crate::lists::PAGE_REQUEST;
 use crate::members::{ADDRESS_REQUEST, MEMBERS_REQUEST};
+use crate::password_cache::VERDICTS_REQUEST;
 use crate::refusals::REFUSALS_REQUEST;
 use crate::status::{FIRST_STATUS_REQUEST, STATUS_REQUEST};
-use crate::verdicts::VERDICTS_REQUEST;
 
 type Answer = BoxFuture<'static, Result<Bytes, String>>;
 

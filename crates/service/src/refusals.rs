@@ -38,7 +38,7 @@ impl Service {
 
     async fn refusals_of(&self, node_id: u64) -> Option<Refusals> {
         if node_id == self.node_id() {
-            return Some(self.guard().rules().refusals().recent());
+            return Some(self.authenticator().rules().refusals().recent());
         }
         let peers = &self.0.peers;
         let request = peers.request(node_id, Lane::Control, REFUSALS_REQUEST, Bytes::new(), TIMEOUT);
@@ -46,7 +46,7 @@ impl Service {
     }
 
     pub(crate) fn answer_refusals(&self) -> Result<Bytes, String> {
-        let refusals = serde_json::to_vec(&self.guard().rules().refusals().recent());
+        let refusals = serde_json::to_vec(&self.authenticator().rules().refusals().recent());
         refusals.map(Bytes::from).map_err(|error| error.to_string())
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use banyan_core::security::is_covered;
 use banyan_index::{FeedCursor, FeedItem, FollowError, Followed, Follower, Snapshot};
 use banyan_runtime::blocking;
-use banyan_security::{Access, Readable, Refused, Standing};
+use banyan_security::{Access, Permissions, Readable, Refused};
 use tokio::sync::{OwnedSemaphorePermit, watch};
 
 use crate::{ViewError, Views, opaque};
@@ -273,7 +273,7 @@ impl ViewFeed {
 
     /// The topics of the view that the client may read at present.
     fn readable(&self, snapshot: &Snapshot) -> Result<Readable, ViewError> {
-        if let Standing::Ended(ended) = self.access.standing() {
+        if let Permissions::Ended(ended) = self.access.permissions() {
             return Err(ViewError::Refused(ended.into()));
         }
         if self.followed.group_level.is_some() {

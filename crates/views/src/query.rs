@@ -10,7 +10,7 @@ use banyan_core::security::ClusterRight;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_index::{Chunk, Content, Item, Query, Snapshot, Subject};
 use banyan_runtime::blocking;
-use banyan_security::{Access, Standing};
+use banyan_security::{Access, Permissions};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -206,9 +206,9 @@ impl Reading {
         let (mut unread, mut chunk_max) = (self.cursor.query.clone(), items_max.saturating_add(1));
         self.has_more = 'pages: loop {
             let (filter, chunk) = self.fetch(&unread, chunk_max).await?;
-            let standing = self.judge(&filter)?;
+            let permissions = self.authorize(&filter)?;
             chunk.items.last().inspect(|last| unread.skip_through(last));
-            for item in chunk.items.into_iter().filter(|item| is_visible(item, &standing)) {
+            for item in chunk.items.into_iter().filter(|item| is_visible(item, &permissions)) {
                 if items.len() == items_max || bytes >= PAGE_BYTES {
                     break 'pages true;
                 }
@@ -247,15 +247,15 @@ impl Reading {
     }
 
     /// Applies the rules of the moment to a view of `filter`.
-    fn judge(&self, filter: &TopicFilter) -> Result<Standing, ViewError> {
+    fn authorize(&self, filter: &TopicFilter) -> Result<Permissions, ViewError> {
         match self.cursor.query.subject {
             Subject::Rows | Subject::Records => {}
             Subject::Groups(_) => self.access.require_whole_view(filter)?,
             Subject::Errors => self.access.require(ClusterRight::Admin)?,
         }
-        match self.access.standing() {
-            Standing::Ended(ended) => Err(ViewError::Refused(ended.into())),
-            standing => Ok(standing),
+        match self.access.permissions() {
+            Permissions::Ended(ended) => Err(ViewError::Refused(ended.into())),
+            permissions => Ok(permissions),
         }
     }
 
@@ -291,11 +291,12 @@ impl Reading {
     }
 }
 
-fn is_visible(item: &Item, standing: &Standing) -> bool {
+fn is_visible(item: &Item, permissions: &Permissions) -> bool {
     let topic = match &item.content {
         Content::Row { topic, .. } => topic,
         Content::Error(error) => &error.topic,
         Content::Group(_) => return true,
     };
-    matches!(standing, Standing::Free) || TopicName::parse(topic).is_ok_and(|topic| standing.may_read(&topic))
+    matches!(permissions, Permissions::Unrestricted)
+        || TopicName::parse(topic).is_ok_and(|topic| permissions.may_read(&topic))
 }

@@ -71,7 +71,7 @@ pub async fn create_administrator(service: Service, password: Arc<str>) {
         (Condition::Absent, user),
         (Condition::None, SecurityChange::SetMode(Mode::Enforce)),
     ];
-    while service.guard().is_waiting() {
+    while service.authenticator().is_waiting() {
         if service.require_level(HAS_SECURITY, "security").await.is_ok() {
             for (condition, change) in steps.clone() {
                 let operation = Operation::Security(Box::new(ChangeSecurity { condition, change }));

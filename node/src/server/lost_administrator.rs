@@ -33,7 +33,7 @@ pub async fn follow_requests(service: Service, disk: Arc<dyn Disk>, data_dir: Pa
 async fn recover(service: &Service, request: &Request) {
     let name = Arc::from(request.user.as_str());
     while service.now_us() < request.expires_at {
-        let former = service.guard().rules().directory().user(&name).cloned();
+        let former = service.authenticator().rules().directory().user(&name).cloned();
         let mut user = former.as_deref().map_or_else(User::default, User::clone);
         user.roles.insert(ADMIN.into());
         user.password = Some(Arc::clone(&request.password));

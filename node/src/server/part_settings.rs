@@ -11,7 +11,7 @@ use banyan_core::limits::TOPIC_CACHE_BYTES_DEFAULT;
 use banyan_core::state::Retention;
 use banyan_runtime::metrics::process;
 use banyan_runtime::trace::TelemetrySettings;
-use banyan_security::GuardSettings;
+use banyan_security::AuthenticatorSettings;
 use banyan_service::{Identity, ServiceSettings};
 use banyan_settings::{Address, Settings};
 use banyan_storage::log::LogSettings;
@@ -39,7 +39,7 @@ pub(super) fn service_settings(
         data_dir: settings.data_dir.clone(),
         connections: listeners.connections.clone(),
         control_names: settings.control_names,
-        guard: GuardSettings {
+        authenticator: AuthenticatorSettings {
             requires_credentials: settings.requires_credentials,
             awaits_administrator,
             are_peers_private: !settings.insecure_peers,

@@ -188,5 +188,5 @@ fn commands_of(batch: &Batch) -> Vec<Command> {
 fn encode(commands: &[Command], id: BatchId, deadline_us: u64, rules: u64) -> Bytes {
     let mut batch = BatchBuilder::new();
     commands.iter().for_each(|command| batch.push(command));
-    batch.finish_judged(id, deadline_us, rules)
+    batch.finish_authorized(id, deadline_us, rules)
 }

@@ -121,7 +121,7 @@ impl LogBuilder {
             incarnation: self.incarnation,
             sequence: self.sequence,
         };
-        self.items(&[Item::Batch(builder.finish_judged(id, u64::MAX, rules))])
+        self.items(&[Item::Batch(builder.finish_authorized(id, u64::MAX, rules))])
     }
 
     /// One entry with these items; returns its index.

@@ -82,13 +82,13 @@ impl BatchBuilder {
     /// `deadline_us`: log time after which the commands must not be applied.
     #[must_use]
     pub fn finish(self, id: BatchId, deadline_us: u64) -> Bytes {
-        self.finish_judged(id, deadline_us, 0)
+        self.finish_authorized(id, deadline_us, 0)
     }
 
-    /// As [`finish`](Self::finish), for commands that were judged when `rules` was the revision of the last change that took
+    /// As [`finish`](Self::finish), for commands that were authorized when `rules` was the revision of the last change that took
     /// rights away ([`crate::security::Directory::revoked`]).
     #[must_use]
-    pub fn finish_judged(mut self, id: BatchId, deadline_us: u64, rules: u64) -> Bytes {
+    pub fn finish_authorized(mut self, id: BatchId, deadline_us: u64, rules: u64) -> Bytes {
         self.bytes[0] = if rules == 0 { VERSION } else { VERSION_JUDGED };
         for (at, number) in [
             (1, id.node_id),
@@ -129,7 +129,7 @@ impl Batch {
     /// The header is truncated, has an unknown version, or announces too many commands.
     pub fn parse(bytes: Bytes) -> Result<Self, DecodeError> {
         let mut reader = FieldReader::new(&bytes, 0..bytes.len());
-        let is_judged = match reader.u8()? {
+        let is_authorized = match reader.u8()? {
             VERSION => false,
             VERSION_JUDGED => true,
             other => return Err(DecodeError::Version(other)),
@@ -144,7 +144,7 @@ impl Batch {
         if count as usize > BATCH_COMMANDS_MAX {
             return Err(DecodeError::TooManyOperations(count));
         }
-        let rules = match (is_judged, bytes[HEADER_BYTES..].last_chunk()) {
+        let rules = match (is_authorized, bytes[HEADER_BYTES..].last_chunk()) {
             (false, _) => 0,
             (true, None) => return Err(DecodeError::Truncated),
             (true, Some(rules)) => match u64::from_be_bytes(*rules) {
@@ -205,7 +205,7 @@ impl Batch {
         self.deadline_us
     }
 
-    /// The revision of the last change that took rights away when the commands were judged; 0: none had.
+    /// The revision of the last change that took rights away when the commands were authorized; 0: none had.
     #[must_use]
     pub const fn rules(&self) -> u64 {
         self.rules

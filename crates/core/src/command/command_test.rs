@@ -11,6 +11,7 @@ use crate::metadata::{Metadata, MetadataBuilder};
 use crate::position::MessagePosition;
 use crate::security::{Bounds, Claims, Credential, Issuer, Mode, Token, User};
 use crate::topic::{SubscriptionFilter, TopicFilter, TopicName};
+use crate::wire::{self, DecodeError};
 
 const ID: BatchId = BatchId {
     node_id: 7,
@@ -649,11 +650,11 @@ fn operations_are_validated_when_decoded() {
 }
 
 #[test]
-fn a_batch_names_the_rules_it_was_judged_by() {
+fn a_batch_names_the_rules_it_was_authorized_by() {
     for rules in [0, 7] {
         let mut builder = BatchBuilder::new();
         builder.push(&Command::from(Operation::from(put())));
-        let bytes = builder.finish_judged(ID, 5, rules);
+        let bytes = builder.finish_authorized(ID, 5, rules);
         let batch = Batch::parse(bytes.clone()).unwrap();
         assert_eq!((batch.rules(), batch.commands().count()), (rules, 1));
         assert!(batch.commands().all(|command| command.is_ok()));

@@ -13,7 +13,7 @@ pub enum Mode {
     /// No rules apply.
     #[default]
     Open = 0,
-    /// Requests are judged, but none is refused.
+    /// Requests are checked, but none is refused.
     Observe = 1,
     /// The rules apply.
     Enforce = 2,

@@ -70,7 +70,7 @@ impl Directory {
         self.revision
     }
 
-    /// Revision of the last change that took rights away. A write that was judged before it is judged again.
+    /// Revision of the last change that took rights away. A write that was authorized before it is authorized again.
     #[must_use]
     pub const fn revoked(&self) -> u64 {
         self.revoked

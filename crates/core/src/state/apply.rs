@@ -147,7 +147,7 @@ impl State {
                 Disposition::Taken(self.refuse_late(batch, applied)?)
             }
             Ok(()) if batch.rules() < self.directory.revoked() && !planted(Bug::P56) => {
-                Disposition::Taken(vec![Outcome::Rejudge; batch.count()])
+                Disposition::Taken(vec![Outcome::Reauthorize; batch.count()])
             }
             Ok(()) => {
                 self.preload(batch);

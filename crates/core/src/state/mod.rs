@@ -76,8 +76,8 @@
 //!     session and ends with it.
 //! 14. The first entry of a cluster that started with a restored or recovered state moves the revision to log time in
 //!     microseconds, and no delta can start before it. Bounds measured in revisions do not count the gap.
-//! 15. A batch that was judged before the last change that took rights away changes nothing: its origin judges it again.
-//!     Only wills are judged here, by the rights that their client has when they are published.
+//! 15. A batch that was authorized before the last change that took rights away changes nothing: its origin authorizes it again.
+//!     Only wills are authorized here, by the rights that their client has when they are published.
 //! 16. A transaction is one operation. Only patches can fail, and they are computed first, so a branch that begins
 //!     is completed.
 //! 17. A command whose key has a receipt changes nothing, and gets the stored outcome.

@@ -129,7 +129,7 @@ pub enum Outcome {
     Duplicate,
     /// Users, roles, tokens or the mode were changed.
     SecurityChanged {
-        /// Revision of the change: later writes are judged by it.
+        /// Revision of the change: later writes are checked against it.
         revision: u64,
         /// Whether it took rights away.
         revokes: bool,
@@ -138,8 +138,8 @@ pub enum Outcome {
     SecurityRefused(SecurityRefusal),
     /// The session belongs to another user; the client is not connected.
     NotOwner,
-    /// Rights were taken away after the command was judged; it changed nothing, and its origin judges it again.
-    Rejudge,
+    /// Rights were taken away after the command was authorized; it changed nothing, and its origin authorizes it again.
+    Reauthorize,
     /// The connection that sent the command is no longer in force; the command changed nothing.
     Fenced,
     /// The deadline of the batch had passed, or an earlier command of the same connection was too late. The command was

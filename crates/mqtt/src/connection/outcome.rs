@@ -110,7 +110,7 @@ impl From<ProposeResult> for Verdict {
             | Outcome::Synced
             | Outcome::Revised { .. }
             | Outcome::SyncRefused(_)
-            | Outcome::Rejudge => Self::Unavailable(Cow::Borrowed("the outcome belongs to another request")),
+            | Outcome::Reauthorize => Self::Unavailable(Cow::Borrowed("the outcome belongs to another request")),
         }
     }
 }

@@ -256,7 +256,7 @@ impl Connection {
             return limited(ReasonCode::NotAuthorized, FilterLimit::NoRootWildcard, detail);
         }
         if let Some(rights) = &self.rights
-            && let Err(denied) = rights.judge_subscription(&filter)
+            && let Err(denied) = rights.authorize_subscription(&filter)
         {
             return limited(ReasonCode::NotAuthorized, FilterLimit::Rules, denied.to_string());
         }
@@ -296,16 +296,16 @@ impl Connection {
         })
     }
 
-    /// Removes the filters from a pending `request` for which `judge` returns a reason code and its explanation. Returns the rest of
+    /// Removes the filters from a pending `request` for which `authorize` returns a reason code and its explanation. Returns the rest of
     /// the request; if no filter is left, sends SUBACK instead.
     pub fn refuse_filters(
         &mut self,
         mut request: SubscribeRequest,
-        mut judge: impl FnMut(&NewSubscription) -> Result<(), (ReasonCode, String)>,
+        mut authorize: impl FnMut(&NewSubscription) -> Result<(), (ReasonCode, String)>,
         out: &mut Vec<Effect>,
     ) -> Option<SubscribeRequest> {
         request.subscriptions.retain(|new| {
-            judge(new)
+            authorize(new)
                 .map_err(|(reason, detail)| self.subscriptions.refuse(request.token, new, reason, &detail))
                 .is_ok()
         });

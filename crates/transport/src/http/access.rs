@@ -16,7 +16,7 @@ use banyan_core::security::{Action, ClusterRight};
 use banyan_core::state::Outcome;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_runtime::net::Peer;
-use banyan_security::{Access, Credentials, Login, LoginError, Standing};
+use banyan_security::{Access, Credentials, Login, LoginError, Permissions};
 use futures_util::StreamExt;
 
 use super::problem::{Answer, Failure};
@@ -131,10 +131,10 @@ impl Caller {
         }
     }
 
-    /// Judges `operation` without carrying it out.
-    pub(super) fn judge(&self, operation: &Operation) -> Result<(), Failure> {
-        let judged = self.access.judge(operation).map(drop);
-        judged.map_err(|refused| Failure::refused(&self.access, &refused))
+    /// Authorizes `operation` without carrying it out.
+    pub(super) fn authorize(&self, operation: &Operation) -> Result<(), Failure> {
+        let authorized = self.access.authorize(operation).map(drop);
+        authorized.map_err(|refused| Failure::refused(&self.access, &refused))
     }
 
     /// Carries out `operation` and waits for its outcome.
@@ -220,7 +220,7 @@ pub(super) async fn authorize(http: &Http, needs: Needs, request: &mut Request) 
         is_read: request.method().is_safe(),
         is_couch: couch::serves(request.uri().path()),
     };
-    authorized.judge()?;
+    authorized.authorize()?;
     request.extensions_mut().insert(Arc::clone(&authorized.access));
     Ok(Some(authorized))
 }
@@ -234,23 +234,23 @@ pub(super) struct Authorized {
 }
 
 impl Authorized {
-    fn judge(&self) -> Result<(), Failure> {
-        let judged = match self.needs {
+    fn authorize(&self) -> Result<(), Failure> {
+        let authorized = match self.needs {
             Needs::Nothing | Needs::ByHandler => Ok(()),
             Needs::Cluster(right) => self.access.require(right),
             Needs::Security => self.access.require_administrator(),
         };
-        judged.map_err(|refused| Failure::refused(&self.access, &refused))
+        authorized.map_err(|refused| Failure::refused(&self.access, &refused))
     }
 
     /// Checks that the client may still receive `response`.
     pub(super) fn confirm(self, response: Response) -> Answer {
         if self.is_read {
             // The answer may have waited for a later state, and its rules. If they end this access, topics are missing in it.
-            if let Standing::Ended(ended) = self.access.standing() {
+            if let Permissions::Ended(ended) = self.access.permissions() {
                 return Err(Failure::refused(&self.access, &ended.into()));
             }
-            self.judge()?;
+            self.authorize()?;
         }
         Ok(match self.is_couch && response.body().size_hint().exact().is_none() {
             true => response.map(|body| until_ended(body, self.access)),
@@ -261,9 +261,9 @@ impl Authorized {
 
 /// Aborts `body` when `access` has ended. A long response of `/couch` is read with the rights of its beginning.
 fn until_ended(body: Body, access: Arc<Access>) -> Body {
-    Body::from_stream(body.into_data_stream().map(move |chunk| match access.standing() {
-        Standing::Ended(ended) => Err(axum::Error::new(ended)),
-        Standing::Free | Standing::Bound(_) => chunk,
+    Body::from_stream(body.into_data_stream().map(move |chunk| match access.permissions() {
+        Permissions::Ended(ended) => Err(axum::Error::new(ended)),
+        Permissions::Unrestricted | Permissions::Limited(_) => chunk,
     }))
 }
 
@@ -302,10 +302,10 @@ fn shown(headers: &HeaderMap) -> Credentials {
 }
 
 async fn admit(http: &Http, login: &Login) -> Result<Arc<Access>, Failure> {
-    let guard = http.service.guard();
-    let admitted = match guard.admit_now(login) {
+    let authenticator = http.service.authenticator();
+    let admitted = match authenticator.admit_now(login) {
         Some(admitted) => admitted,
-        None => Box::pin(guard.admit_later(login)).await,
+        None => Box::pin(authenticator.admit_later(login)).await,
     };
     admitted.map_err(|error| {
         let kind = match error {
@@ -313,8 +313,9 @@ async fn admit(http: &Http, login: &Login) -> Result<Arc<Access>, Failure> {
             LoginError::Required => ProblemKind::CredentialsRequired,
             LoginError::TooManyAttempts => ProblemKind::TooManyRequests,
         };
-        let needs_first = guard.requires_credentials() && guard.rules().directory().administrators().is_empty();
-        let detail = match (guard.is_waiting(), needs_first) {
+        let needs_first =
+            authenticator.requires_credentials() && authenticator.rules().directory().administrators().is_empty();
+        let detail = match (authenticator.is_waiting(), needs_first) {
             (true, _) => {
                 "The first administrator of this new cluster is being created; try again when the node is ready."
                     .to_owned()

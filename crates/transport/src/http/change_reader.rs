@@ -11,7 +11,7 @@ use banyan_core::topic::TopicFilter;
 use banyan_document::Condition;
 use banyan_index::meets;
 use banyan_runtime::blocking;
-use banyan_security::{Access, Readable, Standing};
+use banyan_security::{Access, Permissions, Readable};
 use banyan_service::Service;
 use banyan_service::feeds::ChangeWatch;
 
@@ -117,7 +117,7 @@ impl ChangeReader {
     /// Whether the reader may not read anything any more, or may read more than when it began: then it continues with its cursor,
     /// and gets everything again.
     pub(super) fn has_ended(&self) -> bool {
-        matches!(self.access.standing(), Standing::Ended(_))
+        matches!(self.access.permissions(), Permissions::Ended(_))
             || self.access.readable_of_any(&self.filters).is_wider_than(&self.readable)
     }
 

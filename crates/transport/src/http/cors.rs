@@ -52,7 +52,7 @@ impl Page {
         let origins = &http.settings.cors_origins;
         let headers = request.headers();
         // In an open cluster `*` would give every page that a user opens full access.
-        let is_secure = http.service.guard().rules().are_enforced();
+        let is_secure = http.service.authenticator().rules().are_enforced();
         let listed = headers
             .get(ORIGIN)
             .filter(|_| {
@@ -64,7 +64,7 @@ impl Page {
             && (is_listed(headers, origins, false) || is_listed(headers, &http.service.member_origins(), false));
         let is_preflight =
             request.method() == Method::OPTIONS && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD);
-        let is_open = !is_secure && !http.service.guard().requires_credentials();
+        let is_open = !is_secure && !http.service.authenticator().requires_credentials();
         let names = request.extensions().get::<OwnNames>();
         let foreign_host = names
             .filter(|_| is_open && listed.is_none())

@@ -68,12 +68,12 @@ async fn delete(http: &Caller, filter: TopicFilter, query: &Query, headers: &Hea
     };
     let operation = Operation::DeleteFilter(delete.clone());
     if query.flag("dry_run", false)? {
-        http.judge(&operation)?;
+        http.authorize(&operation)?;
         return dry_run(http, filter, limit, unchanged_since, query).await;
     }
     if let Some(since) = unchanged_since {
         require_upgrade(&http.service, "unchanged_since").await?;
-        http.judge(&operation)?;
+        http.authorize(&operation)?;
         let view = http.service.local_view();
         blocking::compute(move || cost::check_kept(&delete, since, &view)).await?;
     }

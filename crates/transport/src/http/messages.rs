@@ -9,7 +9,7 @@ use banyan_api::record::encode_base64;
 use banyan_budget::SMALL_BYTES_MAX;
 use banyan_core::topic::TopicFilter;
 use banyan_runtime::blocking;
-use banyan_security::{Readable, Standing};
+use banyan_security::{Permissions, Readable};
 use banyan_service::feeds::{Message, Tap};
 use tokio::time::Instant;
 
@@ -89,7 +89,7 @@ impl MessageStream {
             };
             drop(turn);
             // After the lines are taken, so that neither a message nor a count is newer than the checked rules.
-            let has_same_rights = !matches!(http.access.standing(), Standing::Ended(_))
+            let has_same_rights = !matches!(http.access.permissions(), Permissions::Ended(_))
                 && http.access.readable_of_any(&self.filters) == self.readable;
             if !has_same_rights || writer.write(chunk).await.is_err() {
                 return;

@@ -103,7 +103,7 @@ fn complete(messages: &mut [Publish], request: &HeaderMap, now_us: u64) -> Resul
 /// publish none of the messages stores nothing.
 async fn claim_key(http: &Caller, messages: &[Result<Translated, Failure>]) -> Result<(), Failure> {
     let mut valid = messages.iter().flatten();
-    if !valid.any(|message| http.judge(&message.operation).is_ok()) {
+    if !valid.any(|message| http.authorize(&message.operation).is_ok()) {
         return Ok(());
     }
     match http.transact(Transaction::default()).await? {

@@ -85,7 +85,7 @@ impl HeldConnects {
                 return Decided::Unavailable(reason);
             }
             let left = HOLD_MAX.saturating_sub(began.elapsed());
-            let access = match service.guard().admit_later(&login).await {
+            let access = match service.authenticator().admit_later(&login).await {
                 Ok(access) => access,
                 Err(error) => return Decided::Refused(error),
             };

@@ -163,7 +163,7 @@ impl Task {
         let ready = self.service.is_ready();
         if ready.is_ok()
             && let Some(turn) = self.settings.connect_turns.try_take()
-            && let Some(admitted) = self.service.guard().admit_now(&login)
+            && let Some(admitted) = self.service.authenticator().admit_now(&login)
         {
             return self.decided(admitted.map_or_else(Decided::Refused, |access| {
                 Decided::Admitted(authenticated, access, turn)
@@ -230,7 +230,7 @@ impl Task {
         };
         let service = self.service.clone();
         self.held = Some(Box::pin(async move {
-            Decided::Renewed(service.guard().admit_later(&login).await)
+            Decided::Renewed(service.authenticator().admit_later(&login).await)
         }));
     }
 
@@ -260,7 +260,7 @@ impl Task {
             reads: self.access.readable(None).mark(),
         };
         let operation = Operation::Connect(connect);
-        if let Err(refused) = self.access.judge(&operation) {
+        if let Err(refused) = self.access.authorize(&operation) {
             return self.refuse(ReasonCode::NotAuthorized, format!("the will: {refused}"));
         }
         let connecting = self.service.connecting(authenticated.client_id.clone());

@@ -79,7 +79,7 @@ impl Task {
         }));
     }
 
-    /// Refuses the filters that the connection cannot judge by itself. Returns the rest of `request`, if any.
+    /// Refuses the filters that the connection cannot authorize by itself. Returns the rest of `request`, if any.
     fn check_filters(&mut self, request: SubscribeRequest) -> Option<SubscribeRequest> {
         let (views, has_condition) = (self.service.views(), request.condition.is_some());
         let unsupported = |advice| {
@@ -88,7 +88,7 @@ impl Task {
                 format!("where-unsupported: {advice}"),
             ))
         };
-        let judge = |new: &NewSubscription| match ViewFilter::of(new.filter.filter()) {
+        let authorize = |new: &NewSubscription| match ViewFilter::of(new.filter.filter()) {
             Some(_) if has_condition => unsupported("write the condition into the definition of the view"),
             Some(_) if new.is_new && !views.accepts_followers() => {
                 Err((ReasonCode::QuotaExceeded, ViewError::TooManyFollowers.to_string()))
@@ -101,13 +101,13 @@ impl Task {
             }
             _ => Ok(()),
         };
-        self.connection.refuse_filters(request, judge, &mut self.effects)
+        self.connection.refuse_filters(request, authorize, &mut self.effects)
     }
 
     /// Passes the `where` of `request` to the driver. Returns the request without the filters that are refused, if any are left.
     fn set_conditions(&mut self, request: SubscribeRequest, parsed: &Parsed) -> Option<SubscribeRequest> {
         let driver = self.driver.as_mut()?;
-        let judge = |new: &NewSubscription| match parsed {
+        let authorize = |new: &NewSubscription| match parsed {
             Ok(condition) => driver.set_condition(new, condition.as_ref()),
             Err(error @ ConditionError::Invalid(_)) => Err((
                 ReasonCode::ImplementationSpecificError,
@@ -115,7 +115,7 @@ impl Task {
             )),
             Err(error @ ConditionError::Busy) => Err((ReasonCode::QuotaExceeded, format!("{error}; subscribe again"))),
         };
-        self.connection.refuse_filters(request, judge, &mut self.effects)
+        self.connection.refuse_filters(request, authorize, &mut self.effects)
     }
 
     /// Subscribes as if the client had sent a SUBSCRIBE: by now it may read more, and gets the retained messages.

@@ -19,7 +19,7 @@ use banyan_mqtt::reason::ReasonCode;
 use banyan_runtime::net::rarely::Rarely;
 use banyan_runtime::net::{BoxStream, MessageTooLarge, Peer};
 use banyan_runtime::simulation;
-use banyan_security::{Access, Standing};
+use banyan_security::{Access, Permissions};
 use banyan_service::clients::{Driver, LOST};
 use banyan_service::{Answers, RequestId, Service};
 use bytes::BytesMut;
@@ -415,7 +415,7 @@ impl Task {
         }
     }
 
-    /// Judges everything anew, because the client has shown another credential.
+    /// Authorizes everything anew, because the client has presented another credential.
     pub(super) fn forget_rules(&mut self) {
         self.rights = u64::MAX;
         if let (Some(driver), Some(credential)) = (&mut self.driver, self.access.credential()) {
@@ -427,9 +427,9 @@ impl Task {
     fn follow_rules(&mut self) {
         let revision = self.access.revision();
         if std::mem::replace(&mut self.rights, revision) != revision {
-            self.connection.set_rights(match self.access.standing() {
-                Standing::Bound(rights) => Some(rights),
-                Standing::Free | Standing::Ended(_) => None,
+            self.connection.set_rights(match self.access.permissions() {
+                Permissions::Limited(rights) => Some(rights),
+                Permissions::Unrestricted | Permissions::Ended(_) => None,
             });
         }
     }

@@ -1,7 +1,7 @@
 //! Changes of users, roles, tokens, issuers and the mode of security.
 //!
-//! Each change takes a revision. Writes that follow it in the log are judged by it: a batch carries the revision of the
-//! last change that took rights away, as of its judgement, and goes back if the state has a later one.
+//! Each change takes a revision. Writes that follow it in the log are checked against it: a batch carries the revision of the
+//! last change that took rights away, as of its authorization, and goes back if the state has a later one.
 
 mod plan;
 

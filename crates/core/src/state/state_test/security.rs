@@ -45,9 +45,9 @@ impl Harness {
         self.state.directory().credential(user, None)
     }
 
-    fn put_judged_by(&mut self, rules: u64, payload: &str) -> Outcome {
+    fn put_authorized_by(&mut self, rules: u64, payload: &str) -> Outcome {
         let command = Command::from(Operation::from(put("a", payload)));
-        self.commands_judged_by(rules, u64::MAX, &[command]).0.remove(0)
+        self.commands_authorized_by(rules, u64::MAX, &[command]).0.remove(0)
     }
 }
 
@@ -274,14 +274,14 @@ fn an_issuer_gives_existing_roles() {
 }
 
 #[test]
-fn a_batch_judged_by_older_rules_goes_back() {
+fn a_batch_authorized_by_older_rules_goes_back() {
     let mut node = secured();
     let former = node.state.directory().revoked();
     node.secure(role("plant", &["allow put a"]));
-    assert!(matches!(node.put_judged_by(former, "1"), Outcome::Applied { .. }));
+    assert!(matches!(node.put_authorized_by(former, "1"), Outcome::Applied { .. }));
     node.secure(role("plant", &[]));
     for rules in [former, 0] {
-        assert_eq!(node.put_judged_by(rules, "2"), Outcome::Rejudge);
+        assert_eq!(node.put_authorized_by(rules, "2"), Outcome::Reauthorize);
     }
     assert_eq!(node.get("a").unwrap().payload(), "1");
     assert!(matches!(node.run(put("a", "2")), Outcome::Applied { .. }));

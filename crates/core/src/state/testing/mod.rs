@@ -199,11 +199,11 @@ impl Harness {
 
     /// As [`batch`](Self::batch), with a deadline.
     pub(super) fn commands_until(&mut self, deadline_us: u64, commands: &[Command]) -> (Vec<Outcome>, Applied) {
-        self.commands_judged_by(self.state.directory().revoked(), deadline_us, commands)
+        self.commands_authorized_by(self.state.directory().revoked(), deadline_us, commands)
     }
 
-    /// As [`commands_until`](Self::commands_until), judged by these rules instead of the present ones.
-    pub(super) fn commands_judged_by(
+    /// As [`commands_until`](Self::commands_until), authorized by these rules instead of the present ones.
+    pub(super) fn commands_authorized_by(
         &mut self,
         rules: u64,
         deadline_us: u64,
@@ -217,7 +217,7 @@ impl Harness {
         };
         let mut batch = BatchBuilder::new();
         commands.iter().for_each(|command| batch.push(command));
-        let applied = self.items(&[Item::Batch(batch.finish_judged(id, deadline_us, rules))]);
+        let applied = self.items(&[Item::Batch(batch.finish_authorized(id, deadline_us, rules))]);
         let [
             BatchOutcome {
                 disposition: Disposition::Taken(outcomes),

@@ -106,8 +106,8 @@ pub(super) async fn create(http: &Caller, name: &str) -> Answer {
 }
 
 pub(super) async fn delete(http: &Caller, name: &str, call: &Call) -> Answer {
-    let judged = http.access.require(ClusterRight::Admin);
-    judged.map_err(|refused| Failure::refused(&http.access, &refused))?;
+    let authorized = http.access.require(ClusterRight::Admin);
+    authorized.map_err(|refused| Failure::refused(&http.access, &refused))?;
     if call.query.get("rev").is_some() || call.header("if-match").is_some() {
         return Err(CouchError::bad_request(
             "a database has no revision; to delete a document, add its id to the path",

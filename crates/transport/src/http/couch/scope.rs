@@ -9,7 +9,7 @@ use banyan_core::state::{Outcome, StateView, SyncRefusal};
 use banyan_core::sync::{Leaf, Rev, RevTree};
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_couch::{FirstPass, Outgoing, Parts, Seq, Shown, id};
-use banyan_security::{Readable, Standing};
+use banyan_security::{Permissions, Readable};
 use banyan_service::Consistency;
 use banyan_service::documents::ReviseError;
 use tokio::time::Instant;
@@ -60,8 +60,8 @@ impl Scope {
     pub(super) async fn open(http: Caller, name: &str) -> Result<Self> {
         let (root, filter) = parse_name(name)?;
         let view = http.service.read(Consistency::Linearizable).await?;
-        let judged = http.access.require_part_of(&filter);
-        judged.map_err(|refused| Failure::refused(&http.access, &refused))?;
+        let authorized = http.access.require_part_of(&filter);
+        authorized.map_err(|refused| Failure::refused(&http.access, &refused))?;
         let database = view
             .databases()
             .enclosing(&root)
@@ -114,7 +114,7 @@ impl Scope {
     fn within(&self, state: StateView) -> Result<ScopeView> {
         let access = &self.http.access;
         let readable = access.readable(Some(&self.filter));
-        if let Standing::Ended(ended) = access.standing() {
+        if let Permissions::Ended(ended) = access.permissions() {
             return Err(Failure::refused(access, &ended.into()).into());
         }
         let database = state.databases().get(&self.database.name);
@@ -129,8 +129,8 @@ impl Scope {
     }
 
     pub(super) fn require_some_write(&self) -> std::result::Result<(), Failure> {
-        let judged = self.http.access.require_some_write(&self.root);
-        judged.map_err(|refused| Failure::refused(&self.http.access, &refused))
+        let authorized = self.http.access.require_some_write(&self.root);
+        authorized.map_err(|refused| Failure::refused(&self.http.access, &refused))
     }
 
     /// 32 random hexadecimal digits.

@@ -17,7 +17,7 @@ use crate::http::query::Query;
 pub(in crate::http) async fn post(caller: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
     Query::parse(uri.query(), &[])?;
     let check: Check = read(&caller, &headers, body).await?;
-    let directory = caller.service.guard().rules().directory();
+    let directory = caller.service.authenticator().rules().directory();
     let token = match &check.token {
         Some(id) => Some((id, directory.token(id).ok_or_else(not_found)?)),
         None => None,

@@ -92,7 +92,7 @@ fn trust_of(settings: &api::IssuerSettings) -> Result<(String, Option<String>), 
 pub(in crate::http) async fn delete(caller: Caller, uri: Uri, headers: HeaderMap) -> Answer {
     Query::parse(uri.query(), &[])?;
     let name = name_of_path(&uri)?;
-    let directory = caller.service.guard().rules().directory();
+    let directory = caller.service.authenticator().rules().directory();
     let former = directory.issuer(&name).map(|issuer| issuer.created);
     let answer = change(&caller, &headers, SecurityChange::DeleteIssuer(Arc::from(name))).await?;
     if let Some(created) = former {

@@ -20,7 +20,7 @@ use crate::http::query::Query;
 
 pub(in crate::http) async fn get(caller: Caller, uri: Uri) -> Answer {
     Query::parse(uri.query(), &[])?;
-    let directory = caller.service.guard().rules().directory();
+    let directory = caller.service.authenticator().rules().directory();
     let credential = caller.access.credential();
     let texts = |rules: &[Rule]| rules.iter().map(ToString::to_string).collect::<Vec<_>>();
     let credential = credential.as_ref();
@@ -69,7 +69,7 @@ pub(in crate::http) async fn set_password(caller: Caller, uri: Uri, headers: Hea
         certificate: None,
         is_exposed: false,
     };
-    if !caller.service.guard().is_password_of(&login, &name).await {
+    if !caller.service.authenticator().is_password_of(&login, &name).await {
         return Err(Failure::new(ProblemKind::Forbidden, "The old password is wrong."));
     }
     let change = PasswordChange::begin(&caller, &uri, &name).await?;

@@ -41,7 +41,7 @@ const SPREAD_INTERVAL: Duration = Duration::from_millis(50);
 /// `GET /v1/security`
 pub(super) async fn status(caller: Caller, uri: Uri) -> Answer {
     Query::parse(uri.query(), &[])?;
-    let directory = caller.service.guard().rules().directory();
+    let directory = caller.service.authenticator().rules().directory();
     let administrators = directory.administrators().iter().map(ToString::to_string);
     let status = SecurityStatus {
         mode: directory.mode().name().to_owned(),
@@ -249,7 +249,7 @@ fn list_of<T, A: Serialize>(
     render: impl Fn(&str, &T) -> A,
 ) -> Answer {
     let query = Query::parse(uri.query(), &["limit", "cursor"])?;
-    let directory = caller.service.guard().rules().directory();
+    let directory = caller.service.authenticator().rules().directory();
     page(
         caller,
         &query,
@@ -268,7 +268,7 @@ fn one_of<T, A: Serialize>(
 ) -> Answer {
     Query::parse(uri.query(), &[])?;
     let name = name_of_path(uri)?;
-    let directory = caller.service.guard().rules().directory();
+    let directory = caller.service.authenticator().rules().directory();
     let item = items(&directory).get(&*name).ok_or_else(not_found)?;
     let (revision, answer) = render(&name, item);
     Ok(tagged(revision, Json(answer).into_response()))
@@ -296,7 +296,7 @@ fn page<T, A: Serialize>(
     let taken: Vec<_> = rest.by_ref().take(limit).collect();
     let last = taken.last().map(|(name, _)| name.to_string());
     let page = SecurityPage {
-        revision: caller.service.guard().rules().directory().revision(),
+        revision: caller.service.authenticator().rules().directory().revision(),
         next: rest.next().and(last),
         items: taken.into_iter().map(|(name, item)| render(name, item)).collect(),
     };

@@ -31,7 +31,7 @@ impl<'a> PasswordChange<'a> {
         Ok(Self {
             caller,
             name: Arc::clone(name),
-            former: caller.service.guard().rules().directory().user(name).cloned(),
+            former: caller.service.authenticator().rules().directory().user(name).cloned(),
             keeps_connections,
         })
     }
@@ -57,7 +57,7 @@ impl<'a> PasswordChange<'a> {
             (condition, _) => condition,
         };
         let mut changed = apply_if(self.caller, condition, change).await?;
-        let directory = self.caller.service.guard().rules().directory();
+        let directory = self.caller.service.authenticator().rules().directory();
         let users = self.former.as_ref().zip(directory.user(&self.name));
         if users.is_some_and(|(former, user)| user.ends_logins_of(former)) {
             changed.revokes = true;
@@ -70,7 +70,7 @@ impl<'a> PasswordChange<'a> {
     /// left none.
     async fn delete_sign_ins(&self, changed: &Changed) -> Result<(), Failure> {
         let (service, access) = (&self.caller.service, Access::free());
-        let directory = service.guard().rules().directory();
+        let directory = service.authenticator().rules().directory();
         let tokens = directory.sign_ins_of(&self.name);
         for (id, _) in tokens.filter(|(_, token)| token.revision < changed.number) {
             let operation = Operation::Security(Box::new(ChangeSecurity {

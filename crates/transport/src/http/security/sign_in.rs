@@ -26,7 +26,7 @@ pub(in crate::http) async fn post(caller: Caller, uri: Uri, headers: HeaderMap, 
     let credential = credential(&caller)?;
     conditions::refuse_tags(&headers)?;
     let expires_s = expires_s(&body::read(&caller, &headers, body).await?)?;
-    if !sign_in::is_open_to(&caller.service.guard().rules().directory(), &credential) {
+    if !sign_in::is_open_to(&caller.service.authenticator().rules().directory(), &credential) {
         let detail =
             "Sign-in tokens, minted tokens and JWTs cannot be exchanged. Keep using this one, or send a password.";
         return Err(Failure::new(ProblemKind::Forbidden, detail));
@@ -50,7 +50,7 @@ pub(in crate::http) async fn post(caller: Caller, uri: Uri, headers: HeaderMap, 
 pub(in crate::http) async fn delete(caller: Caller, uri: Uri, headers: HeaderMap) -> Answer {
     Query::parse(uri.query(), &[])?;
     let credential = credential(&caller)?;
-    let Some(id) = sign_in::token_in_use(&caller.service.guard().rules().directory(), &credential) else {
+    let Some(id) = sign_in::token_in_use(&caller.service.authenticator().rules().directory(), &credential) else {
         let detail = "The request has no sign-in token. Send the token to delete as Authorization: Bearer.";
         return Err(Failure::new(ProblemKind::AccountNotFound, detail));
     };
@@ -80,7 +80,7 @@ fn expires_s(body: &[u8]) -> Result<u64, Failure> {
 }
 
 async fn make_room(caller: &Caller, credential: Credential) -> Result<(), Failure> {
-    let rules = caller.service.guard().rules();
+    let rules = caller.service.authenticator().rules();
     let directory = rules.directory();
     for id in blocking::compute(move || sign_in::surplus(&directory, &credential)).await {
         let deleted = apply(caller, &HeaderMap::new(), SecurityChange::DeleteToken(Arc::clone(&id))).await;

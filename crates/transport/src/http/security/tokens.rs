@@ -23,7 +23,7 @@ const IDLE_S_MIN: u64 = 3_600;
 pub(in crate::http) async fn list(caller: Caller, uri: Uri) -> Answer {
     let query = Query::parse(uri.query(), &["limit", "cursor", "user"])?;
     require(&caller, query.get("user"))?;
-    let directory = caller.service.guard().rules().directory();
+    let directory = caller.service.authenticator().rules().directory();
     let is_selected = |token: &Arc<Token>| query.get("user").is_none_or(|user| *token.user == *user);
     page(&caller, &query, directory.tokens(), is_selected, |id, token| {
         render(id, token)
@@ -33,7 +33,7 @@ pub(in crate::http) async fn list(caller: Caller, uri: Uri) -> Answer {
 pub(in crate::http) async fn get(caller: Caller, uri: Uri) -> Answer {
     Query::parse(uri.query(), &[])?;
     let id = name_of_path(&uri)?;
-    let directory = caller.service.guard().rules().directory();
+    let directory = caller.service.authenticator().rules().directory();
     let token = directory.token(&id);
     require(&caller, token.map(|token| &*token.user))?;
     let token = token.ok_or_else(not_found)?;
@@ -89,7 +89,7 @@ pub(super) async fn create(caller: &Caller, headers: &HeaderMap, text: TokenText
     let id = Arc::from(text.id.as_str());
     let changed = apply(caller, headers, SecurityChange::AddToken { id, token }).await?;
     // Its parent may expire earlier.
-    let directory = caller.service.guard().rules().directory();
+    let directory = caller.service.authenticator().rules().directory();
     let expires_at_us = directory
         .token(&text.id)
         .map_or(expires_at_us, |token| token.expires_at_us);

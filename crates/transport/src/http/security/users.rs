@@ -74,7 +74,7 @@ pub(in crate::http) async fn put(caller: Caller, uri: Uri, headers: HeaderMap, b
 pub(in crate::http) async fn delete(caller: Caller, uri: Uri, headers: HeaderMap) -> Answer {
     Query::parse(uri.query(), &[])?;
     let name = name_of_path(&uri)?;
-    let directory = caller.service.guard().rules().directory();
+    let directory = caller.service.authenticator().rules().directory();
     let former = directory.user(&name).map(|user| user.created);
     let answer = change(&caller, &headers, SecurityChange::DeleteUser(Arc::from(name))).await?;
     if let Some(created) = former {

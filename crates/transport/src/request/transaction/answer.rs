@@ -7,7 +7,7 @@ use banyan_api::write::{DeleteAnswer, DeleteFilterAnswer, PutAnswer};
 use banyan_core::control::ControlNames;
 use banyan_core::state::{Outcome, StepResult, Transacted};
 use banyan_runtime::blocking;
-use banyan_security::{Access, Standing};
+use banyan_security::{Access, Permissions};
 
 use super::LARGE_BYTES;
 use crate::request::failure::{Failure, topic_not_found};
@@ -60,12 +60,12 @@ impl Layout {
             other => return Err(Failure::of_outcome(other)),
         };
         let encoded = blocking::read(read_bytes(transacted) >= LARGE_BYTES, || {
-            encode(self.render(&access.standing(), transacted), bytes_max)
+            encode(self.render(&access.permissions(), transacted), bytes_max)
         });
         encoded.map_err(|error| Failure::new(ProblemKind::Internal, error.to_string()))
     }
 
-    fn render(&self, standing: &Standing, transacted: &Transacted) -> TransactionAnswer {
+    fn render(&self, permissions: &Permissions, transacted: &Transacted) -> TransactionAnswer {
         let Transacted {
             succeeded, revision, ..
         } = *transacted;
@@ -85,7 +85,7 @@ impl Layout {
                     ..Shown::brief()
                 };
                 // A receipt may have been stored for a token of the same user with more rights.
-                let readable = rows.iter().filter(|(topic, _)| standing.may_read(topic));
+                let readable = rows.iter().filter(|(topic, _)| permissions.may_read(topic));
                 OperationResult::List(ListResult {
                     revision,
                     items: readable.map(|(topic, record)| item(topic, record, shown)).collect(),

@@ -30,8 +30,8 @@ pub(crate) async fn prepare(requester: &Requester, body: &Bytes) -> Result<(Tran
         return Ok((transaction, layout));
     }
     // The cost depends on the topics, so only a client that may read them learns it.
-    let judged = requester.access.judge(&transaction.clone().into());
-    judged.map_err(|refused| Failure::refused(&requester.access, &refused))?;
+    let authorized = requester.access.authorize(&transaction.clone().into());
+    authorized.map_err(|refused| Failure::refused(&requester.access, &refused))?;
     let view = requester.service.local_view();
     blocking::compute(move || {
         cost::check_branch(&transaction.then, &view)?;

@@ -1,4 +1,4 @@
-//! What passwords have turned out to be. Clients of a lost node come to the others all at once: their passwords would take
+//! Cache of the results of password checks. Clients of a lost node come to the others all at once: their passwords would take
 //! minutes to check again, so nodes tell each other which ones are right.
 //!
 //! A verdict is known by a fingerprint of name, password and hash, so it ends when the password changes. Fingerprints are quick to
@@ -14,7 +14,7 @@ const VERDICTS_MAX: usize = 200_000;
 /// Number of fingerprints in one answer to another node.
 const PAGE: usize = 1_000;
 
-/// Stands for a password that a user has shown.
+/// Stands for a password that a user has presented.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Fingerprint([u8; 32]);
 
@@ -34,7 +34,7 @@ impl Fingerprint {
 
 /// How far a node has read the verdicts of another.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct VerdictCursor {
+pub struct PasswordCacheCursor {
     /// Differs when the other node has begun anew.
     epoch: u64,
     position: u64,
@@ -42,7 +42,7 @@ pub struct VerdictCursor {
 
 /// The verdicts of one node.
 #[derive(Debug, Default)]
-pub(crate) struct Verdicts(Mutex<Known>);
+pub(crate) struct PasswordCache(Mutex<Known>);
 
 #[derive(Debug, Default)]
 struct Known {
@@ -53,7 +53,7 @@ struct Known {
     wrong: BTreeSet<Fingerprint>,
 }
 
-impl Verdicts {
+impl PasswordCache {
     /// `epoch` differs at each start.
     pub(crate) fn new(epoch: u64) -> Self {
         let known = Known {
@@ -84,7 +84,7 @@ impl Verdicts {
     }
 
     /// The right passwords after `cursor`, a page at a time.
-    pub(crate) fn page(&self, mut cursor: VerdictCursor) -> Bytes {
+    pub(crate) fn page(&self, mut cursor: PasswordCacheCursor) -> Bytes {
         let known = self.0.lock();
         if cursor.epoch != known.epoch {
             cursor.position = 0;
@@ -99,8 +99,8 @@ impl Verdicts {
     }
 
     /// Learns from the answer of another node. Returns where the next page begins, and whether there is more.
-    pub(crate) fn learn(&self, mut page: Bytes) -> Option<(VerdictCursor, bool)> {
-        let cursor = VerdictCursor::decode(&mut page)?;
+    pub(crate) fn learn(&self, mut page: Bytes) -> Option<(PasswordCacheCursor, bool)> {
+        let cursor = PasswordCacheCursor::decode(&mut page)?;
         let (fingerprints, rest) = page.as_chunks::<32>();
         let mut known = self.0.lock();
         for fingerprint in fingerprints.iter().filter(|_| rest.is_empty()) {
@@ -123,7 +123,7 @@ impl Known {
     }
 }
 
-impl VerdictCursor {
+impl PasswordCacheCursor {
     /// As the body of a request.
     #[must_use]
     pub fn encode(self) -> Bytes {
@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn a_verdict_ends_when_the_password_changes() {
-        let verdicts = Verdicts::default();
+        let verdicts = PasswordCache::default();
         verdicts.note(Fingerprint::new("ann", b"secret", "old"), true);
         verdicts.note(Fingerprint::new("ann", b"guess", "old"), false);
         let known = |name, password, hash| verdicts.get(Fingerprint::new(name, password, hash));
@@ -164,10 +164,10 @@ mod tests {
 
     #[test]
     fn another_node_learns_right_passwords_page_by_page() {
-        let (one, other) = (Verdicts::new(7), Verdicts::new(8));
+        let (one, other) = (PasswordCache::new(7), PasswordCache::new(8));
         (0..PAGE + 5).for_each(|number| one.note(fingerprint(number), true));
         one.note(fingerprint(9_999), false);
-        let (cursor, has_more) = other.learn(one.page(VerdictCursor::default())).unwrap();
+        let (cursor, has_more) = other.learn(one.page(PasswordCacheCursor::default())).unwrap();
         assert!(has_more && other.get(fingerprint(PAGE)).is_none());
         let (cursor, has_more) = other.learn(one.page(cursor)).unwrap();
         assert!(!has_more);
@@ -179,7 +179,7 @@ mod tests {
         );
         assert_eq!(one.page(cursor).len(), 16, "nothing is sent twice");
 
-        let restarted = Verdicts::new(9);
+        let restarted = PasswordCache::new(9);
         restarted.note(fingerprint(5_000), true);
         other.learn(restarted.page(cursor)).unwrap();
         assert_eq!(
@@ -191,7 +191,7 @@ mod tests {
 
     #[test]
     fn a_damaged_answer_teaches_nothing() {
-        let verdicts = Verdicts::default();
+        let verdicts = PasswordCache::default();
         assert_eq!(verdicts.learn(Bytes::from_static(b"short")), None);
         verdicts.learn(Bytes::from_static(&[1; 16 + 32 + 3]));
         assert_eq!(verdicts.get(Fingerprint([1; 32])), None);
@@ -199,8 +199,8 @@ mod tests {
 
     #[test]
     fn memory_is_bounded() {
-        let verdicts = Verdicts::new(1);
-        let before = VerdictCursor { epoch: 1, position: 10 };
+        let verdicts = PasswordCache::new(1);
+        let before = PasswordCacheCursor { epoch: 1, position: 10 };
         let mut known = verdicts.0.lock();
         (0..=VERDICTS_MAX as u64).for_each(|number| {
             let mut bytes = [0; 32];

@@ -5,30 +5,30 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use banyan_peer::Lane;
-use banyan_security::VerdictCursor;
+use banyan_security::PasswordCacheCursor;
 use bytes::Bytes;
 use tokio::time::MissedTickBehavior;
 
 use crate::{Inner, Service};
 
-/// Kind of the request for the verdicts of a node after a [`VerdictCursor`].
+/// Kind of the request for the verdicts of a node after a [`PasswordCacheCursor`].
 pub const VERDICTS_REQUEST: u8 = 0x53;
 const INTERVAL: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Service {
     pub(crate) fn answer_verdicts(&self, mut body: Bytes) -> Result<Bytes, String> {
-        let cursor = VerdictCursor::decode(&mut body).ok_or("the request has no cursor")?;
-        Ok(self.guard().verdicts_after(cursor).unwrap_or_default())
+        let cursor = PasswordCacheCursor::decode(&mut body).ok_or("the request has no cursor")?;
+        Ok(self.authenticator().verdicts_after(cursor).unwrap_or_default())
     }
 
     /// Learns what the member has found out since `cursor`.
-    async fn learn_verdicts(&self, node_id: u64, cursor: &mut VerdictCursor) {
+    async fn learn_verdicts(&self, node_id: u64, cursor: &mut PasswordCacheCursor) {
         loop {
             let request = (self.0.peers).request(node_id, Lane::Control, VERDICTS_REQUEST, cursor.encode(), TIMEOUT);
             // A member that does not answer is asked again.
             let Ok(page) = request.await else { return };
-            let Some((next, has_more)) = self.guard().learn_verdicts(page) else {
+            let Some((next, has_more)) = self.authenticator().learn_verdicts(page) else {
                 return;
             };
             *cursor = next;
@@ -41,7 +41,7 @@ impl Service {
 
 /// Asks the other members each second, while there are users.
 pub(crate) async fn learn_from_members(service: Weak<Inner>) {
-    let mut cursors: BTreeMap<u64, VerdictCursor> = BTreeMap::new();
+    let mut cursors: BTreeMap<u64, PasswordCacheCursor> = BTreeMap::new();
     let mut tick = tokio::time::interval(INTERVAL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -49,7 +49,7 @@ pub(crate) async fn learn_from_members(service: Weak<Inner>) {
         let Some(service) = service.upgrade().map(Service) else {
             return;
         };
-        if !service.guard().shares_verdicts() {
+        if !service.authenticator().shares_verdicts() {
             continue;
         }
         let members = service.0.replica.members();

@@ -8,7 +8,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Lets a few at a time pass for each key.
 #[derive(Debug)]
-pub(crate) struct Turns<K: Ord> {
+pub(crate) struct KeyedSemaphore<K: Ord> {
     permits: usize,
     used: Used<K>,
 }
@@ -23,7 +23,7 @@ pub(crate) struct Turn<K: Ord> {
     permit: Option<OwnedSemaphorePermit>,
 }
 
-impl<K: Ord + Clone> Turns<K> {
+impl<K: Ord + Clone> KeyedSemaphore<K> {
     /// Lets `permits` pass at a time.
     pub(crate) fn new(permits: usize) -> Self {
         Self {
@@ -72,7 +72,7 @@ mod tests {
     /// One hash must not hold up all logins: etcd-io/etcd#11735
     #[tokio::test]
     async fn each_key_has_its_own_queue() {
-        let turns = Turns::new(1);
+        let turns = KeyedSemaphore::new(1);
         let first = turns.take("a").await;
         let mut second = Box::pin(turns.take("a"));
         assert!(second.as_mut().now_or_never().is_none());
