@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use banyan_consensus::replica::ClusterMember;
 use banyan_peer::Lane;
+use banyan_peer::kinds::{DIVERGED_REQUEST, VITALS_REQUEST};
 use banyan_storage::diverged;
 use banyan_storage::fatal::FatalError;
 use bytes::Bytes;
@@ -15,7 +16,7 @@ use crate::board::Settled;
 use crate::divergence::NodeDigests;
 use crate::monitor::{INTERVAL, Watched, every, judge_room};
 use crate::skew::Offset;
-use crate::vitals::{DIVERGED_REQUEST, VITALS_REQUEST, Vitals};
+use crate::vitals::Vitals;
 use crate::{AlarmKind, Alarms, ReceivedStatus, STATUS_AGE_MAX, divergence, skew};
 
 /// Time limit for a member's answer.

@@ -8,12 +8,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Alarm, AlarmKind};
 
-/// Kind of the control request for a node's [`Vitals`].
-pub const VITALS_REQUEST: u8 = 0x60;
-/// Kind of the control request with which a node announces that it stops, because its state differs from the others'.
-/// Contains the reason.
-pub const DIVERGED_REQUEST: u8 = 0x61;
-
 /// First byte of the encoding. Other versions are ignored.
 const VERSION: u8 = 1;
 

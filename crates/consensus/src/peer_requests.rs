@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use banyan_peer::kinds::{BATCH, OPEN_ORIGIN, READ_INDEX};
 use banyan_peer::{DataLossCheck, Lane, PeerStream};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures_util::future::BoxFuture;
@@ -11,14 +12,6 @@ use crate::Replica;
 use crate::intake::Submission;
 use crate::network::RaftServer;
 use crate::state_machine::StateMachine;
-
-/// Requests a read index from the leader. Response: a log index (u64, big-endian).
-pub const READ_INDEX: u8 = 0x40;
-/// Requests the leader to open an origin: nonce (u64, big-endian). The response is empty and is sent once the leader
-/// has submitted the opening.
-pub const OPEN_ORIGIN: u8 = 0x41;
-/// One-way message with a batch for the leader: term (u64, big-endian), then the encoded batch.
-pub const BATCH: u8 = 0x01;
 
 /// Encodes the body of [`BATCH`].
 #[must_use]

@@ -37,12 +37,13 @@ use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use banyan_consensus::intake::Submission;
-use banyan_consensus::peer_requests::{BATCH, OPEN_ORIGIN, encode_batch};
+use banyan_consensus::peer_requests::encode_batch;
 use banyan_consensus::types::NodeId;
 use banyan_consensus::{Leadership, Replica};
 use banyan_core::command::{Command, Operation};
 use banyan_core::security::Directory;
 use banyan_core::state::{BatchOutcome, OriginOpened, StateView};
+use banyan_peer::kinds::{BATCH, OPEN_ORIGIN};
 use banyan_peer::{Lane, Peers};
 use banyan_runtime::gather;
 use banyan_runtime::random::Random;

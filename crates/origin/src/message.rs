@@ -4,14 +4,7 @@ use banyan_core::command::{Batch, BatchBuilder, BatchId, Command, Event, Operati
 use banyan_core::wire::DecodeError;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-/// An event of QoS 0 for the receiver's own subscribers: a batch with a single command and no origin.
-pub const EVENT: u8 = 0x03;
-
-/// An event of QoS 0 for one connection of the receiver, selected by a shared subscription: its fence (u64,
-/// big-endian), subscription identifier (u32, big-endian; 0: none), then as [`EVENT`].
-pub const SHARED_EVENT: u8 = 0x04;
-
-/// Encodes an event for [`EVENT`], authorized by `rules`: the revision of the last change that took rights away, or 0 if none apply.
+/// Encodes an event for [`EVENT`](banyan_peer::kinds::EVENT), authorized by `rules`: the revision of the last change that took rights away, or 0 if none apply.
 #[must_use]
 pub fn encode_event(event: &Event, rules: u64) -> Bytes {
     let mut builder = BatchBuilder::new();
@@ -27,7 +20,7 @@ pub fn encode_event(event: &Event, rules: u64) -> Bytes {
 /// An event, and the revision of the rules that it was authorized by.
 pub type AuthorizedEvent = (Event, u64);
 
-/// Decodes the body of [`EVENT`].
+/// Decodes the body of [`EVENT`](banyan_peer::kinds::EVENT).
 ///
 /// # Errors
 /// The body is invalid.
@@ -40,7 +33,7 @@ pub fn decode_event(body: Bytes) -> Result<AuthorizedEvent, DecodeError> {
     }
 }
 
-/// Encodes an event for [`SHARED_EVENT`]: `event` is the body of [`EVENT`].
+/// Encodes an event for [`SHARED_EVENT`](banyan_peer::kinds::SHARED_EVENT): `event` is the body of [`EVENT`](banyan_peer::kinds::EVENT).
 #[must_use]
 pub fn encode_shared_event(fence: u64, subscription_id: Option<u32>, event: &Bytes) -> Bytes {
     let mut body = BytesMut::with_capacity(12 + event.len());
@@ -50,7 +43,7 @@ pub fn encode_shared_event(fence: u64, subscription_id: Option<u32>, event: &Byt
     body.freeze()
 }
 
-/// Decodes the body of [`SHARED_EVENT`]: fence, subscription identifier, and as [`decode_event`].
+/// Decodes the body of [`SHARED_EVENT`](banyan_peer::kinds::SHARED_EVENT): fence, subscription identifier, and as [`decode_event`].
 ///
 /// # Errors
 /// The body is invalid.

@@ -4,13 +4,11 @@
 use std::sync::Arc;
 
 use banyan_consensus::intake::Reject;
+use banyan_peer::kinds::REJECT;
 use banyan_peer::{Lane, Peers};
 use bytes::Bytes;
 
 use crate::{Notice, Origin};
-
-/// One-way message that requests a resend. No body.
-const REJECT: u8 = 0x02;
 
 impl Origin {
     /// Passes the rejections of this node's intake to their origins: this one, or those of other nodes.

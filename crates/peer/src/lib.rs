@@ -19,6 +19,7 @@
 //! | `incoming` | [`serve`]: connections from other nodes |
 //! | `join` | [`Question`]: the requests of a node that is not a member yet |
 //! | [`ClusterIdentity`] | the ids of this node's cluster, once it is founded |
+//! | [`kinds`] | the kinds of all requests, streams and messages |
 //!
 //! Every request has a deadline, every frame a checksum, every queue a bound in bytes. A frame that is damaged, too
 //! large or unexpected closes its connection before any handler receives it.
@@ -30,6 +31,7 @@ mod handshake;
 mod identity;
 mod incoming;
 mod join;
+pub mod kinds;
 mod outbox;
 mod outgoing;
 #[cfg(test)]

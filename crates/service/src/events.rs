@@ -6,6 +6,7 @@ use banyan_broker::Broker;
 use banyan_consensus::Replica;
 use banyan_core::security::{Directory, Mode};
 use banyan_origin::message;
+use banyan_peer::kinds;
 use bytes::Bytes;
 
 /// The number that an event carries: the revision at which rights were last taken away, or 0 unless the rules apply.
@@ -40,14 +41,14 @@ impl PeerEvents {
     pub fn on_message(&self, from: u64, kind: u8, body: &Bytes) -> bool {
         let body = body.clone();
         match kind {
-            message::EVENT => match message::decode_event(body) {
+            kinds::EVENT => match message::decode_event(body) {
                 Ok((event, rules)) if self.has(rules) => {
                     self.broker.dispatch_event(event, self.replica.log_time_us());
                 }
                 Ok(_) => {}
                 Err(error) => tracing::warn!(from, %error, "invalid event from a peer"),
             },
-            message::SHARED_EVENT => match message::decode_shared_event(body) {
+            kinds::SHARED_EVENT => match message::decode_shared_event(body) {
                 Ok((fence, subscription_id, (event, rules))) if self.has(rules) => {
                     let log_time_us = self.replica.log_time_us();
                     self.broker.deliver_event(fence, subscription_id, event, log_time_us);

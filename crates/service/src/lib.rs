@@ -61,7 +61,7 @@ pub use banyan_delivery::session::Connecting;
 use banyan_delivery::session::Registry;
 pub use banyan_origin::{Answers, Completion, ProposeError, Reply, RequestId};
 use banyan_origin::{Origin, message};
-use banyan_peer::{Lane, Peers};
+use banyan_peer::{Lane, Peers, kinds};
 use banyan_runtime::net::Net;
 use banyan_runtime::random::Random;
 use banyan_runtime::trace::{Telemetry, context};
@@ -377,7 +377,7 @@ impl Service {
                 let _ = self
                     .0
                     .peers
-                    .send(member.node_id, Lane::Origin, message::EVENT, encoded.clone());
+                    .send(member.node_id, Lane::Origin, kinds::EVENT, encoded.clone());
             }
         }
         if self.0.replica.has_groups() {
@@ -403,7 +403,7 @@ impl Service {
                 broker.deliver_event(fence, subscription_id, event.clone(), log_time_us);
             } else {
                 let body = message::encode_shared_event(fence, subscription_id, &message::encode_event(event, rules));
-                let _ = self.0.peers.send(node_id, Lane::Origin, message::SHARED_EVENT, body);
+                let _ = self.0.peers.send(node_id, Lane::Origin, kinds::SHARED_EVENT, body);
             }
         }
     }

@@ -8,6 +8,7 @@ pub use banyan_consensus::members::request::{MemberRequest, MemberRequestError};
 use banyan_consensus::wire;
 use banyan_core::command::MemberChange;
 use banyan_core::limits::MEMBER_ADDRESS_BYTES_MAX;
+use banyan_peer::kinds::MEMBERS_REQUEST;
 use banyan_peer::{Lane, PeerError};
 use banyan_settings::Address;
 use banyan_settings::join_token::{JoinToken, hash_of};
@@ -17,11 +18,6 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::Service;
-
-/// Kind of the control request for a membership change, sent to the leader.
-pub const MEMBERS_REQUEST: u8 = 0x70;
-/// Kind of the control request with which a node announces its address (UTF-8). The response is empty.
-pub const ADDRESS_REQUEST: u8 = 0x71;
 
 /// Time for finding a leader that answers a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);

@@ -5,14 +5,13 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use banyan_peer::Lane;
+use banyan_peer::kinds::VERDICTS_REQUEST;
 use banyan_security::PasswordCacheCursor;
 use bytes::Bytes;
 use tokio::time::MissedTickBehavior;
 
 use crate::{Inner, Service};
 
-/// Kind of the request for the verdicts of a node after a [`PasswordCacheCursor`].
-pub const VERDICTS_REQUEST: u8 = 0x53;
 const INTERVAL: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(1);
 

@@ -3,20 +3,16 @@
 use std::sync::OnceLock;
 
 use banyan_alarms::Alarms;
-use banyan_alarms::vitals::{DIVERGED_REQUEST, VITALS_REQUEST};
 use banyan_consensus::wire;
-use banyan_views::{CHUNK_REQUEST, INDEXES_REQUEST};
+use banyan_peer::kinds::{
+    ADDRESS_REQUEST, CHUNK_REQUEST, DIVERGED_REQUEST, DRAIN_REQUEST, FIRST_STATUS_REQUEST, INDEXES_REQUEST,
+    MEMBERS_REQUEST, PAGE_REQUEST, REFUSALS_REQUEST, STATUS_REQUEST, VERDICTS_REQUEST, VITALS_REQUEST,
+};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
 use crate::Service;
-use crate::drain::DRAIN_REQUEST;
 use crate::first_status::FirstStatus;
-use crate::lists::PAGE_REQUEST;
-use crate::members::{ADDRESS_REQUEST, MEMBERS_REQUEST};
-use crate::password_cache::VERDICTS_REQUEST;
-use crate::refusals::REFUSALS_REQUEST;
-use crate::status::{FIRST_STATUS_REQUEST, STATUS_REQUEST};
 
 type Answer = BoxFuture<'static, Result<Bytes, String>>;
 

@@ -4,13 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use banyan_peer::Lane;
+use banyan_peer::kinds::REFUSALS_REQUEST;
 use banyan_security::{Occurrence, Refusal};
 use bytes::Bytes;
 
 use crate::Service;
 
-/// Kind of the request for the refusals of a node, as JSON.
-pub const REFUSALS_REQUEST: u8 = 0x52;
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 type Refusals = Vec<(Refusal, Occurrence)>;

@@ -9,6 +9,7 @@ use banyan_consensus::replica::{ClusterMember, Leadership};
 use banyan_consensus::wire;
 use banyan_core::command::{MemberGoal, TokenHash};
 use banyan_core::keyspace::member::{MemberRow, TokenRow};
+use banyan_peer::kinds::{FIRST_STATUS_REQUEST, STATUS_REQUEST};
 use banyan_peer::{Lane, PeerError};
 use banyan_runtime::metrics::{Recorded, Window, process};
 use banyan_runtime::simulation;
@@ -19,11 +20,6 @@ use tokio::time::Instant;
 use crate::Service;
 use crate::first_status::FirstStatus;
 
-/// Kind of the control request for a node's [`NodeStatus`] as JSON. Unknown fields are ignored, and missing ones have
-/// the values of [`NodeStatus::default`]. Fields are only added, and never change their meaning.
-pub const STATUS_REQUEST: u8 = 0x50;
-/// The same request of the first version, answered by a `FirstStatus`.
-pub const FIRST_STATUS_REQUEST: u8 = 0x42;
 /// A member that has not answered within this is shown as unreachable.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(700);
 

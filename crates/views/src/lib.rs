@@ -56,10 +56,8 @@ use tokio_util::sync::CancellationToken;
 pub use self::error::ViewError;
 pub use self::feed::{FeedBatch, Since, ViewFeed};
 use self::handle::IndexHandle;
-pub use self::members::INDEXES_REQUEST;
 use self::pace::Pace;
 pub use self::query::Reading;
-pub use self::remote::CHUNK_REQUEST;
 use self::supervisor::Space;
 
 /// Most followers of views on one node.

@@ -7,13 +7,11 @@ use banyan_api::view::{DefinitionStatus, IndexStatus, NodeIndex, ViewState, View
 use banyan_core::command::ViewChange;
 use banyan_core::keyspace::catalog::{Catalog, StoredDefinition};
 use banyan_peer::Lane;
+use banyan_peer::kinds::INDEXES_REQUEST;
 use bytes::Bytes;
 use futures_util::future::join_all;
 
 use crate::{ViewError, Views};
-
-/// Kind of the request for the status of a node's indexes, as JSON.
-pub const INDEXES_REQUEST: u8 = 0x54;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 

@@ -7,6 +7,7 @@ use banyan_consensus::wire;
 use banyan_core::topic::TopicFilter;
 use banyan_index::{Chunk, Query};
 use banyan_peer::Lane;
+use banyan_peer::kinds::CHUNK_REQUEST;
 use banyan_security::Access;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -15,9 +16,6 @@ use tokio::time::Instant;
 use crate::fresh::BEHIND_TIMEOUT;
 use crate::query::SnapshotId;
 use crate::{ViewError, Views};
-
-/// Kind of the request for items of a view.
-pub const CHUNK_REQUEST: u8 = 0x55;
 
 /// The snapshot to read.
 #[derive(Serialize, Deserialize)]

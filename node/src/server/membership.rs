@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_consensus::Replica;
+use banyan_peer::kinds::ADDRESS_REQUEST;
 use banyan_peer::{Lane, Peers};
-use banyan_service::members::ADDRESS_REQUEST;
 use bytes::Bytes;
 use tokio::time::Instant;
 

@@ -1,12 +1,12 @@
 //! Passes the requests and messages of other nodes to the layer that handles them.
 //!
-//! Each layer recognizes its own kinds. Kinds must differ within a lane:
+//! Each layer recognizes its own [kinds](banyan_peer::kinds):
 //!
 //! | layer | requests on lane `Control` | messages on lane `Origin` |
 //! |---|---|---|
-//! | [`ReplicaRequests`] | Raft's, read index 0x40, opening of an origin 0x41 | batch 0x01 |
-//! | [`Origin`] | | rejection 0x02 |
-//! | [`PeerEvents`] | | events 0x03, 0x04 |
+//! | [`ReplicaRequests`] | Raft's, read index, opening of an origin | batch |
+//! | [`Origin`] | | rejection |
+//! | [`PeerEvents`] | | events |
 //! | [`ServiceRequests`] | all others | |
 
 use std::sync::Arc;

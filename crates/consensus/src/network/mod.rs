@@ -19,7 +19,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use banyan_core::store::Store;
-use banyan_peer::{Lane, PeerError, PeerStream, Peers};
+use banyan_peer::{Lane, PeerError, PeerStream, Peers, kinds};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::{Stream, StreamExt};
@@ -47,19 +47,6 @@ use crate::types::{NodeId, TypeConfig, Vote, last_index};
 use crate::unfinished::Unfinished;
 use crate::wire::AppendEntriesRequest;
 use crate::{clock, wire};
-
-/// Kinds of peer requests and streams that belong to Raft. Others start at 0x40.
-mod kind {
-    pub(crate) const VOTE: u8 = 0x01;
-    pub(crate) const PRE_VOTE: u8 = 0x02;
-    pub(crate) const TRANSFER_LEADER: u8 = 0x03;
-    /// One AppendEntries with its response: heartbeats.
-    pub(crate) const APPEND: u8 = 0x04;
-    /// Stream of AppendEntries.
-    pub(crate) const APPEND_STREAM: u8 = 0x05;
-    /// Stream of a snapshot.
-    pub(crate) const SNAPSHOT_STREAM: u8 = 0x06;
-}
 
 type RaftResult<T> = Result<T, RPCError<TypeConfig>>;
 
@@ -196,7 +183,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         option: RPCOption,
     ) -> RaftResult<AppendEntriesResponse<TypeConfig>> {
         let body = wire::encode_append(&request).map_err(|error| network_error(&error))?;
-        self.ask_encoded(RPCTypes::AppendEntries, kind::APPEND, body, &option)
+        self.ask_encoded(RPCTypes::AppendEntries, kinds::APPEND, body, &option)
             .await
     }
 
@@ -217,7 +204,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
             let timeout = self.time_limit(&option);
             let opened = self
                 .peers
-                .open_stream(self.target, Lane::Append, kind::APPEND_STREAM, timeout)
+                .open_stream(self.target, Lane::Append, kinds::APPEND_STREAM, timeout)
                 .await;
             let stream = opened.map_err(|error| self.error(RPCTypes::AppendEntries, timeout, &error))?;
             let responses = AppendStream::new(input, stream).map(|response| match response {
@@ -235,7 +222,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> RaftResult<VoteResponse<TypeConfig>> {
-        self.ask(RPCTypes::Vote, kind::VOTE, &request, &option).await
+        self.ask(RPCTypes::Vote, kinds::VOTE, &request, &option).await
     }
 
     async fn pre_vote(
@@ -243,7 +230,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> RaftResult<VoteResponse<TypeConfig>> {
-        self.ask(RPCTypes::Vote, kind::PRE_VOTE, &request, &option).await
+        self.ask(RPCTypes::Vote, kinds::PRE_VOTE, &request, &option).await
     }
 
     async fn full_snapshot(
@@ -258,7 +245,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         let send = async {
             let opened = self
                 .peers
-                .open_stream(self.target, Lane::Snapshot, kind::SNAPSHOT_STREAM, timeout)
+                .open_stream(self.target, Lane::Snapshot, kinds::SNAPSHOT_STREAM, timeout)
                 .await;
             let stream = opened.map_err(|error| self.error(RPCTypes::InstallSnapshot, timeout, &error))?;
             let outbox = SnapshotOutbox::new(stream, self.target, &self.unfinished, &self.log_hold);
@@ -283,7 +270,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> RaftResult<TransferLeaderResponse<TypeConfig>> {
-        self.ask(RPCTypes::TransferLeader, kind::TRANSFER_LEADER, &request, &option)
+        self.ask(RPCTypes::TransferLeader, kinds::TRANSFER_LEADER, &request, &option)
             .await
     }
 }
@@ -324,22 +311,22 @@ where
     ) -> BoxFuture<'static, Result<Bytes, String>> {
         let raft = self.raft.clone();
         match kind {
-            kind::VOTE => Box::pin(async move {
+            kinds::VOTE => Box::pin(async move {
                 let request: VoteRequest<TypeConfig> = decode(&body)?;
                 speaks_for_itself(&request.vote, from)?;
                 encode(raft.vote(request).await)
             }),
-            kind::PRE_VOTE => Box::pin(async move {
+            kinds::PRE_VOTE => Box::pin(async move {
                 let request: VoteRequest<TypeConfig> = decode(&body)?;
                 speaks_for_itself(&request.vote, from)?;
                 encode(raft.pre_vote(request).await)
             }),
-            kind::TRANSFER_LEADER => Box::pin(async move {
+            kinds::TRANSFER_LEADER => Box::pin(async move {
                 let request: TransferLeaderRequest<TypeConfig> = decode(&body)?;
                 speaks_for_itself(request.from_leader(), from)?;
                 encode(raft.handle_transfer_leader(request).await)
             }),
-            kind::APPEND => {
+            kinds::APPEND => {
                 self.heartbeats.notify_waiters();
                 Box::pin(async move {
                     let request = wire::decode_append(&body).map_err(|error| error.to_string())?;
@@ -357,11 +344,11 @@ where
     pub fn on_stream(&self, from: u64, lane: Lane, kind: u8, stream: PeerStream) {
         let raft = self.raft.clone();
         match kind {
-            kind::APPEND_STREAM => {
+            kinds::APPEND_STREAM => {
                 let backlog = Backlog::new(raft.clone(), Arc::clone(&self.heartbeats));
                 TypeConfig::spawn(append::serve(raft, from, stream, backlog));
             }
-            kind::SNAPSHOT_STREAM => {
+            kinds::SNAPSHOT_STREAM => {
                 let inbox = Arc::clone(&self.snapshots);
                 TypeConfig::spawn(async move { inbox.receive(raft, from, stream).await });
             }

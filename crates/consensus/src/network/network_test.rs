@@ -607,9 +607,9 @@ async fn nobody_speaks_for_another_node_and_unknown_kinds_are_refused() {
     let vote = wire::encode(&VoteRequest::<TypeConfig>::new(Vote::new(7, 1), None)).unwrap();
     let append = wire::encode_append(&append(1)).unwrap();
     for (kind, body) in [
-        (kind::VOTE, vote.clone()),
-        (kind::PRE_VOTE, vote),
-        (kind::APPEND, append.clone()),
+        (kinds::VOTE, vote.clone()),
+        (kinds::PRE_VOTE, vote),
+        (kinds::APPEND, append.clone()),
     ] {
         let answer = impostor.request(2, Lane::Control, kind, body, LONG).await;
         assert_eq!(answer, Err(PeerError::Failed("node 9 sends as node 1".into())));
@@ -619,7 +619,7 @@ async fn nobody_speaks_for_another_node_and_unknown_kinds_are_refused() {
         Err(PeerError::Failed(_))
     ));
     let mut stream = impostor
-        .open_stream(2, Lane::Append, kind::APPEND_STREAM, LONG)
+        .open_stream(2, Lane::Append, kinds::APPEND_STREAM, LONG)
         .await
         .unwrap();
     stream.sender.send(append).unwrap();
@@ -639,7 +639,7 @@ async fn a_snapshot_that_breaks_off_is_damaged_or_is_overtaken_leaves_no_trace()
     sender.set_address(2, node.address.clone());
     let open = async || {
         sender
-            .open_stream(2, Lane::Snapshot, kind::SNAPSHOT_STREAM, LONG)
+            .open_stream(2, Lane::Snapshot, kinds::SNAPSHOT_STREAM, LONG)
             .await
             .unwrap()
     };
@@ -680,7 +680,7 @@ async fn a_snapshot_that_breaks_off_is_damaged_or_is_overtaken_leaves_no_trace()
 
 /// Sends `begin`, and returns the receiver's position.
 async fn begin_snapshot(sender: &Peers, begin: &Bytes) -> (PeerStream, Bytes) {
-    let stream = sender.open_stream(2, Lane::Snapshot, kind::SNAPSHOT_STREAM, LONG);
+    let stream = sender.open_stream(2, Lane::Snapshot, kinds::SNAPSHOT_STREAM, LONG);
     let mut stream = stream.await.unwrap();
     stream.sender.send(begin.clone()).unwrap();
     let taken = stream.receiver.recv().await.unwrap().unwrap();

@@ -32,7 +32,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-pub use self::orders::{DRAIN_REQUEST, DrainError, DrainOptions, DrainOrder, DrainReport};
+pub use self::orders::{DrainError, DrainOptions, DrainOrder, DrainReport};
 use crate::Service;
 
 /// Time that lists being streamed have to complete.

@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use banyan_peer::kinds::DRAIN_REQUEST;
 use banyan_peer::{Lane, PeerError};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -11,8 +12,6 @@ use super::remaining::RemainingCluster;
 use super::{ClientTransport, DrainState, addresses};
 use crate::Service;
 
-/// Kind of the control request by which a node is asked to drain: a [`DrainOrder`] as JSON, answered by a `DrainAnswer`.
-pub const DRAIN_REQUEST: u8 = 0x51;
 /// Time for another node's answer: it requests the status of all members first.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -41,7 +41,6 @@ use self::cursor::ListPosition;
 pub use self::cursor::{Cursor, Listing};
 use self::page::LocalPages;
 pub use self::page::{PAGE_BYTES_MAX, Page, Row, row_bytes};
-pub use self::remote::PAGE_REQUEST;
 use self::remote::RemotePages;
 pub use self::search::{Found, Search};
 use crate::Service;

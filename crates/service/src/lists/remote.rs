@@ -9,6 +9,7 @@
 
 use banyan_core::keyspace::TopicRecord;
 use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_peer::kinds::PAGE_REQUEST;
 use banyan_peer::{Lane, PeerError};
 use banyan_security::Readable;
 use bytes::Bytes;
@@ -17,9 +18,6 @@ use super::cursor::{CursorReader, ListPosition, put_text};
 use super::page::{LocalPages, PAGE_BYTES_MAX, Page};
 use super::{ListError, ListViews};
 use crate::Service;
-
-/// Kind of the control request for a page of a list whose view the receiver holds.
-pub const PAGE_REQUEST: u8 = 0x43;
 
 /// Largest number of rows in a page for another node.
 const REMOTE_ROWS_MAX: usize = 10_000;
