@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use banyan_consensus::digests::DigestMark;
+use banyan_consensus::apply::digests::DigestMark;
 
 /// The digests reported by a member.
 pub(crate) struct NodeDigests {

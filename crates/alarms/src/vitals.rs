@@ -1,6 +1,6 @@
 //! The status that members exchange every second: disks, clocks, states, and alarms.
 
-use banyan_consensus::digests::DigestMark;
+use banyan_consensus::apply::digests::DigestMark;
 use banyan_consensus::wire;
 use banyan_consensus::wire::WireError;
 use bytes::{BufMut, Bytes, BytesMut};

@@ -7,8 +7,8 @@ use banyan_core::planted::{Bug, planted};
 use banyan_peer::DataLossCheck;
 use banyan_storage::fatal::{Fatal, FatalError};
 
+use crate::apply::state_machine::SharedState;
 use crate::log_store::LogHandle;
-use crate::state_machine::SharedState;
 use crate::types::NodeId;
 
 /// The replica's part of the check for lost data.

@@ -7,8 +7,8 @@ use banyan_core::state::AppliedId;
 use bytes::Bytes;
 use openraft::{BasicNode, Membership};
 
+use crate::apply::state_machine::log_id_of;
 use crate::replica::ClusterMember;
-use crate::state_machine::log_id_of;
 use crate::types::{NodeId, StoredMembership};
 use crate::wire;
 use crate::wire::WireError;

@@ -9,9 +9,9 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures_util::future::BoxFuture;
 
 use crate::Replica;
-use crate::intake::Submission;
+use crate::apply::state_machine::StateMachine;
+use crate::leader::intake::Submission;
 use crate::network::RaftServer;
-use crate::state_machine::StateMachine;
 
 /// Encodes the body of [`BATCH`].
 #[must_use]

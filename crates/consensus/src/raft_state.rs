@@ -3,7 +3,7 @@
 use openraft::{Raft, RaftState};
 use tokio::sync::oneshot;
 
-use crate::state_machine::StateMachine;
+use crate::apply::state_machine::StateMachine;
 use crate::types::TypeConfig;
 
 /// Runs `read` in openraft's task, after all earlier requests. Returns `None` if consensus has stopped.

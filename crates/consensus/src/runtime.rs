@@ -1,4 +1,4 @@
-//! The asynchronous runtime for openraft: tokio, with a [clock](crate::clock::RaftClock) that can be slowed down and randomness
+//! The asynchronous runtime for openraft: tokio, with a [clock](crate::timing::clock::RaftClock) that can be slowed down and randomness
 //! that a simulation can seed.
 //!
 //! openraft takes its runtime as a type, so no value can be injected. Its own wrapper with seeded randomness keeps the
@@ -14,8 +14,8 @@ use openraft::impls::TokioRuntime;
 use openraft_rt::deterministic_rng::DeterministicRng;
 use openraft_rt::{AsyncRuntime, OptionalSend};
 
-use crate::clock;
-use crate::clock::RaftInstant;
+use crate::timing::clock;
+use crate::timing::clock::RaftInstant;
 
 /// Tokio, for openraft.
 #[derive(Debug)]

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::state_machine::CurrentSnapshot;
+use crate::apply::state_machine::CurrentSnapshot;
 use crate::types::{NodeId, SnapshotMeta};
 
 /// Both ends discard a transfer without progress after this time.
@@ -121,7 +121,7 @@ mod tests {
     fn snapshot(snapshot_index: u64) -> CurrentSnapshot {
         let applied = banyan_core::state::founding_id(snapshot_index);
         let meta = SnapshotMeta {
-            last_log_id: Some(super::super::state_machine::log_id_of(applied)),
+            last_log_id: Some(crate::apply::state_machine::log_id_of(applied)),
             ..SnapshotMeta::default()
         };
         let store: Arc<dyn Store> = Arc::new(MemoryStore::new());

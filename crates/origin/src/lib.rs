@@ -36,7 +36,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
-use banyan_consensus::intake::Submission;
+use banyan_consensus::leader::intake::Submission;
 use banyan_consensus::peer_requests::encode_batch;
 use banyan_consensus::types::NodeId;
 use banyan_consensus::{Leadership, Replica};

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use banyan_consensus::intake::Reject;
+use banyan_consensus::leader::intake::Reject;
 use banyan_peer::kinds::REJECT;
 use banyan_peer::{Lane, Peers};
 use bytes::Bytes;

@@ -30,7 +30,7 @@ kinds! {
     /// Requests the leader to open an origin: nonce (u64, big-endian). The response is empty and is sent once the leader
     /// has submitted the opening.
     OPEN_ORIGIN = 0x41,
-    /// The same request of the first version, answered by a `FirstStatus`.
+    /// [`STATUS_REQUEST`] of version 0.1, answered by a `FirstStatus`.
     FIRST_STATUS_REQUEST = 0x42,
     /// Request for a page of a list whose view the receiver holds.
     PAGE_REQUEST = 0x43,
@@ -41,7 +41,7 @@ kinds! {
     DRAIN_REQUEST = 0x51,
     /// Request for the refusals of a node, as JSON.
     REFUSALS_REQUEST = 0x52,
-    /// Request for the verdicts of a node after a `PasswordCacheCursor`.
+    /// Request for the results of a node's password checks after a `PasswordCacheCursor`.
     VERDICTS_REQUEST = 0x53,
     /// Request for the status of a node's indexes, as JSON.
     INDEXES_REQUEST = 0x54,

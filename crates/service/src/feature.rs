@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use banyan_consensus::intake::Submission;
+use banyan_consensus::leader::intake::Submission;
 use banyan_core::feature::FeatureLevel;
 use tokio::time::Instant;
 

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use banyan_alarms::AlarmSettings;
 use banyan_alarms::space::SpaceSettings;
-use banyan_consensus::timings::Timings;
-use banyan_consensus::{ReplicaSettings, checkpoint};
+use banyan_consensus::ReplicaSettings;
+use banyan_consensus::apply::checkpoint;
+use banyan_consensus::timing::timings::Timings;
 use banyan_core::limits::TOPIC_CACHE_BYTES_DEFAULT;
 use banyan_core::state::Retention;
 use banyan_runtime::metrics::process;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use banyan_consensus::timings::Timings;
+use banyan_consensus::timing::timings::Timings;
 use banyan_core::state::TombstoneBounds;
 use rand::Rng;
 

@@ -7,7 +7,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use banyan_consensus::checkpoint_mark::CheckpointMark;
+use banyan_consensus::apply::checkpoint_mark::CheckpointMark;
 use banyan_consensus::founding::encode_members;
 use banyan_core::keyspace::meta::{MEMBERSHIP_KEY, POSITION_KEY, Position};
 use banyan_core::state::{Digest, State, founding_id, founding_position, push_indexed};

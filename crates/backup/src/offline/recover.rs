@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use banyan_consensus::checkpoint_mark::CheckpointMark;
+use banyan_consensus::apply::checkpoint_mark::CheckpointMark;
 use banyan_consensus::founding::{members_of_state, row_of_entry};
 use banyan_consensus::replica::ClusterMember;
 use banyan_core::state::{AppliedId, Digest, ImageSum, State, StateView};

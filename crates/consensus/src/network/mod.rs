@@ -43,10 +43,11 @@ use self::backlog::Backlog;
 use crate::log_hold::LogHold;
 use crate::observe::ReplicaCounts;
 use crate::snapshot::{SnapshotData, SnapshotInbox, SnapshotOutbox};
+use crate::timing::clock;
 use crate::types::{NodeId, TypeConfig, Vote, last_index};
 use crate::unfinished::Unfinished;
+use crate::wire;
 use crate::wire::AppendEntriesRequest;
-use crate::{clock, wire};
 
 type RaftResult<T> = Result<T, RPCError<TypeConfig>>;
 

@@ -12,10 +12,10 @@ use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::watch;
 
 use super::Replica;
+use crate::apply::state_machine::StateMachine;
 use crate::founding::members_of_membership;
 use crate::observe::ReplicaCounts;
 use crate::raft_state;
-use crate::state_machine::StateMachine;
 use crate::types::{LogId, NodeId, TypeConfig};
 
 /// A leader without a response of its quorum for this long has no contact, nor has a follower without a message of its

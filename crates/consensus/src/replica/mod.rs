@@ -36,17 +36,17 @@ use self::leadership::leadership_of;
 pub use self::leadership::{ClusterMember, Leadership};
 pub use self::progress::{LogIds, LogProgress};
 pub use self::start::{ReplicaComponents, ReplicaOpenError, ReplicaSettings};
+use crate::apply::checkpoint;
+use crate::apply::digests::DigestMark;
+use crate::apply::state_machine::{Applied, SharedState, StateMachine};
 use crate::changes::ChangeRing;
-use crate::checkpoint;
-use crate::clock::RaftClock;
 use crate::data_loss::ReplicaDataLossCheck;
-use crate::digests::DigestMark;
-use crate::intake::Submission;
+use crate::leader::intake::Submission;
+use crate::leader::submissions::Submissions;
 use crate::log_store::LogHandle;
 use crate::read_index::{ReadIndex, ReadIndexError};
-use crate::state_machine::{Applied, SharedState, StateMachine};
-use crate::submissions::Submissions;
-use crate::timings::Timings;
+use crate::timing::clock::RaftClock;
+use crate::timing::timings::Timings;
 use crate::types::{NodeId, TypeConfig};
 
 /// How long a follower waits for the leader's read index, and the leader for its quorum.

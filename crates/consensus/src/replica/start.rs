@@ -21,23 +21,24 @@ use tokio::sync::watch;
 
 use super::leadership::{follow_metrics, leadership_of, members_of};
 use super::{ClusterMember, Replica, read_index_round};
+use crate::apply::checkpoint;
+use crate::apply::opening::open_state;
+use crate::apply::state_machine::{ApplyObserver, SharedState, StateMachine};
+use crate::apply::topic_cache::load_topic_cache;
 use crate::changes::ChangeRing;
-use crate::clock::RaftClock;
 use crate::data_loss::ReplicaDataLossCheck;
 use crate::founding::members_of_state;
-use crate::housekeeping::Housekeeper;
-use crate::intake::Reject;
+use crate::leader::housekeeping::Housekeeper;
+use crate::leader::intake::Reject;
+use crate::leader::{intake, submissions};
 use crate::log_store::{LogHandle, LogStore};
-use crate::lost_leader::LostLeader;
 use crate::network::NetworkFactory;
-use crate::opening::open_state;
-use crate::paused_leader::PausedLeader;
 use crate::read_index::ReadIndex;
-use crate::state_machine::{ApplyObserver, SharedState, StateMachine};
-use crate::timings::{Timings, TimingsKeeper};
-use crate::topic_cache::load_topic_cache;
+use crate::timing::clock::RaftClock;
+use crate::timing::lost_leader::LostLeader;
+use crate::timing::paused_leader::PausedLeader;
+use crate::timing::timings::{Timings, TimingsKeeper};
 use crate::types::NodeId;
-use crate::{checkpoint, intake, submissions};
 
 /// Settings of a replica.
 #[derive(Debug, Clone)]

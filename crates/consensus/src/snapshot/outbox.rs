@@ -12,8 +12,8 @@ use openraft::type_config::alias::{ErrorSourceOf, SnapshotOf};
 
 use super::chunk::read_chunk;
 use super::{Begin, CHUNK_TIMEOUT, SnapshotData, TransferError, receive, sum_of, tag, tagged, tagged_sum};
+use crate::apply::state_machine::CurrentSnapshot;
 use crate::log_hold::LogHold;
-use crate::state_machine::CurrentSnapshot;
 use crate::types::{NodeId, TypeConfig, Vote};
 use crate::unfinished::{Sum, Unfinished};
 use crate::wire;

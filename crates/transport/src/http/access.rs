@@ -19,9 +19,10 @@ use banyan_runtime::net::Peer;
 use banyan_security::{Access, Credentials, Login, LoginError, Permissions};
 use futures_util::StreamExt;
 
-use super::problem::{Answer, Failure};
-use super::query::Query;
-use super::{Http, changes, cors, couch, views};
+use super::extract::query::Query;
+use super::feeds::changes;
+use super::respond::problem::{Answer, Failure};
+use super::{Http, cors, couch, views};
 pub(super) use crate::request::failure::sentence;
 use crate::request::{Requester, transaction};
 

@@ -1,5 +1,5 @@
 //! Counts the bodies of all requests and responses against the [budgets](banyan_budget) of the node. Streams count their
-//! chunks themselves ([`super::stream`]).
+//! chunks themselves ([`super::respond::stream`]).
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -22,8 +22,8 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::Http;
-use super::activity::Activity;
-use super::problem::{Answer, Failure};
+use super::connection::activity::Activity;
+use super::respond::problem::{Answer, Failure};
 
 /// Most bytes of one request body that a route keeps in memory: a packet, or a spool before it continues in a file.
 const BODY_BYTES_MAX: usize = 8 * 1024 * 1024;

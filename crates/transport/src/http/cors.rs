@@ -21,7 +21,7 @@ use banyan_api::problem::ProblemKind;
 use banyan_security::OwnNames;
 use banyan_settings::PageOrigin;
 
-use super::problem::Failure;
+use super::respond::problem::Failure;
 use super::{Http, couch};
 
 /// Methods that pages of listed origins may use.

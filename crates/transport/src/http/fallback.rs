@@ -4,8 +4,10 @@ use axum::extract::State;
 use axum::http::{Method, StatusCode, Uri};
 use axum::response::IntoResponse;
 
-use super::problem::{self, Answer};
-use super::{Http, health};
+use super::Http;
+use super::cluster::health;
+use super::respond::problem;
+use super::respond::problem::Answer;
 
 /// Handles a path without a route.
 ///

@@ -7,9 +7,9 @@ use axum::middleware::Next;
 use axum::response::Response;
 use banyan_runtime::trace::context::within;
 
-use super::body::Remainder;
+use super::cluster::metrics::Measured;
 use super::cors::Page;
-use super::metrics::Measured;
+use super::extract::body::Remainder;
 use super::{Http, budget, couch};
 
 /// Calls the route.

@@ -3,37 +3,20 @@
 //! | file | responsibility |
 //! |---|---|
 //! | `routes` | the table of all routes, with the right that each needs |
-//! | `layers` | what every request passes on the way to its route |
-//! | `access` | who sends a request, and what it may do |
-//! | `serve`, `activity`, `linger` | connections: limits, timeouts, graceful close |
-//! | `budget`, `stream` | memory for the bodies of requests and responses |
-//! | `topics` | one topic: GET, HEAD, PUT, DELETE |
-//! | `list` | lists by filter, prefix and range; counting; delete by filter in `delete_filter` |
-//! | `children` | the next level below a topic |
-//! | `patch`, `transactions` | changes of members of a JSON value; several reads and writes at one revision |
-//! | `defaults` | expiry for a subtree |
+//! | `openapi` | the description of the routes, as JSON and as a page |
+//! | `layers` | the steps of every request on the way to its route |
+//! | `access`, `cors`, `budget` | among them: authentication, requests from web pages, memory for bodies |
+//! | `fallback` | unknown paths and methods, and `OPTIONS` |
+//! | `connection` | connections, from the listener to their end |
+//! | `extract` | parsing of requests |
+//! | `respond` | responses and errors |
+//! | `topics` | reads and writes of topics |
+//! | `feeds` | feeds of changes and of messages |
+//! | `sessions` | MQTT sessions and the messages that wait for them |
+//! | `cluster` | the cluster and its nodes |
 //! | `views` | definitions of views, their rows and feeds |
 //! | `couch`, `sync` | databases over the CouchDB protocol; their settings, conflicts and jobs |
-//! | `idempotency` | writes that are safe to repeat |
-//! | `node_topics` | topics beneath `$SYS` |
-//! | `ndjson` | lists as a stream in constant memory |
-//! | `changes`, `change_reader`, `feed` | the change feed, by page and as a stream |
-//! | `messages` | samples of messages as a stream |
-//! | `publish` | events and retained messages |
-//! | `sessions` | MQTT sessions: list, show and end |
-//! | `groups`, `backlogs` | groups of shared subscriptions; stored messages by filter |
 //! | `security` | users, roles and tokens |
-//! | `snapshot` | a backup as a stream |
-//! | `drain` | draining a member before it stops |
-//! | `metrics` | metrics for Prometheus |
-//! | `cluster`, `members`, `health` | cluster status; membership changes; liveness and readiness |
-//! | `query`, `headers`, `conditions`, `body`, `consistency` | parsing of requests |
-//! | `cors` | requests from web pages |
-//! | `websocket`, `byte_stream` | MQTT over WebSocket: the upgrade, and the resulting byte stream |
-//! | `render`, `problem` | responses and errors |
-//! | `gzip` | compression of lists and feeds |
-//! | `fallback` | unknown paths and methods, and `OPTIONS` |
-//! | `openapi` | the description of the routes, as JSON and as a page |
 //!
 //! No client input may cause a panic: the lints deny unwrapping and indexing here.
 #![cfg_attr(
@@ -42,54 +25,23 @@
 )]
 
 mod access;
-mod activity;
-mod backlogs;
-mod body;
 mod budget;
-mod byte_stream;
-mod change_reader;
-mod changes;
-mod children;
 mod cluster;
-mod conditions;
-mod consistency;
+mod connection;
 mod cors;
 mod couch;
-mod defaults;
-mod delete_filter;
-mod drain;
+mod extract;
 mod fallback;
-mod feed;
-mod groups;
-mod gzip;
-mod headers;
-mod health;
-mod idempotency;
+mod feeds;
 mod layers;
-mod linger;
-mod list;
-mod members;
-mod messages;
-mod metrics;
-mod ndjson;
-mod node_topics;
 mod openapi;
-mod patch;
-mod problem;
-mod publish;
-mod query;
-mod render;
+mod respond;
 mod routes;
 mod security;
-mod serve;
 mod sessions;
-mod snapshot;
-mod stream;
 mod sync;
 mod topics;
-mod transactions;
 mod views;
-mod websocket;
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -103,9 +55,9 @@ use banyan_settings::PageOrigin;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
+pub use self::connection::serve::serve;
+pub use self::connection::websocket::ServeMqtt;
 pub use self::routes::routes;
-pub use self::serve::serve;
-pub use self::websocket::ServeMqtt;
 use crate::jobs::ServeCouch;
 
 /// Attachments that are decoded and stored at a time.
@@ -174,7 +126,7 @@ struct Shared {
     message_streams: Arc<Semaphore>,
     /// Held while a sign-in counts and adds tokens.
     sign_in: Arc<tokio::sync::Mutex<RecentSignIns>>,
-    counts: Arc<metrics::HttpCounts>,
+    counts: Arc<cluster::metrics::HttpCounts>,
     shutdown: CancellationToken,
 }
 

@@ -12,8 +12,8 @@ use serde::de::DeserializeOwned;
 
 use super::error::{CouchError, Result};
 use super::scope::Scope;
-use crate::http::problem::Failure;
-use crate::http::query::{NOT_DECODABLE, Query, percent_decode};
+use crate::http::extract::query::{NOT_DECODABLE, Query, percent_decode};
+use crate::http::respond::problem::Failure;
 use crate::spool::{Folder, Patience, Spool};
 
 /// Most values in a body with parameters.

@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use super::error::{CouchError, Result};
 use super::filter::Filter;
 use super::scope::ScopeView;
-use crate::http::problem::Failure;
-use crate::http::stream::{CHUNK_BYTES, CHUNK_ROWS};
+use crate::http::respond::problem::Failure;
+use crate::http::respond::stream::{CHUNK_BYTES, CHUNK_ROWS};
 
 /// A reader of the feed of a subtree.
 pub(super) struct ChangeReader {

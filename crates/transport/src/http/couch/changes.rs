@@ -21,8 +21,8 @@ use super::error::{Answer, CouchError, Result};
 use super::filter::Filter;
 use super::output::{self, JSON, Output};
 use super::scope::{Scope, ScopeView};
-use crate::http::problem::Failure;
-use crate::http::stream::CHUNK_ROWS;
+use crate::http::respond::problem::Failure;
+use crate::http::respond::stream::CHUNK_ROWS;
 
 /// Default of `timeout` and of `heartbeat=true`, as in CouchDB; also the longest heartbeat.
 const DEFAULT_WAIT: Duration = Duration::from_secs(60);

@@ -18,7 +18,7 @@ use super::error::{Answer, CouchError};
 use super::ok;
 use super::scope::{Scope, parse_name};
 use crate::http::access::Caller;
-use crate::http::problem::Failure;
+use crate::http::respond::problem::Failure;
 use crate::http::sync::databases;
 
 /// Longest time for which a request for counts revises documents. Replicators begin with one, and give up after 30 s.

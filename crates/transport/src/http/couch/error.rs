@@ -15,7 +15,7 @@ use banyan_service::ReadError;
 use banyan_service::documents::ReviseError;
 use serde_json::json;
 
-use crate::http::problem::Failure;
+use crate::http::respond::problem::Failure;
 
 pub(super) type Result<T> = std::result::Result<T, CouchError>;
 

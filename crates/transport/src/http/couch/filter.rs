@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::call::{Call, VALUE_BYTES};
 use super::error::{CouchError, Result};
 use super::scope::{Found, Scope, ScopeView};
-use crate::http::problem::Failure;
+use crate::http::respond::problem::Failure;
 
 /// The design document in which CouchDB's replicator looks up the filter `banyan/topic`.
 pub(super) const DESIGN_ID: &str = "_design/banyan";

@@ -45,7 +45,7 @@ pub(super) use self::error::translate;
 use self::error::{Answer, CouchError};
 use self::scope::Scope;
 use super::access::Caller;
-use super::gzip;
+use super::respond::gzip;
 
 /// The path in front of all others.
 pub(super) const PATH: &str = "/couch";

@@ -14,8 +14,9 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
 use super::error::{Answer, CouchError, Result};
 use crate::http::Http;
-use crate::http::problem::Failure;
-use crate::http::stream::{self, CHUNK_BYTES, Writer};
+use crate::http::respond::problem::Failure;
+use crate::http::respond::stream;
+use crate::http::respond::stream::{CHUNK_BYTES, Writer};
 
 pub(super) const JSON: &str = "application/json";
 

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use super::error::{CouchError, Result};
 use crate::http::access::Caller;
-use crate::http::problem::Failure;
+use crate::http::respond::problem::Failure;
 
 /// Ids whose topics are held at a time. Each topic repeats the name of the subtree.
 const REVISED_AT_ONCE: usize = 256;

@@ -11,9 +11,11 @@ use banyan_api::session::{Kicked, Session, Sessions};
 use super::parameters::{CONSISTENCY, CURSOR, DRY_RUN, REVISION, limit};
 use super::{ADMIN, DELETE, GET, MONITOR, OPERATE, OPTIONS, POST, Route, route};
 use crate::http::access::Needs::Nothing;
+use crate::http::cluster::{drain, health, members, metrics, snapshot, status};
+use crate::http::connection::websocket;
 use crate::http::openapi::Values::{Between, Flag, Number, OneOf, Text};
 use crate::http::openapi::{self, Description, Parameter, anything, bytes, call, path, query, schema};
-use crate::http::{backlogs, cluster, drain, groups, health, members, metrics, sessions, snapshot, websocket};
+use crate::http::sessions::{backlogs, clients, groups};
 
 const CLIENT_ID: Parameter = path("client_id", Text, "The MQTT client identifier.");
 const ID: Parameter = path("id", Number, "The id of the member.");
@@ -48,9 +50,9 @@ pub(super) fn sessions() -> Vec<Route> {
         .with(CONSISTENCY)
         .returns::<Backlogs>();
     vec![
-        route(GET, "/v1/sessions", OPERATE, sessions::list).is(list),
-        route(GET, "/v1/sessions/{*client_id}", OPERATE, sessions::show).is(show),
-        route(DELETE, "/v1/sessions/{*client_id}", OPERATE, sessions::kick).is(kick),
+        route(GET, "/v1/sessions", OPERATE, clients::list).is(list),
+        route(GET, "/v1/sessions/{*client_id}", OPERATE, clients::show).is(show),
+        route(DELETE, "/v1/sessions/{*client_id}", OPERATE, clients::kick).is(kick),
         route(GET, "/v1/groups", OPERATE, groups::list).is(groups),
         route(GET, "/v1/backlogs", OPERATE, backlogs::list).is(backlogs),
     ]
@@ -90,10 +92,10 @@ pub(super) fn members() -> Vec<Route> {
     ]);
     let lead = change("transfer_leader", "Transfer the leadership").with(&[query("to", Number, "The next leader.")]);
     let mut routes = vec![
-        route(GET, "/v1/cluster", MONITOR, cluster::get_status).is(status),
-        route(GET, "/v1/cluster/history", MONITOR, cluster::get_history).is(history),
+        route(GET, "/v1/cluster", MONITOR, status::get_status).is(status),
+        route(GET, "/v1/cluster/history", MONITOR, status::get_history).is(history),
         route(GET, "/v1/cluster/snapshot", ADMIN, snapshot::get).is(backup),
-        route(GET, "/v1/cluster/members", MONITOR, cluster::get_members).is(list),
+        route(GET, "/v1/cluster/members", MONITOR, status::get_members).is(list),
         route(POST, "/v1/cluster/members", ADMIN, members::add).is(add),
         route(DELETE, "/v1/cluster/members/{id}", OPERATE, members::remove).is(remove),
         route(POST, "/v1/cluster/members/{id}/{action}", OPERATE, members::act).is(act),

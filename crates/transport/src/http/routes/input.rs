@@ -11,9 +11,10 @@ use axum::http::{HeaderMap, HeaderName};
 use banyan_core::spelling;
 use serde::de::IgnoredAny;
 
+use crate::http::Http;
+use crate::http::extract::body;
 use crate::http::openapi::Description;
-use crate::http::problem::Failure;
-use crate::http::{Http, body};
+use crate::http::respond::problem::Failure;
 use crate::request::names;
 
 /// Largest unwanted body whose names are examined, bytes.

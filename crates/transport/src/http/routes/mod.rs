@@ -27,10 +27,11 @@ use axum::routing::{MethodFilter, MethodRouter, on};
 use banyan_core::security::ClusterRight;
 
 use super::access::{Needs, authorize};
-use super::headers::name_ignored;
+use super::extract::headers::name_ignored;
+use super::extract::{conditions, idempotency};
 use super::openapi::Description;
-use super::problem::Answer;
-use super::{Http, conditions, couch, idempotency};
+use super::respond::problem::Answer;
+use super::{Http, couch};
 
 /// One method of one path.
 pub(super) struct Route {

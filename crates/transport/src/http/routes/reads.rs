@@ -12,9 +12,10 @@ use banyan_api::{EVENT_STREAM, NDJSON};
 use super::parameters::*;
 use super::{GET, Route, route};
 use crate::http::access::Needs::ByHandler;
+use crate::http::feeds::{changes, messages};
 use crate::http::openapi::Values::{Between, Flag, Like, Number, OneOf, Text};
 use crate::http::openapi::{Description, Parameter, anything, bytes, call, either, header, query, schema};
-use crate::http::{changes, children, list, messages, topics};
+use crate::http::topics::{children, list, single};
 
 pub(super) const LIMIT: Parameter = query(
     "limit",
@@ -66,8 +67,8 @@ pub(super) fn topics() -> Vec<Route> {
     )]);
     let of_topic = call("list_children", "List the children of a topic").with(&[TOPIC]);
     vec![
-        route(GET, "/v1/topics/", ByHandler, topics::get_by_path),
-        route(GET, "/v1/topics/{*topic}", ByHandler, topics::get_by_path).is(get_topic()),
+        route(GET, "/v1/topics/", ByHandler, single::get_by_path),
+        route(GET, "/v1/topics/{*topic}", ByHandler, single::get_by_path).is(get_topic()),
         route(GET, "/v1/topics", ByHandler, list::get_root).is(list_topics()),
         route(GET, "/v1/children", ByHandler, children::get_root).is(list_children(of_root)),
         route(GET, "/v1/children/{*topic}", ByHandler, children::get_by_path).is(list_children(of_topic)),

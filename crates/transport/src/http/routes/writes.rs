@@ -12,7 +12,7 @@ use super::{ADMIN, DELETE, GET, PATCH, POST, PUT, Route, route};
 use crate::http::access::Needs::ByHandler;
 use crate::http::openapi::Values::{Between, Flag, Number, Text};
 use crate::http::openapi::{Description, Parameter, anything, bytes, call, either, header, query, schema};
-use crate::http::{defaults, delete_filter, patch, publish, topics, transactions};
+use crate::http::topics::{defaults, delete_filter, patch, publish, single, transactions};
 
 const JSON: &str = "application/json";
 
@@ -49,16 +49,16 @@ pub(super) fn topics() -> Vec<Route> {
     let patch = patch_topic(call("patch_topic", "Patch a topic").with(&[TOPIC]));
     let patch_by_query = patch_topic(call("patch_topic_by_query", "Patch a topic, by query").with(&[IN_QUERY]));
     vec![
-        route(PUT, "/v1/topics/{*topic}", ByHandler, topics::put_by_path).is(put),
-        route(DELETE, "/v1/topics/{*topic}", ByHandler, topics::delete_by_path).is(delete_topic()),
+        route(PUT, "/v1/topics/{*topic}", ByHandler, single::put_by_path).is(put),
+        route(DELETE, "/v1/topics/{*topic}", ByHandler, single::delete_by_path).is(delete_topic()),
         route(PATCH, "/v1/topics/{*topic}", ByHandler, patch::by_path).is(patch),
         route(POST, "/v1/publish", ByHandler, publish::post).is(publish_messages()),
         route(POST, "/v1/transactions", ByHandler, transactions::post).is(transact()),
-        route(PUT, "/v1/topics", ByHandler, topics::put_by_query).is(put_by_query),
+        route(PUT, "/v1/topics", ByHandler, single::put_by_query).is(put_by_query),
         route(PATCH, "/v1/topics", ByHandler, patch::by_query).is(patch_by_query),
         route(DELETE, "/v1/topics", ByHandler, delete_filter::delete_root).is(delete_topics()),
-        route(PUT, "/v1/topics/", ByHandler, topics::put_by_path),
-        route(DELETE, "/v1/topics/", ByHandler, topics::delete_by_path),
+        route(PUT, "/v1/topics/", ByHandler, single::put_by_path),
+        route(DELETE, "/v1/topics/", ByHandler, single::delete_by_path),
         route(PATCH, "/v1/topics/", ByHandler, patch::by_path),
     ]
 }

@@ -14,8 +14,8 @@ use banyan_security::{usable_authorities, usable_keys};
 use super::users::end_sessions;
 use super::{change, invalid, list_of, name_of_path, one_of, read};
 use crate::http::access::{Caller, sentence};
-use crate::http::problem::{Answer, Failure};
-use crate::http::query::Query;
+use crate::http::extract::query::Query;
+use crate::http::respond::problem::{Answer, Failure};
 
 pub(in crate::http) async fn list(caller: Caller, uri: Uri) -> Answer {
     list_of(&caller, &uri, Directory::issuers, render)

@@ -29,9 +29,9 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use super::access::{Caller, sentence};
-use super::problem::{Answer, Failure};
-use super::query::{self, Query};
-use super::{body, conditions};
+use super::extract::query::Query;
+use super::extract::{body, conditions, query};
+use super::respond::problem::{Answer, Failure};
 
 /// How long a change that takes rights away waits for all members.
 const SPREAD_TIMEOUT: Duration = Duration::from_secs(2);

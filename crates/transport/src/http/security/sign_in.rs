@@ -14,9 +14,9 @@ use banyan_security::{LoginError, TokenText, sign_in};
 
 use super::{apply, change, invalid, tokens};
 use crate::http::access::{Caller, sentence};
-use crate::http::problem::{Answer, Failure};
-use crate::http::query::Query;
-use crate::http::{body, conditions};
+use crate::http::extract::query::Query;
+use crate::http::extract::{body, conditions};
+use crate::http::respond::problem::{Answer, Failure};
 
 /// Longest time that a sign-in waits for those before it.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -21,11 +21,12 @@ use banyan_service::Consistency;
 use bytes::Bytes;
 
 use crate::http::access::Caller;
-use crate::http::problem::{Answer, Failure};
-use crate::http::query::Query;
-use crate::http::render::{self, Shown};
-use crate::http::topics::topic_of_path;
-use crate::http::{body, consistency};
+use crate::http::extract::query::Query;
+use crate::http::extract::{body, consistency};
+use crate::http::respond::problem::{Answer, Failure};
+use crate::http::respond::render;
+use crate::http::respond::render::Shown;
+use crate::http::topics::single::topic_of_path;
 use crate::request::message::refuse_too_large;
 
 const PATH_PREFIX: &str = "/v1/sync/conflicts/";

@@ -15,10 +15,10 @@ use banyan_core::topic::{TopicFilter, TopicName};
 
 use super::read;
 use crate::http::access::{Caller, sentence};
-use crate::http::body;
-use crate::http::problem::{Answer, Failure};
-use crate::http::query::Query;
-use crate::http::topics::topic_of_path;
+use crate::http::extract::body;
+use crate::http::extract::query::Query;
+use crate::http::respond::problem::{Answer, Failure};
+use crate::http::topics::single::topic_of_path;
 use crate::request::require_upgrade;
 
 const PATH_PREFIX: &str = "/v1/sync/databases/";

@@ -19,9 +19,9 @@ use bytes::Bytes;
 
 use super::{databases, read};
 use crate::http::access::Caller;
-use crate::http::body;
-use crate::http::problem::{Answer, Failure};
-use crate::http::query::Query;
+use crate::http::extract::body;
+use crate::http::extract::query::Query;
+use crate::http::respond::problem::{Answer, Failure};
 
 /// Largest settings of a job, with its secret, bytes.
 const SETTINGS_BYTES_MAX: usize = 16 * 1024;

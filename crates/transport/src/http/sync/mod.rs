@@ -8,9 +8,9 @@ use axum::http::Uri;
 use banyan_core::state::StateView;
 
 use super::access::Caller;
-use super::consistency;
-use super::problem::Failure;
-use super::query::Query;
+use super::extract::consistency;
+use super::extract::query::Query;
+use super::respond::problem::Failure;
 
 /// A view with the consistency that the request names.
 async fn read(http: &Caller, uri: &Uri) -> Result<StateView, Failure> {

@@ -14,13 +14,16 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use super::{name_of, selection};
+use crate::http::Http;
 use crate::http::access::Caller;
-use crate::http::changes::{self, Kind};
-use crate::http::feed::{self, Ended, Format, RETRY, Reset};
-use crate::http::problem::{Answer, Failure};
-use crate::http::query::Query;
-use crate::http::stream::{CHUNK_ROWS, Writer};
-use crate::http::{Http, consistency, gzip, render};
+use crate::http::extract::consistency;
+use crate::http::extract::query::Query;
+use crate::http::feeds::changes::Kind;
+use crate::http::feeds::feed::{Ended, Format, RETRY, Reset};
+use crate::http::feeds::{changes, feed};
+use crate::http::respond::problem::{Answer, Failure};
+use crate::http::respond::stream::{CHUNK_ROWS, Writer};
+use crate::http::respond::{gzip, render};
 
 pub(in crate::http) const PARAMETERS: &[&str] = &[
     "key",

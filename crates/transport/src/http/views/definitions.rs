@@ -18,10 +18,10 @@ use banyan_views::ViewError;
 
 use super::name_of;
 use crate::http::access::Caller;
-use crate::http::conditions::{self, View, entity_tag};
-use crate::http::problem::{Answer, Failure};
-use crate::http::query::Query;
-use crate::http::{body, consistency};
+use crate::http::extract::conditions::{View, entity_tag};
+use crate::http::extract::query::Query;
+use crate::http::extract::{body, conditions, consistency};
+use crate::http::respond::problem::{Answer, Failure};
 use crate::request::require_upgrade;
 
 pub(in crate::http) async fn list(http: Caller, uri: Uri) -> Answer {

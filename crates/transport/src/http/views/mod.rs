@@ -22,8 +22,8 @@ use banyan_views::ViewError;
 
 pub(super) use self::changes::PARAMETERS as FEED_PARAMETERS;
 use super::access::sentence;
-use super::problem::Failure;
-use super::query::percent_decode;
+use super::extract::query::percent_decode;
+use super::respond::problem::Failure;
 
 const PATH_PREFIX: &str = "/v1/views/";
 

@@ -16,14 +16,17 @@ use banyan_views::Reading;
 use serde::Serialize;
 
 use super::{name_of, selection};
+use crate::http::Http;
 use crate::http::access::Caller;
-use crate::http::consistency::{self, Read};
-use crate::http::ndjson::{self, Broken};
-use crate::http::problem::{Answer, Failure};
-use crate::http::query::Query;
-use crate::http::render::{self, Shown};
-use crate::http::stream::Writer;
-use crate::http::{Http, gzip, list};
+use crate::http::extract::consistency;
+use crate::http::extract::consistency::Read;
+use crate::http::extract::query::Query;
+use crate::http::respond::problem::{Answer, Failure};
+use crate::http::respond::render::Shown;
+use crate::http::respond::stream::Writer;
+use crate::http::respond::{gzip, render};
+use crate::http::topics::ndjson::Broken;
+use crate::http::topics::{list, ndjson};
 
 const PAGING: &[&str] = &["limit", "cursor", "consistency", "at_least"];
 

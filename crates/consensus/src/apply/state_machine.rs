@@ -1,0 +1,565 @@
+//! openraft's state machine on [`banyan_core::state::State`].
+//!
+//! Entries are applied one at a time under the state's lock, or outside it if they may take long
+//! (`consensus/state_lock.rs`); a view always contains complete entries. Apply writes nothing to the disk: applied
+//! entries are in the log of a majority, and [`super::checkpoint`] writes them to the store in the background. It slows
+//! down only if checkpoints fall behind (`consensus/brake.rs`).
+
+use std::io;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use banyan_core::command::Entry;
+use banyan_core::feature::{FeatureLevel, UnknownLevel};
+use banyan_core::keyspace::catalog::Catalog;
+use banyan_core::security::Directory;
+use banyan_core::state::{
+    self, AppliedId, ApplyError, Assigned, BatchOutcome, Closed, OpenError, OriginOpened, State, StateView,
+};
+use banyan_core::store::Store;
+use banyan_runtime::simulation;
+use banyan_runtime::simulation::FaultPoint;
+use banyan_storage::fatal::{Fatal, FatalError};
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt};
+use openraft::storage::{EntryResponder, RaftStateMachine, Snapshot};
+use openraft::type_config::alias::{CommittedLeaderIdOf, SnapshotOf};
+use openraft::vote::RaftLeaderId;
+use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::brake::Brake;
+use super::checkpoint_mark::CheckpointMark;
+use super::digests::{DigestMark, DigestMarks};
+use super::read_ahead::read_ahead;
+use super::state_lock::StateLock;
+use super::topic_cache::load_topic_cache;
+use crate::changes::{ChangeBatch, ChangeRing};
+use crate::log_hold::LogHold;
+use crate::log_store::LogHandle;
+use crate::observe::ReplicaCounts;
+use crate::snapshot::SnapshotData;
+use crate::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig, last_index};
+use crate::unfinished::Unfinished;
+use crate::wire;
+
+/// The position up to which this node has applied the log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Applied {
+    /// Log index.
+    pub index: u64,
+    /// Revision of the keyspace.
+    pub revision: u64,
+    /// Log time, microseconds since the epoch.
+    pub log_time_us: u64,
+    /// When this node first saw this log time.
+    pub at: Instant,
+}
+
+/// Notified of applied entries, in addition to the change ring: the origin, which answers its clients by them, and the
+/// registry of connections.
+///
+/// Called in log order by the task that applies entries; must not block.
+pub trait ApplyObserver: Send + Sync {
+    /// A batch of any origin was applied.
+    fn on_batch(&self, outcome: BatchOutcome);
+    /// An origin was opened.
+    fn on_origin_opened(&self, opened: OriginOpened);
+    /// A connection was ended.
+    fn on_closed(&self, closed: &Closed);
+    /// The entry at `log_index`, with log time `log_time_us`, assigned a message of a shared subscription to a
+    /// connection.
+    fn on_assigned(&self, assigned: &Assigned, log_index: u64, log_time_us: u64);
+    /// The state was replaced by a snapshot: this node did not observe the changes in between.
+    fn on_installed(&self, view: &StateView);
+}
+
+/// The state of a replica, shared by apply, checkpoints and readers.
+pub struct SharedState {
+    pub(crate) state: Arc<StateLock>,
+    /// The store beneath the state.
+    pub(crate) store: Arc<dyn Store>,
+    pub(crate) ring: Arc<ChangeRing>,
+    pub(crate) applied: watch::Sender<Applied>,
+    pub(crate) observer: OnceLock<Arc<dyn ApplyObserver>>,
+    pub(crate) snapshot: Mutex<Option<CurrentSnapshot>>,
+    /// Snapshots being sent to other nodes.
+    pub(crate) unfinished: Arc<Unfinished>,
+    /// The log that followers still need.
+    pub(crate) log_hold: Arc<LogHold>,
+    /// Serialises all writers of the store: checkpoints and installed snapshots.
+    pub(crate) store_writer: tokio::sync::Mutex<()>,
+    /// The task that loads the topic cache of the state.
+    pub(crate) cache_load: Mutex<Option<AbortOnDropHandle<()>>>,
+    /// Digests that are compared with other nodes.
+    digests: Mutex<DigestMarks>,
+    /// Records the position of the last checkpoint.
+    pub(crate) mark: CheckpointMark,
+    /// Whether there are shared subscriptions, readable without the lock.
+    pub(crate) has_groups: AtomicBool,
+    /// Feature level of the state.
+    pub(crate) feature_level: watch::Sender<FeatureLevel>,
+    /// Users, roles and tokens of the state.
+    pub(crate) directory: watch::Sender<Arc<Directory>>,
+    /// Its [`Directory::enforced_revision`], readable without a lock by every delivery.
+    pub(crate) enforced_revision: Arc<AtomicU64>,
+    /// The definitions of views in the state.
+    pub(crate) catalog: watch::Sender<Arc<Catalog>>,
+    /// The highest feature level that this node supports.
+    pub(crate) feature_level_max: FeatureLevel,
+    /// Wakes the checkpoint task: the active layer has reached its target size.
+    pub(crate) checkpoint_due: Notify,
+    /// Wakes apply: the active layer has room again.
+    pub(crate) layer_room: Notify,
+    /// Size at which the active layer is checkpointed, bytes; see also [`Brake`].
+    pub(crate) checkpoint_bytes: usize,
+    pub(crate) fatal: Fatal,
+    pub(crate) counts: Arc<ReplicaCounts>,
+}
+
+/// The snapshot that can be streamed: the contents of the store after the last checkpoint.
+#[derive(Clone)]
+pub(crate) struct CurrentSnapshot {
+    pub(crate) meta: SnapshotMeta,
+    pub(crate) view: Arc<dyn banyan_core::store::ReadView>,
+}
+
+fn publish_if_replaced<T>(published: &watch::Sender<Arc<T>>, latest: &Arc<T>) {
+    if !Arc::ptr_eq(&published.borrow(), latest) {
+        published.send_replace(Arc::clone(latest));
+    }
+}
+
+impl SharedState {
+    /// Wraps an opened state.
+    #[must_use]
+    pub fn new(
+        state: State,
+        ring: Arc<ChangeRing>,
+        mark: CheckpointMark,
+        checkpoint_bytes: usize,
+        feature_level_max: FeatureLevel,
+        fatal: Fatal,
+    ) -> Arc<Self> {
+        let shared = Self {
+            feature_level: watch::Sender::new(state.feature_level()),
+            directory: watch::Sender::new(Arc::clone(state.directory())),
+            catalog: watch::Sender::new(Arc::clone(state.catalog())),
+            enforced_revision: Arc::new(AtomicU64::new(state.directory().enforced_revision())),
+            feature_level_max,
+            applied: watch::Sender::new(applied_of(&state)),
+            has_groups: AtomicBool::new(state.has_groups()),
+            store: Arc::clone(state.base()),
+            state: Arc::new(StateLock::new(state)),
+            ring,
+            observer: OnceLock::new(),
+            snapshot: Mutex::new(None),
+            unfinished: Arc::default(),
+            log_hold: Arc::default(),
+            store_writer: tokio::sync::Mutex::new(()),
+            cache_load: Mutex::new(None),
+            digests: Mutex::default(),
+            mark,
+            checkpoint_due: Notify::new(),
+            layer_room: Notify::new(),
+            checkpoint_bytes,
+            fatal,
+            counts: Arc::default(),
+        };
+        Arc::new(shared)
+    }
+
+    /// A view of the state as applied here.
+    #[must_use]
+    pub fn view(&self) -> StateView {
+        self.state.view()
+    }
+
+    /// Subscribes to the position up to which this node has applied.
+    #[must_use]
+    pub fn applied(&self) -> watch::Receiver<Applied> {
+        self.applied.subscribe()
+    }
+
+    /// Digests at recent log indexes.
+    #[must_use]
+    pub fn digests(&self) -> Vec<DigestMark> {
+        self.digests.lock().marks()
+    }
+
+    fn record_digest(&self, state: &State, id: AppliedId) {
+        self.digests.lock().record(id.index, state.digest());
+    }
+
+    fn fail(&self, error: &dyn std::fmt::Display) -> io::Error {
+        self.fatal.stop(FatalError::Storage(error.to_string()));
+        io::Error::other(error.to_string())
+    }
+
+    fn fail_at(&self, unknown: UnknownLevel) -> io::Error {
+        self.fatal.stop(FatalError::Level(unknown));
+        io::Error::other(unknown.to_string())
+    }
+
+    /// Publishes users, roles, tokens and views, before anything that follows them in the log.
+    fn publish_definitions(&self, state: &State) {
+        publish_if_replaced(&self.catalog, state.catalog());
+        publish_if_replaced(&self.directory, state.directory());
+        // Afterwards: a reader of the new revision finds the new rules.
+        let revision = state.directory().enforced_revision();
+        self.enforced_revision.store(revision, Ordering::Release);
+    }
+
+    /// Publishes the feature level of the state.
+    ///
+    /// # Errors
+    /// This node does not support `level`.
+    fn follow_level(&self, level: FeatureLevel) -> io::Result<()> {
+        level
+            .check(self.feature_level_max)
+            .map_err(|unknown| self.fail_at(unknown))?;
+        self.feature_level.send_if_modified(|former| {
+            let raised = *former != level;
+            if raised {
+                tracing::info!(%level, "feature level changed");
+                *former = level;
+            }
+            raised
+        });
+        Ok(())
+    }
+
+    /// Waits until the active layer has room, or `brake` lets an entry pass.
+    async fn wait_for_room(&self, brake: &mut Brake) {
+        loop {
+            let room = self.layer_room.notified();
+            let pause = brake.pause(self.state.active_bytes());
+            if pause.is_zero() || self.fatal.is_stopping() {
+                return;
+            }
+            self.checkpoint_due.notify_one();
+            let _ = tokio::time::timeout(pause, room).await;
+        }
+    }
+
+    /// The position of `state`. An entry that does not advance log time, such as a new leader's first, keeps the clock
+    /// running: log time continues from the last entry that advanced it, not from this one.
+    fn position_of(&self, state: &State) -> Applied {
+        let former = *self.applied.borrow();
+        let position = applied_of(state);
+        match position.log_time_us == former.log_time_us {
+            true => Applied {
+                at: former.at,
+                ..position
+            },
+            false => position,
+        }
+    }
+
+    async fn apply_entry(
+        self: &Arc<Self>,
+        log_id: &LogId,
+        payload: EntryPayload<crate::types::EntryData, u64, openraft::BasicNode>,
+    ) -> io::Result<()> {
+        let id = applied_id(log_id);
+        match payload {
+            EntryPayload::Blank => {
+                let mut state = self.state.lock().await;
+                state.apply_blank(id);
+                self.record_digest(&state, id);
+                self.applied.send_replace(self.position_of(&state));
+            }
+            EntryPayload::Membership(membership) => {
+                let stored = StoredMembership::new(Some(*log_id), membership);
+                let encoded = wire::encode(&stored).map_err(|error| self.fail(&error))?;
+                let mut state = self.state.lock().await;
+                state.set_membership(id, encoded);
+                self.record_digest(&state, id);
+                self.applied.send_replace(self.position_of(&state));
+            }
+            EntryPayload::Normal(data) => self.apply_commands(id, data.0).await?,
+        }
+        Ok(())
+    }
+
+    /// Applies an entry of commands to `state`.
+    fn apply_to(&self, state: &mut State, id: AppliedId, entry: &Bytes) -> AppliedCommands {
+        let begun = Instant::now();
+        let entry = &banyan_core::state::altered(state, entry);
+        let result = state.apply(id, entry);
+        self.publish_definitions(state);
+        self.record_digest(state, id);
+        self.counts.apply.record(begun.elapsed());
+        self.has_groups.store(state.has_groups(), Ordering::Relaxed);
+        if state.is_checkpoint_due(self.checkpoint_bytes) || simulation::is_triggered(FaultPoint::EarlyCheckpoint) {
+            self.checkpoint_due.notify_one();
+        }
+        AppliedCommands {
+            result,
+            position: self.position_of(state),
+            level: state.feature_level(),
+        }
+    }
+
+    async fn apply_commands(self: &Arc<Self>, id: AppliedId, entry: Bytes) -> io::Result<()> {
+        // Apply reports entries that cannot be parsed.
+        let parsed = Entry::parse(entry.clone()).ok();
+        if let Some(parsed) = &parsed {
+            let read = read_ahead(&self.state, parsed).await;
+            read.map_err(|error| self.fail(&error))?;
+        }
+        let done = if parsed.is_some_and(|entry| entry.may_take_long()) {
+            let shared = Arc::clone(self);
+            let work = move |state: &mut State| shared.apply_to(state, id, &entry);
+            self.state.lend(work).await
+        } else {
+            let mut state = self.state.lock().await;
+            self.apply_to(&mut state, id, &entry)
+        };
+        let AppliedCommands {
+            result,
+            position,
+            level,
+        } = done;
+        let applied = result.map_err(|error| match error {
+            ApplyError::Level(unknown) => self.fail_at(unknown),
+            other => self.fail(&other),
+        })?;
+        self.follow_level(level)?;
+        // Update readers first: a client that gets the outcome may read, subscribe or request changes at once.
+        let former = self.applied.send_replace(position);
+        // Also without changes: the first entry of a restored cluster moves the revision, and replays wait for the dispatcher to
+        // reach it.
+        if position.revision > former.revision {
+            self.ring.push(ChangeBatch {
+                revision: position.revision,
+                log_time_us: position.log_time_us,
+                changes: applied.changes,
+            });
+        }
+        if let Some(observer) = self.observer.get() {
+            applied
+                .origins
+                .into_iter()
+                .for_each(|opened| observer.on_origin_opened(opened));
+            // Before the outcomes: a client that gets its CONNACK may rely on the previous connection being closed.
+            applied.closed.iter().for_each(|closed| observer.on_closed(closed));
+            for assigned in &applied.assigned {
+                observer.on_assigned(assigned, position.index, position.log_time_us);
+            }
+            applied
+                .batches
+                .into_iter()
+                .for_each(|outcome| observer.on_batch(outcome));
+        }
+        Ok(())
+    }
+}
+
+/// The results of an entry of commands, and the position of the state after it.
+struct AppliedCommands {
+    result: Result<state::Applied, ApplyError>,
+    position: Applied,
+    level: FeatureLevel,
+}
+
+/// Converts openraft's log id to the state's.
+#[must_use]
+pub fn applied_id(log_id: &LogId) -> AppliedId {
+    let leader = log_id.committed_leader_id();
+    AppliedId {
+        term: leader.term,
+        node_id: leader.node_id,
+        index: log_id.index(),
+    }
+}
+
+/// Converts the state's log id to openraft's.
+#[must_use]
+pub fn log_id_of(applied: AppliedId) -> LogId {
+    let leader = CommittedLeaderIdOf::<TypeConfig>::new(applied.term, applied.node_id);
+    LogId::new(leader, applied.index)
+}
+
+fn applied_of(state: &State) -> Applied {
+    Applied {
+        index: state.applied().map_or(0, |applied| applied.index),
+        revision: state.revision(),
+        log_time_us: state.log_time_us(),
+        at: Instant::now(),
+    }
+}
+
+/// The state machine that openraft drives.
+#[derive(Clone)]
+pub struct StateMachine {
+    shared: Arc<SharedState>,
+    log: LogHandle,
+    brake: Brake,
+}
+
+impl StateMachine {
+    /// A state machine on `shared`. The contents of the store, if any, are the current snapshot.
+    ///
+    /// # Errors
+    /// The stored membership is unreadable.
+    pub fn new(shared: Arc<SharedState>, log: LogHandle) -> io::Result<Self> {
+        let brake = Brake::new(shared.checkpoint_bytes);
+        let machine = Self { shared, log, brake };
+        if let Some(meta) = machine.stored_meta()? {
+            let view = machine.shared.store.view();
+            *machine.shared.snapshot.lock() = Some(CurrentSnapshot { meta, view });
+        }
+        Ok(machine)
+    }
+
+    fn membership(&self) -> io::Result<StoredMembership> {
+        match self.shared.view().membership() {
+            None => Ok(StoredMembership::default()),
+            Some(encoded) => wire::decode(&encoded).map_err(|error| self.shared.fail(&error)),
+        }
+    }
+
+    fn stored_meta(&self) -> io::Result<Option<SnapshotMeta>> {
+        let Some(applied) = self.shared.view().applied else {
+            return Ok(None);
+        };
+        Ok(Some(SnapshotMeta {
+            last_log_id: Some(log_id_of(applied)),
+            last_membership: self.membership()?,
+        }))
+    }
+}
+
+impl RaftStateMachine<TypeConfig> for StateMachine {
+    type SnapshotData = SnapshotData;
+    type SnapshotBuilder = SnapshotBuilder;
+
+    async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
+        let applied = self.shared.view().applied;
+        Ok((applied.map(log_id_of), self.membership()?))
+    }
+
+    async fn apply<S>(&mut self, mut entries: S) -> Result<(), io::Error>
+    where
+        S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
+    {
+        while let Some(item) = entries.next().await {
+            let (entry, responder) = item?;
+            self.shared.wait_for_room(&mut self.brake).await;
+            self.shared.apply_entry(&entry.log_id, entry.payload).await?;
+            if let Some(responder) = responder {
+                responder.send(());
+            }
+        }
+        Ok(())
+    }
+
+    async fn get_snapshot_builder(&mut self) -> Self::SnapshotBuilder {
+        SnapshotBuilder {
+            shared: Arc::clone(&self.shared),
+        }
+    }
+
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotData) -> Result<(), io::Error> {
+        let SnapshotData::Received(replacement) = snapshot else {
+            // At startup openraft offers the contents of this node's own store, which are already in place.
+            return Ok(());
+        };
+        let _writer = self.shared.store_writer.lock().await;
+        // The log entries that the snapshot replaces may have just been truncated: the truncation must reach the disk
+        // before the snapshot.
+        self.log.barrier().await.map_err(|error| self.shared.fail(&error))?;
+        let shared = Arc::clone(&self.shared);
+        let (tombstone_bounds, topic_cache_bytes) = {
+            let state = shared.state.lock().await;
+            (state.tombstone_bounds(), state.topic_cache_bytes())
+        };
+        let installed = banyan_runtime::blocking::run(move || {
+            replacement.install().map_err(|error| shared.fail(&error))?;
+            let state =
+                State::open_bounded(Arc::clone(&shared.store), tombstone_bounds).map_err(|error| match error {
+                    OpenError::Level(unknown) => shared.fail_at(unknown),
+                    other => shared.fail(&other),
+                })?;
+            let index = state.applied().map_or(0, |applied| applied.index);
+            shared.mark.write(index).map_err(|error| shared.fail(&error))?;
+            Ok::<_, io::Error>(state)
+        });
+        let mut state = installed.await?;
+        state.set_topic_cache_bytes(topic_cache_bytes);
+        self.shared.follow_level(state.feature_level())?;
+        self.shared.publish_definitions(&state);
+        if state.applied().map(log_id_of) != meta.last_log_id {
+            return Err(self
+                .shared
+                .fail(&"the log id of an installed snapshot differs from the announced one"));
+        }
+        let view = state.view();
+        *self.shared.snapshot.lock() = Some(CurrentSnapshot {
+            meta: meta.clone(),
+            view: state.base().view(),
+        });
+        let position = applied_of(&state);
+        self.shared.has_groups.store(state.has_groups(), Ordering::Relaxed);
+        self.shared.digests.lock().clear();
+        let former = std::mem::replace(&mut *self.shared.state.lock().await, state);
+        banyan_runtime::blocking::run_in_background(move || drop(former)).await;
+        load_topic_cache(&self.shared);
+        self.shared.applied.send_replace(position);
+        self.shared.layer_room.notify_one();
+        self.shared.ring.skip(position.revision);
+        if let Some(observer) = self.shared.observer.get() {
+            observer.on_installed(&view);
+        }
+        self.shared.counts.snapshots_installed.fetch_add(1, Ordering::Relaxed);
+        tracing::info!(
+            index = position.index,
+            revision = position.revision,
+            "snapshot installed"
+        );
+        Ok(())
+    }
+
+    async fn get_current_snapshot(&mut self) -> Result<Option<SnapshotOf<TypeConfig, SnapshotData>>, io::Error> {
+        let latest = self.shared.snapshot.lock().clone();
+        // A snapshot that is being sent is sent to its end, as long as the log still continues from it.
+        let begun = self.shared.unfinished.snapshot().filter(|begun| {
+            let index = last_index(&begun.meta);
+            index >= self.log.purged_index() && latest.as_ref().is_some_and(|latest| index <= last_index(&latest.meta))
+        });
+        Ok(begun.or(latest).map(CurrentSnapshot::into_snapshot))
+    }
+}
+
+impl CurrentSnapshot {
+    fn into_snapshot(self) -> SnapshotOf<TypeConfig, SnapshotData> {
+        Snapshot {
+            meta: self.meta,
+            snapshot: SnapshotData::View(self.view),
+        }
+    }
+}
+
+/// Returns the current snapshot. Building one costs nothing, since every checkpoint is a snapshot.
+pub struct SnapshotBuilder {
+    shared: Arc<SharedState>,
+}
+
+impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
+    type SnapshotData = SnapshotData;
+
+    async fn build_snapshot(&mut self) -> Result<SnapshotOf<TypeConfig, SnapshotData>, io::Error> {
+        let current = self.shared.snapshot.lock().clone();
+        current
+            .map(CurrentSnapshot::into_snapshot)
+            .ok_or_else(|| io::Error::other("there is no checkpoint yet"))
+    }
+}
+
+#[cfg(test)]
+#[path = "state_machine_test.rs"]
+mod state_machine_test;

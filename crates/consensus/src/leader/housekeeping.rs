@@ -1,0 +1,170 @@
+//! Entries that the leader writes on its own as time passes: expiry, retention and lost nodes.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use banyan_core::command::{EntryBuilder, Item};
+use banyan_core::limits::{
+    ASSIGN_CHUNK_MESSAGES_MAX, COMPACTION_CHUNK_TOMBSTONES_MAX, EXPIRY_CHUNK_TOPICS_MAX, RECEIPT_CHUNK_MAX,
+    SESSION_CHUNK_MAX, TRIM_CHUNK_MESSAGES_MAX,
+};
+use banyan_core::state::{Retention, State};
+use banyan_core::store::StoreError;
+use openraft::Raft;
+use openraft::async_runtime::Instant as _;
+use openraft::async_runtime::watch::WatchReceiver;
+use tokio::time::Instant;
+
+use super::trim_pace::TrimPace;
+use crate::apply::state_machine::{SharedState, StateMachine};
+use crate::types::{NodeId, TypeConfig};
+
+/// Ticks in a row at which housekeeping yields to long entries.
+const SKIPPED_TICKS_MAX: u32 = 4;
+
+/// One entry does a limited amount of each kind of work, so a round may need several.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Round {
+    /// Everything that is due now.
+    New,
+    /// The rest of what was due when the round began. Work that has become due since waits, to be done in fewer entries.
+    Continued,
+}
+
+/// The leader's housekeeping.
+pub struct Housekeeper {
+    shared: Arc<SharedState>,
+    raft: Raft<TypeConfig, StateMachine>,
+    retention: Retention,
+    node_lost: Duration,
+    skipped_ticks: u32,
+    /// Log time at which the current round began.
+    round_us: u64,
+    trim_pace: TrimPace,
+}
+
+impl Housekeeper {
+    /// Applies `retention`, and ends the connections of nodes that have been unreachable for `node_lost`.
+    pub fn new(
+        shared: Arc<SharedState>,
+        raft: Raft<TypeConfig, StateMachine>,
+        retention: Retention,
+        node_lost: Duration,
+    ) -> Self {
+        Self {
+            shared,
+            raft,
+            retention,
+            node_lost,
+            skipped_ticks: 0,
+            round_us: 0,
+            trim_pace: TrimPace::default(),
+        }
+    }
+
+    /// The commands due at log time `now_us`, for a leader elected at `led_since`; empty if there are none.
+    ///
+    /// # Errors
+    /// The state could not be read.
+    pub async fn due(&mut self, round: Round, now_us: u64, led_since: Instant) -> Result<EntryBuilder, StoreError> {
+        let mut entry = EntryBuilder::new();
+        // While a long entry is applied, retry at the next tick. Transactions can keep the state lent all the time: then wait for it,
+        // which ends because the leader proposes nothing meanwhile.
+        if self.shared.state.try_lock().is_none() && self.skipped_ticks < SKIPPED_TICKS_MAX {
+            self.skipped_ticks += 1;
+            return Ok(entry);
+        }
+        self.skipped_ticks = 0;
+        let is_new = round == Round::New;
+        if is_new {
+            self.round_us = now_us;
+        }
+        let now_us = self.round_us;
+        let mut state = self.shared.state.lock().await;
+        if state.next_expiry_us(now_us)?.is_some() {
+            entry.push_item(&Item::Expire {
+                limit: EXPIRY_CHUNK_TOPICS_MAX,
+            });
+        }
+        if (is_new || state.compaction_was_full()) && state.compaction_due()? {
+            entry.push_item(&Item::Compact {
+                limit: COMPACTION_CHUNK_TOMBSTONES_MAX,
+            });
+        }
+        if state.next_due_us().is_some_and(|at| at <= now_us) {
+            entry.push_item(&Item::EndDue {
+                limit: SESSION_CHUNK_MAX,
+            });
+        }
+        let continues = state.trim_was_full();
+        if (is_new || continues)
+            && state.trim_due(self.retention)?
+            && (continues
+                || !state.trim_can_wait(self.retention)
+                || !self.trim_pace.waits(now_us, state.message_bytes()))
+        {
+            self.trim_pace.reset();
+            entry.push_item(&Item::Trim {
+                limit: TRIM_CHUNK_MESSAGES_MAX,
+                keep_bytes: self.retention.keep_bytes,
+                keep_us: self.retention.keep_us,
+            });
+        }
+        if state.assign_due() {
+            entry.push_item(&Item::Assign {
+                limit: ASSIGN_CHUNK_MESSAGES_MAX,
+            });
+        }
+        if state.receipts_due(now_us, led_since.elapsed()) {
+            entry.push_item(&Item::DropReceipts {
+                limit: RECEIPT_CHUNK_MAX,
+            });
+        }
+        if is_new && state.tending_due(now_us)? {
+            entry.push_item(&Item::TendDatabases);
+        }
+        self.lose_nodes(&state, led_since, &mut entry);
+        Ok(entry)
+    }
+
+    /// Ends the connections of nodes that are unreachable or no longer members.
+    fn lose_nodes(&self, state: &State, led_since: Instant, entry: &mut EntryBuilder) {
+        let holders = state.holders();
+        if holders.is_empty() {
+            return;
+        }
+        let last_contacts = self.last_contacts();
+        for (node_id, through_fence) in holders {
+            // A member that has not answered in this term may have answered the previous leader.
+            let silent = match last_contacts.get(&node_id) {
+                None => led_since.elapsed(),
+                Some(None) => Duration::ZERO,
+                Some(Some(silent)) => led_since.elapsed().min(*silent),
+            };
+            if silent >= self.node_lost {
+                tracing::warn!(node = node_id, "node unreachable: ending its connections");
+                entry.push_item(&Item::LoseNode {
+                    node_id,
+                    through_fence,
+                    limit: SESSION_CHUNK_MAX,
+                });
+            }
+        }
+    }
+
+    /// Time since the last answer of each member: `None` for this node itself. Members that have not answered in this
+    /// term are left out.
+    fn last_contacts(&self) -> BTreeMap<NodeId, Option<Duration>> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let answered = metrics.heartbeat.iter().flatten();
+        let members: Vec<_> = metrics.membership_config.nodes().map(|(node_id, _)| *node_id).collect();
+        let mut last_contacts: BTreeMap<_, _> = answered
+            .filter(|(node_id, _)| members.contains(node_id))
+            .filter_map(|(node_id, at)| Some((*node_id, Some(at.as_ref()?.elapsed()))))
+            .collect();
+        last_contacts.insert(metrics.id, None);
+        last_contacts
+    }
+}

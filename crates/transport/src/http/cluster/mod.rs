@@ -1,0 +1,17 @@
+//! The cluster and its nodes.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `status` | the status of all members |
+//! | `members` | membership changes |
+//! | `drain` | draining a member before it stops |
+//! | `health` | liveness and readiness |
+//! | `snapshot` | a backup as a stream |
+//! | `metrics` | metrics for Prometheus |
+
+pub(super) mod drain;
+pub(super) mod health;
+pub(super) mod members;
+pub(super) mod metrics;
+pub(super) mod snapshot;
+pub(super) mod status;

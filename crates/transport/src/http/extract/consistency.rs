@@ -1,0 +1,77 @@
+//! Consistency of reads: `consistency=linearizable|local|at_least=REVISION`, or `at_least=REVISION` by itself.
+
+use std::time::Duration;
+
+use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use banyan_core::state::StateView;
+use banyan_service::Consistency;
+
+use super::query::Query;
+use crate::http::Http;
+use crate::http::respond::problem::Failure;
+
+/// The age of a local read, seconds.
+pub(crate) const BANYAN_STALENESS: HeaderName = HeaderName::from_static("banyan-staleness");
+
+/// A view of the state for a read, with its age if the read is local.
+pub(crate) struct Read {
+    /// The view.
+    pub(crate) view: StateView,
+    /// With `consistency=local`: time since the node was last known to be up to date.
+    pub(crate) staleness: Option<Duration>,
+    /// The view includes every write acknowledged before the request, so a greater revision belongs to another cluster.
+    pub(crate) is_linearizable: bool,
+    /// The oldest revision that has the requested consistency, for indexes, which follow the state with a delay.
+    pub(crate) revision_min: u64,
+}
+
+impl Read {
+    /// Adds `Banyan-Staleness` to the response to a local read.
+    pub(crate) fn annotate(&self, headers: &mut HeaderMap) {
+        if let Some(staleness) = self.staleness
+            && let Ok(value) = HeaderValue::from_str(&format!("{:.3}", staleness.as_secs_f64()))
+        {
+            headers.insert(BANYAN_STALENESS, value);
+        }
+    }
+}
+
+/// The consistency in the query; linearizable by default.
+pub(crate) fn parse(query: &Query) -> Result<Consistency, Failure> {
+    let at_least = query.number::<u64>("at_least")?;
+    match (query.get("consistency"), at_least) {
+        (None | Some("at_least"), Some(revision)) => Ok(Consistency::AtLeast(revision)),
+        (None | Some("linearizable"), None) => Ok(Consistency::Linearizable),
+        (Some("local"), None) => Ok(Consistency::Local),
+        (Some(text), None) => text
+            .strip_prefix("at_least=")
+            .or_else(|| text.strip_prefix("at_least:"))
+            .and_then(|revision| revision.parse().ok())
+            .map(Consistency::AtLeast)
+            .ok_or_else(|| Failure::parameter("consistency", "write linearizable, local or at_least=REVISION.")),
+        (Some(_), Some(_)) => Err(Failure::parameter(
+            "at_least",
+            "cannot be combined with consistency; use one of them.",
+        )),
+    }
+}
+
+/// Returns a view with the consistency that the query requests.
+pub(crate) async fn read(http: &Http, query: &Query) -> Result<Read, Failure> {
+    let consistency = parse(query)?;
+    let staleness = matches!(consistency, Consistency::Local)
+        .then(|| http.service.staleness())
+        .flatten();
+    let view = http.service.read(consistency).await?;
+    http.service.budgets().space_out_read().await;
+    Ok(Read {
+        revision_min: match consistency {
+            Consistency::Linearizable => view.revision,
+            Consistency::AtLeast(revision) => revision,
+            Consistency::Local => 0,
+        },
+        view,
+        staleness,
+        is_linearizable: consistency == Consistency::Linearizable,
+    })
+}

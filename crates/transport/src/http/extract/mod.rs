@@ -1,0 +1,17 @@
+//! Parsing of requests.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `query` | parameters |
+//! | `headers` | the metadata of a write |
+//! | `conditions` | `If-Match` and the like |
+//! | `body` | bodies of limited size |
+//! | `consistency` | the consistency of a read |
+//! | `idempotency` | writes that are safe to repeat |
+
+pub(super) mod body;
+pub(super) mod conditions;
+pub(super) mod consistency;
+pub(super) mod headers;
+pub(super) mod idempotency;
+pub(super) mod query;

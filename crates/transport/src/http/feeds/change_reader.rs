@@ -1,0 +1,237 @@
+//! Reads the changes that one client requests and may read, and waits for further ones.
+
+use std::sync::Arc;
+
+use banyan_api::changes::ChangeItem;
+use banyan_api::record::Record;
+use banyan_core::position::MessagePosition;
+use banyan_core::state::{ChangeRow, StateView};
+use banyan_core::store::StoreError;
+use banyan_core::topic::TopicFilter;
+use banyan_document::Condition;
+use banyan_index::meets;
+use banyan_runtime::blocking;
+use banyan_security::{Access, Permissions, Readable};
+use banyan_service::Service;
+use banyan_service::feeds::ChangeWatch;
+
+use super::changes::Position;
+use crate::http::respond::render;
+use crate::http::respond::render::Shown;
+
+/// Rows read before the task yields to others.
+const CHUNK_ROWS: usize = 256;
+/// A reader that is more revisions behind than this tries to read by topic.
+const NEAR_REVISIONS: u64 = 1_024;
+/// Approximate size of a chunk, bytes.
+const CHUNK_BYTES: usize = 256 * 1024;
+/// Other tasks continue on another thread while more than this is rendered, bytes.
+const INLINE_BYTES_MAX: usize = 64 * 1024;
+
+/// The size at which a read ends.
+#[derive(Clone, Copy)]
+pub(crate) struct Bounds {
+    /// Returned changes.
+    pub(crate) rows: usize,
+    /// Approximate bytes of those.
+    pub(crate) bytes: usize,
+    /// Changes that are examined, matching or not. A kibibyte of records counts as one more.
+    pub(crate) examined: usize,
+}
+
+/// Reads changes from a position onwards.
+pub(crate) struct ChangeReader {
+    filters: Vec<TopicFilter>,
+    access: Arc<Access>,
+    /// What it could read when it began.
+    readable: Readable,
+    shown: Shown,
+    /// Values must meet it; deletions need not.
+    pub(crate) condition: Option<Condition>,
+    /// Set when it first waits. It remains sufficient, because `readable` only shrinks.
+    watch: Option<ChangeWatch>,
+    /// It has too many topics to read by topic.
+    is_wide: bool,
+    /// Everything up to this position was read.
+    pub(crate) position: Position,
+}
+
+impl ChangeReader {
+    /// Starts after `position`. `readable` is the part of `filters` that `access` permits.
+    pub(crate) fn new(
+        access: Arc<Access>,
+        filters: Vec<TopicFilter>,
+        readable: Readable,
+        shown: Shown,
+        position: Position,
+    ) -> Self {
+        Self {
+            filters,
+            access,
+            readable,
+            shown,
+            condition: None,
+            watch: None,
+            is_wide: false,
+            position,
+        }
+    }
+
+    /// Waits until there may be a change to read, or the reader may [have ended](Self::has_ended).
+    pub(crate) async fn wait(&mut self, service: &Service) {
+        let position = self.message_position();
+        let watch = self.watch.get_or_insert_with(|| service.watch_changes(&self.readable));
+        service.wait_for_change(watch, position).await;
+    }
+
+    /// Whether `view` still contains all changes that the reader needs, including deletions.
+    pub(crate) fn can_continue_in(&mut self, view: &StateView) -> bool {
+        self.skip_unmatched(view);
+        self.position.is_complete_in(view)
+    }
+
+    /// Advances over the changes in `view` that the watch excludes. Returns the number of rows to read next.
+    fn skip_unmatched(&mut self, view: &StateView) -> usize {
+        let position = self.message_position();
+        let Some(upcoming) = self.watch.as_ref().and_then(|watch| watch.after(position)) else {
+            return CHUNK_ROWS;
+        };
+        let through = upcoming.skip_through.min(MessagePosition::end_of(view.revision));
+        if through > position {
+            self.position.revision = through.revision;
+            self.position.ordinal = through.ordinal;
+        }
+        match upcoming.count {
+            // The view may be ahead of the watch.
+            0 => CHUNK_ROWS,
+            count => count.min(CHUNK_ROWS),
+        }
+    }
+
+    const fn message_position(&self) -> MessagePosition {
+        MessagePosition {
+            revision: self.position.revision,
+            ordinal: self.position.ordinal,
+        }
+    }
+
+    /// Whether the reader may not read anything any more, or may read more than when it began: then it continues with its cursor,
+    /// and gets everything again.
+    pub(crate) fn has_ended(&self) -> bool {
+        matches!(self.access.permissions(), Permissions::Ended(_))
+            || self.access.readable_of_any(&self.filters).is_wider_than(&self.readable)
+    }
+
+    /// Resolves when its credentials have expired.
+    pub(crate) fn expired(&self) -> impl Future<Output = ()> + use<> {
+        Arc::clone(&self.access).expired()
+    }
+
+    /// Appends the next matching changes in `view` to `out`, within `bounds`. Returns their size, and whether there may be
+    /// more; if not, the position is after everything in `view`.
+    pub(crate) async fn read(
+        &mut self,
+        view: &StateView,
+        bounds: Bounds,
+        out: &mut Vec<ChangeItem>,
+    ) -> Result<(usize, bool), StoreError> {
+        let (mut bytes, mut examined) = (0, 0);
+        // A feed may stay open for days: the rules of the moment apply.
+        let readable = self.access.readable_of_any(&self.filters);
+        if readable.is_wider_than(&self.readable) {
+            // The reader begins again: it has skipped something that it may read now.
+            return Ok((0, false));
+        }
+        if readable != self.readable {
+            self.position.rules = readable.mark();
+            self.readable = readable;
+        }
+        let mut unyielded_rows = 0;
+        loop {
+            let chunk_rows = self.skip_unmatched(view);
+            if self.message_position() >= MessagePosition::end_of(view.revision) {
+                break;
+            }
+            if examined >= bounds.examined {
+                return Ok((bytes, true));
+            }
+            let (rows, may_be_more) = blocking::read(view.may_block() || self.condition.is_some(), || {
+                let (rows, may_be_more) = self.read_chunk(view, chunk_rows)?;
+                let rows = Vec::from_iter(rows.into_iter().map(|row| (self.selects(&row), row)));
+                Ok::<_, StoreError>((rows, may_be_more))
+            })?;
+            for (is_selected, row) in rows {
+                if out.len() >= bounds.rows || bytes >= bounds.bytes {
+                    return Ok((bytes, true));
+                }
+                self.position.revision = row.revision;
+                self.position.ordinal = row.ordinal;
+                let row_bytes = row.topic.len() + row.record.as_ref().map_or(0, |record| record.as_bytes().len());
+                examined += render::weight(1, row_bytes);
+                if is_selected {
+                    bytes += row_bytes;
+                    out.push(blocking::read(row_bytes > INLINE_BYTES_MAX, || self.item(&row)));
+                }
+            }
+            if !may_be_more {
+                break;
+            }
+            unyielded_rows += chunk_rows;
+            if unyielded_rows >= CHUNK_ROWS {
+                unyielded_rows = 0;
+                tokio::task::yield_now().await;
+            }
+        }
+        if view.revision >= self.position.revision {
+            self.position = Position {
+                rules: self.position.rules,
+                ..Position::behind(view.revision)
+            };
+        }
+        Ok((bytes, false))
+    }
+
+    /// The next changes, which include those of its topics, and whether more may follow. Far behind, a reader of a few topics reads
+    /// only these, so that the traffic of others costs it nothing.
+    fn read_chunk(&mut self, view: &StateView, rows_max: usize) -> Result<(Vec<ChangeRow>, bool), StoreError> {
+        let after = self.message_position();
+        let is_far_behind = view.revision.saturating_sub(after.revision) > NEAR_REVISIONS;
+        // A watch that has the positions of the next changes is cheaper still.
+        let is_watched = self.watch.as_ref().is_some_and(|watch| watch.after(after).is_some());
+        if let Some(filters) = self
+            .readable
+            .filters()
+            .filter(|_| is_far_behind && !is_watched && !self.is_wide)
+        {
+            match view.changes_by_topic(filters, after, rows_max, CHUNK_BYTES)? {
+                Some(changes) => return Ok((changes.rows, changes.next.is_some())),
+                None => self.is_wide = true,
+            }
+        }
+        view.changes_within(after, rows_max, CHUNK_BYTES)
+    }
+
+    fn selects(&self, row: &ChangeRow) -> bool {
+        let tested = self.condition.as_ref().zip(row.record.as_ref());
+        self.readable.contains(&row.topic)
+            && tested.is_none_or(|(condition, record)| meets(condition, &row.topic, record))
+    }
+
+    fn item(&self, row: &ChangeRow) -> ChangeItem {
+        let deleted_at = row.tombstone.as_ref().map_or(0, |tombstone| tombstone.timestamp_us);
+        let record = match &row.record {
+            Some(record) => render::item(&row.topic, record, self.shown),
+            None => Record {
+                topic: row.topic.as_str().to_owned(),
+                revision: row.revision,
+                timestamp: deleted_at,
+                ..Record::default()
+            },
+        };
+        ChangeItem {
+            cursor: self.position.to_string(),
+            deleted: row.record.is_none(),
+            record,
+        }
+    }
+}

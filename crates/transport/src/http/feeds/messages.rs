@@ -1,0 +1,139 @@
+//! `GET /v1/messages`: a sample of the messages that a subscriber receives from now on, as NDJSON.
+
+use std::time::Duration;
+
+use axum::http::{HeaderMap, Uri};
+use banyan_api::messages::{MessageCounts, MessageItem, RATE_DEFAULT, RATE_MAX};
+use banyan_api::problem::ProblemKind;
+use banyan_api::record::encode_base64;
+use banyan_budget::SMALL_BYTES_MAX;
+use banyan_core::topic::TopicFilter;
+use banyan_runtime::blocking;
+use banyan_security::{Permissions, Readable};
+use banyan_service::feeds::{Message, Tap};
+use tokio::time::Instant;
+
+use super::feed::{self, Format};
+use crate::http::access::Caller;
+use crate::http::extract::query::Query;
+use crate::http::respond::problem::{Answer, Failure};
+use crate::http::respond::render::Shown;
+use crate::http::respond::stream::Writer;
+use crate::http::respond::{gzip, render, stream};
+
+/// The period of `rate` and of the counts.
+const PERIOD: Duration = Duration::from_secs(1);
+
+/// Streams messages until the client disconnects, its rights change, or the node drains or stops.
+pub(crate) async fn get(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
+    let query = Query::parse_with_filters(uri.query(), &["filter", "rate", "values", "preview", "json"])?;
+    let mut filters = query.filters()?;
+    if filters.is_empty() {
+        filters.push(TopicFilter::parse("#")?);
+    }
+    http.require_some_of_each(&filters)?;
+    let rate = query.number_up_to("rate", RATE_MAX)?.unwrap_or(RATE_DEFAULT);
+    let shown = Shown::of(&http, &query, query.flag("values", true)?)?;
+    if http.service.drain().is_draining() {
+        return Err(Failure::unavailable(
+            "This node is shutting down and accepts no new streams. Use another node.",
+        ));
+    }
+    let Ok(slot) = http.message_streams.clone().try_acquire_owned() else {
+        let detail = "Too many message streams are open on this node. Use another node, or subscribe over MQTT.";
+        return Err(Failure::new(ProblemKind::TooManyRequests, detail));
+    };
+    let readable = http.access.readable_of_any(&filters);
+    let messages = MessageStream {
+        tap: http.service.tap_messages(&readable, rate as u64),
+        filters,
+        readable,
+        shown,
+    };
+    let (writer, body) = stream::body(&http);
+    let streaming = http.service.drain().streaming();
+    tokio::spawn(async move {
+        tokio::select! {
+            biased;
+            () = http.shutdown.cancelled() => {}
+            () = http.service.drain().begins() => {}
+            () = writer.closed() => {}
+            () = messages.run(&http, &writer) => {}
+        }
+        drop((slot, streaming));
+    });
+    Ok(gzip::if_accepted(&headers, feed::stream_of(body, Format::Lines)))
+}
+
+struct MessageStream {
+    tap: Tap,
+    filters: Vec<TopicFilter>,
+    /// The topics of the tap.
+    readable: Readable,
+    shown: Shown,
+}
+
+impl MessageStream {
+    async fn run(&self, http: &Caller, writer: &Writer) {
+        let mut period_end = Instant::now() + PERIOD;
+        loop {
+            let _ = tokio::time::timeout_at(period_end, self.tap.filled()).await;
+            http.service.wait_for_feed_turn().await;
+            let turn = http.service.budgets().feeds.take().await;
+            let ends_period = Instant::now() >= period_end;
+            if ends_period {
+                period_end = Instant::now() + PERIOD;
+            }
+            let Ok(chunk) = self.take_lines(ends_period) else {
+                return;
+            };
+            drop(turn);
+            // After the lines are taken, so that neither a message nor a count is newer than the checked rules.
+            let has_same_rights = !matches!(http.access.permissions(), Permissions::Ended(_))
+                && http.access.readable_of_any(&self.filters) == self.readable;
+            if !has_same_rights || writer.write(chunk).await.is_err() {
+                return;
+            }
+        }
+    }
+
+    fn take_lines(&self, ends_period: bool) -> Result<Vec<u8>, serde_json::Error> {
+        let (messages, counts) = self.tap.take(ends_period);
+        let mut chunk = Vec::new();
+        for message in &messages {
+            let is_large = message.payload().len() > SMALL_BYTES_MAX;
+            blocking::read(is_large, || render::json_line(&item(message, self.shown), &mut chunk))?;
+        }
+        if let Some(counts) = counts {
+            let counts = MessageCounts {
+                seen: counts.seen,
+                sent: counts.kept,
+                seen_is_partial: counts.is_partial,
+            };
+            render::json_line(&counts, &mut chunk)?;
+        }
+        Ok(chunk)
+    }
+}
+
+fn item(message: &Message, shown: Shown) -> MessageItem {
+    let metadata = message.metadata();
+    let (payload, size) = render::payload(message.payload(), metadata.content_type(), shown);
+    MessageItem {
+        topic: message.topic().as_str().to_owned(),
+        revision: message.revision(),
+        timestamp: message.time_us(),
+        qos: message.qos() as u8,
+        retain: message.retain(),
+        publisher: String::from_utf8_lossy(message.publisher()).into_owned(),
+        expires_at: message.expires_at_us(),
+        content_type: metadata.content_type().map(str::to_owned),
+        payload_format: metadata.payload_format(),
+        response_topic: metadata.response_topic().map(str::to_owned),
+        correlation_data_base64: metadata.correlation_data().map(encode_base64),
+        user_properties: render::user_properties(metadata, shown),
+        size,
+        truncated: size.is_some(),
+        payload,
+    }
+}

@@ -1,0 +1,13 @@
+//! Feeds of changes and of messages.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `changes` | the route of the change feed, and its pages |
+//! | `change_reader` | reads the changes after a cursor |
+//! | `feed` | the change feed as a stream |
+//! | `messages` | samples of messages as a stream |
+
+pub(super) mod change_reader;
+pub(super) mod changes;
+pub(super) mod feed;
+pub(super) mod messages;

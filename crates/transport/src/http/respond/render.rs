@@ -1,0 +1,55 @@
+//! Responses with records.
+
+use axum::http::header::CONTENT_TYPE;
+use axum::response::IntoResponse;
+use banyan_api::problem::ProblemKind;
+use banyan_runtime::blocking;
+use serde::Serialize;
+
+use super::problem::{Answer, Failure};
+use crate::http::Http;
+use crate::http::extract::query::Query;
+pub(crate) use crate::request::record::{Shown, item, payload, user_properties};
+
+impl Shown {
+    /// What `query` requests by `preview`, `details` and `json`.
+    pub(crate) fn of(http: &Http, query: &Query, values: bool) -> Result<Self, Failure> {
+        Ok(Self {
+            values,
+            preview: query.number("preview")?,
+            details: query.flag("details", false)?,
+            json: query.flag("json", true)?,
+            names: http.service.control_names(),
+        })
+    }
+}
+
+/// Number of items from which a response is made in the background, as this takes milliseconds.
+const MANY_ITEMS: usize = 200;
+
+/// The number of small items that take as long to render as `count` items with `bytes` of payloads.
+pub(crate) const fn weight(count: usize, bytes: usize) -> usize {
+    count + bytes / 1024
+}
+
+/// Runs `render`, which renders `count` items.
+pub(crate) async fn run<T: Send + 'static>(count: usize, render: impl FnOnce() -> T + Send + 'static) -> T {
+    match count < MANY_ITEMS {
+        true => render(),
+        false => blocking::run_in_background(render).await,
+    }
+}
+
+/// The response with what `make` returns, which contains `count` items.
+pub(crate) async fn respond<T: Serialize>(count: usize, make: impl FnOnce() -> T + Send + 'static) -> Answer {
+    let encoded = run(count, move || serde_json::to_vec(&make())).await;
+    let body = encoded.map_err(|error| Failure::new(ProblemKind::Internal, error.to_string()))?;
+    Ok(([(CONTENT_TYPE, "application/json")], body).into_response())
+}
+
+/// Appends `value` and a line end.
+pub(crate) fn json_line<T: serde::Serialize>(value: &T, out: &mut Vec<u8>) -> Result<(), serde_json::Error> {
+    serde_json::to_writer(&mut *out, value)?;
+    out.push(b'\n');
+    Ok(())
+}

@@ -1,0 +1,11 @@
+//! MQTT sessions and the messages that wait for them.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `clients` | list, show and end the sessions of clients |
+//! | `groups` | groups of shared subscriptions |
+//! | `backlogs` | stored messages by filter |
+
+pub(super) mod backlogs;
+pub(super) mod clients;
+pub(super) mod groups;

@@ -1,0 +1,120 @@
+//! `GET /v1/children/{topic}`: the next level below a topic, with the number of topics beneath each.
+
+use axum::http::{HeaderMap, Uri};
+use banyan_api::children::{self, ChildrenPage};
+use banyan_api::list::LIMIT_DEFAULT;
+use banyan_core::keyspace::Selection;
+use banyan_core::store::Direction;
+use banyan_core::topic::TopicName;
+use banyan_service::lists::{Child, List, Listing};
+
+use super::{list, single};
+use crate::http::access::Caller;
+use crate::http::extract::query::Query;
+use crate::http::respond::problem::{Answer, Failure};
+use crate::http::respond::render::Shown;
+use crate::http::respond::{gzip, render};
+
+/// The path in front of the topic.
+const PATH_PREFIX: &str = "/v1/children/";
+
+/// All parameters; the first one is for topics that are not in the path.
+const PARAMETERS: [&str; 10] = [
+    "topic",
+    "start",
+    "limit",
+    "cursor",
+    "values",
+    "preview",
+    "details",
+    "json",
+    "consistency",
+    "at_least",
+];
+
+pub(crate) async fn get_root(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
+    let query = Query::parse(uri.query(), &PARAMETERS)?;
+    answer(&http, query.topic("topic")?, &query, &headers).await
+}
+
+pub(crate) async fn get_by_path(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
+    let query = Query::parse(uri.query(), &PARAMETERS[1..])?;
+    answer(&http, Some(single::topic_of_path(&uri, PATH_PREFIX)?), &query, &headers).await
+}
+
+async fn answer(http: &Caller, parent: Option<TopicName>, query: &Query, headers: &HeaderMap) -> Answer {
+    let limit = list::limit(query, false)?.unwrap_or(LIMIT_DEFAULT);
+    let (mut list, read) = match query.get("cursor") {
+        Some(cursor) => (resume(http, cursor, parent.as_ref(), query).await?, None),
+        None => list::begin(http, listing(parent.clone(), query)?, query).await?,
+    };
+    let shown = Shown::of(http, query, list.listing().values)?;
+    let mut turn = http.service.budgets().pages.take_soon().await?;
+    let found = list.next_children(parent.as_ref(), limit, &mut turn).await?;
+    let last = found.items.last().filter(|_| found.more);
+    let revision = list.revision();
+    let next = last.map(|last| list.cursor_after_child(last, parent.as_ref()));
+    let records = found.items.iter().filter_map(|child| child.record.as_ref());
+    let weight = render::weight(found.items.len(), records.map(|record| record.as_bytes().len()).sum());
+    let mut response = render::respond(weight, move || ChildrenPage {
+        revision,
+        items: found.items.iter().map(|child| item(child, shown)).collect(),
+        next,
+    })
+    .await?;
+    if let Some(read) = read {
+        read.annotate(response.headers_mut());
+    }
+    Ok(gzip::if_accepted(headers, response))
+}
+
+/// Everything beneath `parent`, from the child `start` on.
+fn listing(parent: Option<TopicName>, query: &Query) -> Result<Listing, Failure> {
+    let start = match (query.get("start"), &parent) {
+        (Some(name), _) if name.contains('/') => {
+            return Err(Failure::parameter("start", "write the name of a child, without `/`."));
+        }
+        (Some(""), None) | (None, _) => None,
+        (Some(name), None) => Some(name.to_owned()),
+        (Some(name), Some(parent)) => Some(format!("{parent}/{name}")),
+    };
+    let start = start.map(|start| TopicName::parse(&start)).transpose();
+    Ok(Listing {
+        selection: Selection::Range {
+            prefix: parent,
+            start: start.map_err(|error| Failure::parameter("start", error))?,
+            end: None,
+        },
+        direction: Direction::Ascending,
+        values: query.flag("values", true)?,
+    })
+}
+
+/// Continues from a cursor, which must be one of the same topic.
+async fn resume(http: &Caller, cursor: &str, parent: Option<&TopicName>, query: &Query) -> Result<List, Failure> {
+    let cursor = http.service.decode_cursor(cursor).await??;
+    let Listing {
+        selection, direction, ..
+    } = cursor.listing();
+    let is_same = matches!(selection, Selection::Range { prefix, end: None, .. } if prefix.as_ref() == parent);
+    if !is_same || *direction != Direction::Ascending || !cursor.search.is_empty() {
+        return Err(Failure::parameter("cursor", "belongs to another list."));
+    }
+    if query.get("start").is_some() || query.get("values").is_some() {
+        return Err(Failure::parameter("cursor", "contains start and values; omit them."));
+    }
+    Ok(http.service.resume_list(&http.access, cursor)?)
+}
+
+fn item(child: &Child, shown: Shown) -> children::Child {
+    children::Child {
+        name: child.topic.rsplit('/').next().unwrap_or_default().to_owned(),
+        topic: child.topic.clone(),
+        record: child
+            .record
+            .as_ref()
+            .map(|record| render::item(&child.first, record, shown)),
+        beneath: child.beneath as u64,
+        beneath_is_partial: child.is_partial,
+    }
+}

@@ -1,0 +1,25 @@
+//! Reads and writes of topics.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `single` | one topic: GET, HEAD, PUT, DELETE |
+//! | `patch` | changes of members of a JSON value |
+//! | `list` | lists by filter, prefix and range; counting |
+//! | `ndjson` | lists as a stream in constant memory |
+//! | `children` | the next level below a topic |
+//! | `delete_filter` | delete by filter |
+//! | `node_topics` | topics beneath `$SYS` |
+//! | `defaults` | expiry for a subtree |
+//! | `transactions` | several reads and writes at one revision |
+//! | `publish` | events and retained messages |
+
+pub(super) mod children;
+pub(super) mod defaults;
+pub(super) mod delete_filter;
+pub(super) mod list;
+pub(super) mod ndjson;
+pub(super) mod node_topics;
+pub(super) mod patch;
+pub(super) mod publish;
+pub(super) mod single;
+pub(super) mod transactions;

@@ -1,0 +1,154 @@
+//! `POST /v1/publish`: one message, or an array of messages, which are published independently and answered in order.
+
+use axum::Json;
+use axum::body::Body;
+use axum::http::{HeaderMap, Uri};
+use axum::response::IntoResponse;
+use banyan_api::publish::{EVENTS_MAX, Publish, PublishAnswer, PublishResult};
+use banyan_core::command::{Condition, Operation, RequestKey, Transaction};
+use banyan_core::state::Outcome;
+use futures_util::future::join_all;
+
+use crate::http::access::Caller;
+use crate::http::extract::query::Query;
+use crate::http::extract::{body, conditions, headers};
+use crate::http::respond::problem::{Answer, Failure};
+use crate::request::message::{self, Translated};
+use crate::request::{json_text, key, names, write_id};
+
+/// Publishes. If a message in an array fails, its result is a problem; the status is 200 nevertheless.
+pub(crate) async fn post(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
+    Query::parse(uri.query(), &[])?;
+    let body = body::read(&http, &headers, body).await?;
+    let text = json_text(&body)?;
+    let is_array = text.trim_start().starts_with('[');
+    let mut messages = parse(text, is_array)?;
+    complete(&mut messages, &headers, http.service.now_us())?;
+    let requester = http.requester();
+    let names = (!headers::is_verbatim(&headers)?).then_some(http.service.control_names());
+    let mut translated: Vec<_> = messages
+        .into_iter()
+        .map(|message| message::translate(&requester, &message, names))
+        .collect();
+    if translated.iter().flatten().any(|message| message.write_id.is_some()) {
+        // Otherwise each answer names its write-id as ignored.
+        write_id::is_supported(&http.service).await?;
+    }
+    if !is_array && let Some(message) = translated.pop() {
+        return Ok(Json(publish(&http, message, http.key).await?).into_response());
+    }
+    if http.key.is_some() {
+        claim_key(&http, &translated).await?;
+    }
+    // The futures are polled in order, and each proposes its command when first polled: so this node orders the
+    // messages as in the array.
+    let key_of = |index| http.key.map(|whole| key::of_part(whole, index));
+    let answers = join_all(
+        (0..)
+            .zip(translated)
+            .map(|(index, message)| publish(&http, message, key_of(index))),
+    )
+    .await;
+    let problem = |failure: Failure| PublishResult::Problem(failure.into_problem());
+    let results = answers
+        .into_iter()
+        .map(|answer| answer.map_or_else(problem, PublishResult::Answer));
+    Ok(Json(results.collect::<Vec<_>>()).into_response())
+}
+
+/// A misspelt member fails the whole request, like one of the wrong type.
+fn parse(text: &str, is_array: bool) -> Result<Vec<Publish>, Failure> {
+    let messages = match is_array {
+        true => serde_json::from_str(text).map_err(|error| format!("Invalid array of messages: {error}.")),
+        false => serde_json::from_str(text)
+            .map(|message| vec![message])
+            .map_err(|error| format!("Invalid message: {error}.")),
+    };
+    let messages: Vec<Publish> = messages.map_err(Failure::body)?;
+    if messages.len() > EVENTS_MAX {
+        return Err(Failure::body(format!(
+            "A request may contain at most {EVENTS_MAX} messages."
+        )));
+    }
+    match names::first_refusal(&messages) {
+        Some((index, reason)) if is_array => Err(Failure::body(reason).at("", index)),
+        Some((_, reason)) => Err(Failure::body(reason)),
+        None => Ok(messages),
+    }
+}
+
+/// Applies the headers that describe a write to every message. The members of a message take precedence.
+fn complete(messages: &mut [Publish], request: &HeaderMap, now_us: u64) -> Result<(), Failure> {
+    let (timestamp_us, expiry_s) = (headers::timestamp_us(request)?, headers::expiry_s(request, now_us)?);
+    let (condition, metadata) = (conditions::of_change(request)?, headers::user_properties(request)?);
+    for message in messages {
+        match (message.retain, &message.timestamp) {
+            (true, None) => message.timestamp_us = message.timestamp_us.or(timestamp_us),
+            (false, _) => message.overridden.extend(timestamp_us.map(|_| "banyan-timestamp")),
+            (true, Some(_)) => {}
+        }
+        if message.expires_at.is_none() {
+            message.properties.message_expiry_s = message.properties.message_expiry_s.or(expiry_s);
+        }
+        message.if_absent |= condition == Condition::Absent;
+        message.if_present |= condition == Condition::Present;
+        let pairs = metadata.user_properties();
+        let pairs = pairs.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        message.properties.user_properties.extend(pairs);
+    }
+    Ok(())
+}
+
+/// Stores a receipt for the whole array, so that no part of another request with the same key takes effect. A client that may
+/// publish none of the messages stores nothing.
+async fn claim_key(http: &Caller, messages: &[Result<Translated, Failure>]) -> Result<(), Failure> {
+    let mut valid = messages.iter().flatten();
+    if !valid.any(|message| http.authorize(&message.operation).is_ok()) {
+        return Ok(());
+    }
+    match http.transact(Transaction::default()).await? {
+        Outcome::Transacted(_) => Ok(()),
+        other => Err(Failure::of_outcome(&other)),
+    }
+}
+
+async fn publish(
+    http: &Caller,
+    message: Result<Translated, Failure>,
+    of_request: Option<RequestKey>,
+) -> Result<PublishAnswer, Failure> {
+    let Translated {
+        operation,
+        write_id,
+        mut ignored,
+    } = message?;
+    let id = write_id.as_deref().filter(|_| of_request.is_none());
+    let own = id.and_then(|id| write_id::key_of(&http.service, &http.access, &operation, id));
+    if write_id.is_some() && own.is_none() {
+        ignored.push("write_id".to_owned());
+    }
+    let key = of_request.or(own);
+    let (revision, superseded_by) = match operation {
+        // A key needs the log.
+        Operation::Event(event) if event.qos == 0 && key.is_none() => {
+            let published = http.service.publish_event(&http.access, event);
+            published.map_err(|refused| Failure::refused(&http.access, &refused))?;
+            (None, None)
+        }
+        operation => match http.write_with_key(operation, key).await? {
+            Outcome::Published { revision }
+            | Outcome::Applied { revision, .. }
+            | Outcome::Unchanged { revision }
+            | Outcome::Deleted { revision } => (Some(revision), None),
+            Outcome::Superseded { winner } => (None, Some(winner)),
+            // As in MQTT, deleting a topic that does not exist succeeds.
+            Outcome::NotFound => (None, None),
+            other => return Err(Failure::of_outcome(&other)),
+        },
+    };
+    Ok(PublishAnswer {
+        revision,
+        superseded_by,
+        ignored,
+    })
+}

@@ -1,0 +1,21 @@
+//! `POST /v1/transactions`: several reads and writes at one revision.
+
+use axum::body::Body;
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderMap, Uri};
+use axum::response::IntoResponse;
+
+use crate::http::access::Caller;
+use crate::http::extract::body;
+use crate::http::extract::query::Query;
+use crate::http::respond::problem::Answer;
+use crate::request::transaction;
+
+pub(crate) async fn post(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
+    Query::parse(uri.query(), &[])?;
+    let body = body::read(&http, &headers, body).await?;
+    let (transaction, layout) = transaction::prepare(&http.requester(), &body).await?;
+    let outcome = http.transact(transaction).await?;
+    let answer = layout.answer(&http.access, &outcome, usize::MAX)?;
+    Ok(([(CONTENT_TYPE, "application/json")], answer).into_response())
+}
