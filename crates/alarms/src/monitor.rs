@@ -7,6 +7,7 @@ use banyan_consensus::Replica;
 use banyan_peer::Peers;
 use banyan_storage::disk::Disk;
 use banyan_storage::fatal::Fatal;
+use futures_util::FutureExt;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
@@ -40,14 +41,24 @@ pub struct Watched {
 }
 
 pub(crate) fn start(alarms: Alarms, watched: Watched) {
-    let stop = watched.stop.clone();
-    spawn(&stop, follow_quorum(alarms.clone(), Arc::clone(&watched.replica)));
-    spawn(&stop, StatusExchange::new(alarms.clone(), watched.clone()).run());
-    spawn(&stop, SelfCheck::new(alarms, watched).run());
-}
-
-fn spawn(stop: &CancellationToken, task: impl Future<Output = ()> + Send + 'static) {
-    tokio::spawn(stop.clone().run_until_cancelled_owned(task));
+    let (stop, fatal) = (watched.stop.clone(), watched.fatal.clone());
+    let tasks = [
+        (
+            "quorum",
+            follow_quorum(alarms.clone(), Arc::clone(&watched.replica)).boxed(),
+        ),
+        (
+            "status exchange",
+            StatusExchange::new(alarms.clone(), watched.clone()).run().boxed(),
+        ),
+        ("self check", SelfCheck::new(alarms, watched).run().boxed()),
+    ];
+    for (name, task) in tasks {
+        tokio::spawn(
+            stop.clone()
+                .run_until_cancelled_owned(fatal.clone().supervise(name, task)),
+        );
+    }
 }
 
 pub(crate) fn every(interval: Duration) -> tokio::time::Interval {

@@ -271,7 +271,7 @@ impl Origin {
 impl Pending {
     /// Starts the stream: opens it with the next incarnation, then sends.
     pub fn start(self, replica: Arc<Replica>, peers: Peers, random: &Arc<dyn Random>) {
-        let nonce = random.next_u64();
+        let (nonce, fatal) = (random.next_u64(), replica.fatal().clone());
         let driver = Driver {
             leadership: replica.follow_leadership(),
             stream: Stream::new(
@@ -287,7 +287,7 @@ impl Pending {
             opening_since: None,
             random: Arc::clone(random),
         };
-        tokio::spawn(driver.run(self.notices));
+        fatal.spawn("origin", driver.run(self.notices));
     }
 }
 

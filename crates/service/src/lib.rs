@@ -189,10 +189,11 @@ impl Service {
         peers: Peers,
         alarms: Alarms,
     ) -> Self {
+        let fatal = replica.fatal().clone();
         let (revision_sender, revision) = watch::channel(replica.view().revision);
-        tokio::spawn(follow_revision(replica.follow_applied(), revision_sender));
+        fatal.spawn("revision", follow_revision(replica.follow_applied(), revision_sender));
         let (heard_sender, heard) = watch::channel(None);
-        tokio::spawn(follow_readiness(Arc::clone(&replica), heard_sender));
+        fatal.spawn("readiness", follow_readiness(Arc::clone(&replica), heard_sender));
         let rules = {
             let replica = Arc::clone(&replica);
             Rules::new(replica.follow_directory(), replica.enforced_revision(), move || {
@@ -246,8 +247,11 @@ impl Service {
             history: history::History::default(),
             started: Instant::now(),
         });
-        tokio::spawn(remove_ended_groups(Arc::downgrade(&inner)));
-        tokio::spawn(password_cache::learn_from_members(Arc::downgrade(&inner)));
+        fatal.spawn("ended groups", remove_ended_groups(Arc::downgrade(&inner)));
+        fatal.spawn(
+            "password cache",
+            password_cache::learn_from_members(Arc::downgrade(&inner)),
+        );
         Self(inner)
     }
 

@@ -1,6 +1,9 @@
 //! Stops the node after a fatal error. The first fatal error ends the process.
 
+use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use banyan_core::feature::UnknownLevel;
 use parking_lot::Mutex;
@@ -11,6 +14,9 @@ use crate::os_error::remedy_in;
 /// Instructions for a node whose state has diverged.
 pub const NEVER_AGAIN: &str = "do not start this node again: replace it with a new node that has an empty directory and a new id \
                                (banyanctl member add --replace ID), and keep this directory to find the cause";
+
+/// A task often ends because another part has failed. That part has this long to report the cause.
+const CAUSE_WAIT: Duration = Duration::from_secs(1);
 
 /// A fatal error.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -41,6 +47,9 @@ pub enum FatalError {
     /// Consensus stopped.
     #[error("consensus stopped: {0}")]
     Consensus(String),
+    /// A task that must run as long as the node has returned.
+    #[error("the task `{0}` ended while the node was running; restart the node, and report this as a bug")]
+    TaskEnded(&'static str),
 }
 
 /// The fatal error of a node, shared by all components that can detect one.
@@ -51,6 +60,8 @@ pub struct Fatal(Arc<Inner>);
 struct Inner {
     error: Mutex<Option<FatalError>>,
     token: CancellationToken,
+    /// Set when the node begins to stop in order.
+    tasks_may_end: AtomicBool,
 }
 
 impl Fatal {
@@ -63,6 +74,26 @@ impl Fatal {
         }
         drop(first);
         self.0.token.cancel();
+    }
+
+    /// Starts a task that must run as long as the node.
+    pub fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        tokio::spawn(self.clone().supervise(name, Box::pin(task)));
+    }
+
+    /// Runs `task`, and stops the node if it returns before [`let_tasks_end`](Self::let_tasks_end). Without the task the node would
+    /// seem healthy, but no longer deliver messages or write checkpoints, for example.
+    pub async fn supervise(self, name: &'static str, task: Pin<Box<dyn Future<Output = ()> + Send>>) {
+        task.await;
+        if !self.0.tasks_may_end.load(Ordering::Acquire) {
+            tokio::time::sleep(CAUSE_WAIT).await;
+            self.stop(FatalError::TaskEnded(name));
+        }
+    }
+
+    /// Announces an orderly stop.
+    pub fn let_tasks_end(&self) {
+        self.0.tasks_may_end.store(true, Ordering::Release);
     }
 
     /// Waits for a fatal error and returns it.
@@ -85,5 +116,23 @@ impl Fatal {
     #[must_use]
     pub fn is_stopping(&self) -> bool {
         self.0.token.is_cancelled()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn task_that_ends_stops_the_node_unless_it_is_stopping() {
+        let [running, stopping, failing] = std::array::from_fn(|_| Fatal::default());
+        let cause = FatalError::Consensus("the cause".to_owned());
+        stopping.let_tasks_end();
+        let supervise = |fatal: &Fatal| fatal.clone().supervise("dispatcher", Box::pin(async {}));
+        tokio::join!(supervise(&running), supervise(&stopping), supervise(&failing), async {
+            failing.stop(cause.clone())
+        });
+        assert_eq!(running.error(), Some(FatalError::TaskEnded("dispatcher")));
+        assert_eq!((stopping.error(), failing.error()), (None, Some(cause)));
     }
 }

@@ -11,6 +11,7 @@ use banyan_service::drain::ClientTransport;
 use banyan_service::{Service, sys_topics};
 use banyan_settings::Settings;
 use banyan_storage::disk::Disk;
+use banyan_storage::fatal::Fatal;
 use banyan_transport::http::{HttpSettings, ServeMqtt};
 use banyan_transport::jobs::JobParts;
 use banyan_transport::{http, jobs, mqtt};
@@ -19,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::listeners::ClientListeners;
+use super::lost_administrator;
 
 /// Serves the clients of `listeners`, runs jobs, and publishes the status topics. The returned tasks end after `stop_clients` is
 /// cancelled and all clients are disconnected.
@@ -28,19 +30,25 @@ pub(super) fn serve_clients(
     disk: &Arc<dyn Disk>,
     listeners: ClientListeners,
     stop_clients: &CancellationToken,
+    fatal: &Fatal,
 ) -> TaskTracker {
     let clients = TaskTracker::new();
+    clients.spawn(
+        stop_clients
+            .clone()
+            .run_until_cancelled_owned(service.clone().raise_level()),
+    );
+    let recovery = lost_administrator::follow_requests(service.clone(), Arc::clone(disk), settings.data_dir.clone());
     let chores = [
-        service.clone().raise_level().boxed(),
-        service.clone().follow_rules().boxed(),
-        service.clone().record_history().boxed(),
-        service.clone().follow_documents().boxed(),
-        service.clone().spread_jobs().boxed(),
-        super::lost_administrator::follow_requests(service.clone(), Arc::clone(disk), settings.data_dir.clone())
-            .boxed(),
-        Arc::clone(service.views()).run().boxed(),
+        ("rules", service.clone().follow_rules().boxed()),
+        ("load history", service.clone().record_history().boxed()),
+        ("documents", service.clone().follow_documents().boxed()),
+        ("job placement", service.clone().spread_jobs().boxed()),
+        ("administrator recovery", recovery.boxed()),
+        ("views", Arc::clone(service.views()).run().boxed()),
     ];
-    for chore in chores {
+    for (name, chore) in chores {
+        let chore = fatal.clone().supervise(name, chore);
         clients.spawn(stop_clients.clone().run_until_cancelled_owned(chore));
     }
     if settings.sys_interval_s > 0 {

@@ -153,14 +153,17 @@ impl Opened {
         )
         .await?;
         broker.start_after(replica.opened_revision());
-        tokio::spawn(Arc::clone(&broker).dispatch(Arc::clone(replica.ring())));
+        fatal.spawn("dispatcher", Arc::clone(&broker).dispatch(Arc::clone(replica.ring())));
         let take_view: TakeView = {
             let replica = Arc::clone(&replica);
             Arc::new(move || replica.view())
         };
-        registry.start(origin.clone(), Arc::clone(&take_view));
-        tokio::spawn(backlog::run(Arc::clone(&broker), take_view, fatal.clone()));
-        tokio::spawn(housekeeping::run(Arc::clone(&broker), origin.clone()));
+        registry.start(origin.clone(), Arc::clone(&take_view), &fatal);
+        fatal.spawn(
+            "lagging connections",
+            backlog::run(Arc::clone(&broker), take_view, fatal.clone()),
+        );
+        fatal.spawn("idle cursors", housekeeping::run(Arc::clone(&broker), origin.clone()));
         let parts = Parts {
             settings,
             components,
@@ -205,15 +208,23 @@ impl Replicating {
         });
         let reload = watch::Sender::new(());
         listeners.certificates.follow(&reload, &stop_peers);
-        tokio::spawn(banyan_peer::serve(
-            listeners.peer,
-            settings.node_id,
-            peers.identity().clone(),
-            Arc::clone(&requests) as _,
-            stop_peers.clone(),
-        ));
-        tokio::spawn(membership::follow_members(Arc::clone(replica), peers.clone()));
-        tokio::spawn(Arc::clone(replica).keep_members(stop_peers.clone()));
+        parts.fatal.spawn(
+            "peer listener",
+            banyan_peer::serve(
+                listeners.peer,
+                settings.node_id,
+                peers.identity().clone(),
+                Arc::clone(&requests) as _,
+                stop_peers.clone(),
+            ),
+        );
+        parts.fatal.spawn(
+            "peer links",
+            membership::follow_members(Arc::clone(replica), peers.clone()),
+        );
+        parts
+            .fatal
+            .spawn("membership", Arc::clone(replica).keep_members(stop_peers.clone()));
         if settings.peer_advertise.port() != 0 {
             let address = settings.peer_advertise.to_string();
             tokio::spawn(membership::announce_address(
@@ -286,7 +297,7 @@ impl Connected {
 
         let addresses = listeners.addresses();
         let stop_clients = CancellationToken::new();
-        let clients = clients::serve_clients(&service, &settings, &disk, listeners, &stop_clients);
+        let clients = clients::serve_clients(&service, &settings, &disk, listeners, &stop_clients, &fatal);
         Server {
             service,
             settings,
@@ -425,6 +436,7 @@ impl Server {
 
     /// Stops the node in order: no acknowledged write is lost, and clients receive a DISCONNECT.
     pub async fn stop(self) {
+        self.fatal.let_tasks_end();
         tracing::info!("shutting down: disconnecting clients and handing over the leadership");
         self.part_with_clients().await;
         self.origin.close();

@@ -75,7 +75,7 @@ impl RunError {
             Self::Open(ReplicaOpenError::Consensus(_))
             | Self::Listen { .. }
             | Self::Tracing(_)
-            | Self::Fatal(FatalError::Consensus(_)) => 1,
+            | Self::Fatal(FatalError::Consensus(_) | FatalError::TaskEnded(_)) => 1,
             Self::Open(_)
             | Self::DataDirectory(_)
             | Self::Fatal(FatalError::Storage(_) | FatalError::Diverged(_) | FatalError::Level(_)) => 3,

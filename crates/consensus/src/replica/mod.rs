@@ -23,6 +23,7 @@ use banyan_core::state::{Databases, Jobs, StateView};
 use banyan_core::store::Store;
 use banyan_peer::kinds::READ_INDEX;
 use banyan_peer::{DataLossCheck, Lane, Peers};
+use banyan_storage::fatal::Fatal;
 use banyan_storage::log::EntryId;
 use bytes::Bytes;
 use openraft::Raft;
@@ -266,6 +267,12 @@ impl Replica {
     #[must_use]
     pub fn store(&self) -> Arc<dyn Store> {
         Arc::clone(&self.shared.store)
+    }
+
+    /// Stops the node after a failure.
+    #[must_use]
+    pub fn fatal(&self) -> &Fatal {
+        &self.shared.fatal
     }
 
     /// Writes a last checkpoint and stops Raft. No proposals are allowed afterwards.

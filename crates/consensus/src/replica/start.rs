@@ -157,12 +157,15 @@ impl Replica {
             Arc::clone(&shared.counts),
         );
         let raft_once = Arc::new(OnceLock::new());
-        tokio::spawn(checkpoint::run(
-            Arc::clone(&shared),
-            Arc::clone(&raft_once),
-            log.clone(),
-            settings.log_keep_bytes,
-        ));
+        shared.fatal.spawn(
+            "checkpoints",
+            checkpoint::run(
+                Arc::clone(&shared),
+                Arc::clone(&raft_once),
+                log.clone(),
+                settings.log_keep_bytes,
+            ),
+        );
         let config =
             Arc::new(raft_config(&settings.timings).map_err(|error| ReplicaOpenError::Consensus(error.to_string()))?);
         let clock = RaftClock::new();
@@ -173,29 +176,29 @@ impl Replica {
 
         let _ = raft_once.set(raft.clone());
         let (submissions, submitted) = submissions::queue();
-        tokio::spawn(intake::run(
-            Arc::clone(&shared),
-            raft.clone(),
-            Arc::clone(&components.clock),
-            submitted,
-            reject,
-            Housekeeper::new(
+        shared.fatal.spawn(
+            "intake",
+            intake::run(
                 Arc::clone(&shared),
                 raft.clone(),
-                settings.retention,
-                settings.node_lost,
+                Arc::clone(&components.clock),
+                submitted,
+                reject,
+                Housekeeper::new(
+                    Arc::clone(&shared),
+                    raft.clone(),
+                    settings.retention,
+                    settings.node_lost,
+                ),
             ),
-        ));
+        );
         let (leadership_sender, leadership) = watch::channel(leadership_of(&raft));
         let (members_sender, members) = watch::channel(members_of(&raft));
         let counts = Arc::clone(&shared.counts);
-        tokio::spawn(follow_metrics(
-            raft.clone(),
-            leadership_sender,
-            members_sender,
-            counts,
-            fatal,
-        ));
+        shared.fatal.spawn(
+            "leadership",
+            follow_metrics(raft.clone(), leadership_sender, members_sender, counts, fatal),
+        );
         let keeper = TimingsKeeper {
             node_id: settings.node_id,
             timings: settings.timings,
@@ -204,7 +207,9 @@ impl Replica {
             peers: peers.clone(),
             members: members.clone(),
         };
-        tokio::spawn(keeper.run());
+        if !settings.timings.are_fixed {
+            shared.fatal.spawn("timings", keeper.run());
+        }
         let lost_leader = LostLeader {
             node_id: settings.node_id,
             timings: settings.timings,
@@ -214,13 +219,13 @@ impl Replica {
             leadership: leadership.clone(),
             members: members.clone(),
         };
-        tokio::spawn(lost_leader.run());
+        shared.fatal.spawn("lost leader", lost_leader.run());
         let paused_leader = PausedLeader {
             timings: settings.timings,
             raft: raft.clone(),
             clock: Arc::clone(&clock),
         };
-        tokio::spawn(paused_leader.run());
+        shared.fatal.spawn("paused leader", paused_leader.run());
         let read_index = ReadIndex::new(read_index_round(settings.node_id, raft.clone(), peers.clone()));
         let node_id = settings.node_id;
         Ok(Arc::new(Self {

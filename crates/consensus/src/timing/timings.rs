@@ -122,9 +122,6 @@ pub(crate) struct TimingsKeeper {
 impl TimingsKeeper {
     /// Runs until consensus stops.
     pub(crate) async fn run(self) {
-        if self.timings.are_fixed {
-            return;
-        }
         // The sender of the members lives as long as consensus.
         while self.members.has_changed().is_ok() {
             self.adapt();
