@@ -39,7 +39,7 @@ sim-bugs:
 
 # The public compliance suite of JSONPath; CTS is the path of its cts.json.
 jsonpath CTS:
-    JSONPATH_CTS="$(realpath {{CTS}})" cargo test -p banyan-document --test compliance -- --ignored --nocapture
+    JSONPATH_CTS="$(realpath {{CTS}})" cargo test -p banyan-document --test documents -- --ignored --nocapture
 
 # Licences, advisories, sources (needs cargo-deny).
 deny:

@@ -24,13 +24,11 @@ fn binary() -> PathBuf {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn promises_hold_while_processes_links_disks_and_clocks_fail() {
-    if !binary().exists() {
-        println!(
-            "NOT RUN: {} is missing; run `cargo build -p banyan-node` first",
-            binary().display()
-        );
-        return;
-    }
+    assert!(
+        binary().exists(),
+        "{} is missing: run `cargo build -p banyan-node` first",
+        binary().display()
+    );
     for missing in real::missing().expect("a directory for temporary files") {
         println!("WITHOUT {missing}");
     }

@@ -1,4 +1,6 @@
 //! The same seed gives the same run, and a run without faults has no violations.
+//!
+//! It is a program of its own, because it captures the log of the whole process.
 
 use banyan_sim::faults::plan::Plan;
 use banyan_sim::run::{self, Outcome, Pulse, RunConfig};

@@ -13,7 +13,7 @@ pub(crate) use crate::request::record::{Shown, item, payload, user_properties};
 
 impl Shown {
     /// What `query` requests by `preview`, `details` and `json`.
-    pub(crate) fn of(http: &Http, query: &Query, values: bool) -> Result<Self, Failure> {
+    pub(in crate::http) fn of(http: &Http, query: &Query, values: bool) -> Result<Self, Failure> {
         Ok(Self {
             values,
             preview: query.number("preview")?,

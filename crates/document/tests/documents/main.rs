@@ -1,0 +1,45 @@
+//! Documents and the order of keys. Paths and conditions follow RFC 9535: the project's own cases, and a runner for the public compliance suite.
+
+mod conditions;
+mod document;
+mod key;
+mod paths;
+mod suite;
+
+use std::borrow::Cow;
+
+use banyan_document::{Condition, Document, Fields, Path, SyntaxError, Value};
+
+/// The white space of the grammar (§2.1.1), and a mixture.
+const BLANKS: [&str; 5] = [" ", "\t", "\n", "\r", " \r\n\t "];
+
+fn document(payload: Value) -> Document<'static> {
+    let fields = Fields {
+        topic: "t",
+        timestamp_us: 0,
+        publisher: "p",
+        content_type: None,
+    };
+    Document { fields, payload }
+}
+
+fn select(path: &str, payload: Value) -> Result<Vec<Value>, SyntaxError> {
+    let document = document(payload);
+    Ok(Path::parse(path)?
+        .select(&document)
+        .into_iter()
+        .map(Cow::into_owned)
+        .collect())
+}
+
+#[track_caller]
+fn json(text: &str) -> Value {
+    Value::parse(text).expect(text)
+}
+
+#[track_caller]
+fn is_met(condition: &str, payload: &str) -> bool {
+    Condition::parse(condition)
+        .expect(condition)
+        .is_met(&document(json(payload)))
+}

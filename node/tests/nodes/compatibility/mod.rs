@@ -1,0 +1,40 @@
+//! Data of earlier versions, and clusters with mixed versions.
+//!
+//! | module | about |
+//! |---|---|
+//! | [`contents`] | contents of the stored data directories |
+//! | [`level_3`] | their users, views and sync |
+//! | [`inputs`] | inputs for clusters of every feature level |
+//! | [`kept`] | opens the stored directories and verifies them |
+//! | [`make`] | creates them |
+//! | [`mixed`] | clusters in which one node has an older version |
+
+mod contents;
+mod inputs;
+mod kept;
+mod level_3;
+mod make;
+mod mixed;
+
+use std::path::PathBuf;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// Settings of the nodes on stored data: small files, and sessions that never expire.
+const SETTINGS: &[(&str, &str)] = &[
+    ("log_segment_bytes", "1 MiB"),
+    ("log_keep_bytes", "1 MiB"),
+    ("checkpoint_bytes", "1 MiB"),
+    ("session_expiry_max_s", "4294967295"),
+    ("message_keep_s", "315360000"),
+];
+
+/// Runs one test at a time, because each starts several nodes.
+fn one_at_a_time() -> MutexGuard<'static, ()> {
+    static RUNNING: Mutex<()> = Mutex::new(());
+    RUNNING.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The archive named `name`.
+fn archive(name: &str) -> PathBuf {
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("tests/data/{name}.tar.gz"))
+}

@@ -1,0 +1,72 @@
+//! `/openapi.json` and `/docs` describe what the handlers do.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::support::Node;
+
+fn operations(document: &Value) -> impl Iterator<Item = (String, &String, &Value)> {
+    let paths = document["paths"].as_object().expect("paths");
+    paths.iter().flat_map(|(path, methods)| {
+        let methods = methods.as_object().expect("methods");
+        methods
+            .iter()
+            .map(move |(method, operation)| (method.to_uppercase(), path, operation))
+    })
+}
+
+#[test]
+fn every_route_is_described_and_every_link_resolves() {
+    let node = Node::start();
+    let (document, page) = (node.get("/openapi.json").json(), node.get("/docs"));
+    let described = BTreeSet::from_iter(operations(&document).map(|(method, path, _)| format!("{method} {path}")));
+    let routes = banyan_transport::http::routes()
+        .filter(|(method, path)| method != "OPTIONS" && *path != "/v1/topics/" && !path.starts_with("/couch"));
+    assert_eq!(
+        described,
+        routes
+            .map(|(method, path)| format!("{method} {}", path.replace("{*", "{")))
+            .collect()
+    );
+
+    let links = page
+        .text()
+        .split("href='#")
+        .skip(1)
+        .filter_map(|rest| rest.split('\'').next());
+    let ids = operations(&document).map(|(_, _, operation)| operation["operationId"].as_str().expect("an id"));
+    for id in links.chain(ids) {
+        assert_eq!(page.text().matches(&format!("id='{id}'")).count(), 1, "{id}");
+    }
+    assert!(!document.to_string().contains("[`"), "a description links to Rust code");
+}
+
+/// A handler names its parameters when it refuses an unknown one.
+#[test]
+fn described_parameters_are_those_of_the_handlers() {
+    let node = Node::start();
+    for (method, path, operation) in operations(&node.get("/openapi.json").json()) {
+        let parameters = operation["parameters"].as_array().expect("parameters");
+        let in_query = parameters.iter().filter(|parameter| parameter["in"] == "query");
+        let mut described = BTreeSet::from_iter(in_query.filter_map(|parameter| parameter["name"].as_str()));
+        // With these the route answers as another one, so its text describes them.
+        match operation["operationId"].as_str() {
+            Some("list_topics") => described.extend(["topic", "view"]),
+            Some("delete_topics") => described.extend(["topic"]),
+            _ => {}
+        }
+        let target = path.replace("{action}", "replace").replace(['{', '}'], "");
+        let answer = node.call(&method, &format!("{target}?unknown"), &[], b"");
+        assert!(
+            operation["responses"][answer.status.to_string()].is_object(),
+            "{method} {path}: {answer:?}"
+        );
+        let known = answer
+            .text()
+            .split_once("Known: ")
+            .and_then(|(_, rest)| rest.split('.').next());
+        let known = known.unwrap_or("none").split(", ").filter(|name| *name != "none");
+        assert_eq!(described, known.collect(), "{method} {path}");
+    }
+}

@@ -1,0 +1,35 @@
+//! Tests of running nodes: as child processes ([`banyan_testing::cluster`]), or [`in_process`].
+//!
+//! They are one program, so that their clusters wait side by side. `cargo test --workspace --test nodes sessions::` runs one module.
+//! The tests in `../hostile` measure how a node treats other clients, and need the processors for themselves.
+#![allow(clippy::disallowed_methods, reason = "these nodes run in real time")]
+
+mod alarms;
+mod certificates;
+mod compatibility;
+mod conformance;
+mod data_gone;
+mod distance;
+mod drain;
+mod durability;
+mod failover;
+mod http;
+mod in_process;
+mod large_checkpoint;
+mod listeners;
+mod log_files;
+mod membership;
+mod mqtt;
+mod playground;
+mod rolling_restart;
+mod security;
+mod session_failover;
+mod sessions;
+mod settings;
+mod snapshot_catch_up;
+mod snapshot_restore;
+mod start;
+mod stock_clients;
+mod three_parties;
+mod topic_cache;
+mod transfer;

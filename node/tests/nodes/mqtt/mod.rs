@@ -1,0 +1,39 @@
+//! MQTT over real sockets: the behaviour of one node and of three, as clients see it.
+//!
+//! | module | about |
+//! |---|---|
+//! | [`publish`] | from any node to any node, at every QoS and version |
+//! | [`retained`] | retained messages: written, read, deleted |
+//! | [`subscriptions`] | options, identifiers, overlaps, the end of a subscription |
+//! | [`promise`] | the state at one revision R, then every change: under load, with overlaps, with slow readers |
+//! | [`resume`] | `since`, `marker`, `consistency`, expired snapshots |
+//! | [`conditions`] | `if-*`, timestamps, annotations |
+//! | [`control`] | names with `banyan-`; properties that subscribers never receive |
+//! | [`transactions`] | `$db/txn`, `write-id` |
+//! | [`views`] | `$view/…` |
+//! | [`where_property`] | subscriptions with a condition |
+//! | [`expiry`] | Message Expiry Interval |
+//! | [`lifecycle`] | how connections end |
+//! | [`quorum`] | what is served without a quorum |
+//! | [`slow`] | slow subscribers |
+//! | [`slow_disk`] | reads that wait for the disk |
+//! | [`memory`] | bounded memory with many retained topics |
+//! | [`independent`] | an independent client library |
+
+mod conditions;
+mod control;
+mod expiry;
+mod independent;
+mod lifecycle;
+mod memory;
+mod promise;
+mod publish;
+mod quorum;
+mod resume;
+mod retained;
+mod slow;
+mod slow_disk;
+mod subscriptions;
+mod transactions;
+mod views;
+mod where_property;

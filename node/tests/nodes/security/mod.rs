@@ -1,0 +1,215 @@
+//! Users, tokens and rules, as their clients meet them.
+//!
+//! | module | about |
+//! |---|---|
+//! | [`accounts`] | users, roles and tokens, and the mode of the cluster |
+//! | [`backups`] | users and tokens in a restored cluster |
+//! | [`canary`], [`guest`], [`view_guest`], [`tap`], [`shadow`] | clients get all that the rules permit, and nothing else |
+//! | [`clients`] | MQTT clients within their rules |
+//! | [`documents`] | the CouchDB protocol within the rules |
+//! | [`escapes`] | clients' text in the log and on a terminal |
+//! | [`failover`] | rules that change while leaders are killed |
+//! | [`first_administrator`] | nodes that admit no client without credentials |
+//! | [`matrix`] | which requests each kind of client may send, as `docs/rights.md` shows them |
+//! | [`mistakes`] | what went wrong in other systems |
+//! | [`passwords`] | connections after a new password or narrower limits |
+//! | [`program`] | `banyanctl`, as an administrator uses it |
+//! | [`rebinding`] | browsers under foreign host names |
+//! | [`requests`] | HTTP requests within their rules |
+//! | [`resets`] | copies of subscribers whose rights change |
+//! | [`revocation`] | rights that end while they are used |
+//! | [`sessions`] | sessions belong to their users |
+//! | [`sign_in`] | tokens in exchange for credentials |
+//! | [`streams`] | searches, feeds with several filters, and message streams |
+//! | [`switch`] | the rules are switched on under load |
+//! | [`views`] | rows by the right to their topics, groups by the right to the whole view |
+//! | [`vouched`] | JSON Web Tokens of other systems, and newer tokens for open connections |
+//! | [`warnings`] | rules that do not mean what they seem to mean |
+
+mod accounts;
+mod backups;
+mod canary;
+mod clients;
+mod documents;
+mod escapes;
+mod failover;
+mod first_administrator;
+mod guest;
+mod matrix;
+mod mistakes;
+mod passwords;
+mod program;
+mod rebinding;
+mod requests;
+mod resets;
+mod revocation;
+mod sessions;
+mod shadow;
+mod sign_in;
+mod streams;
+mod switch;
+mod tap;
+mod transactions;
+mod view_guest;
+mod views;
+mod vouched;
+mod warnings;
+
+use banyan_testing::client::ConnectOptions;
+use bytes::Bytes;
+use serde_json::{Value, json};
+use ureq::Agent;
+use ureq::http::{HeaderMap, Request};
+
+use crate::in_process::Node;
+
+/// The password of every user in these tests.
+const PASSWORD: &str = "correct horse";
+
+/// Who sends a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum By<'a> {
+    Nobody,
+    /// A user, with [`PASSWORD`].
+    User(&'a str),
+    Token(&'a str),
+}
+
+const ADMIN: By<'static> = By::User("admin");
+
+#[derive(Debug)]
+struct Answer {
+    status: u16,
+    headers: HeaderMap,
+    text: String,
+}
+
+impl Answer {
+    #[track_caller]
+    fn json(&self) -> Value {
+        serde_json::from_str(&self.text).unwrap_or_else(|error| panic!("{error}: {self:?}"))
+    }
+
+    /// The name of the problem with `status`, and its detail.
+    #[track_caller]
+    fn problem(&self, status: u16) -> (String, String) {
+        assert_eq!(self.status, status, "{self:?}");
+        let json = self.json();
+        let text = |name: &str| json[name].as_str().expect("a text").to_owned();
+        (text("type").replace("/problems/", ""), text("detail"))
+    }
+
+    /// The answer to a request that succeeded.
+    #[track_caller]
+    fn ok(self) -> Self {
+        assert!((200..300).contains(&self.status), "{self:?}");
+        self
+    }
+}
+
+/// Sends a request to `node`; a `null` body is none.
+fn ask(node: &Node, by: By<'_>, method: &str, path: &str, headers: &[(&str, &str)], body: &Value) -> Answer {
+    let agent: Agent = Agent::config_builder().http_status_as_error(false).build().into();
+    let uri = format!("http://{}{path}", node.server().http_addresses()[0]);
+    let mut request = Request::builder().method(method).uri(uri);
+    for (name, value) in headers {
+        request = request.header(*name, *value);
+    }
+    request = match by {
+        By::Nobody => request,
+        By::User(user) => request.header("authorization", basic(user, PASSWORD)),
+        By::Token(token) => request.header("authorization", format!("Bearer {token}")),
+    };
+    let answer = match body {
+        Value::Null => agent.run(request.body(()).expect("a request")),
+        Value::String(text) => agent.run(request.body(text.as_bytes()).expect("a request")),
+        body => agent.run(request.body(body.to_string().as_bytes()).expect("a request")),
+    };
+    let (parts, mut body) = answer.expect("an answer").into_parts();
+    Answer {
+        status: parts.status.as_u16(),
+        headers: parts.headers,
+        text: String::from_utf8_lossy(&body.read_to_vec().expect("a body")).into_owned(),
+    }
+}
+
+fn basic(user: &str, password: &str) -> String {
+    use base64::Engine;
+    let text = format!("{user}:{password}");
+    format!("Basic {}", base64::prelude::BASE64_STANDARD.encode(text))
+}
+
+fn get(node: &Node, by: By<'_>, path: &str) -> Answer {
+    ask(node, by, "GET", path, &[], &Value::Null)
+}
+
+fn put(node: &Node, by: By<'_>, path: &str, body: &Value) -> Answer {
+    ask(node, by, "PUT", path, &[], body)
+}
+
+fn delete(node: &Node, by: By<'_>, path: &str) -> Answer {
+    ask(node, by, "DELETE", path, &[], &Value::Null)
+}
+
+#[track_caller]
+fn set_role(node: &Node, name: &str, rules: &[&str]) {
+    put(
+        node,
+        ADMIN,
+        &format!("/v1/security/roles/{name}"),
+        &json!({ "rules": rules }),
+    )
+    .ok();
+}
+
+/// Creates a user with one role, named like it, that has `rules`.
+#[track_caller]
+fn add_user(node: &Node, name: &str, rules: &[&str]) {
+    set_role(node, name, rules);
+    let user = json!({ "roles": [name], "password": PASSWORD });
+    put(node, ADMIN, &format!("/v1/security/users/{name}"), &user).ok();
+}
+
+/// A token of `user`: its identifier and itself.
+#[track_caller]
+fn add_token(node: &Node, user: &str, settings: Value) -> (String, String) {
+    let mut settings = settings;
+    settings["user"] = user.into();
+    let token = ask(node, ADMIN, "POST", "/v1/security/tokens", &[], &settings)
+        .ok()
+        .json();
+    let text = |name: &str| token[name].as_str().expect("a text").to_owned();
+    (text("id"), text("token"))
+}
+
+/// Creates the first administrator, and switches the rules on.
+#[track_caller]
+fn enforce(node: &Node) {
+    let admin = json!({ "roles": ["admin"], "password": PASSWORD });
+    put(node, By::Nobody, "/v1/security/users/admin", &admin).ok();
+    put(node, ADMIN, "/v1/security", &json!({ "mode": "enforce" })).ok();
+}
+
+/// One node on which the rules apply.
+fn secured() -> Node {
+    let node = Node::start();
+    enforce(&node);
+    node
+}
+
+/// CONNECT of `by`.
+fn login(client_id: &str, by: By<'_>) -> ConnectOptions {
+    with_login(ConnectOptions::v5(client_id), by)
+}
+
+fn with_login(mut options: ConnectOptions, by: By<'_>) -> ConnectOptions {
+    let (user, password) = match by {
+        By::Nobody => (None, None),
+        By::User(user) => (Some(user), Some(PASSWORD)),
+        By::Token(token) => (Some(token), None),
+    };
+    let bytes = |text: &str| Bytes::copy_from_slice(text.as_bytes());
+    options.connect.user_name = user.map(bytes);
+    options.connect.password = password.map(bytes);
+    options
+}

@@ -1,0 +1,10 @@
+//! Checks of the repository's own files. They start no node.
+
+mod mqtt_statements;
+mod structure;
+
+use std::path::{Path, PathBuf};
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+}

@@ -1,0 +1,146 @@
+//! Fixed seeds of each scenario, which every change must pass. `just sim-long` runs new ones.
+
+use std::ops::Range;
+use std::path::Path;
+use std::process::Command;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use banyan_sim::apart;
+use banyan_sim::invariants::coverage::{
+    BANK_TRANSFERS, Coverage, LEADER_CHANGES, MESH_CONFLICTS, MESH_RESTORES, MESH_RESUMED_SYNCS, MESH_TRANSFERS,
+    ORIGIN_RESENDS, REFUSED_CORRUPTIONS, REFUSED_READS, REQUIRED_OF_FLEET, REQUIRED_OF_FOUNDING, SNAPSHOT_INSTALLS,
+    VIEW_CHANGE_OVERS, VIEW_COPIES, VIEW_PAIRS, VIEW_QUERIES,
+};
+
+/// Together these contain every event in [`MUST_SEE`]. Rarer events are required of a set of a hundred seeds
+/// ([`banyan_sim::invariants::coverage::REQUIRED`]).
+const FIXED: Range<u64> = 8..16;
+/// Duration of faults in each seed: short enough for a build without optimization.
+const ARGUMENTS: [&str; 2] = ["--minutes", "0.5"];
+const MUST_SEE: [&str; 5] = [
+    LEADER_CHANGES,
+    SNAPSHOT_INSTALLS,
+    ORIGIN_RESENDS,
+    REFUSED_CORRUPTIONS,
+    REFUSED_READS,
+];
+/// Number of concurrent seeds, each in a separate process.
+const JOBS: u64 = 2;
+
+/// Runs `seeds`. Returns their coverage and violations.
+fn run_seeds(seeds: &Range<u64>) -> (Coverage, Vec<String>) {
+    let next = AtomicU64::new(seeds.start);
+    let seen = Mutex::new((Coverage::default(), Vec::new()));
+    std::thread::scope(|scope| {
+        for _ in 0..JOBS {
+            scope.spawn(|| {
+                loop {
+                    let seed = next.fetch_add(1, Ordering::Relaxed);
+                    if seed >= seeds.end {
+                        return;
+                    }
+                    let program = Path::new(env!("CARGO_BIN_EXE_banyan-sim"));
+                    let told = apart::run(program, seed, &ARGUMENTS).expect("the simulator runs");
+                    let mut seen = seen.lock().expect("no thread panics here");
+                    seen.0.merge(&told.coverage);
+                    seen.1.extend(told.violation.map(|violation| {
+                        let text = violation.text;
+                        format!(
+                            "{text}\nagain: cargo run --profile sim -p banyan-sim -- replay {seed} {}",
+                            ARGUMENTS.join(" ")
+                        )
+                    }));
+                }
+            });
+        }
+    });
+    seen.into_inner().expect("no thread panics here")
+}
+
+/// Runs the simulator, which must report success.
+fn simulate(arguments: &[&str]) {
+    let output = Command::new(env!("CARGO_BIN_EXE_banyan-sim"))
+        .args(arguments)
+        .output()
+        .expect("the simulator starts");
+    let printed = String::from_utf8_lossy(&output.stdout);
+    println!("{printed}");
+    assert!(output.status.success(), "{arguments:?} failed:\n{printed}");
+}
+
+/// Runs short seeds of `scenario`, which must break no promise.
+fn run_scenario(scenario: &str, seeds: Range<u64>) -> Coverage {
+    let program = Path::new(env!("CARGO_BIN_EXE_banyan-sim"));
+    let mut coverage = Coverage::default();
+    for seed in seeds {
+        let ran = apart::run(program, seed, &["--scenario", scenario, "--minutes", "0.3"]).expect("the simulator runs");
+        assert_eq!(ran.violation.map(|violation| violation.text), None, "seed {seed}");
+        coverage.merge(&ran.coverage);
+    }
+    coverage
+}
+
+#[test]
+fn the_bank_keeps_its_balances() {
+    assert!(run_scenario("bank", 0..3).get(BANK_TRANSFERS) >= 100);
+}
+
+#[test]
+fn views_equal_the_model() {
+    let coverage = run_scenario("views", 0..2);
+    for name in [VIEW_QUERIES, VIEW_PAIRS, VIEW_COPIES, VIEW_CHANGE_OVERS] {
+        assert!(coverage.get(name) > 0, "these seeds contain no {name}");
+    }
+}
+
+#[test]
+fn emptied_disks_found_no_second_cluster() {
+    let coverage = run_scenario("founding", 3..5);
+    for name in REQUIRED_OF_FOUNDING {
+        assert!(coverage.get(name) > 0, "these seeds contain no {name}");
+    }
+}
+
+#[test]
+fn a_fleet_loses_nothing_without_a_notice() {
+    // Retention drops a message between its read and the command that puts it in flight.
+    run_scenario("fleet", 38..39);
+    let coverage = run_scenario("fleet", 0..2);
+    for name in REQUIRED_OF_FLEET {
+        assert!(coverage.get(name) > 0, "these seeds contain no {name}");
+    }
+}
+
+#[test]
+fn a_mesh_converges_and_repeats_itself() {
+    let coverage = run_scenario("mesh", 1..2);
+    for name in [MESH_CONFLICTS, MESH_RESUMED_SYNCS, MESH_RESTORES, MESH_TRANSFERS] {
+        assert!(coverage.get(name) > 0, "these seeds contain no {name}");
+    }
+    simulate(&["meta", "--scenario", "mesh", "--minutes", "0.1", "--seeds", "0..1"]);
+}
+
+#[cfg(feature = "planted-bugs")]
+#[test]
+fn the_mesh_finds_the_bugs_of_sync() {
+    for bug in banyan_sim::bugs::BUGS.iter().filter(|bug| bug.is_of_sync()) {
+        simulate(&["bugs", "--bases", "1", bug.id]);
+    }
+}
+
+#[test]
+fn seeds_repeat_themselves() {
+    simulate(&["meta", "--minutes", "0.2", "--seeds", "0..3"]);
+}
+
+#[test]
+fn seeds_break_no_promise() {
+    let (coverage, broken) = run_seeds(&FIXED);
+    for (name, count) in coverage.iter() {
+        println!("  {name:<26} {count:>8}");
+    }
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
+    let never: Vec<_> = MUST_SEE.iter().filter(|name| coverage.get(name) == 0).collect();
+    assert!(never.is_empty(), "these seeds never contained {never:?}");
+}
