@@ -11,6 +11,7 @@ mod checkpoint;
 mod client;
 mod commands;
 mod error;
+mod help;
 mod hyphen;
 mod output;
 mod pace;
@@ -33,7 +34,7 @@ use crate::output::{Format, Output};
 ///
 /// Exit codes: 0 done, 1 failed (also: outcome unknown), 2 usage, 3 not found, 4 unavailable.
 #[derive(Debug, Parser)]
-#[command(name = "banyanctl", version, propagate_version = true)]
+#[command(name = "banyanctl", version, propagate_version = true, help_template = help::template())]
 struct Arguments {
     #[command(flatten)]
     global: Global,

@@ -15,9 +15,10 @@ pub fn arguments() -> Vec<Arg> {
 fn argument(key: &'static Key) -> Arg {
     // clap needs names that live as long as the process; there are few, and each is created once.
     let flag: &'static str = key.flag().leak();
-    let argument = Arg::new(key.name).long(flag).help(help(key)).help_heading("Settings");
+    let argument = Arg::new(key.name).long(flag).help(help(key)).help_heading(key.group);
     match &key.kind {
         Kind::Text { choices, .. } if !choices.is_empty() => argument.value_name("WORD"),
+        Kind::Text { .. } if key.example.contains("= \"/") => argument.value_name("PATH"),
         Kind::Text { .. } => argument.value_name("TEXT"),
         Kind::Switch => argument
             .value_name("true|false")
@@ -31,30 +32,8 @@ fn argument(key: &'static Key) -> Arg {
 }
 
 fn help(key: &Key) -> String {
-    let default = match &key.kind {
-        Kind::Text {
-            default: Some(default), ..
-        } => format!(" [default: {default}]"),
-        Kind::Number {
-            default: Some(default),
-            bytes: true,
-            ..
-        } => format!(" [default: {}]", size(*default)),
-        Kind::Number {
-            default: Some(default), ..
-        } => format!(" [default: {default}]"),
-        Kind::List { default } if !default.is_empty() => format!(" [default: {}]", default.join(",")),
-        _ => String::new(),
-    };
-    format!("{}{default} [env: {}]", key.help, key.variable())
-}
-
-fn size(bytes: u64) -> String {
-    if bytes.is_multiple_of(1 << 20) {
-        format!("{} MiB", bytes >> 20)
-    } else {
-        bytes.to_string()
-    }
+    let default = key.kind.default_text().map(|default| format!(" [default: {default}]"));
+    format!("{}{} [env: {}]", key.help, default.unwrap_or_default(), key.variable())
 }
 
 /// Reads the settings given on the command line.

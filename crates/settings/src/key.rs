@@ -13,6 +13,8 @@ pub struct Key {
     pub example: &'static str,
     /// One line for `--help`.
     pub help: &'static str,
+    /// Its heading there.
+    pub group: &'static str,
 }
 
 /// Type, range and default of a setting.
@@ -60,6 +62,28 @@ impl Key {
 }
 
 impl Kind {
+    /// The default as it is written in a flag; `None` if it is empty, false, or chosen by the node.
+    #[must_use]
+    pub fn default_text(&self) -> Option<String> {
+        match self {
+            Self::Text { default, .. } => default.map(str::to_owned),
+            Self::Number { default, .. } => default.map(|default| self.number_text(default)),
+            Self::List { default: [] } | Self::Switch => None,
+            Self::List { default } => Some(default.join(",")),
+        }
+    }
+
+    /// `number` as a value of this kind: a size has the largest unit that divides it.
+    #[must_use]
+    pub fn number_text(&self, number: u64) -> String {
+        let is_size = matches!(self, Self::Number { bytes: true, .. }) && number > 0;
+        let mut units = [(30, "GiB"), (20, "MiB"), (10, "KiB")].into_iter();
+        match units.find(|(bits, _)| is_size && number.trailing_zeros() >= *bits) {
+            Some((bits, unit)) => format!("{} {unit}", number >> bits),
+            None => number.to_string(),
+        }
+    }
+
     /// The greatest number allowed; 0 if the values are not numbers.
     pub(crate) const fn number_max(&self) -> u64 {
         match self {

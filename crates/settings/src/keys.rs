@@ -1,5 +1,5 @@
 //! The settings, one entry per key. Everything about a key is written here alone: the file reader, the flags, the
-//! environment variables, the help and the fields of [`Settings`] are generated from its entry.
+//! environment variables, the help, `docs/settings.md` and the fields of [`Settings`] are generated from its entry.
 
 use std::path::PathBuf;
 
@@ -21,38 +21,39 @@ const TIB: u64 = 1024 * GIB;
 
 /// Generates the keys, their list, and the settings.
 ///
-/// An entry of `keys` is `CONSTANT = name: Type, kind, example value, "help";`. The kind contains the default and the
+/// An entry of a `group` is `CONSTANT = name: Type, kind, example value, "help";`. The kind contains the default and the
 /// range. A key with a type has a field of that type, which holds its value. A key without one only contributes to a
 /// field of `derived`, which the checks in `validate` compute.
 macro_rules! settings {
     (
-        keys {
+        $(group $group:literal {
             $($constant:ident = $name:ident $(: $type:ty)?, $kind:expr, example $example:tt, $help:literal;)+
-        }
+        })+
         derived {
             $($(#[doc = $doc:literal])+ $field:ident: $field_type:ty,)+
         }
     ) => {
-        $(
+        $($(
             #[doc = concat!("`", stringify!($name), "`")]
             pub static $constant: Key = Key {
                 name: stringify!($name),
                 kind: $kind,
                 example: concat!(stringify!($name), " = ", stringify!($example)),
                 help: $help,
+                group: $group,
             };
-        )+
+        )+)+
 
         /// All settings, in the order of `--help`.
-        pub static KEYS: &[&Key] = &[$(&$constant,)+];
+        pub static KEYS: &[&Key] = &[$($(&$constant,)+)+];
 
         // The range of a key must fit the type of its field.
-        $($(const _: () = assert!($kind.number_max() <= <$type as Field>::NUMBER_MAX);)?)+
+        $($($(const _: () = assert!($kind.number_max() <= <$type as Field>::NUMBER_MAX);)?)+)+
 
         /// The settings of one node, valid by themselves and together. Field names are the keys of the settings file.
         #[derive(Debug, Clone, PartialEq, Eq)]
         pub struct Settings {
-            $($(#[doc = $help] pub $name: $type,)?)+
+            $($($(#[doc = $help] pub $name: $type,)?)+)+
             $($(#[doc = $doc])+ pub $field: $field_type,)+
         }
 
@@ -65,7 +66,7 @@ macro_rules! settings {
             /// Adds the fields that hold the value of one key to `derived`.
             pub(crate) fn new(values: &Values, derived: Derived) -> Self {
                 Self {
-                    $($($name: <$type as Field>::read(values, &$constant),)?)+
+                    $($($($name: <$type as Field>::read(values, &$constant),)?)+)+
                     $($field: derived.$field,)+
                 }
             }
@@ -74,13 +75,20 @@ macro_rules! settings {
 }
 
 settings! {
-    keys {
+    group "Node" {
         DATA_DIR = data_dir, text(None), example "/var/lib/banyan",
             "Directory for all data of this node";
         // TOML integers end at 2^63 - 1, so this is also the largest id.
         NODE_ID = node_id, Kind::Number { default: None, min: 1, max: i64::MAX as u64, bytes: false }, example 1,
             "Id of this node, unique in the cluster; if not set, the first start takes it from `members`, or gets the \
              lowest unused one from the cluster that it joins";
+        FEATURE_LEVEL_MAX = feature_level_max: FeatureLevel,
+            number(FeatureLevel::KNOWN.number() as u64, 1..=FeatureLevel::KNOWN.number() as u64),
+            example 1,
+            "Highest feature level that this node allows the cluster; set the current one before an upgrade to keep a \
+             downgrade possible";
+    }
+    group "Listeners" {
         MQTT = mqtt, list(&["127.0.0.1:1883"]), example ["127.0.0.1:1883"],
             "Addresses to listen on for MQTT";
         MQTTS = mqtts, list(&[]), example ["127.0.0.1:8883"],
@@ -101,20 +109,6 @@ settings! {
             "File with the CA certificates that client certificates are verified against (PEM)";
         PROXY_PROTOCOL = proxy_protocol, list(&[]), example ["mqtt"],
             "Listeners behind a load balancer that sends a PROXY protocol version 2 header: mqtt, mqtts, http, https";
-        WEBSOCKET_ORIGINS = websocket_origins, list(&[]), example ["https://app.example.org"],
-            "Origins of web pages that may connect over WebSocket, as SCHEME://HOST[:PORT]; empty: any origin";
-        CORS_ORIGINS = cors_origins, list(&[]), example ["https://app.example.org"],
-            "Origins of web pages that may read and write over HTTP (CORS), as SCHEME://HOST[:PORT], PORT * for any; \
-             empty: only the node's own";
-        SYNC_REMOTES = sync_remotes, list(&[]), example ["*.example.org", "10.0.0.0/8"],
-            "Host names and networks that sync jobs may connect to; empty: all but link-local addresses";
-        SYNC_CA = sync_ca: Option<String>, text(None), example "/etc/banyan/sites-ca.crt",
-            "File with the CA certificates that sync jobs trust (PEM); if not set, those of the system";
-        PEER = peer, text(Some("127.0.0.1:7400")), example "127.0.0.1:7400",
-            "Address to listen on for other nodes of the cluster";
-        PEER_ADVERTISE = peer_advertise, text(None), example "node1.example.org:7400",
-            "Address that other nodes use to connect to this node; if not set, `peer`. Required if `peer` listens on \
-             all interfaces";
         MQTT_ADVERTISE = mqtt_advertise, text(None), example "node1.example.org:1883",
             "Address of this node for MQTT clients that another node redirects here while it drains; if not set, the \
              first of `mqtt`";
@@ -126,13 +120,27 @@ settings! {
         DRAIN_RATE = drain_rate: u32, number(500, 0..=1_000_000), example 500,
             "MQTT clients redirected to other nodes per second while this node drains, unless the drain command sets a \
              rate; 0: all at once";
-        PEER_CERTIFICATE = peer_certificate, text(None), example "/etc/banyan/node.crt",
-            "Certificate file that this node presents to other nodes (PEM, followed by intermediate certificates); \
-             reloaded when it changes";
-        PEER_KEY = peer_key, text(None), example "/etc/banyan/node.key",
-            "Private key file for `peer_certificate` (PEM)";
-        PEER_CA = peer_ca, text(None), example "/etc/banyan/nodes-ca.crt",
-            "CA certificate file for the certificates of all nodes (PEM); use a CA that signs nothing else";
+        SERVER_REFERENCE = server_reference: Option<String>, text(None),
+            example "node2.example.org:1883 node3.example.org:1883",
+            "Server Reference for MQTT 5.0 clients when this node stops: the server to use instead; if not set, they \
+             get 0x8B (Server shutting down)";
+    }
+    group "Access" {
+        ALLOW_ANONYMOUS = allow_anonymous: bool, switch(), example true,
+            "Clients without credentials: true accepts them, false accepts valid credentials only; required for listeners \
+             that other machines can reach";
+        ADMIN_PASSWORD_FILE = admin_password_file, text(None), example "/run/secrets/banyan-admin",
+            "First start only, with `bootstrap`: file with the password of the user `admin`; the rules then apply from the \
+             beginning: reads and writes require credentials";
+        PASSWORD_CHECKS_MAX = password_checks_max: usize, number(0, 0..=1_024), example 2,
+            "Number of passwords checked at a time, each with 19 MiB of memory; 0: half the processors";
+        WEBSOCKET_ORIGINS = websocket_origins, list(&[]), example ["https://app.example.org"],
+            "Origins of web pages that may connect over WebSocket, as SCHEME://HOST[:PORT]; empty: any origin";
+        CORS_ORIGINS = cors_origins, list(&[]), example ["https://app.example.org"],
+            "Origins of web pages that may read and write over HTTP (CORS), as SCHEME://HOST[:PORT], PORT * for any; \
+             empty: only the node's own";
+    }
+    group "Founding and joining" {
         BOOTSTRAP = bootstrap, switch(), example true,
             "Create a new cluster from `members` if `data_dir` is empty, once all of them have answered that they have none";
         BOOTSTRAP_MAJORITY = bootstrap_majority: bool, switch(), example true,
@@ -150,14 +158,20 @@ settings! {
         JOIN_TOKEN = join_token, text(None), example "banyan-0123456789abcdef-00112233445566778899aabbccddeeff-0123",
             "First start only: token for `join`, created by `banyanctl member add`; valid for one node and a short \
              time";
-        ALLOW_ANONYMOUS = allow_anonymous: bool, switch(), example true,
-            "Clients without credentials: true accepts them, false accepts valid credentials only; required for listeners \
-             that other machines can reach";
-        ADMIN_PASSWORD_FILE = admin_password_file, text(None), example "/run/secrets/banyan-admin",
-            "First start only, with `bootstrap`: file with the password of the user `admin`; the rules then apply from the \
-             beginning: reads and writes require credentials";
-        PASSWORD_CHECKS_MAX = password_checks_max: usize, number(0, 0..=1_024), example 2,
-            "Number of passwords checked at a time, each with 19 MiB of memory; 0: half the processors";
+    }
+    group "Between nodes" {
+        PEER = peer, text(Some("127.0.0.1:7400")), example "127.0.0.1:7400",
+            "Address to listen on for other nodes of the cluster";
+        PEER_ADVERTISE = peer_advertise, text(None), example "node1.example.org:7400",
+            "Address that other nodes use to connect to this node; if not set, `peer`. Required if `peer` listens on \
+             all interfaces";
+        PEER_CERTIFICATE = peer_certificate, text(None), example "/etc/banyan/node.crt",
+            "Certificate file that this node presents to other nodes (PEM, followed by intermediate certificates); \
+             reloaded when it changes";
+        PEER_KEY = peer_key, text(None), example "/etc/banyan/node.key",
+            "Private key file for `peer_certificate` (PEM)";
+        PEER_CA = peer_ca, text(None), example "/etc/banyan/nodes-ca.crt",
+            "CA certificate file for the certificates of all nodes (PEM); use a CA that signs nothing else";
         INSECURE_PEERS = insecure_peers: bool, switch(), example true,
             "Accept unauthenticated peers on non-loopback addresses";
         WRITE_TIMEOUT_MS = write_timeout_ms: u64, number(10_000, 100..=600_000), example 10000,
@@ -172,25 +186,20 @@ settings! {
         // node, so a failed leader is replaced after the lease and one delay: 600 to 800 ms with the defaults.
         ELECTION_TIMEOUT_MAX_MS = election_timeout_max_ms: u64, number(400, 11..=600_000), example 400,
             "Longest such delay; also the leader's lease, during which followers vote for no other node, milliseconds";
+        CATCH_UP_RATE_MAX = catch_up_rate_max: u64, bytes(32 * MIB, 0..=TIB), example "32 MiB",
+            "Snapshot bytes loaded per second while this node catches up, to leave disk and CPU for clients; 0: no \
+             limit";
+    }
+    group "Connections" {
         PACKET_BYTES_MAX = packet_bytes_max: u32,
             bytes(limits::PACKET_BYTES_MAX as u64, limits::CONNECT_BYTES_MAX as u64..=limits::PACKET_BYTES_LIMIT as u64),
             example "4 MiB",
             "Largest MQTT packet or HTTP request body";
-        ATTACHMENT_BYTES_MAX = attachment_bytes_max: usize,
-            bytes(limits::ATTACHMENT_BYTES_MAX as u64, KIB..=256 * MIB), example "16 MiB",
-            "Largest attachment of a document";
         RECEIVE_MAXIMUM = receive_maximum: u16, number(limits::RECEIVE_MAXIMUM as u64, 1..=65_535), example 1024,
             "Receive Maximum: unacknowledged QoS 1 and 2 messages accepted from one client";
         TOPIC_ALIAS_MAXIMUM = topic_alias_maximum: u16,
             number(limits::TOPIC_ALIAS_MAXIMUM as u64, 0..=65_535), example 16,
             "Topic Alias Maximum: topic aliases per connection and direction";
-        FILTERS_PER_SUBSCRIBE_MAX = filters_per_subscribe_max: usize,
-            number(limits::FILTERS_PER_PACKET_MAX as u64, 1..=limits::FILTERS_PER_PACKET_MAX as u64),
-            example 65535,
-            "Largest number of topic filters in one SUBSCRIBE or UNSUBSCRIBE";
-        SUBSCRIPTIONS_PER_SESSION_MAX = subscriptions_per_session_max: usize,
-            number(limits::SUBSCRIPTIONS_PER_SESSION_MAX as u64, 1..=1_000_000), example 20000,
-            "Largest number of subscriptions of one session";
         KEEP_ALIVE_MAX_S = keep_alive_max_s: u16, number(65_535, 5..=65_535), example 300,
             "Longest Keep Alive granted to clients, seconds";
         CONNECT_TIMEOUT_MS = connect_timeout_ms: u64, number(limits::CONNECT_TIMEOUT_MS, 100..=600_000), example 5000,
@@ -207,41 +216,45 @@ settings! {
         PUBLISH_RATE_MAX = publish_rate_max: u32, number(0, 0..=1_000_000), example 1000,
             "Messages per second accepted from one MQTT client; the node reads from faster clients more slowly; 0: no \
              limit";
-        REFUSE_WILDCARD_SUBSCRIPTIONS = refuse_wildcard_subscriptions: bool, switch(), example true,
-            "Refuse subscriptions to topic filters with wildcards";
+        RESPONSE_INFORMATION = response_information: Option<String>, text(None), example "responses",
+            "Response Information for MQTT 5.0 clients that request it: the prefix of their response topics";
+        PLAIN_USER_PROPERTIES = plain_user_properties, list(&[]), example ["write-id", "where"],
+            "Control properties whose names clients use for data of their own; only banyan-NAME then has the meaning; \
+             set the same value on every node";
+    }
+    group "Subscriptions" {
+        FILTERS_PER_SUBSCRIBE_MAX = filters_per_subscribe_max: usize,
+            number(limits::FILTERS_PER_PACKET_MAX as u64, 1..=limits::FILTERS_PER_PACKET_MAX as u64),
+            example 65535,
+            "Largest number of topic filters in one SUBSCRIBE or UNSUBSCRIBE";
+        SUBSCRIPTIONS_PER_SESSION_MAX = subscriptions_per_session_max: usize,
+            number(limits::SUBSCRIPTIONS_PER_SESSION_MAX as u64, 1..=1_000_000), example 20000,
+            "Largest number of subscriptions of one session";
         WILDCARD_SUBSCRIPTIONS_PER_SESSION_MAX = wildcard_subscriptions_per_session_max: usize,
             number(0, 0..=1_000_000), example 100,
             "Largest number of topic filters with wildcards in one session; 0: limited only by \
              `subscriptions_per_session_max`";
+        REFUSE_WILDCARD_SUBSCRIPTIONS = refuse_wildcard_subscriptions: bool, switch(), example true,
+            "Refuse subscriptions to topic filters with wildcards";
         REFUSE_ROOT_WILDCARD = refuse_root_wildcard: bool, switch(), example true,
             "Refuse subscriptions to the topic filter #, which matches all topics";
         REFUSE_SHARED_SUBSCRIPTIONS = refuse_shared_subscriptions: bool, switch(), example true,
             "Refuse shared subscriptions";
-        PLAIN_USER_PROPERTIES = plain_user_properties, list(&[]), example ["write-id", "where"],
-            "Control properties whose names clients use for data of their own; only banyan-NAME then has the meaning; \
-             set the same value on every node";
         REPLAY_RATE_MAX = replay_rate_max: u64, bytes(0, 0..=GIB), example "1 MiB",
             "Bytes of retained messages sent per second to one MQTT client after it subscribes; 0: as fast as the \
              client reads";
-        RESPONSE_INFORMATION = response_information: Option<String>, text(None), example "responses",
-            "Response Information for MQTT 5.0 clients that request it: the prefix of their response topics";
-        SERVER_REFERENCE = server_reference: Option<String>, text(None),
-            example "node2.example.org:1883 node3.example.org:1883",
-            "Server Reference for MQTT 5.0 clients when this node stops: the server to use instead; if not set, they \
-             get 0x8B (Server shutting down)";
-        SYS_INTERVAL_S = sys_interval_s: u64, number(10, 0..=86_400), example 10,
-            "Interval between updates of the topics below $SYS/broker, seconds; 0: no such topics";
-        SLOW_OPERATION_MS = slow_operation_ms: u64, number(500, 0..=3_600_000), example 500,
-            "Log operations that take at least this long, milliseconds, at most one line in 10 s; 0: off";
-        OTLP_ENDPOINT = otlp_endpoint: Option<String>, text(None), example "http://127.0.0.1:4318",
-            "OpenTelemetry collector that receives request traces (OTLP over HTTP with JSON); if not set, tracing is \
-             off";
-        TRACE_ONE_IN = trace_one_in: u64, number(1_000, 1..=1_000_000_000), example 1000,
-            "Trace one in this many requests, if `otlp_endpoint` is set; 1: all requests";
         // Beyond it the client is served from storage: the latest values, or everything if its session is persistent.
         OUTBOUND_BYTES_MAX = outbound_bytes_max: usize,
             bytes(limits::PACKET_BYTES_MAX as u64, 64 * KIB..=GIB), example "4 MiB",
             "Largest total size of the messages queued for one client; one message may exceed it";
+        CHANGE_RING_BYTES = change_ring_bytes: usize, bytes(64 * MIB, MIB..=64 * GIB), example "64 MiB",
+            "Memory for applied changes that are not yet dispatched to subscribers; if it overflows, clean sessions \
+             are disconnected";
+        VIEW_LEASE_S = view_lease_s: u64, number(60, 1..=86_400), example 60,
+            "Time that an unused list cursor or a stalled delivery of retained messages keeps its snapshot of the \
+             data, seconds";
+    }
+    group "Sessions" {
         SESSION_EXPIRY_MAX_S = session_expiry_max_s: u32,
             number(limits::SESSION_EXPIRY_MAX_S as u64, 0..=u32::MAX as u64), example 604800,
             "Longest Session Expiry Interval granted to clients, seconds; 4294967295: sessions may never expire";
@@ -254,9 +267,17 @@ settings! {
              every node";
         NODE_LOST_S = node_lost_s: u64, number(10, 1..=86_400), example 10,
             "Time without contact to the leader after which the clients of a node count as disconnected, seconds";
-        VIEW_LEASE_S = view_lease_s: u64, number(60, 1..=86_400), example 60,
-            "Time that an unused list cursor or a stalled delivery of retained messages keeps its snapshot of the \
-             data, seconds";
+    }
+    group "Sync" {
+        SYNC_REMOTES = sync_remotes, list(&[]), example ["*.example.org", "10.0.0.0/8"],
+            "Host names and networks that sync jobs may connect to; empty: all but link-local addresses";
+        SYNC_CA = sync_ca: Option<String>, text(None), example "/etc/banyan/sites-ca.crt",
+            "File with the CA certificates that sync jobs trust (PEM); if not set, those of the system";
+        ATTACHMENT_BYTES_MAX = attachment_bytes_max: usize,
+            bytes(limits::ATTACHMENT_BYTES_MAX as u64, KIB..=256 * MIB), example "16 MiB",
+            "Largest attachment of a document";
+    }
+    group "Storage" {
         LOG_SEGMENT_BYTES = log_segment_bytes: u64, bytes(16 * MIB, MIB..=GIB), example "16 MiB",
             "Size of each segment file of the Raft log";
         LOG_KEEP_BYTES = log_keep_bytes: u64, bytes(256 * MIB, 0..=TIB), example "256 MiB",
@@ -268,12 +289,6 @@ settings! {
             Kind::Number { default: None, min: 0, max: 64 * GIB, bytes: true }, example "128 MiB",
             "Most memory for writes to replace values without reading them from storage; a topic takes 80 bytes and its \
              name. If not set, an eighth of the memory of the machine or container";
-        CHANGE_RING_BYTES = change_ring_bytes: usize, bytes(64 * MIB, MIB..=64 * GIB), example "64 MiB",
-            "Memory for applied changes that are not yet dispatched to subscribers; if it overflows, clean sessions \
-             are disconnected";
-        CATCH_UP_RATE_MAX = catch_up_rate_max: u64, bytes(32 * MIB, 0..=TIB), example "32 MiB",
-            "Snapshot bytes loaded per second while this node catches up, to leave disk and CPU for clients; 0: no \
-             limit";
         DISK_FREE_MIN_BYTES = disk_free_min_bytes: u64, bytes(2 * GIB, 0..=TIB), example "2 GiB",
             "Free disk space below which this node raises an alarm; the cluster refuses writes while fewer than a \
              quorum of voters have more; 0: off";
@@ -285,15 +300,21 @@ settings! {
         DISK_SLOW_MS = disk_slow_ms: u64, number(100, 1..=60_000), example 100,
             "Median sync time of the Raft log from which the disk counts as slow, milliseconds; a slow leader hands \
              over to a node with a faster disk";
-        FEATURE_LEVEL_MAX = feature_level_max: FeatureLevel,
-            number(FeatureLevel::KNOWN.number() as u64, 1..=FeatureLevel::KNOWN.number() as u64),
-            example 1,
-            "Highest feature level that this node allows the cluster; set the current one before an upgrade to keep a \
-             downgrade possible";
+    }
+    group "Monitoring" {
         LOG_FORMAT = log_format: LogFormat, one_of("text", &["text", "json"]), example "text",
             "Format of log lines: text or json";
         LOG_FILTER = log_filter: String, text(Some("info,openraft=error")), example "info,openraft=error",
             "Log levels by module, as `tracing` directives";
+        SYS_INTERVAL_S = sys_interval_s: u64, number(10, 0..=86_400), example 10,
+            "Interval between updates of the topics below $SYS/broker, seconds; 0: no such topics";
+        SLOW_OPERATION_MS = slow_operation_ms: u64, number(500, 0..=3_600_000), example 500,
+            "Log operations that take at least this long, milliseconds, at most one line in 10 s; 0: off";
+        OTLP_ENDPOINT = otlp_endpoint: Option<String>, text(None), example "http://127.0.0.1:4318",
+            "OpenTelemetry collector that receives request traces (OTLP over HTTP with JSON); if not set, tracing is \
+             off";
+        TRACE_ONE_IN = trace_one_in: u64, number(1_000, 1..=1_000_000_000), example 1000,
+            "Trace one in this many requests, if `otlp_endpoint` is set; 1: all requests";
     }
     derived {
         /// Directory for all data of this node.

@@ -1,6 +1,7 @@
 //! Checks of the repository's own files. They start no node.
 
 mod mqtt_statements;
+mod settings_page;
 mod structure;
 
 use std::path::{Path, PathBuf};
