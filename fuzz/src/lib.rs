@@ -7,8 +7,6 @@ pub mod apply;
 #[cfg(feature = "node")]
 pub mod backup;
 pub mod choices;
-#[cfg(feature = "codecs")]
-pub mod codec_diff;
 pub mod command_decode;
 pub mod connection;
 #[cfg(feature = "node")]

@@ -33,8 +33,6 @@ targets! {
     apply
     #[cfg(feature = "node")]
     backup
-    #[cfg(feature = "codecs")]
-    codec_diff
     command_decode
     connection
     #[cfg(feature = "node")]
