@@ -20,7 +20,7 @@
 //! Every wait has a deadline and a text that describes the awaited condition.
 //!
 //! This package does not depend on `banyan-node`: the node's unit tests build their dependencies first, and would build
-//! the node twice. Nodes inside of the test process are therefore in `node/tests/in_process`.
+//! the node twice. Nodes inside of the test process are therefore in `node/tests/nodes/in_process`.
 #![allow(
     clippy::disallowed_methods,
     reason = "the nodes are other processes: their time is the real one"

@@ -165,7 +165,7 @@ fn carried(text: &str) -> BTreeSet<(&'static str, String)> {
     carried
 }
 
-/// Every test of the workspace, with doc comment and body, by file and name: `core/src/topic/name::refuses_by_rule`.
+/// Every test of the workspace, with doc comment and body, by file and name: `crates/core/src/topic/name::refuses_by_rule`.
 fn tests() -> BTreeMap<String, String> {
     let root = root();
     let mut found = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! Planted bugs of the checkpoints of indexes. `views/index/src/format.rs` describes the keys.
+//! Planted bugs of the checkpoints of indexes. `crates/index/src/format.rs` describes the keys.
 
 use banyan_core::store::{Direction, Store, WriteBatch};
 use bytes::Bytes;

@@ -9,7 +9,7 @@
 //! | [`log`] | the recovery of a damaged log |
 //! | [`store`] | the stores of the nodes' state |
 //!
-//! The other bugs are single lines of the node's code (`core/src/planted.rs`).
+//! The other bugs are single lines of the node's code (`crates/core/src/planted.rs`).
 
 pub mod disk;
 pub mod entries;

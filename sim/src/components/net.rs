@@ -130,7 +130,7 @@ impl Wire {
 }
 
 /// Whether `bytes` are the hello of a connection for snapshots: a frame with the magic number and, 30 bytes later, the
-/// lane (`node/src/peer/handshake.rs`).
+/// lane (`crates/peer/src/handshake.rs`).
 fn opens_snapshots(bytes: &[u8]) -> bool {
     let hello = bytes.get(26..).unwrap_or_default();
     hello.starts_with(b"BNYN") && hello.get(30) == Some(&(Lane::Snapshot as u8))

@@ -1,6 +1,6 @@
 //! The ordered map that stores the state.
 //!
-//! [`Store`] is the storage on disk of a node (fjall in `node/storage`, [`MemoryStore`] in tests and simulation). It is
+//! [`Store`] is the storage on disk of a node (fjall in `crates/storage`, [`MemoryStore`] in tests and simulation). It is
 //! written only by whole checkpoints; between two checkpoints the changes are in [`Layered`], which reads through to
 //! the store.
 //!

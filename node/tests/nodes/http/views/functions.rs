@@ -1,4 +1,4 @@
-//! Views with a function. The limits of the engine are tested in `views/function`.
+//! Views with a function. The limits of the engine are tested in `crates/function`.
 
 use std::sync::Arc;
 
