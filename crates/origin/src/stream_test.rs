@@ -315,6 +315,7 @@ fn progress_of(fence: u64, count: u16, deadline: Instant) -> Queued {
 /// The connections of the commands in the next batch.
 fn next_senders(stream: &mut Stream) -> Vec<u64> {
     let batch = Batch::parse(stream.next_batch(Instant::now(), 0, 0).expect("a batch")).expect("readable");
+    stream.mark_newest_handed();
     let senders = batch.commands().flatten().filter_map(|command| command.sender);
     senders.map(|sender| sender.fence).collect()
 }

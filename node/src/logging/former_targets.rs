@@ -51,7 +51,7 @@ mod tests {
                 "warn,banyan_=debug,openraft=error",
             ),
             ("banyan_node::storage::log=trace", "banyan_storage::log=trace"),
-            ("info, crate::mqtt=off", "info,banyan_transport::mqtt=off"),
+            ("info, banyan_node::mqtt=off", "info,banyan_transport::mqtt=off"),
             ("banyan_node::server,banyan_peer", "banyan_node::server,banyan_peer"),
         ] {
             assert_eq!(translate(former), today);

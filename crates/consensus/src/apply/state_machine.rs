@@ -1,9 +1,9 @@
 //! openraft's state machine on [`banyan_core::state::State`].
 //!
 //! Entries are applied one at a time under the state's lock, or outside it if they may take long
-//! (`consensus/state_lock.rs`); a view always contains complete entries. Apply writes nothing to the disk: applied
+//! (`state_lock.rs`); a view always contains complete entries. Apply writes nothing to the disk: applied
 //! entries are in the log of a majority, and [`super::checkpoint`] writes them to the store in the background. It slows
-//! down only if checkpoints fall behind (`consensus/brake.rs`).
+//! down only if checkpoints fall behind (`brake.rs`).
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -3,7 +3,7 @@
 //! The pages of a batch reach the disk in any order. fjall drops a last batch whose end is missing, but reports damage
 //! if the end exists and bytes within a long value are missing. This is not damage if nothing follows the batch: each
 //! batch is written only after the sync of the one before it, so nothing has relied on the last one yet, or it is in a
-//! table too. The mark of the last checkpoint, which the state must reach, verifies this (`consensus/opening.rs`).
+//! table too. The mark of the last checkpoint, which the state must reach, verifies this (`consensus/src/apply/opening.rs`).
 //!
 //! Journals of fjall 3 (`journal/entry.rs` there), numbers little-endian:
 //!
