@@ -12,8 +12,8 @@ import { createRxDatabase } from 'rxdb'
 import { replicateCouchDB } from 'rxdb/plugins/replication-couchdb'
 import { getRxStorageMemory } from 'rxdb/plugins/storage-memory'
 
-import { becomes, range } from '../../examples/sync/support/check.mjs'
-import { directory, run } from '../../examples/sync/support/sandbox.mjs'
+import { becomes, range } from '../support/check.mjs'
+import { directory, run } from '../support/sandbox.mjs'
 import { startBanyan, startCouchDb } from './support/servers.mjs'
 
 const [couchDb, banyan] = await Promise.all([startCouchDb(), startBanyan()])

@@ -5,8 +5,8 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 
-import { becomes, eventually } from '../../examples/sync/support/check.mjs'
-import { directory } from '../../examples/sync/support/sandbox.mjs'
+import { becomes, eventually } from '../support/check.mjs'
+import { directory } from '../support/sandbox.mjs'
 import { startBanyan, startCouchDb, startNginx } from './support/servers.mjs'
 
 const [couchDb, banyan] = await Promise.all([startCouchDb(), startBanyan()])

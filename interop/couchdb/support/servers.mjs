@@ -3,9 +3,9 @@
 import { existsSync, writeFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 
-import { eventually } from '../../../examples/sync/support/check.mjs'
-import { startCluster } from '../../../examples/sync/support/cluster.mjs'
-import { directory, freePort, launch, logTo } from '../../../examples/sync/support/sandbox.mjs'
+import { eventually } from '../../support/check.mjs'
+import { startCluster } from '../../support/cluster.mjs'
+import { directory, freePort, launch, logTo } from '../../support/sandbox.mjs'
 
 /** @typedef {{ status: number, headers: Headers, text: string, json: any }} Answer */
 

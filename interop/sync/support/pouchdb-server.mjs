@@ -2,9 +2,9 @@
 
 import { createRequire } from 'node:module'
 
-import { eventually } from './check.mjs'
-import { call } from './http.mjs'
-import { freePort, kill, launch, logTo } from './sandbox.mjs'
+import { eventually } from '../../support/check.mjs'
+import { call } from '../../support/http.mjs'
+import { freePort, kill, launch, logTo } from '../../support/sandbox.mjs'
 
 const PROGRAM = createRequire(import.meta.url).resolve('pouchdb-server/bin/pouchdb-server')
 

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict'
 import { isDeepStrictEqual } from 'node:util'
 
 import { CALLS, DOCUMENTS } from './support/calls.mjs'
-import { step } from './support/check.mjs'
-import { startCluster } from './support/cluster.mjs'
+import { step } from '../support/check.mjs'
+import { startCluster } from '../support/cluster.mjs'
 import { equalContents, openLocal, openRemote } from './support/pouch.mjs'
 
 // Members in which a local PouchDB also differs from CouchDB.

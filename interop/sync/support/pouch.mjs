@@ -5,8 +5,8 @@ import { join } from 'node:path'
 
 import PouchDB from 'pouchdb'
 
-import { eventually } from './check.mjs'
-import { directory } from './sandbox.mjs'
+import { eventually } from '../../support/check.mjs'
+import { directory } from '../../support/sandbox.mjs'
 
 /** @typedef {PouchDB.Database<Record<string, any>>} Database */
 

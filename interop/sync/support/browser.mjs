@@ -6,7 +6,7 @@ import { createRequire } from 'node:module'
 
 import { chromium } from 'playwright-core'
 
-import { freePort } from './sandbox.mjs'
+import { freePort } from '../../support/sandbox.mjs'
 
 /**
  * Opens a page whose uncaught errors fail the check.

@@ -10,8 +10,8 @@ import { isDeepStrictEqual } from 'node:util'
 
 import { chromium } from 'playwright-core'
 
-import { VIEW, call, change } from './plant.mjs'
-import { serve } from './serve.mjs'
+import { VIEW, call, change } from '../../examples/live-view/plant.mjs'
+import { serve } from '../../examples/live-view/serve.mjs'
 
 /** @import { Page } from 'playwright-core' */
 

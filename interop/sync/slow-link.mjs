@@ -2,15 +2,15 @@
 
 import { randomBytes } from 'node:crypto'
 
-import { becomes, range, step, ticks } from './support/check.mjs'
-import { equalDigests, startCluster } from './support/cluster.mjs'
-import { call } from './support/http.mjs'
+import { becomes, range, step, ticks } from '../support/check.mjs'
+import { equalDigests, startCluster } from '../support/cluster.mjs'
+import { call } from '../support/http.mjs'
 import { Link } from './support/link.mjs'
 import { subscriberLog } from './support/mosquitto.mjs'
 import { edit, openRemote, withPhoto } from './support/pouch.mjs'
 import { meter, silence } from './support/traffic.mjs'
 
-/** @import { Node } from './support/cluster.mjs' */
+/** @import { Node } from '../support/cluster.mjs' */
 
 // Longer than the interval of checkpoints.
 const SILENCE_S = 7

@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict'
 import { createInterface } from 'node:readline'
 
-import { becomes } from './check.mjs'
-import { launch, run } from './sandbox.mjs'
+import { becomes } from '../../support/check.mjs'
+import { launch, run } from '../../support/sandbox.mjs'
 
-/** @import { Node } from './cluster.mjs' */
+/** @import { Node } from '../../support/cluster.mjs' */
 
 /** @type {(node: Node, topic: string) => string[]} */
 const options = (node, topic) => ['-h', '127.0.0.1', '-p', String(node.ports.mqtt), '-V', '5', '-q', '1', '--nodelay', '-t', topic]

@@ -3,15 +3,15 @@
 import assert from 'node:assert/strict'
 import { randomInt } from 'node:crypto'
 
-import { eventually, step, ticks } from './support/check.mjs'
-import { equalDigests, startCluster } from './support/cluster.mjs'
+import { eventually, step, ticks } from '../support/check.mjs'
+import { equalDigests, startCluster } from '../support/cluster.mjs'
 import { injectFaults, pick } from './support/faults.mjs'
 import { Link } from './support/link.mjs'
 import { publish } from './support/mosquitto.mjs'
 import { LIVE, edit, equalContents, openLocal, openRemote } from './support/pouch.mjs'
 import { silence } from './support/traffic.mjs'
 
-/** @import { Node } from './support/cluster.mjs' */
+/** @import { Node } from '../support/cluster.mjs' */
 
 const SECONDS = Number(process.argv[3] ?? 20) * 60
 const SITES = ['site-a', 'site-b', 'site-c']

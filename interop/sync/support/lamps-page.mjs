@@ -1,12 +1,12 @@
 // Operates the page of `examples/lamps`.
 
-import { serve } from '../../lamps/serve.mjs'
+import { serve } from '../../../examples/lamps/serve.mjs'
 import { openPage } from './browser.mjs'
-import { becomes } from './check.mjs'
+import { becomes } from '../../support/check.mjs'
 import { Link } from './link.mjs'
-import { freePort } from './sandbox.mjs'
+import { freePort } from '../../support/sandbox.mjs'
 
-/** @param {import('./cluster.mjs').Node} node */
+/** @param {import('../../support/cluster.mjs').Node} node */
 export async function openLamps(node) {
   const port = await freePort()
   const [files, database] = [await Link.open([port]), await Link.open([node.ports.http])]

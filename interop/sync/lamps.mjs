@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 
-import { becomes, step } from './support/check.mjs'
-import { startCluster } from './support/cluster.mjs'
+import { becomes, step } from '../support/check.mjs'
+import { startCluster } from '../support/cluster.mjs'
 import { openLamps } from './support/lamps-page.mjs'
 import { publish, subscriberLog } from './support/mosquitto.mjs'
-import { directory } from './support/sandbox.mjs'
+import { directory } from '../support/sandbox.mjs'
 
 const LAMPS = {
   'bedroom/bedside': { on: true, brightness: 25 },

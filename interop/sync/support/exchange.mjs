@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 
-import { becomes, eventually, range, step } from './check.mjs'
+import { becomes, eventually, range, step } from '../../support/check.mjs'
 import { publish, subscriberLog } from './mosquitto.mjs'
 import { edit, equalContents, openRemote, withPhoto } from './pouch.mjs'
 
-/** @import { Node } from './cluster.mjs' */
+/** @import { Node } from '../../support/cluster.mjs' */
 /** @typedef {{home: string, kill: () => Promise<void>, start: () => Promise<void>}} Server */
 /** @typedef {{resume: () => Promise<unknown>, pause: () => Promise<unknown>}} Replication at first paused */
 

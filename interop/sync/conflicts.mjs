@@ -1,12 +1,12 @@
 // A page edits a lamp offline while its device publishes. `PouchDB.sync` links a second cluster.
 
-import { becomes, step } from './support/check.mjs'
-import { equalDigests, startCluster } from './support/cluster.mjs'
+import { becomes, step } from '../support/check.mjs'
+import { equalDigests, startCluster } from '../support/cluster.mjs'
 import { openLamps } from './support/lamps-page.mjs'
 import { publish, subscriberLog } from './support/mosquitto.mjs'
 import { LIVE, openRemote } from './support/pouch.mjs'
 
-/** @import { Node } from './support/cluster.mjs' */
+/** @import { Node } from '../support/cluster.mjs' */
 
 const TOPIC = 'home/kitchen/lamp'
 

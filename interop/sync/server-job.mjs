@@ -1,6 +1,6 @@
 // A job of Banyan pushes to and pulls from `pouchdb-server`.
 
-import { startCluster } from './support/cluster.mjs'
+import { startCluster } from '../support/cluster.mjs'
 import { exchange } from './support/exchange.mjs'
 import { Link } from './support/link.mjs'
 import { startPouchServer } from './support/pouchdb-server.mjs'

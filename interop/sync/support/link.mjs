@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import { setTimeout } from 'node:timers/promises'
 
-import { freePort } from './sandbox.mjs'
+import { freePort } from '../../support/sandbox.mjs'
 
 /** @import { Socket } from 'node:net' */
 /** @typedef {{roundTripMs: number, bitsPerSecond: number, loss: number}} Quality */

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 
-import { range, step } from './support/check.mjs'
-import { equalDigests, startCluster } from './support/cluster.mjs'
+import { range, step } from '../support/check.mjs'
+import { equalDigests, startCluster } from '../support/cluster.mjs'
 import { Link } from './support/link.mjs'
 import { publish } from './support/mosquitto.mjs'
 import { LIVE, edit, equalContents, openLocal, openRemote, withPhoto } from './support/pouch.mjs'

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 
-import { range, step } from './support/check.mjs'
-import { startCluster } from './support/cluster.mjs'
+import { range, step } from '../support/check.mjs'
+import { startCluster } from '../support/cluster.mjs'
 import { openLocal, openRemote, withPhoto } from './support/pouch.mjs'
 
 const MIB = 1 << 20

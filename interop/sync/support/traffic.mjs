@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 
-import { eventually } from './check.mjs'
+import { eventually } from '../../support/check.mjs'
 
 /** @import { Link } from './link.mjs' */
 

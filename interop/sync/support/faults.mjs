@@ -2,9 +2,9 @@
 
 import { randomInt } from 'node:crypto'
 
-import { ticks } from './check.mjs'
+import { ticks } from '../../support/check.mjs'
 
-/** @import { Node } from './cluster.mjs' */
+/** @import { Node } from '../../support/cluster.mjs' */
 /** @import { Link } from './link.mjs' */
 /** @typedef {() => unknown} Repair */
 
