@@ -1,7 +1,5 @@
 // MQTT.js with its default options comes back by itself: after the quorum was lost, a drain, and a restart.
 //
-//     BANYAN=…/banyan PORT=28100 node reconnect_mqttjs.mjs
-//
 // Starts three nodes on PORT to PORT + 8, whose data goes to WORK. Ends with 0 if every client came back each time.
 
 import { spawn } from 'node:child_process'
@@ -9,7 +7,6 @@ import { mkdirSync, openSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import mqtt from 'mqtt'
 
-const BANYAN = process.env.BANYAN ?? 'banyan'
 const PORT = Number(process.env.PORT ?? 28100)
 const WORK = process.env.WORK ?? 'target/clients/reconnect'
 /** Time for anything to happen, ms. */
@@ -53,7 +50,7 @@ class Node {
 
   start() {
     const output = openSync(join(WORK, `node${this.id}.log`), 'a')
-    this.process = spawn(BANYAN, ['--config', this.config], { stdio: ['ignore', output, output] })
+    this.process = spawn('banyan', ['--config', this.config], { stdio: ['ignore', output, output] })
     this.ended = new Promise((resolve) => this.process?.once('exit', resolve))
   }
 

@@ -1,61 +1,36 @@
 #!/usr/bin/env bash
-# Clients of others against three nodes. See README.md.
-#
-#     ./run.sh [paho|aiomqtt|gmqtt|mqttjs|reconnect|mosquitto|libpaho]...
-#
-# BANYAN: the program, if it is built already. PORT: the first of 21 ports. WORK: where packages and data go.
+# Runs MQTT clients against three nodes. interop/run calls it: run.sh WORK_FOLDER CLIENT...
 set -euo pipefail
 cd "$(dirname "$0")"
-here=$PWD
-root=$(cd ../.. && pwd)
-work=${WORK:-$root/target/clients}
+source ../support/packages.sh
+work=$1
+clients=("${@:2}")
 port=${PORT:-28000}
-clients=("$@")
-[ $# -gt 0 ] || clients=(paho aiomqtt gmqtt mqttjs reconnect mosquitto libpaho)
-mkdir -p "$work"
 
-if [ -z "${BANYAN:-}" ]; then
-  cargo build --release --manifest-path "$root/Cargo.toml" -p banyan-node
-  BANYAN=${CARGO_TARGET_DIR:-$root/target}/release/banyan
-fi
-
-# An authority and one certificate for all nodes.
-if [ ! -e "$work/server.crt" ]; then
-  openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 30 -subj '/CN=example' \
-    -addext 'keyUsage=critical,keyCertSign' -keyout "$work/ca.key" -out "$work/ca.crt" 2>/dev/null
-  openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj '/CN=localhost' \
-    -keyout "$work/server.key" -out "$work/server.csr" 2>/dev/null
-  openssl x509 -req -in "$work/server.csr" -CA "$work/ca.crt" -CAkey "$work/ca.key" -CAcreateserial -days 30 \
-    -extfile <(printf 'subjectAltName=DNS:localhost,IP:127.0.0.1\nbasicConstraints=critical,CA:FALSE\n') \
-    -out "$work/server.crt" 2>/dev/null
-  chmod 600 "$work/server.key"
-fi
-
-# What the clients need, once.
+need curl
+need openssl
 for client in "${clients[@]}"; do
   case $client in
-    paho | aiomqtt | gmqtt)
-      if [ ! -x "$work/venv/bin/python" ]; then
-        python3 -m venv "$work/venv"
-        "$work/venv/bin/pip" -q install -r requirements.txt
-      fi ;;
-    mqttjs | reconnect)
-      if [ ! -d "$work/js/node_modules/mqtt" ]; then
-        mkdir -p "$work/js"
-        cp package.json "$work/js"
-        npm --prefix "$work/js" install --no-audit --no-fund --silent
-      fi
-      cp client_mqttjs.mjs reconnect_mqttjs.mjs "$work/js" ;;
-    mosquitto) command -v mosquitto_sub >/dev/null || { echo 'install the Debian package mosquitto-clients'; exit 2; } ;;
-    libpaho)
-      cc -O1 -Wall -o "$work/libpaho" client_libpaho.c -lpaho-mqtt3cs ||
-        { echo 'install the Debian package libpaho-mqtt-dev'; exit 2; } ;;
-    *) echo "there is no client $client"; exit 2 ;;
+    paho) pip_install paho-mqtt ;;
+    aiomqtt | gmqtt) pip_install "$client" ;;
+    mqttjs) npm_install "$interop" ;;
+    mosquitto) need mosquitto_sub mosquitto-clients ;;
+    libpaho) cc -O1 -Wall -o "$work/libpaho" client_libpaho.c -lpaho-mqtt3cs || fail 'install a C compiler and libpaho-mqtt-dev' ;;
+    *) fail "clients/$client is not a suite: see interop/clients/README.md" ;;
   esac
 done
 
+# An authority and one certificate for all nodes.
+openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 30 -subj '/CN=example' \
+  -addext 'keyUsage=critical,keyCertSign' -keyout "$work/ca.key" -out "$work/ca.crt" 2>/dev/null
+openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj '/CN=localhost' \
+  -keyout "$work/server.key" -out "$work/server.csr" 2>/dev/null
+openssl x509 -req -in "$work/server.csr" -CA "$work/ca.crt" -CAkey "$work/ca.key" -CAcreateserial -days 30 \
+  -extfile <(printf 'subjectAltName=DNS:localhost,IP:127.0.0.1\nbasicConstraints=critical,CA:FALSE\n') \
+  -out "$work/server.crt" 2>/dev/null
+chmod 600 "$work/server.key"
+
 # Three nodes.
-rm -rf "$work"/node[123]
 pids=()
 stop() { kill "${pids[@]}" 2>/dev/null && wait "${pids[@]}" 2>/dev/null || true; }
 trap stop EXIT
@@ -74,7 +49,7 @@ tls_key = "$work/server.key"
 bootstrap = true
 members = [${members%, }]
 END
-  "$BANYAN" --config "$work/node$i.toml" 2>"$work/node$i.log" &
+  banyan --config "$work/node$i.toml" 2>"$work/node$i.log" &
   pids+=($!)
 done
 for i in 1 2 3; do
@@ -92,13 +67,12 @@ BANYAN_TLS=$(list localhost 6)
 failed=()
 for client in "${clients[@]}"; do
   case $client in
-    mqttjs) run=(node "$work/js/client_mqttjs.mjs") ;;
-    reconnect) run=(env BANYAN="$BANYAN" PORT=$((port + 12)) WORK="$work/reconnect" node "$work/js/reconnect_mqttjs.mjs") ;;
-    mosquitto) run=(bash "$here/client_mosquitto.sh") ;;
+    mqttjs) run=(node client_mqttjs.mjs) ;;
+    mosquitto) run=(bash client_mosquitto.sh) ;;
     libpaho) run=("$work/libpaho") ;;
-    *) run=("$work/venv/bin/python" "$here/client_$client.py") ;;
+    *) run=(python "client_$client.py") ;;
   esac
-  "${run[@]}" || failed+=("$client")
+  timeout --foreground 300 "${run[@]}" || failed+=("$client")
 done
 if [ ${#failed[@]} -gt 0 ]; then
   echo "failed: ${failed[*]}"

@@ -1,5 +1,4 @@
 // Starts a cluster and Chromium, kills the node of the page, and compares both tables with a query.
-// node check.mjs [BANYAN] [SCREENSHOT]
 
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
@@ -15,7 +14,7 @@ import { serve } from '../../examples/live-view/serve.mjs'
 
 /** @import { Page } from 'playwright-core' */
 
-const [program = 'banyan', screenshot] = process.argv.slice(2)
+const { SCREENSHOTS } = process.env
 const NODES = ['127.0.0.1:21110', '127.0.0.1:21111', '127.0.0.1:21112']
 const SURVIVORS = NODES.slice(1)
 
@@ -67,16 +66,16 @@ async function check(page, pid) {
   }
   await write(5000)
   await compare(page, 'node killed, 10,000 changes')
-  if (screenshot) await page.screenshot({ path: screenshot, fullPage: true })
+  if (SCREENSHOTS) await page.screenshot({ path: `${SCREENSHOTS}/screenshot.png`, fullPage: true })
 
   await call(SURVIVORS, 'PUT', 'views/hot', { ...VIEW, where: '$.temp >= 95' })
   while ((await call(SURVIVORS, 'GET', 'views/hot')).replacement) await sleep(100)
   await compare(page, 'view replaced')
 }
 
-const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium' })
+const browser = await chromium.launch({ executablePath: process.env.CHROMIUM })
 const ports = ['--mqtt=21100', '--http=21110', '--peer=21120']
-const playground = spawn(program, ['playground', '--ephemeral', ...ports], { stdio: ['ignore', 'pipe', 'inherit'] })
+const playground = spawn('banyan', ['playground', '--ephemeral', ...ports], { stdio: ['ignore', 'pipe', 'inherit'] })
 try {
   const pid = await firstNodePid(playground.stdout)
   const page = await browser.newPage({ viewport: { width: 1040, height: 480 } })

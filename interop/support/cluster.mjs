@@ -1,15 +1,11 @@
-// Banyan nodes on loopback. The first argument of every check is the folder of `banyan` and `banyanctl`.
+// Banyan nodes on loopback. `interop/run` puts `banyan` and `banyanctl` in PATH.
 
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
-import { resolve } from 'node:path'
 
 import { eventually, range } from './check.mjs'
 import { call } from './http.mjs'
 import { freePort, kill, launch, logTo, run } from './sandbox.mjs'
-
-/** @param {string} name */
-const program = (name) => (process.argv[2] ? resolve(process.argv[2], name) : name)
 
 export class Node {
   /** @type {import('node:child_process').ChildProcess | undefined} */
@@ -35,7 +31,7 @@ export class Node {
   async start() {
     const listeners = Object.entries(this.ports).map(([name, port]) => `--${name}=127.0.0.1:${port}`)
     const settings = ['--bootstrap', `--members=${this.members}`, '--cors-origins=http://localhost:*', '--disk-reserve-bytes=0']
-    this.process = launch(program('banyan'), [...this.identity, ...listeners, ...settings], logTo(this.name))
+    this.process = launch('banyan', [...this.identity, ...listeners, ...settings], logTo(this.name))
     await eventually(() => call('GET', `${this.url}/health/ready`))
   }
 
@@ -45,7 +41,7 @@ export class Node {
 
   /** @param {string} command the arguments of `banyanctl`, separated by spaces */
   ctl(command) {
-    return run(program('banyanctl'), [`--endpoint=${this.url}`, ...command.split(' ')])
+    return run('banyanctl', [`--endpoint=${this.url}`, ...command.split(' ')])
   }
 
   /** @param {string} path below `/v1` */

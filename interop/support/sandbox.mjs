@@ -10,7 +10,7 @@ import { promisify } from 'node:util'
 
 /** @import { ChildProcess, StdioOptions } from 'node:child_process' */
 
-export const directory = mkdtempSync(join(tmpdir(), 'banyan-sync-'))
+export const directory = mkdtempSync(join(tmpdir(), 'banyan-interop-'))
 
 // The user's settings and token are for another cluster.
 const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('BANYAN')))

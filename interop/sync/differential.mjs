@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { isDeepStrictEqual } from 'node:util'
 
-import { CALLS, DOCUMENTS } from './support/calls.mjs'
 import { step } from '../support/check.mjs'
 import { startCluster } from '../support/cluster.mjs'
+import { CALLS, DOCUMENTS } from './support/calls.mjs'
 import { equalContents, openLocal, openRemote } from './support/pouch.mjs'
 
 // Members in which a local PouchDB also differs from CouchDB.

@@ -1,13 +1,13 @@
-// Uses the page of `examples/lamps` in Chromium: node lamps.mjs PROGRAMS [SCREENSHOT_FOLDER]
+// Uses the page of `examples/lamps` in Chromium.
 
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 
 import { becomes, step } from '../support/check.mjs'
 import { startCluster } from '../support/cluster.mjs'
+import { directory } from '../support/sandbox.mjs'
 import { openLamps } from './support/lamps-page.mjs'
 import { publish, subscriberLog } from './support/mosquitto.mjs'
-import { directory } from '../support/sandbox.mjs'
 
 const LAMPS = {
   'bedroom/bedside': { on: true, brightness: 25 },
@@ -24,7 +24,7 @@ const { page, lamp, setOnline } = await openLamps(node)
 const kitchen = lamp('kitchen ceiling')
 
 /** @param {string} name */
-const screenshot = (name) => page.locator('html').screenshot({ path: join(process.argv[3] ?? directory, name), animations: 'disabled' })
+const screenshot = (name) => page.locator('html').screenshot({ path: join(process.env.SCREENSHOTS ?? directory, name), animations: 'disabled' })
 
 await step('the page shows the values of devices', async () => {
   await page.getByText('No lamps yet').waitFor()

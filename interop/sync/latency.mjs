@@ -4,9 +4,9 @@
 
 import assert from 'node:assert/strict'
 
-import { openPouchPage } from './support/browser.mjs'
 import { eventually, step, ticks } from '../support/check.mjs'
 import { leaderOf, startCluster } from '../support/cluster.mjs'
+import { openPouchPage } from './support/browser.mjs'
 import { Link } from './support/link.mjs'
 import { publisher, subscribe } from './support/mosquitto.mjs'
 import { LIVE, openLocal } from './support/pouch.mjs'

@@ -1,4 +1,4 @@
-// Three linked clusters of three nodes with devices, PouchDBs and faults: node mesh.mjs PROGRAMS [MINUTES]
+// Three linked clusters of three nodes with devices, PouchDBs and faults.
 
 import assert from 'node:assert/strict'
 import { randomInt } from 'node:crypto'
@@ -13,7 +13,7 @@ import { silence } from './support/traffic.mjs'
 
 /** @import { Node } from '../support/cluster.mjs' */
 
-const SECONDS = Number(process.argv[3] ?? 20) * 60
+const SECONDS = Number(process.env.DURATION ?? 1200)
 const SITES = ['site-a', 'site-b', 'site-c']
 // Longer than the longest wait of a job after an error.
 const HEALING_S = 360

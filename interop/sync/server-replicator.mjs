@@ -1,8 +1,8 @@
 // The replicator of `pouchdb-server` pushes to and pulls from `/couch`.
 
 import { startCluster } from '../support/cluster.mjs'
-import { exchange } from './support/exchange.mjs'
 import { call } from '../support/http.mjs'
+import { exchange } from './support/exchange.mjs'
 import { Link } from './support/link.mjs'
 import { startPouchServer } from './support/pouchdb-server.mjs'
 

@@ -1,19 +1,13 @@
 // CouchDB, nginx and a node of Banyan, from PATH, on loopback. They end with the test file.
 
-import { existsSync, writeFileSync } from 'node:fs'
-import { delimiter, join } from 'node:path'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 
 import { eventually } from '../../support/check.mjs'
 import { startCluster } from '../../support/cluster.mjs'
 import { directory, freePort, launch, logTo } from '../../support/sandbox.mjs'
 
 /** @typedef {{ status: number, headers: Headers, text: string, json: any }} Answer */
-
-/** @type {(program: string, remedy: string) => void} */
-function requireProgram(program, remedy) {
-  const folders = (process.env.PATH ?? '').split(delimiter)
-  if (!folders.some((folder) => existsSync(join(folder, program)))) throw new Error(`${program} is not in PATH: ${remedy}`)
-}
 
 /** @type {(name: string, text: string) => string} */
 function writeFile(name, text) {
@@ -72,14 +66,12 @@ function parsed(text) {
 }
 
 export async function startBanyan() {
-  requireProgram('banyan', 'run `cargo build`')
   const [node] = await startCluster('banyan', 1)
   return Object.assign(new Server(`${node.url}/couch`), { node })
 }
 
 /** Its databases have one shard, so that changes have one order, and are open to all. */
 export async function startCouchDb() {
-  requireProgram('couchdb', 'install CouchDB 3.3, for example by `micromamba create -p DIR -c conda-forge couchdb`, and add DIR/bin')
   const port = await freePort()
   const settings = `[couchdb]
 database_dir = ${directory}/couchdb
@@ -112,7 +104,6 @@ level = warning
  * @param {string} upstream
  */
 export async function startNginx(upstream) {
-  requireProgram('nginx', 'install it, for example by `apt-get install nginx-light`')
   const port = await freePort()
   const folders = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((kind) => `${kind}_temp_path ${directory}/nginx-${kind};`)
   const settings = `daemon off; master_process off; pid ${directory}/nginx.pid; events {}

@@ -15,7 +15,7 @@ import { freePort } from '../../support/sandbox.mjs'
  */
 export async function openPage(port) {
   // IndexedDB is on disk only in a persistent context.
-  const options = { executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium', viewport: { width: 1040, height: 510 } }
+  const options = { executablePath: process.env.CHROMIUM, viewport: { width: 1040, height: 510 } }
   const [page] = (await chromium.launchPersistentContext('', options)).pages()
   page.on('pageerror', (error) => {
     // See the handler of unhandled rejections in pouch.mjs.

@@ -1,10 +1,10 @@
 // Operates the page of `examples/lamps`.
 
 import { serve } from '../../../examples/lamps/serve.mjs'
-import { openPage } from './browser.mjs'
 import { becomes } from '../../support/check.mjs'
-import { Link } from './link.mjs'
 import { freePort } from '../../support/sandbox.mjs'
+import { openPage } from './browser.mjs'
+import { Link } from './link.mjs'
 
 /** @param {import('../../support/cluster.mjs').Node} node */
 export async function openLamps(node) {

@@ -1,0 +1,11 @@
+// Paths are relative to the root of the repository, where .ci/lint-scripts runs ESLint.
+
+import js from '@eslint/js'
+import globals from 'globals'
+
+export default [
+  { ignores: ['interop/.venv'] },
+  js.configs.recommended,
+  { files: ['{examples,interop}/**'], ignores: ['examples/secured/web/**'], languageOptions: { globals: globals.node } },
+  { files: ['examples/{lamps,live-view,secured/web}/**', 'interop/sync/**'], languageOptions: { globals: globals.browser } },
+]

@@ -1,0 +1,43 @@
+# shellcheck shell=bash
+# Finds programs and installs packages, for interop/run and the scripts of .ci.
+
+interop=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+# Debian installs mosquitto and nginx there.
+PATH=$PATH:/usr/sbin
+
+fail() {
+    echo "$*" >&2
+    exit 2
+}
+
+need() { # PROGRAM [PACKAGE]
+    command -v "$1" > /dev/null || fail "$1 is not in PATH: install ${2:-$1}"
+}
+
+# Installs Debian packages, each unless its program or file exists. Only CI calls this.
+apt_install() { # PROGRAM_OR_FILE:PACKAGE...
+    local pair missing=()
+    for pair; do
+        [[ $pair == /* && -e ${pair%:*} ]] || command -v "${pair%:*}" > /dev/null || missing+=("${pair#*:}")
+    done
+    [ ${#missing[@]} -gt 0 ] || return 0
+    apt-get update -qq
+    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" > /dev/null
+}
+
+# Does nothing if package.json has not changed since the last call.
+npm_install() { # FOLDER
+    need npm 'Node.js 20 and npm'
+    if ! cmp -s "$1/package.json" "$1/node_modules/.installed"; then
+        (cd "$1" && npm install --no-audit --no-fund --no-package-lock --loglevel=error)
+        cp "$1/package.json" "$1/node_modules/.installed"
+    fi
+}
+
+# Installs into interop/.venv, and puts its programs first in PATH.
+pip_install() { # PACKAGE...
+    need python3 'Python 3.11'
+    [ -x "$interop/.venv/bin/pip" ] || python3 -m venv "$interop/.venv"
+    PATH=$interop/.venv/bin:$PATH
+    pip install --quiet --disable-pip-version-check --no-compile --constraint "$interop/constraints.txt" "$@"
+}
