@@ -7,14 +7,16 @@ use crate::value::{Source, Values};
 
 const PREFIX: &str = "BANYAN_";
 
-/// Variables of this project that are not node settings: `--config`, and those of `banyanctl`.
-const OTHERS: [&str; 6] = [
+/// Variables of this project that are not node settings: `--config`, those of `banyanctl`, and that of `interop/run`.
+const OTHERS: [&str; 8] = [
     "BANYAN_CONFIG",
     "BANYAN_ENDPOINT",
     "BANYAN_TOKEN",
     "BANYAN_CA",
     "BANYAN_CLIENT_CERT",
     "BANYAN_CLIENT_KEY",
+    "BANYAN_BROKER_PASSWORD",
+    "BANYAN_BIN",
 ];
 
 /// Reads all variables that begin with `BANYAN_`.
