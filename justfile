@@ -1,4 +1,4 @@
-# What CI runs; edits nothing.
+# The checks of the Rust code; edits nothing. .ci/run also lints scripts and runs other projects' clients.
 check: fmt-check clippy doc test
 
 # The test command of the README.
@@ -23,7 +23,7 @@ fix:
 fuzz TARGET SECONDS="60":
     fuzz/run {{TARGET}} {{SECONDS}}
 
-# 100 seeds of the simulator, after a look whether it repeats itself; docs/simulation.md.
+# 100 seeds of the simulator, after a look whether it repeats itself; docs/internals/simulation.md.
 sim SEEDS="0..100":
     cargo run --profile sim -p banyan-sim -- meta --seeds 0..3
     cargo run --profile sim -p banyan-sim -- run --seeds {{SEEDS}} --jobs 2

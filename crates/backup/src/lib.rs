@@ -24,13 +24,13 @@
 //! | id of the node that wrote it | 8 | | bytes before this section | 8 |
 //! | time, microseconds since the Unix epoch | 8 | | digest of topics and tombstones alone | 16 |
 //! | length of the position | 2 | | XXH3-128 of all bytes before this section | 16 |
-//! | position, as in `docs/keyspace-format.md` | | | | |
+//! | position, as in `docs/internals/keyspace-format.md` | | | | |
 //! | length of the version of the program | 1 | | | |
 //! | version of the program, UTF-8 | | | | |
 //! | [`offline`] | creates data directories from backups and from existing ones |
 //!
 //! The body of a section of rows contains for each row: length of the key u32, length of the value u32, key, value.
-//! Keys and values are those of `docs/keyspace-format.md`, kinds Origin, Topic, Tombstone, Session, Subscription, Will,
+//! Keys and values are those of `docs/internals/keyspace-format.md`, kinds Origin, Topic, Tombstone, Session, Subscription, Will,
 //! Group and Message, in key order over the whole file. Indexes are derived from them. The position contains log id,
 //! revision, log time, counts and digests.
 //!
