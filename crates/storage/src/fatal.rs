@@ -130,7 +130,7 @@ mod tests {
         stopping.let_tasks_end();
         let supervise = |fatal: &Fatal| fatal.clone().supervise("dispatcher", Box::pin(async {}));
         tokio::join!(supervise(&running), supervise(&stopping), supervise(&failing), async {
-            failing.stop(cause.clone())
+            failing.stop(cause.clone());
         });
         assert_eq!(running.error(), Some(FatalError::TaskEnded("dispatcher")));
         assert_eq!((stopping.error(), failing.error()), (None, Some(cause)));

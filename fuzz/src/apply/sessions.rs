@@ -6,9 +6,9 @@ use banyan_core::command::{
     CaughtUp, Command, Connect, Disconnect, Item, Kick, Operation, Progress, Release, ReplayFrom, Sender, Sent,
     SessionSubscription, StoredOptions, Subscribe, Unsubscribe, Will,
 };
-use banyan_core::position::MessagePosition;
 use banyan_core::keyspace::Session;
 use banyan_core::metadata::Metadata;
+use banyan_core::position::MessagePosition;
 use banyan_core::state::State;
 use banyan_core::topic::SubscriptionFilter;
 use bytes::Bytes;

@@ -6,7 +6,7 @@
 //! log and apply share; decoded fields are slices of them.
 //!
 //! Each format starts with its version. Numbers are big-endian. Every length is checked and no bytes may follow the
-//! last field, so one value has one encoding, and malformed bytes return a [`DecodeError`] and never panic.
+//! last field, so one value has one encoding, and malformed bytes return a [`DecodeError`](crate::wire::DecodeError) and never panic.
 //!
 //! ```text
 //! Entry      version=1 u8 | time_us u64 | item*
