@@ -42,6 +42,8 @@ const RUN_BYTES_MAX: usize = 256 * 1024;
 struct Allowance {
     entries: u32,
     bytes: usize,
+    /// What may still be read in ranges. They also contain the messages of other backlogs, which can be much larger.
+    run_bytes: usize,
 }
 
 impl Allowance {
@@ -88,6 +90,7 @@ impl State {
         let mut allowance = Allowance {
             entries: limit,
             bytes: TRIM_CHUNK_BYTES_MAX,
+            run_bytes: TRIM_CHUNK_BYTES_MAX,
         };
         self.enter_former_messages(&mut allowance)?;
         self.write_appended();
@@ -180,8 +183,10 @@ impl State {
             let (key, value) = BacklogRow::Entry(position, entry).encode(name);
             self.replace_row(key, Some(value), None);
             while run.pop_front_if(|(other, _)| *other < position).is_some() {}
-            if run.is_empty() {
+            if run.is_empty() && allowance.run_bytes > 0 {
                 run = self.read_run(position, ahead.as_slice())?;
+                let bytes = run.iter().map(|(_, row)| row.len()).sum();
+                allowance.run_bytes = allowance.run_bytes.saturating_sub(bytes);
             }
             let row = match run.pop_front_if(|(at, _)| *at == position) {
                 Some((_, row)) => Some(row),
