@@ -157,17 +157,8 @@ pub(crate) fn bytes_text(bytes: u64) -> String {
 
 /// Parses `500K`, `32M`, `1G` or a plain number of bytes.
 pub(crate) fn parse_bytes(text: &str) -> Result<u64, String> {
-    let wrong = || format!("`{text}` is not a size: write 500K, 32M, 1G or a plain number");
-    let digits = text.trim_end_matches(|character: char| !character.is_ascii_digit());
-    let shift = match text[digits.len()..].trim().to_ascii_uppercase().as_str() {
-        "" | "B" => 0,
-        "K" | "KIB" => 10,
-        "M" | "MIB" => 20,
-        "G" | "GIB" => 30,
-        _ => return Err(wrong()),
-    };
-    let number: u64 = digits.parse().map_err(|_| wrong())?;
-    number.checked_mul(1 << shift).ok_or_else(wrong)
+    banyan_settings::parse_bytes(text)
+        .ok_or_else(|| format!("`{text}` is not a size: write 500K, 32M, 1G or a plain number"))
 }
 
 /// Formats seconds with the two largest units.

@@ -94,7 +94,7 @@ fn names(directory: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn a_file_has_its_name_only_if_it_is_whole() {
+fn incomplete_backup_is_not_renamed() {
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("a.snapshot");
     let whole = snapshot();

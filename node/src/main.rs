@@ -21,11 +21,11 @@ use banyan_core::store::seed_key_hashes;
 use banyan_function::ChildProcesses;
 use banyan_node::playground::{self, STOP_WHEN_STDIN_CLOSES};
 use banyan_node::{logging, server};
-use banyan_runtime::blocking;
 use banyan_runtime::clock::SystemClock;
 use banyan_runtime::files::private;
 use banyan_runtime::net::Tcp;
 use banyan_runtime::random::{Random, SystemRandom};
+use banyan_runtime::{blocking, tasks};
 use banyan_service::components::Components;
 use banyan_settings::{Settings, flags};
 use banyan_storage::data_dir::DataDir;
@@ -219,7 +219,7 @@ fn load_settings(file: Option<&Path>, matches: &ArgMatches) -> Result<banyan_set
 fn watch_signals(shutdown: CancellationToken) -> std::io::Result<()> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
-    tokio::spawn(async move {
+    tasks::spawn(async move {
         for is_first in [true, false] {
             tokio::select! {
                 _ = interrupt.recv() => {}
@@ -239,7 +239,7 @@ fn watch_signals(shutdown: CancellationToken) -> std::io::Result<()> {
 fn watch_hangup() -> std::io::Result<watch::Receiver<()>> {
     let mut hangup = signal(SignalKind::hangup())?;
     let (sender, reload) = watch::channel(());
-    tokio::spawn(async move {
+    tasks::spawn(async move {
         while hangup.recv().await.is_some() {
             tracing::info!("SIGHUP received; reloading certificates");
             sender.send_replace(());

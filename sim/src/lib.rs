@@ -20,7 +20,7 @@
 //! | [`report`] | the timeline of one seed as a picture |
 //! | [`cli`] | the program `banyan-sim` |
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
+#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test fails by a panic"))]
 
 #[cfg(not(any(tokio_unstable, doc)))]
 compile_error!(

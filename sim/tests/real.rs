@@ -1,5 +1,8 @@
 //! A one-minute run of faults on real processes, as `banyan-sim real` does for longer.
 //!
+//! Nodes are killed, paused and damaged on every machine. Faults of links, volumes and clocks need privileges, and are added where the test
+//! has them; `interop/run faults` fails without them.
+//!
 //! `BANYAN_REAL_MINUTES` and `BANYAN_REAL_SEED` change its length and seed.
 
 use std::path::PathBuf;
@@ -23,7 +26,7 @@ fn binary() -> PathBuf {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn promises_hold_while_processes_links_disks_and_clocks_fail() {
+async fn promises_hold_under_faults_of_real_processes() {
     assert!(
         binary().exists(),
         "{} is missing: run `cargo build -p banyan-node` first",

@@ -418,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn states_are_few_words() {
+    fn state_of_a_member_is_shown_as_a_short_text() {
         let member = |role: &str, goal: Option<&str>, reachable: bool| {
             state(&Member {
                 role: role.into(),

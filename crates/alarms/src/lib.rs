@@ -37,7 +37,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use banyan_runtime::clock::Clock;
-use bytes::Bytes;
+use banyan_runtime::tasks::Tasks;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -124,8 +124,8 @@ impl Alarms {
     }
 
     /// Starts the tasks.
-    pub fn start(&self, watched: Watched) {
-        monitor::start(self.clone(), watched);
+    pub fn start(&self, watched: Watched, tasks: &Tasks) {
+        monitor::start(self.clone(), watched, tasks);
     }
 
     /// The alarms of this node, the most severe first.
@@ -228,8 +228,8 @@ impl Alarms {
     }
 
     /// Handles a member's message that it stops, because its state differs from the others'.
-    pub fn on_diverged(&self, from: u64, reason: &Bytes) {
-        let reason = String::from_utf8_lossy(reason).chars().take(400).collect();
+    pub fn on_diverged(&self, from: u64, reason: &str) {
+        let reason = reason.chars().take(400).collect();
         self.set(AlarmKind::Divergence, from, Some(reason));
     }
 

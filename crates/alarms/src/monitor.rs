@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use banyan_consensus::Replica;
 use banyan_peer::Peers;
+use banyan_runtime::tasks::Tasks;
 use banyan_storage::disk::Disk;
 use banyan_storage::fatal::Fatal;
-use futures_util::FutureExt;
 use tokio::time::MissedTickBehavior;
-use tokio_util::sync::CancellationToken;
 
 use crate::board::Settled;
 use crate::room::Room;
@@ -36,29 +35,15 @@ pub struct Watched {
     pub disk: Arc<dyn Disk>,
     /// Stops the node if its state has diverged.
     pub fatal: Fatal,
-    /// Ends the tasks.
-    pub stop: CancellationToken,
 }
 
-pub(crate) fn start(alarms: Alarms, watched: Watched) {
-    let (stop, fatal) = (watched.stop.clone(), watched.fatal.clone());
-    let tasks = [
-        (
-            "quorum",
-            follow_quorum(alarms.clone(), Arc::clone(&watched.replica)).boxed(),
-        ),
-        (
-            "status exchange",
-            StatusExchange::new(alarms.clone(), watched.clone()).run().boxed(),
-        ),
-        ("self check", SelfCheck::new(alarms, watched).run().boxed()),
-    ];
-    for (name, task) in tasks {
-        tokio::spawn(
-            stop.clone()
-                .run_until_cancelled_owned(fatal.clone().supervise(name, task)),
-        );
-    }
+pub(crate) fn start(alarms: Alarms, watched: Watched, tasks: &Tasks) {
+    tasks.spawn("quorum", follow_quorum(alarms.clone(), Arc::clone(&watched.replica)));
+    tasks.spawn(
+        "status exchange",
+        StatusExchange::new(alarms.clone(), watched.clone()).run(),
+    );
+    tasks.spawn("self check", SelfCheck::new(alarms, watched).run());
 }
 
 pub(crate) fn every(interval: Duration) -> tokio::time::Interval {

@@ -51,7 +51,7 @@ pub(crate) struct SpaceWatch {
 }
 
 impl SpaceWatch {
-    /// Creates the watch of `dir`, which must exist.
+    /// Starts monitoring the free space of `dir`, which must exist.
     pub(crate) fn new(disk: Arc<dyn Disk>, dir: &Path, settings: SpaceSettings) -> Self {
         let has_reserve = disk.open(&dir.join(RESERVE), false).is_ok();
         Self {

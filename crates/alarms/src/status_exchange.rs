@@ -6,17 +6,15 @@ use std::time::Duration;
 
 use banyan_consensus::replica::ClusterMember;
 use banyan_peer::Lane;
-use banyan_peer::kinds::{DIVERGED_REQUEST, VITALS_REQUEST};
 use banyan_storage::diverged;
 use banyan_storage::fatal::FatalError;
-use bytes::Bytes;
 use tokio::time::Instant;
 
 use crate::board::Settled;
 use crate::divergence::NodeDigests;
 use crate::monitor::{INTERVAL, Watched, every, judge_room};
 use crate::skew::Offset;
-use crate::vitals::Vitals;
+use crate::vitals::{DIVERGED, VITALS};
 use crate::{AlarmKind, Alarms, ReceivedStatus, STATUS_AGE_MAX, divergence, skew};
 
 /// Time limit for a member's answer.
@@ -75,8 +73,7 @@ impl StatusExchange {
         let peers = &self.watched.peers;
         // QoS 0 events are lost without an open connection: open it before the first event.
         let _ = peers.is_connected(node_id, Lane::Origin);
-        let asked = peers.request(node_id, Lane::Control, VITALS_REQUEST, Bytes::new(), REQUEST_TIMEOUT);
-        let vitals = Vitals::decode(&asked.await.ok()?)?;
+        let vitals = VITALS.send(peers, node_id, &(), REQUEST_TIMEOUT).await.ok()?;
         Some(ReceivedStatus {
             at: Instant::now(),
             offset: Offset::new(asked_us, vitals.now_us, asked_at.elapsed()),
@@ -216,12 +213,7 @@ impl StatusExchange {
         if let Err(error) = marked {
             tracing::error!(%error, "could not mark the data directory; do not start a node on it again");
         }
-        let tell = |node_id| {
-            let body = Bytes::copy_from_slice(reason.as_bytes());
-            self.watched
-                .peers
-                .request(node_id, Lane::Control, DIVERGED_REQUEST, body, REQUEST_TIMEOUT)
-        };
+        let tell = |node_id| DIVERGED.send(&self.watched.peers, node_id, &reason, REQUEST_TIMEOUT);
         // Members that miss this message detect the difference themselves, or find this node unreachable.
         futures_util::future::join_all(self.others(members).into_iter().map(tell)).await;
         self.watched.fatal.stop(FatalError::Diverged(reason));

@@ -1,8 +1,8 @@
 //! The status that members exchange every second: disks, clocks, states, and alarms.
 
 use banyan_consensus::apply::digests::DigestMark;
-use banyan_consensus::wire;
-use banyan_consensus::wire::WireError;
+use banyan_peer::wire::WireError;
+use banyan_peer::{Codec, Request, kinds, wire};
 use bytes::{BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 
@@ -10,6 +10,19 @@ use crate::{Alarm, AlarmKind};
 
 /// First byte of the encoding. Other versions are ignored.
 const VERSION: u8 = 1;
+
+/// Requests the status of a node.
+pub const VITALS: Request<(), Vitals> = Request::new(
+    kinds::VITALS,
+    Codec::EMPTY,
+    Codec {
+        encode: Vitals::encode,
+        decode: |bytes| Vitals::decode(bytes).ok_or_else(|| WireError::new("unknown format")),
+    },
+);
+
+/// Announces that the sender stops, because its state differs from that of the others. The body is the reason.
+pub const DIVERGED: Request<String, ()> = Request::new(kinds::DIVERGED, Codec::TEXT, Codec::EMPTY);
 
 /// The status of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -90,15 +103,13 @@ impl Vitals {
     }
 
     /// The encoded form: the version, then the output of [`wire`].
-    ///
-    /// # Errors
-    /// It exceeds the limit for messages between nodes.
-    pub fn encode(&self) -> Result<Bytes, WireError> {
-        let body = wire::encode(self)?;
+    #[must_use]
+    pub fn encode(&self) -> Bytes {
+        let body = wire::encode(self);
         let mut bytes = BytesMut::with_capacity(1 + body.len());
         bytes.put_u8(VERSION);
         bytes.put_slice(&body);
-        Ok(bytes.freeze())
+        bytes.freeze()
     }
 
     /// Decodes the output of [`encode`](Self::encode); `None` for another version or invalid bytes.
@@ -129,7 +140,7 @@ mod tests {
             ..Vitals::default()
         }
         .with_alarms([&alarm].into_iter());
-        let bytes = vitals.encode().unwrap();
+        let bytes = vitals.encode();
         let decoded = Vitals::decode(&bytes).unwrap();
         assert_eq!(decoded, vitals);
         assert_eq!(decoded.alarms().collect::<Vec<_>>(), [alarm]);

@@ -110,6 +110,14 @@ impl ChangeRing {
     pub fn push(&self, batch: ChangeBatch) {
         let bytes = batch.changes.iter().map(bytes_of).sum();
         let mut inner = self.inner.lock();
+        let last_revision = inner
+            .batches
+            .back()
+            .map_or(inner.revision_before, |(last, _)| last.revision);
+        assert!(
+            last_revision < batch.revision,
+            "subscribers would get changes out of order"
+        );
         inner.batches.push_back((Arc::new(batch), bytes));
         inner.bytes += bytes;
         while inner.bytes > self.bytes_max && inner.batches.len() > 1 {

@@ -4,14 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use banyan_core::state::AppliedId;
+use banyan_peer::wire;
+use banyan_peer::wire::WireError;
 use bytes::Bytes;
 use openraft::{BasicNode, Membership};
 
 use crate::apply::state_machine::log_id_of;
 use crate::replica::ClusterMember;
 use crate::types::{NodeId, StoredMembership};
-use crate::wire;
-use crate::wire::WireError;
 
 /// The membership row of a state at `applied`, in which `members` (with the addresses of their peer listeners) are voters.
 ///
@@ -23,8 +23,11 @@ pub fn encode_members(members: &BTreeMap<NodeId, String>, applied: AppliedId) ->
         .iter()
         .map(|(id, address)| (*id, BasicNode::new(address)))
         .collect();
-    let membership = Membership::new(vec![voters], nodes).map_err(|error| WireError::new(&error))?;
-    wire::encode(&StoredMembership::new(Some(log_id_of(applied)), membership))
+    let membership = Membership::new(vec![voters], nodes).map_err(WireError::new)?;
+    Ok(wire::encode(&StoredMembership::new(
+        Some(log_id_of(applied)),
+        membership,
+    )))
 }
 
 /// The members in a membership row, by id.
@@ -43,7 +46,10 @@ pub fn members_of_state(row: &[u8]) -> Result<Vec<ClusterMember>, WireError> {
 /// The entry is unreadable.
 pub fn row_of_entry(payload: &[u8], applied: AppliedId) -> Result<Bytes, WireError> {
     let membership = wire::decode::<Membership<NodeId, BasicNode>>(payload)?;
-    wire::encode(&StoredMembership::new(Some(log_id_of(applied)), membership))
+    Ok(wire::encode(&StoredMembership::new(
+        Some(log_id_of(applied)),
+        membership,
+    )))
 }
 
 /// The members of a membership, by id.

@@ -14,13 +14,14 @@
 //! | [`observe`] | counters and status of a replica |
 //! | `raft_state` | reading openraft's own state |
 //! | `data_loss` | detection of nodes that have lost their data |
-//! | [`peer_requests`] | requests and messages of other nodes |
+//! | [`requests`], `append_format` | the types and encodings of requests between replicas |
+//! | [`peer_requests`] | handles the requests and messages of other nodes |
 //! | [`read_index`] | linearizable reads on any node |
 //! | [`replica`] | this node's copy of the shard, which combines all of these |
 //! | [`runtime`] | the tasks, time and randomness that openraft uses |
-//! | [`wire`] | the only module that uses bincode |
 //! | [`changes`] | the bounded ring of recent changes |
 
+mod append_format;
 pub mod apply;
 pub mod changes;
 mod data_loss;
@@ -35,12 +36,12 @@ pub mod peer_requests;
 mod raft_state;
 pub mod read_index;
 pub mod replica;
+pub mod requests;
 pub mod runtime;
 pub mod snapshot;
 pub mod timing;
 pub mod types;
 pub mod unfinished;
-pub mod wire;
 
 pub use replica::{Leadership, Replica, ReplicaSettings};
 

@@ -11,6 +11,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use banyan_core::planted::{Bug, planted};
+use banyan_peer::wire;
 use banyan_storage::disk::Disk;
 use banyan_storage::log::{
     Completion, EntryId, EntryKind, Log, LogCounters, LogEntry, LogError, LogSettings, LogTimes, OnFatal, SyncLatency,
@@ -25,7 +26,6 @@ use openraft::{EntryPayload, OptionalSend};
 use tokio::sync::oneshot;
 
 use crate::types::{Entry, EntryData, LogId, TypeConfig, Vote};
-use crate::wire;
 
 /// Maximum payload bytes read by one call of replication, and by one step of applying.
 const READ_BYTES_MAX: usize = 1024 * 1024;
@@ -254,10 +254,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let entries = entries
-            .into_iter()
-            .map(from_raft)
-            .collect::<io::Result<Vec<LogEntry>>>()?;
+        let entries = entries.into_iter().map(from_raft).collect::<Vec<_>>();
+        assert!(
+            entries.is_sorted_by(|a, b| a.id.index + 1 == b.id.index && a.id.term <= b.id.term),
+            "appended entries are out of order"
+        );
         let completion: Completion = Box::new(move |result| callback.io_completed(result.map_err(io::Error::from)));
         Ok(self.log.append(entries, completion)?)
     }
@@ -303,20 +304,17 @@ pub(crate) fn to_entry_id(id: LogId) -> EntryId {
     }
 }
 
-fn from_raft(entry: Entry) -> io::Result<LogEntry> {
+fn from_raft(entry: Entry) -> LogEntry {
     let (kind, payload) = match entry.payload {
         EntryPayload::Blank => (EntryKind::Blank, Bytes::new()),
         EntryPayload::Normal(EntryData(bytes)) => (EntryKind::Normal, bytes),
-        EntryPayload::Membership(membership) => (
-            EntryKind::Membership,
-            wire::encode(&membership).map_err(io::Error::other)?,
-        ),
+        EntryPayload::Membership(membership) => (EntryKind::Membership, wire::encode(&membership)),
     };
-    Ok(LogEntry {
+    LogEntry {
         id: to_entry_id(entry.log_id),
         kind,
         payload,
-    })
+    }
 }
 
 fn to_raft(entry: LogEntry) -> io::Result<Entry> {

@@ -285,7 +285,7 @@ fn entries_of_every_kind_read_back() {
             index: 11,
         };
         let entry = Entry { log_id, payload };
-        assert_eq!(to_raft(from_raft(entry.clone()).unwrap()).unwrap(), entry);
+        assert_eq!(to_raft(from_raft(entry.clone())).unwrap(), entry);
     }
 }
 

@@ -3,15 +3,15 @@
 
 use std::sync::Arc;
 
-use banyan_peer::kinds::{BATCH, OPEN_ORIGIN, READ_INDEX};
-use banyan_peer::{DataLossCheck, Lane, PeerStream};
+use banyan_peer::kinds::{self, BATCH};
+use banyan_peer::{DataLossCheck, Lane, PeerStream, Response};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use futures_util::future::BoxFuture;
 
 use crate::Replica;
 use crate::apply::state_machine::StateMachine;
 use crate::leader::intake::Submission;
 use crate::network::RaftServer;
+use crate::requests::{OPEN_ORIGIN, READ_INDEX};
 
 /// Encodes the body of [`BATCH`].
 #[must_use]
@@ -51,29 +51,16 @@ impl ReplicaRequests {
     }
 
     /// Handles a request. An unknown kind is refused.
-    pub fn on_request(
-        &self,
-        from: u64,
-        lane: Lane,
-        kind: u8,
-        body: Bytes,
-    ) -> BoxFuture<'static, Result<Bytes, String>> {
+    pub fn on_request(&self, from: u64, lane: Lane, kind: u8, body: &Bytes) -> Response {
+        let replica = Arc::clone(&self.replica);
         match kind {
-            READ_INDEX => {
-                let replica = Arc::clone(&self.replica);
-                Box::pin(async move {
-                    let index = replica.confirm_read_index().await.map_err(|error| error.to_string())?;
-                    Ok(Bytes::copy_from_slice(&index.to_be_bytes()))
-                })
-            }
-            OPEN_ORIGIN => {
-                let opened = body.as_ref().try_into().map(u64::from_be_bytes).map(|nonce| {
-                    self.replica.submit(Submission::OpenOrigin { node_id: from, nonce });
-                });
-                Box::pin(std::future::ready(
-                    opened.map(|()| Bytes::new()).map_err(|_| "unreadable".to_owned()),
-                ))
-            }
+            kinds::READ_INDEX => READ_INDEX.answer(body, async move |()| {
+                replica.confirm_read_index().await.map_err(|error| error.to_string())
+            }),
+            kinds::OPEN_ORIGIN => OPEN_ORIGIN.answer(body, |nonce| {
+                replica.submit(Submission::OpenOrigin { node_id: from, nonce });
+                std::future::ready(Ok(()))
+            }),
             _ => self.raft.on_request(from, lane, kind, body),
         }
     }

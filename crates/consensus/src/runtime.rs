@@ -41,10 +41,11 @@ impl AsyncRuntime for Runtime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        match clock::current() {
-            Some(clock) => TokioRuntime::spawn(clock.scope(future)),
-            None => TokioRuntime::spawn(future),
-        }
+        // Boxed for the reason given at `banyan_runtime::tasks::spawn`.
+        TokioRuntime::spawn(match clock::current() {
+            Some(clock) => clock.scope(future).boxed(),
+            None => future.boxed(),
+        })
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {

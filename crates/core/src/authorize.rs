@@ -108,7 +108,7 @@ impl Rights {
     /// Authorizes any subscription: a part of it must be readable. For a view, the right to read records suffices.
     ///
     /// # Errors
-    /// Nothing of the filter may be read, or of a shared one not everything.
+    /// No matching topic is readable, or a shared filter is only partly readable.
     pub fn authorize_subscription(&self, filter: &SubscriptionFilter) -> Result<(), Denied> {
         self.authorize_shared(filter)?;
         let records =

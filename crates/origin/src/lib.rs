@@ -38,16 +38,18 @@ use std::time::Duration;
 
 use banyan_consensus::leader::intake::Submission;
 use banyan_consensus::peer_requests::encode_batch;
+use banyan_consensus::requests::OPEN_ORIGIN;
 use banyan_consensus::types::NodeId;
 use banyan_consensus::{Leadership, Replica};
 use banyan_core::command::{Command, Operation};
 use banyan_core::security::Directory;
 use banyan_core::state::{BatchOutcome, OriginOpened, StateView};
-use banyan_peer::kinds::{BATCH, OPEN_ORIGIN};
+use banyan_peer::kinds::BATCH;
 use banyan_peer::{Lane, Peers};
-use banyan_runtime::gather;
 use banyan_runtime::random::Random;
+use banyan_runtime::tasks::Tasks;
 use banyan_runtime::trace::Telemetry;
+use banyan_runtime::{gather, tasks};
 use banyan_security::Access;
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -270,8 +272,8 @@ impl Origin {
 
 impl Pending {
     /// Starts the stream: opens it with the next incarnation, then sends.
-    pub fn start(self, replica: Arc<Replica>, peers: Peers, random: &Arc<dyn Random>) {
-        let (nonce, fatal) = (random.next_u64(), replica.fatal().clone());
+    pub fn start(self, replica: Arc<Replica>, peers: Peers, random: &Arc<dyn Random>, tasks: &Tasks) {
+        let nonce = random.next_u64();
         let driver = Driver {
             leadership: replica.follow_leadership(),
             stream: Stream::new(
@@ -287,7 +289,7 @@ impl Pending {
             opening_since: None,
             random: Arc::clone(random),
         };
-        fatal.spawn("origin", driver.run(self.notices));
+        tasks.spawn("origin", driver.run(self.notices));
     }
 }
 
@@ -452,10 +454,9 @@ impl Driver {
             return;
         }
         let peers = self.peers.clone();
-        tokio::spawn(async move {
-            let body = Bytes::copy_from_slice(&nonce.to_be_bytes());
+        tasks::spawn(async move {
             // Without a response the next tick repeats the request.
-            let _ = peers.request(leader, Lane::Control, OPEN_ORIGIN, body, timeout).await;
+            let _ = OPEN_ORIGIN.send(&peers, leader, &nonce, timeout).await;
         });
     }
 

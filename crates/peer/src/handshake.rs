@@ -102,7 +102,7 @@ pub enum HandshakeRefusal {
     Removed,
     /// The opener has no data, although it has taken part in the cluster.
     #[error(
-        "this node has taken part in the cluster but has lost its data: remove it, then let it join under a new id"
+        "this node has taken part in the cluster but has lost its data: replace it with `banyanctl member add --replace ID`"
     )]
     DataGone,
     /// The node waits for its cluster to be founded.
@@ -146,7 +146,7 @@ pub(crate) enum HandshakeError {
     Refused(HandshakeRefusal),
     /// The other side has no data, although it has taken part in the cluster.
     #[error(
-        "node {0} has lost its data and must not continue under its id: remove it, then let it join under a new id"
+        "node {0} has lost its data and must not continue under its id: replace it with `banyanctl member add --replace ID`"
     )]
     DataGone(u64),
     #[error("the other side does not speak the peer protocol")]

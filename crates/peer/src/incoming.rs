@@ -10,6 +10,7 @@ use std::time::Duration;
 use banyan_runtime::log_limit::LogLimit;
 use banyan_runtime::net::{BoxStream, Listener};
 use banyan_runtime::simulation;
+use banyan_runtime::tasks::spawn;
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
@@ -69,7 +70,7 @@ pub async fn serve(
         match accepted {
             Ok((stream, peer)) => {
                 let count = ConnectionCount::new(&shared);
-                crate::spawn(tasks.track_future(async move {
+                spawn(tasks.track_future(async move {
                     let shared = Arc::clone(&count.0);
                     tokio::select! {
                         biased;

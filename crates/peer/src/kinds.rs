@@ -1,4 +1,6 @@
 //! Everything that nodes send to each other. The numbers are part of released versions: never change or reuse one.
+//!
+//! The crate that answers a request defines its types, in a [`Request`](crate::Request) of the same name.
 
 /// Defines a constant for each kind. Two equal numbers do not compile, because they are also the discriminants of an enum.
 macro_rules! kinds {
@@ -25,37 +27,34 @@ kinds! {
     APPEND_STREAM = 0x05,
     /// Stream of a snapshot.
     SNAPSHOT_STREAM = 0x06,
-    /// Requests a read index from the leader. Response: a log index (u64, big-endian).
+    /// Requests a read index from the leader.
     READ_INDEX = 0x40,
-    /// Requests the leader to open an origin: nonce (u64, big-endian). The response is empty and is sent once the leader
-    /// has submitted the opening.
+    /// Requests the leader to open an origin.
     OPEN_ORIGIN = 0x41,
-    /// [`STATUS_REQUEST`] of version 0.1, answered by a `FirstStatus`.
-    FIRST_STATUS_REQUEST = 0x42,
-    /// Request for a page of a list whose view the receiver holds.
-    PAGE_REQUEST = 0x43,
-    /// Request for a node's `NodeStatus` as JSON. Unknown fields are ignored, and missing ones have
-    /// the values of `NodeStatus::default`. Fields are only added, and never change their meaning.
-    STATUS_REQUEST = 0x50,
-    /// Request by which a node is asked to drain: a `DrainOrder` as JSON, answered by a `DrainAnswer`.
-    DRAIN_REQUEST = 0x51,
-    /// Request for the refusals of a node, as JSON.
-    REFUSALS_REQUEST = 0x52,
-    /// Request for the results of a node's password checks after a `PasswordCacheCursor`.
-    VERDICTS_REQUEST = 0x53,
-    /// Request for the status of a node's indexes, as JSON.
-    INDEXES_REQUEST = 0x54,
-    /// Request for items of a view.
-    CHUNK_REQUEST = 0x55,
-    /// Request for a node's `Vitals`.
-    VITALS_REQUEST = 0x60,
-    /// Request with which a node announces that it stops, because its state differs from the others'.
-    /// Contains the reason.
-    DIVERGED_REQUEST = 0x61,
-    /// Request for a membership change, sent to the leader.
-    MEMBERS_REQUEST = 0x70,
-    /// Request with which a node announces its address (UTF-8). The response is empty.
-    ADDRESS_REQUEST = 0x71,
+    /// [`STATUS`] of version 0.1.
+    FIRST_STATUS = 0x42,
+    /// Requests a page of a list whose snapshot the receiver holds.
+    PAGE = 0x43,
+    /// Requests the status of a node, for operators.
+    STATUS = 0x50,
+    /// Starts or ends the drain of a node, or requests its progress.
+    DRAIN = 0x51,
+    /// Requests what the access rules have refused at a node.
+    REFUSALS = 0x52,
+    /// Requests the results of a node's password checks.
+    PASSWORD_CHECKS = 0x53,
+    /// Requests the status of a node's indexes.
+    INDEXES = 0x54,
+    /// Requests items of a view.
+    CHUNK = 0x55,
+    /// Requests the status of a node, for alarms.
+    VITALS = 0x60,
+    /// A node announces that it stops, because its state differs from that of the others.
+    DIVERGED = 0x61,
+    /// Requests a membership change from the leader.
+    MEMBERS = 0x70,
+    /// A node announces its address.
+    ADDRESS = 0x71,
 }
 
 kinds! {

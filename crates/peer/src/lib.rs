@@ -20,6 +20,7 @@
 //! | `join` | [`Question`]: the requests of a node that is not a member yet |
 //! | [`ClusterIdentity`] | the ids of this node's cluster, once it is founded |
 //! | [`kinds`] | the kinds of all requests, streams and messages |
+//! | [`Request`], [`wire`] | the types and encodings of a request |
 //!
 //! Every request has a deadline, every frame a checksum, every queue a bound in bytes. A frame that is damaged, too
 //! large or unexpected closes its connection before any handler receives it.
@@ -36,11 +37,12 @@ mod outbox;
 mod outgoing;
 #[cfg(test)]
 mod peer_test;
+mod request;
 mod round_trip;
 mod stream;
+pub mod wire;
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -50,7 +52,6 @@ use banyan_runtime::random::Random;
 use banyan_runtime::simulation;
 use banyan_runtime::simulation::FaultPoint;
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -63,6 +64,7 @@ pub use self::identity::{ClusterIdentity, ClusterIds};
 pub use self::incoming::serve;
 pub use self::join::{JoinError, Question, Reply, Topic};
 use self::outgoing::{Connection, Link, LinkContext};
+pub use self::request::{Codec, Request, Response};
 pub use self::stream::{PeerStream, STREAM_QUEUE_BYTES_MAX, StreamReceiver, StreamSender};
 
 /// The purpose of a connection. Lanes of one pair of nodes are separate connections and do not delay each other.
@@ -110,6 +112,9 @@ pub enum PeerError {
     /// The node's handler failed, for this reason.
     #[error("the node answered: {0}")]
     Failed(String),
+    /// The node has handled the request, but its response cannot be decoded.
+    #[error("invalid response: {0}")]
+    InvalidResponse(wire::WireError),
 }
 
 /// Handles the requests, messages and streams of other nodes. Shared by all connections.
@@ -123,7 +128,7 @@ pub trait PeerHandler: Send + Sync + 'static {
     ///
     /// Requests of one connection run concurrently, up to a bound, on the task of the connection: long work must be
     /// spawned. The future is dropped at the deadline of the request and with its connection.
-    fn on_request(&self, from: u64, lane: Lane, kind: u8, body: Bytes) -> BoxFuture<'static, Result<Bytes, String>>;
+    fn on_request(&self, from: u64, lane: Lane, kind: u8, body: Bytes) -> Response;
 
     /// Handles a one-way message. Called in the order of sending for each connection; must not block.
     fn on_message(&self, from: u64, lane: Lane, kind: u8, body: Bytes);
@@ -132,7 +137,7 @@ pub trait PeerHandler: Send + Sync + 'static {
     fn on_stream(&self, from: u64, lane: Lane, kind: u8, stream: PeerStream);
 
     /// Handles the request of a node to join the cluster ([`Topic::Join`]).
-    fn on_join(&self, from: u64, body: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
+    fn on_join(&self, from: u64, body: Bytes) -> Response {
         let _ = (from, body);
         Box::pin(std::future::ready(Err(
             "this node does not accept join requests".to_owned()
@@ -140,7 +145,7 @@ pub trait PeerHandler: Send + Sync + 'static {
     }
 
     /// Handles the question of a node that is about to found a cluster with this one ([`Topic::Founding`]).
-    fn on_founding(&self, from: u64, body: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
+    fn on_founding(&self, from: u64, body: Bytes) -> Response {
         let _ = (from, body);
         Box::pin(std::future::ready(Err("this node founds no cluster".to_owned())))
     }
@@ -366,9 +371,4 @@ impl Peers {
         let mut nodes = self.0.nodes.lock();
         nodes.entry(to).or_default().link(&self.0.context, to, lane)
     }
-}
-
-/// Starts a task of this module. All its tasks start here, so that the simulator controls them.
-fn spawn(task: impl Future<Output = ()> + Send + 'static) {
-    tokio::spawn(task);
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use banyan_runtime::log_limit::LogLimit;
 use banyan_runtime::net::{BoxStream, Net};
 use banyan_runtime::random::Random;
+use banyan_runtime::tasks::spawn;
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
@@ -81,7 +82,7 @@ impl Link {
             epoch: watch::Sender::new(0),
             refused: watch::Sender::new(false),
         });
-        crate::spawn(maintain(Arc::clone(context), Arc::clone(&link), to, lane, address));
+        spawn(maintain(Arc::clone(context), Arc::clone(&link), to, lane, address));
         link
     }
 

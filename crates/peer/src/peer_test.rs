@@ -38,7 +38,7 @@ struct Handler {
 }
 
 impl PeerHandler for Handler {
-    fn on_request(&self, _from: u64, _lane: Lane, kind: u8, body: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
+    fn on_request(&self, _from: u64, _lane: Lane, kind: u8, body: Bytes) -> Response {
         self.requests.fetch_add(1, Ordering::Relaxed);
         match kind {
             ECHO => async move {

@@ -1,11 +1,12 @@
 //! Runs work that blocks on a disk outside of the tasks that serve clients. The simulator runs all of it on its own
 //! thread, so blocking work must go through this module.
 
+use std::any::Any;
 use std::io;
 use std::sync::{LazyLock, OnceLock};
 
+use futures_util::FutureExt;
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
-use tokio::task::JoinHandle;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::simulation;
@@ -14,13 +15,15 @@ use crate::simulation;
 /// serves clients.
 const BACKGROUND_NICE: i32 = 10;
 
+type AnyResult = Box<dyn Any + Send>;
+
 /// Runs `work` on a thread that may block, and returns its result. `work` runs to its end even if this future is
 /// cancelled.
 ///
 /// # Panics
 /// If `work` does.
 pub async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    spawn(work, tokio::task::spawn_blocking).await
+    run_in(Handle::current, work).await
 }
 
 /// As [`run`], for work that can wait: on a busy processor, threads that serve clients have priority.
@@ -28,7 +31,7 @@ pub async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -
 /// # Panics
 /// If `work` does.
 pub async fn run_in_background<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    spawn(work, |work| background().spawn_blocking(work)).await
+    run_in(|| background().clone(), work).await
 }
 
 /// Runs `read` on this thread. If it `may_block`, the other tasks of this thread continue on another one; otherwise
@@ -58,7 +61,7 @@ pub async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stati
             .build()
             .expect("a runtime without drivers needs no system resources")
     });
-    spawn(work, |work| COMPUTE.spawn_blocking(work)).await
+    run_in(|| COMPUTE.handle().clone(), work).await
 }
 
 /// Runs `task`, which computes or reads from disk between its awaits, on threads that serve neither clients nor consensus. So do the
@@ -67,6 +70,7 @@ pub async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stati
 /// # Panics
 /// If [`start_aside`] was not called before, and fails now.
 pub fn spawn_aside<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> AbortOnDropHandle<T> {
+    let task = task.boxed();
     AbortOnDropHandle::new(match simulation::blocking_delay() {
         None => start_aside().expect("the system provides a poller").spawn(task),
         Some(_) => tokio::spawn(task),
@@ -89,23 +93,27 @@ pub fn start_aside() -> io::Result<Handle> {
     Ok(aside.insert(builder.enable_all().build()?).handle().clone())
 }
 
-async fn spawn<T, W>(work: W, spawn_blocking: impl FnOnce(W) -> JoinHandle<T>) -> T
-where
-    T: Send + 'static,
-    W: FnOnce() -> T + Send + 'static,
-{
+async fn run_in<T: Send + 'static>(pool: fn() -> Handle, work: impl FnOnce() -> T + Send + 'static) -> T {
+    let result = run_boxed(pool, Box::new(move || Box::new(work()))).await;
+    *result.downcast().expect("the result of `work`")
+}
+
+/// Not generic, for the reason given at [`spawn`](crate::tasks::spawn).
+fn run_boxed(pool: fn() -> Handle, work: Box<dyn FnOnce() -> AnyResult + Send>) -> impl Future<Output = AnyResult> {
     let task = match simulation::blocking_delay() {
-        None => spawn_blocking(work),
+        None => pool().spawn_blocking(work),
         Some(delay) => tokio::spawn(async move {
             tokio::time::sleep(delay).await;
             work()
         }),
     };
-    match task.await {
-        Ok(result) => result,
-        // The runtime is shutting down, and drops the caller too.
-        Err(error) if error.is_cancelled() => std::future::pending().await,
-        Err(error) => std::panic::resume_unwind(error.into_panic()),
+    async {
+        match task.await {
+            Ok(result) => result,
+            // The runtime is shutting down, and drops the caller too.
+            Err(error) if error.is_cancelled() => std::future::pending().await,
+            Err(error) => std::panic::resume_unwind(error.into_panic()),
+        }
     }
 }
 
@@ -152,8 +160,6 @@ fn yield_to_others() {
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
-
-    use futures_util::FutureExt;
 
     use super::*;
 

@@ -7,6 +7,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::tasks;
+
 /// Snapshots by key. Cheap to clone; clones share them.
 ///
 /// A snapshot prevents replaced data from being freed, in memory and on disk. So there are at most `count_max` of them (the
@@ -49,7 +51,7 @@ impl<K: Ord + Copy + Send + 'static, V: Clone + Send + 'static> Leases<K, V> {
             table.kept.remove(&oldest);
         }
         if !std::mem::replace(&mut table.sweeping, true) {
-            tokio::spawn(self.clone().sweep());
+            tasks::spawn(self.clone().sweep());
         }
     }
 

@@ -6,6 +6,7 @@
 //! | [`random`] | randomness |
 //! | [`net`] | listeners, connections and TLS |
 //! | [`simulation`] | simulator hooks where no component reaches |
+//! | [`tasks`] | tasks with a name and an owner |
 //! | [`blocking`] | work that must not run on the threads of clients and consensus |
 //! | [`gather`] | lets other tasks contribute before a step that costs as much for one as for many |
 //! | [`leases`] | values that are dropped when they were not used for some time |
@@ -26,4 +27,5 @@ pub mod metrics;
 pub mod net;
 pub mod random;
 pub mod simulation;
+pub mod tasks;
 pub mod trace;

@@ -266,7 +266,7 @@ impl Access {
 
     /// Whether it has presented wrong credentials, which do not matter while no rules apply.
     #[must_use]
-    pub fn is_mistaken(&self) -> bool {
+    pub fn has_invalid_credentials(&self) -> bool {
         *self.principal.read() == Principal::InvalidCredentials
     }
 

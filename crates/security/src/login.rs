@@ -177,18 +177,19 @@ impl Authenticator {
 
     /// Whether nodes tell each other which passwords are right. Without accounts there are none.
     #[must_use]
-    pub fn shares_verdicts(&self) -> bool {
+    pub fn shares_password_checks(&self) -> bool {
         self.settings.are_peers_private && self.rules.directory().revision() > 0
     }
 
     /// Right passwords that this node has learnt of after `cursor`, for another node.
     #[must_use]
-    pub fn verdicts_after(&self, cursor: PasswordCacheCursor) -> Option<Bytes> {
-        self.shares_verdicts().then(|| self.passwords.verdicts().page(cursor))
+    pub fn password_checks_after(&self, cursor: PasswordCacheCursor) -> Option<Bytes> {
+        self.shares_password_checks()
+            .then(|| self.passwords.verdicts().page(cursor))
     }
 
     /// Learns from a page of another node. Returns where the next one begins, and whether there is more.
-    pub fn learn_verdicts(&self, page: Bytes) -> Option<(PasswordCacheCursor, bool)> {
+    pub fn import_password_checks(&self, page: Bytes) -> Option<(PasswordCacheCursor, bool)> {
         self.passwords.verdicts().learn(page)
     }
 

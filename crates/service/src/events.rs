@@ -1,33 +1,124 @@
-//! Events of QoS 0 from other nodes, for the subscribers of this node. They bypass the log.
+//! Events of QoS 0 on their way to the subscribers of all nodes. They bypass the log.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use banyan_broker::Broker;
 use banyan_consensus::Replica;
+use banyan_core::command::{Event, Operation};
 use banyan_core::security::{Directory, Mode};
+use banyan_core::state::Receiver;
 use banyan_origin::message;
-use banyan_peer::kinds;
+use banyan_peer::{Lane, Peers, kinds};
+use banyan_security::{Access, Refused};
 use bytes::Bytes;
+use parking_lot::Mutex;
+
+use crate::layers::Layers;
+
+/// Interval for removing the turns of ended shared groups.
+const GROUPS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The number that an event carries: the revision at which rights were last taken away, or 0 unless the rules apply.
-pub(crate) fn enforced_rules(directory: &Directory) -> u64 {
+fn enforced_rules(directory: &Directory) -> u64 {
     match directory.mode() {
         Mode::Enforce => directory.revoked(),
         Mode::Open | Mode::Observe => 0,
     }
 }
 
-/// Passes events from other nodes to the broker.
-pub struct PeerEvents {
-    broker: Arc<Broker>,
+/// Sends and receives events.
+pub struct Events {
     replica: Arc<Replica>,
+    peers: Peers,
+    broker: Arc<Broker>,
+    /// The last receiver of each shared subscription.
+    turns: Mutex<BTreeMap<Bytes, Bytes>>,
 }
 
-impl PeerEvents {
-    /// Passes events to `broker`, with the log time of `replica`.
+impl Events {
+    /// Sends events through the peers of `layers`, and delivers them through its broker.
     #[must_use]
-    pub fn new(broker: Arc<Broker>, replica: Arc<Replica>) -> Self {
-        Self { broker, replica }
+    pub fn new(layers: &Layers) -> Self {
+        Self {
+            replica: Arc::clone(&layers.replica),
+            peers: layers.peers.clone(),
+            broker: Arc::clone(&layers.broker),
+            turns: Mutex::default(),
+        }
+    }
+
+    /// Sends an event of QoS 0 of a client with `access` to the subscribers on all nodes, best effort.
+    ///
+    /// # Errors
+    /// The client may not publish it.
+    pub fn publish(&self, access: &Access, event: Event) -> Result<(), Refused> {
+        let rules = enforced_rules(&self.replica.directory());
+        let operation = Operation::Event(event);
+        access.authorize(&operation)?;
+        if let Operation::Event(event) = operation {
+            self.send(event, rules);
+        }
+        Ok(())
+    }
+
+    fn send(&self, mut event: Event, rules: u64) {
+        // All members at this feature level can decode it.
+        event.metadata.lower_to(self.replica.feature_level());
+        let members = self.replica.members();
+        if members.len() > 1 {
+            let encoded = message::encode_event(&event, rules);
+            for member in members.iter().filter(|member| member.node_id != self.replica.node_id()) {
+                // Best effort: nodes that are not connected miss it.
+                let _ = self
+                    .peers
+                    .send(member.node_id, Lane::Origin, kinds::EVENT, encoded.clone());
+            }
+        }
+        if self.replica.has_groups() {
+            self.share(&event, rules);
+        }
+        self.broker.dispatch_event(event, self.replica.log_time_us());
+    }
+
+    /// Sends an event of QoS 0 to one member of each matching shared subscription, best effort.
+    fn share(&self, event: &Event, rules: u64) {
+        let view = self.replica.view();
+        let receivers = view.shared_receivers(&event.topic, &mut self.turns.lock());
+        for receiver in receivers {
+            let Receiver {
+                node_id,
+                fence,
+                subscription_id,
+                ..
+            } = receiver;
+            if node_id == self.replica.node_id() {
+                let log_time_us = self.replica.log_time_us();
+                let broker = &self.broker;
+                broker.deliver_event(fence, subscription_id, event.clone(), log_time_us);
+            } else {
+                let body = message::encode_shared_event(fence, subscription_id, &message::encode_event(event, rules));
+                let _ = self.peers.send(node_id, Lane::Origin, kinds::SHARED_EVENT, body);
+            }
+        }
+    }
+
+    /// Number of shared groups for which this node stores the last receiver of events of QoS 0.
+    #[must_use]
+    pub fn group_turn_count(&self) -> usize {
+        self.turns.lock().len()
+    }
+
+    /// Removes the turns of ended shared groups; never returns.
+    pub(crate) async fn remove_ended_groups(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(GROUPS_INTERVAL).await;
+            if !self.turns.lock().is_empty() {
+                let view = self.replica.view();
+                view.remove_ended_groups(&mut self.turns.lock());
+            }
+        }
     }
 
     /// Whether this node and the one that has authorized an event have the same rules. Otherwise it is dropped: its publisher, or a
@@ -36,7 +127,7 @@ impl PeerEvents {
         enforced_rules(&self.replica.directory()) == rules
     }
 
-    /// Handles a message. Returns false if it is not an event.
+    /// Handles a message of another node. Returns false if it is not an event.
     #[must_use]
     pub fn on_message(&self, from: u64, kind: u8, body: &Bytes) -> bool {
         let body = body.clone();

@@ -1,14 +1,16 @@
 //! The feature level of the cluster: the leader raises it once all members support the next one. A command that needs a
 //! level is proposed only after a check that the cluster has reached it. [`banyan_core::feature`] describes the levels.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use banyan_consensus::Replica;
 use banyan_consensus::leader::intake::Submission;
 use banyan_core::feature::FeatureLevel;
 use tokio::time::Instant;
 
-use crate::Service;
-use crate::status::{ClusterStatus, MemberStatus};
+use crate::layers::Layers;
+use crate::status::{ClusterStatus, MemberStatus, Status};
 
 /// Interval at which the leader checks whether all members support a higher level.
 const RAISE_INTERVAL: Duration = Duration::from_secs(1);
@@ -61,11 +63,24 @@ impl ClusterStatus {
     }
 }
 
-impl Service {
+/// Checks and raises the feature level.
+pub struct Levels {
+    replica: Arc<Replica>,
+    status: Arc<Status>,
+}
+
+impl Levels {
+    pub(crate) fn new(layers: &Layers, status: &Arc<Status>) -> Self {
+        Self {
+            replica: Arc::clone(&layers.replica),
+            status: Arc::clone(status),
+        }
+    }
+
     /// The feature level of the cluster, as far as this node has applied.
     #[must_use]
-    pub fn feature_level(&self) -> FeatureLevel {
-        self.0.replica.feature_level()
+    pub fn current(&self) -> FeatureLevel {
+        self.replica.feature_level()
     }
 
     /// Checks whether `what`, which needs the level `needed`, may be proposed. Waits while the level is being raised, as it is
@@ -73,19 +88,19 @@ impl Service {
     ///
     /// # Errors
     /// The cluster has not reached that level; the error names the members that prevent it.
-    pub async fn require_level(&self, needed: FeatureLevel, what: &'static str) -> Result<(), LevelTooLow> {
-        let level = self.feature_level();
+    pub async fn require(&self, needed: FeatureLevel, what: &'static str) -> Result<(), LevelTooLow> {
+        let level = self.current();
         if level >= needed {
             return Ok(());
         }
-        let status = self.status().await;
+        let status = self.status.of_cluster().await;
         let knows = |member: &&MemberStatus| member.feature_level_max().is_some_and(|known| known >= needed);
         if status.members.iter().all(|member| knows(&member)) {
             let deadline = Instant::now() + RAISE_TIMEOUT;
-            while self.feature_level() < needed && Instant::now() < deadline {
+            while self.current() < needed && Instant::now() < deadline {
                 tokio::time::sleep(RAISE_POLL).await;
             }
-            if self.feature_level() >= needed {
+            if self.current() >= needed {
                 return Ok(());
             }
         }
@@ -102,24 +117,30 @@ impl Service {
         })
     }
 
-    /// While this node leads, raises the level to the highest one that all members support. Runs as long as the node.
-    pub async fn raise_level(self) {
-        let own = self.0.replica.feature_level_max();
+    /// While this node leads, raises the level to the highest one that all members support. Returns at the highest level of this node.
+    pub(crate) async fn raise(self: Arc<Self>) {
+        let own = self.replica.feature_level_max();
         let mut look = tokio::time::interval(RAISE_INTERVAL);
         look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             look.tick().await;
-            let level = self.feature_level();
+            let level = self.current();
             if level >= own {
                 // Levels never fall, and this program supports no higher one.
                 return;
             }
-            if self.0.replica.leadership().leader != Some(self.node_id()) {
+            if self.replica.leadership().leader != Some(self.replica.node_id()) {
                 continue;
             }
-            if let Some(common) = self.status().await.common_level().filter(|common| *common > level) {
+            if let Some(common) = self
+                .status
+                .of_cluster()
+                .await
+                .common_level()
+                .filter(|common| *common > level)
+            {
                 tracing::info!(level = %common, "all members support a higher feature level");
-                self.0.replica.submit(Submission::RaiseLevel(common));
+                self.replica.submit(Submission::RaiseLevel(common));
             }
         }
     }

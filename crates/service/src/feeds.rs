@@ -2,37 +2,52 @@
 
 use std::sync::Arc;
 
+use banyan_broker::Broker;
 pub use banyan_broker::{ChangeWatch, Message, Tap};
-use banyan_budget::Budgets;
+use banyan_consensus::Replica;
 use banyan_core::position::MessagePosition;
-use banyan_security::Readable;
+use banyan_security::{Authenticator, Readable};
+use tokio::sync::Semaphore;
 
-use crate::Service;
+use crate::layers::Layers;
+use crate::reader::Reader;
 
 /// Number of feeds that continue before the runtime polls its sockets again.
-pub(crate) const FEED_TURNS: usize = 4;
+const FEED_TURNS: usize = 4;
 
-impl Service {
-    /// The budgets that all clients of this node share.
-    #[must_use]
-    pub fn budgets(&self) -> &Arc<Budgets> {
-        self.0.broker.budgets()
+/// Wakes change feeds, and opens message streams.
+pub struct Feeds {
+    replica: Arc<Replica>,
+    broker: Arc<Broker>,
+    authenticator: Arc<Authenticator>,
+    reader: Arc<Reader>,
+    turns: Semaphore,
+}
+
+impl Feeds {
+    pub(crate) fn new(layers: &Layers, authenticator: &Arc<Authenticator>, reader: &Arc<Reader>) -> Self {
+        Self {
+            replica: Arc::clone(&layers.replica),
+            broker: Arc::clone(&layers.broker),
+            authenticator: Arc::clone(authenticator),
+            reader: Arc::clone(reader),
+            turns: Semaphore::new(FEED_TURNS),
+        }
     }
 
     /// Watches the changes of the topics in `readable`.
     #[must_use]
     pub fn watch_changes(&self, readable: &Readable) -> ChangeWatch {
-        self.0.broker.watches().watch(readable.filters())
+        self.broker.watches().watch(readable.filters())
     }
 
     /// Samples the future messages of `readable`, which was made from at least one filter: `kept_max` per period.
     #[must_use]
     pub fn tap_messages(&self, readable: &Readable, kept_max: u64) -> Tap {
         let filters = readable.filters().unwrap_or_default();
-        self.0
-            .broker
+        self.broker
             .taps()
-            .open(filters, self.0.replica.applied().revision, kept_max)
+            .open(filters, self.replica.applied().revision, kept_max)
     }
 
     /// Waits until a change after `position` may match `watch`, or the rules have changed after it.
@@ -46,13 +61,13 @@ impl Service {
 
     /// Lets other tasks run before a woken feed reads. One write can wake thousands of feeds: they queue here instead of
     /// in front of the next write, and each then reads all changes that were applied meanwhile.
-    pub async fn wait_for_feed_turn(&self) {
-        let _turn = self.0.feed_turns.acquire().await;
+    pub async fn wait_for_turn(&self) {
+        let _turn = self.turns.acquire().await;
         tokio::task::yield_now().await;
     }
 
     async fn rules_changed_after(&self, revision: u64) {
-        let (mut rules, mut applied) = (self.authenticator().rules().follow(), self.applied_revision());
+        let (mut rules, mut applied) = (self.authenticator.rules().follow(), self.reader.applied_revision());
         let changed = rules
             .wait_for(|rules| rules.revision() > revision)
             .await

@@ -4,39 +4,28 @@
 //! any version appear in it.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_api::history::{ClusterHistory, HistorySample, MemberHistory};
+use banyan_runtime::clock::Clock;
 use banyan_settings::PageOrigin;
 use parking_lot::RwLock;
 use tokio::time::{Instant, MissedTickBehavior};
 
-use crate::{MemberStatus, NodeStatus, Service};
+use crate::layers::Layers;
+use crate::status::{MemberStatus, NodeStatus, Status};
 
 /// Interval between samples.
 const STEP: Duration = Duration::from_secs(5);
 /// Age at which a sample is discarded.
 const SPAN: Duration = Duration::from_secs(15 * 60);
 
-/// The recorded status of the current members, by id.
-#[derive(Default)]
-pub(crate) struct History(RwLock<BTreeMap<u64, Series>>);
-
 #[derive(Default)]
 struct Series {
     /// The last status that the member has reported.
     latest: Option<(Instant, NodeStatus)>,
     samples: VecDeque<(Instant, HistorySample)>,
-}
-
-impl History {
-    fn record(&self, members: Vec<MemberStatus>, now: Instant, now_us: u64) {
-        let mut all = self.0.write();
-        all.retain(|id, _| members.iter().any(|member| member.node_id == *id));
-        for member in members {
-            all.entry(member.node_id).or_default().record(member.node, now, now_us);
-        }
-    }
 }
 
 impl Series {
@@ -65,15 +54,40 @@ impl Series {
     }
 }
 
-impl Service {
+/// The recorded status of the current members.
+pub struct History {
+    clock: Arc<dyn Clock>,
+    status: Arc<Status>,
+    node_id: u64,
+    members: RwLock<BTreeMap<u64, Series>>,
+}
+
+impl History {
+    pub(crate) fn new(layers: &Layers, status: &Arc<Status>) -> Self {
+        Self {
+            clock: Arc::clone(&layers.components.clock),
+            status: Arc::clone(status),
+            node_id: layers.replica.node_id(),
+            members: RwLock::default(),
+        }
+    }
+
     /// Records the status of all members; never returns.
-    pub async fn record_history(self) {
+    pub(crate) async fn keep_recording(self: Arc<Self>) {
         let mut tick = tokio::time::interval(STEP);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tick.tick().await;
-            let (now, now_us) = (Instant::now(), self.now_us());
-            self.0.history.record(self.status().await.members, now, now_us);
+            let (now, now_us) = (Instant::now(), self.clock.now_us());
+            self.record(self.status.of_cluster().await.members, now, now_us);
+        }
+    }
+
+    fn record(&self, members: Vec<MemberStatus>, now: Instant, now_us: u64) {
+        let mut all = self.members.write();
+        all.retain(|id, _| members.iter().any(|member| member.node_id == *id));
+        for member in members {
+            all.entry(member.node_id).or_default().record(member.node, now, now_us);
         }
     }
 
@@ -81,22 +95,22 @@ impl Service {
     /// pages can continue at this node.
     #[must_use]
     pub fn member_origins(&self) -> Vec<PageOrigin> {
-        let all = self.0.history.0.read();
-        let others = all.iter().filter(|(id, _)| **id != self.node_id());
+        let all = self.members.read();
+        let others = all.iter().filter(|(id, _)| **id != self.node_id);
         let origins = others.filter_map(|(_, series)| series.latest.as_ref()?.1.http_origin.as_deref());
         origins.filter_map(PageOrigin::parse).collect()
     }
 
     /// The recorded samples.
     #[must_use]
-    pub fn history(&self) -> ClusterHistory {
-        let all = self.0.history.0.read();
+    pub fn samples(&self) -> ClusterHistory {
+        let all = self.members.read();
         let members = all.iter().map(|(id, series)| MemberHistory {
             id: *id,
             samples: series.samples.iter().map(|(_, sample)| sample.clone()).collect(),
         });
         ClusterHistory {
-            node_id: self.node_id(),
+            node_id: self.node_id,
             step_s: STEP.as_secs(),
             members: members.collect(),
         }

@@ -1,9 +1,12 @@
 //! The jobs of the cluster as every node sees them, and the leader's choice of their nodes. `banyan_transport::jobs` runs them.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
+use banyan_alarms::Alarms;
 use banyan_api::job::{self as api, JobProgress, JobSettings, JobState};
+use banyan_consensus::Replica;
 use banyan_core::command::{ChangeJob, ChangeSync, JobChange, SyncChange};
 use banyan_core::keyspace::sync::Job;
 use banyan_core::state::{Jobs, Outcome};
@@ -13,7 +16,9 @@ use banyan_security::Access;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
-use crate::Service;
+use crate::drain::Drain;
+use crate::layers::Layers;
+use crate::writer::Writer;
 
 /// Interval at which the leader checks the nodes of the jobs.
 const SPREAD_INTERVAL: Duration = Duration::from_millis(200);
@@ -30,10 +35,20 @@ struct Report {
     progress: JobProgress,
 }
 
+/// The stored settings of a job.
+///
+/// # Errors
+/// This version cannot read them; the text is for operators. Such a job must not run.
+pub fn settings_of(job: &Job) -> Result<JobSettings, String> {
+    serde_json::from_slice(&job.definition).map_err(|error| {
+        format!("the stored settings are unreadable ({error}); upgrade all nodes, or set the job again")
+    })
+}
+
 /// A job as the API shows it.
 #[must_use]
 pub fn describe(name: &str, job: &Job) -> api::Job {
-    let settings = serde_json::from_slice(&job.definition).unwrap_or_default();
+    // A job has no report until it runs, and each report replaces the last one.
     let Report { revision, mut progress } = serde_json::from_slice(&job.report).unwrap_or_default();
     if revision != job.revision {
         progress.state = if job.is_paused {
@@ -44,6 +59,13 @@ pub fn describe(name: &str, job: &Job) -> api::Job {
         (progress.error, progress.next_try_at, progress.in_sync) = (None, None, None);
         (progress.push.pending, progress.pull.pending) = (None, None);
     }
+    let settings = settings_of(job).unwrap_or_else(|error| {
+        progress.error = Some(error);
+        JobSettings {
+            database: job.database.to_string(),
+            ..JobSettings::default()
+        }
+    });
     let is_active = matches!(progress.state, JobState::Running | JobState::Waiting);
     api::Job {
         name: name.to_owned(),
@@ -66,52 +88,81 @@ pub fn command(name: &str, job: &Job, change: JobChange) -> ChangeSync {
     }
 }
 
-impl Service {
+/// Assigns jobs to nodes, and stores their progress.
+pub struct Scheduler {
+    replica: Arc<Replica>,
+    alarms: Alarms,
+    writer: Writer,
+    drain: Arc<Drain>,
+}
+
+impl Scheduler {
+    pub(crate) fn new(layers: &Layers, drain: &Arc<Drain>) -> Self {
+        Self {
+            replica: Arc::clone(&layers.replica),
+            alarms: layers.alarms.clone(),
+            writer: Writer::new(layers),
+            drain: Arc::clone(drain),
+        }
+    }
+
     /// The jobs that this node has applied.
     #[must_use]
     pub fn jobs(&self) -> Jobs {
-        self.0.replica.jobs()
+        self.replica.jobs()
     }
 
     /// Stores the progress of a job of this node. Returns whether it did.
-    pub async fn report_job(&self, name: &str, job: &Job, progress: JobProgress) -> bool {
+    pub async fn report(&self, name: &str, job: &Job, progress: JobProgress) -> bool {
         let report = serde_json::to_vec(&Report {
             revision: job.revision,
             progress,
         })
-        .unwrap_or_default();
-        if self.jobs().get(name).is_some_and(|stored| stored.report == report) {
+        .expect("JSON supports the type");
+        if self
+            .replica
+            .jobs()
+            .get(name)
+            .is_some_and(|stored| stored.report == report)
+        {
             return true;
         }
-        let change = command(name, job, JobChange::Report(self.node_id(), report.into()));
-        matches!(self.change_sync(&Access::free(), change).await, Ok(Outcome::Synced))
+        let change = command(name, job, JobChange::Report(self.replica.node_id(), report.into()));
+        matches!(
+            self.writer.change_sync(&Access::free(), change).await,
+            Ok(Outcome::Synced)
+        )
     }
 
     /// While this node leads, spreads the jobs over the nodes that are ready.
-    pub async fn spread_jobs(self) {
+    pub(crate) async fn spread(self: Arc<Self>) {
         // The applied index at each of the last checks.
         let mut applied = VecDeque::from(vec![0; LAG_MAX.div_duration_f64(SPREAD_INTERVAL) as usize]);
         loop {
             tokio::time::sleep(SPREAD_INTERVAL).await;
-            applied.push_back(self.0.replica.applied().index);
+            applied.push_back(self.replica.applied().index);
             let index_min = applied.pop_front().unwrap_or(0);
-            let jobs = self.jobs();
-            if jobs.is_empty() || self.0.replica.leadership().leader != Some(self.node_id()) {
+            let jobs = self.replica.jobs();
+            if jobs.is_empty() || self.replica.leadership().leader != Some(self.replica.node_id()) {
                 continue;
             }
             let access = Access::free();
             let changes = assignments(&jobs, &self.ready_nodes(index_min));
-            join_all(changes.into_iter().map(|change| self.change_sync(&access, change))).await;
+            join_all(
+                changes
+                    .into_iter()
+                    .map(|change| self.writer.change_sync(&access, change)),
+            )
+            .await;
         }
     }
 
     fn ready_nodes(&self, index_min: u64) -> Vec<u64> {
-        let is_ready = |node_id: &u64| match *node_id == self.node_id() {
-            true => !self.drain().is_draining(),
-            false => self.0.alarms.is_serving(*node_id, SILENCE_MAX, index_min),
+        let is_ready = |node_id: &u64| match *node_id == self.replica.node_id() {
+            true => !self.drain.is_draining(),
+            false => self.alarms.is_serving(*node_id, SILENCE_MAX, index_min),
         };
-        self.0
-            .replica
+        self.replica
             .members()
             .iter()
             .map(|member| member.node_id)
@@ -120,8 +171,8 @@ impl Service {
     }
 
     /// Adds the samples of databases and jobs, which are the same on all nodes.
-    pub(crate) fn gather_sync(&self, families: &mut Families) {
-        for database in self.databases().iter() {
+    pub(crate) fn gather(&self, families: &mut Families) {
+        for database in self.replica.databases().iter() {
             let (labels, count) = ([("database", database.name.as_str())], database.conflict_count as f64);
             families.gauge_of(
                 "banyan_sync_conflicts",
@@ -131,7 +182,7 @@ impl Service {
                 count,
             );
         }
-        for (name, job) in self.jobs().iter().filter(|(_, job)| !job.is_paused) {
+        for (name, job) in self.replica.jobs().iter().filter(|(_, job)| !job.is_paused) {
             let progress = describe(name, job).progress;
             // Prometheus itself uses the label `job`.
             let link = ("link", name.as_str());
@@ -140,7 +191,10 @@ impl Service {
                     families.gauge_of(metric, unit, help, labels, value as f64);
                 }
             };
-            let (is_waiting, lag_s) = (progress.state == JobState::Waiting, progress.lag_s(self.log_time_us()));
+            let (is_waiting, lag_s) = (
+                progress.state == JobState::Waiting,
+                progress.lag_s(self.replica.log_time_us()),
+            );
             gauge(
                 "banyan_sync_waiting",
                 Unit::None,
@@ -210,4 +264,27 @@ fn assignments(jobs: &Jobs, ready: &[u64]) -> Vec<ChangeSync> {
         }
     }
     changes
+}
+
+#[cfg(test)]
+mod tests {
+    use banyan_core::topic::TopicName;
+
+    use super::*;
+
+    #[test]
+    fn job_with_unreadable_settings_shows_an_error() {
+        let job = Job {
+            database: TopicName::parse("shop").unwrap(),
+            revision: 1,
+            pass: 1,
+            node_id: 1,
+            is_paused: false,
+            definition: r#"{"of_a_later_version":1}"#.into(),
+            report: "".into(),
+        };
+        let shown = describe("link", &job);
+        assert_eq!(shown.settings.database, "shop");
+        assert!(shown.progress.error.unwrap().contains("set the job again"));
+    }
 }

@@ -1,15 +1,16 @@
 //! Membership changes, on any node: requests are forwarded to the leader, which decides.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use banyan_consensus::Replica;
 use banyan_consensus::members::plan::MemberPlan;
 pub use banyan_consensus::members::plan::quorum;
 pub use banyan_consensus::members::request::{MemberRequest, MemberRequestError};
-use banyan_consensus::wire;
 use banyan_core::command::MemberChange;
 use banyan_core::limits::MEMBER_ADDRESS_BYTES_MAX;
-use banyan_peer::kinds::MEMBERS_REQUEST;
-use banyan_peer::{Lane, PeerError};
+use banyan_peer::{Codec, Lane, PeerError, Peers, Request, kinds, wire};
+use banyan_runtime::random::Random;
 use banyan_settings::Address;
 use banyan_settings::join_token::{JoinToken, hash_of};
 use banyan_storage::fatal::FatalError;
@@ -17,7 +18,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::Service;
+use crate::feature::Levels;
+use crate::layers::Layers;
 
 /// Time for finding a leader that answers a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,8 +28,14 @@ const LEVEL_TIMEOUT: Duration = Duration::from_secs(4);
 /// Pause before a request is sent again.
 const AGAIN_AFTER: Duration = Duration::from_millis(100);
 
+pub(crate) const MEMBERS: Request<PendingRequest, Decision> =
+    Request::new(kinds::MEMBERS, Codec::BINCODE, Codec::BINCODE);
+
+/// Announces the address of the sender's peer listener.
+pub const ADDRESS: Request<String, ()> = Request::new(kinds::ADDRESS, Codec::TEXT, Codec::EMPTY);
+
 #[derive(Serialize, Deserialize)]
-struct PendingRequest {
+pub(crate) struct PendingRequest {
     request: MemberRequest,
     dry_run: bool,
 }
@@ -85,17 +93,30 @@ pub struct IssuedToken {
     pub join: Vec<String>,
 }
 
-impl Service {
+/// Changes the members of the cluster.
+pub struct Members {
+    replica: Arc<Replica>,
+    peers: Peers,
+    random: Arc<dyn Random>,
+    levels: Arc<Levels>,
+}
+
+impl Members {
+    pub(crate) fn new(layers: &Layers, levels: &Arc<Levels>) -> Self {
+        Self {
+            replica: Arc::clone(&layers.replica),
+            peers: layers.peers.clone(),
+            random: Arc::clone(&layers.components.random),
+            levels: Arc::clone(levels),
+        }
+    }
+
     /// Requests a membership change from the leader; with `dry_run` nothing changes. Long steps continue after the
     /// response.
     ///
     /// # Errors
     /// The request is refused, or could not be carried out.
-    pub async fn change_members(
-        &self,
-        request: MemberRequest,
-        dry_run: bool,
-    ) -> Result<MemberPlan, MemberRequestError> {
+    pub async fn change(&self, request: MemberRequest, dry_run: bool) -> Result<MemberPlan, MemberRequestError> {
         let held_back = match request {
             MemberRequest::Lead(_) => None,
             // A permanently lost member may be the one that keeps the feature level low: it can be removed at any
@@ -132,10 +153,11 @@ impl Service {
     /// A newly formed cluster reaches the level within moments.
     async fn wait_for_level(&self) -> Result<(), MemberRequestError> {
         let deadline = Instant::now() + LEVEL_TIMEOUT;
-        while self.feature_level() < MemberChange::FEATURE_LEVEL {
+        while self.levels.current() < MemberChange::FEATURE_LEVEL {
             if Instant::now() >= deadline {
                 let required = self
-                    .require_level(MemberChange::FEATURE_LEVEL, "membership change")
+                    .levels
+                    .require(MemberChange::FEATURE_LEVEL, "membership change")
                     .await;
                 return required.map_err(|error| MemberRequestError::Unsafe(error.to_string()));
             }
@@ -145,27 +167,18 @@ impl Service {
     }
 
     async fn ask_leader(&self, request: &MemberRequest, dry_run: bool, deadline: Instant) -> Decision {
-        let leader = self.0.replica.leadership().leader;
+        let leader = self.replica.leadership().leader;
         let leader = leader.ok_or(MemberRequestError::NotLeader)?;
-        if leader == self.node_id() {
-            return self.0.replica.decide(request, dry_run).await;
+        if leader == self.replica.node_id() {
+            return self.replica.decide(request, dry_run).await;
         }
         let pending = PendingRequest {
             request: request.clone(),
             dry_run,
         };
-        let body = wire::encode(&pending).map_err(|error| MemberRequestError::Unavailable(error.to_string()))?;
         let timeout = deadline.saturating_duration_since(Instant::now());
-        let peers = &self.0.peers;
-        let answer = peers
-            .request(leader, Lane::Control, MEMBERS_REQUEST, body, timeout)
-            .await;
-        match answer {
-            Ok(answer) => wire::decode::<Decision>(&answer).unwrap_or_else(|error| {
-                Err(MemberRequestError::Unknown(format!(
-                    "invalid answer from the leader: {error}"
-                )))
-            }),
+        match MEMBERS.send(&self.peers, leader, &pending, timeout).await {
+            Ok(decision) => decision,
             Err(error @ (PeerError::Unreachable(_) | PeerError::Busy | PeerError::TooLarge(_))) => Err(
                 MemberRequestError::Unavailable(format!("leader (node {leader}): {error}")),
             ),
@@ -173,17 +186,15 @@ impl Service {
         }
     }
 
-    /// Answers a [`MEMBERS_REQUEST`].
-    pub(crate) async fn answer_members(&self, body: Bytes) -> Result<Bytes, String> {
-        let PendingRequest { request, dry_run } = wire::decode(&body).map_err(|error| error.to_string())?;
-        let decision: Decision = self.0.replica.decide(&request, dry_run).await;
-        wire::encode(&decision).map_err(|error| error.to_string())
+    /// Decides the request of another node.
+    pub(crate) async fn decide(&self, pending: PendingRequest) -> Decision {
+        self.replica.decide(&pending.request, pending.dry_run).await
     }
 
     /// Creates a token with which one node may join within `lifetime`.
     ///
     /// # Errors
-    /// As [`change_members`](Self::change_members).
+    /// As [`change`](Self::change).
     pub async fn issue_token(
         &self,
         voter: bool,
@@ -191,9 +202,9 @@ impl Service {
         lifetime: Duration,
         dry_run: bool,
     ) -> Result<(MemberPlan, Option<IssuedToken>), MemberRequestError> {
-        let random = u128::from(self.random()) << 64 | u128::from(self.random());
+        let random = u128::from(self.random.next_u64()) << 64 | u128::from(self.random.next_u64());
         let token = JoinToken {
-            cluster_id: self.0.peers.identity().ids().map_or(0, |ids| ids.founding_id),
+            cluster_id: self.peers.identity().ids().map_or(0, |ids| ids.founding_id),
             secret: random.to_be_bytes(),
         };
         let lifetime_us = u64::try_from(lifetime.as_micros()).unwrap_or(u64::MAX);
@@ -203,13 +214,13 @@ impl Service {
             voter,
             replaces,
         };
-        let plan = self.change_members(request, dry_run).await?;
+        let plan = self.change(request, dry_run).await?;
         if dry_run {
             return Ok((plan, None));
         }
         let issued = IssuedToken {
             token,
-            expires_at_us: self.log_time_us().saturating_add(lifetime_us),
+            expires_at_us: self.replica.log_time_us().saturating_add(lifetime_us),
             join: self.join_addresses(),
         };
         Ok((plan, Some(issued)))
@@ -217,9 +228,9 @@ impl Service {
 
     /// Addresses for a new node: voters that are connected and not about to leave.
     fn join_addresses(&self) -> Vec<String> {
-        let goals = self.0.replica.member_goals();
-        let members = self.0.replica.members();
-        let is_here = |id| id == self.node_id() || self.0.peers.is_connected(id, Lane::Control);
+        let goals = self.replica.member_goals();
+        let members = self.replica.members();
+        let is_here = |id| id == self.replica.node_id() || self.peers.is_connected(id, Lane::Control);
         let staying = members
             .iter()
             .filter(|member| member.voter && !goals.is_leaving(member.node_id) && is_here(member.node_id));
@@ -234,12 +245,12 @@ impl Service {
             JoinQuestion::Begin => self.may_begin(from),
             JoinQuestion::Ids { nonce } => self.offer_ids(nonce).await,
         };
-        wire::encode(&answer).map_err(|error| error.to_string())
+        Ok(wire::encode(&answer))
     }
 
     /// Reserves nothing: of two nodes that request the same id, one is refused and asks again.
     async fn offer_ids(&self, nonce: u64) -> JoinAnswer {
-        let replica = &self.0.replica;
+        let replica = &self.replica;
         if let Err(error) = replica.catch_up(Instant::now() + REQUEST_TIMEOUT).await {
             return JoinAnswer::Unavailable(error.to_string());
         }
@@ -256,7 +267,7 @@ impl Service {
             .find(|(id, row)| row.nonce == nonce && !goals.is_leaving(*id));
         JoinAnswer::Ids {
             node_id: joined.map_or(unused, |(id, _)| id),
-            cluster_id: self.cluster_id(),
+            cluster_id: self.peers.identity().cluster_id(),
         }
     }
 
@@ -273,7 +284,7 @@ impl Service {
                     nonce,
                     address: address.clone(),
                 };
-                match self.change_members(request, false).await {
+                match self.change(request, false).await {
                     Ok(_) => JoinAnswer::Accepted,
                     Err(MemberRequestError::Entry(reason) | MemberRequestError::Unsafe(reason)) => {
                         JoinAnswer::Refused(reason)
@@ -297,7 +308,7 @@ impl Service {
     /// Whether node `from` may form this cluster with the others. A node that has taken part before and has lost its
     /// data may not: it could vote a second time in the same term.
     fn may_begin(&self, from: u64) -> JoinAnswer {
-        match self.0.replica.data_loss_check().has_taken_part(from) {
+        match self.replica.data_loss_check().has_taken_part(from) {
             false => JoinAnswer::Accepted,
             true => {
                 tracing::warn!(node = from, "refused to start a member that has lost its data");
@@ -308,20 +319,19 @@ impl Service {
 
     /// Handles the announcement that node `from` is reachable at `address`: updates this node's own connections at
     /// once, and the membership if this node is the leader.
-    pub(crate) async fn answer_address(&self, from: u64, body: Bytes) -> Result<Bytes, String> {
-        let address = std::str::from_utf8(&body).map_err(|_| "the address is not UTF-8".to_owned())?;
-        if body.len() > MEMBER_ADDRESS_BYTES_MAX || Address::parse(address).is_err() {
+    pub(crate) async fn on_address(&self, from: u64, address: &str) -> Result<(), String> {
+        if address.len() > MEMBER_ADDRESS_BYTES_MAX || Address::parse(address).is_err() {
             return Err("invalid address".to_owned());
         }
-        let is_member = self.0.replica.members().iter().any(|member| member.node_id == from);
+        let is_member = self.replica.members().iter().any(|member| member.node_id == from);
         if !is_member {
             return Err("the node is not a member".to_owned());
         }
-        self.0.peers.set_address(from, address.to_owned());
-        if self.0.replica.leadership().leader != Some(self.node_id()) {
-            return Ok(Bytes::new());
+        self.peers.set_address(from, address.to_owned());
+        if self.replica.leadership().leader != Some(self.replica.node_id()) {
+            return Ok(());
         }
-        let set = self.0.replica.set_address(from, address).await;
-        set.map(|()| Bytes::new()).map_err(|error| error.to_string())
+        let set = self.replica.set_address(from, address).await;
+        set.map_err(|error| error.to_string())
     }
 }

@@ -1,15 +1,15 @@
 //! All metrics below the transports, collected at each scrape.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use banyan_alarms::AlarmKind;
 use banyan_consensus::observe::Observation;
 use banyan_origin::measure::{CommandResult, CommandSource};
 use banyan_runtime::metrics::families::Unit;
-use banyan_runtime::metrics::{Families, Gauge, Histogram, process};
+use banyan_runtime::metrics::{Families, Gauge, process};
 
-use crate::{Consistency, Service};
+use crate::Service;
+use crate::reader::READS;
 
 /// Open client connections by transport.
 #[derive(Debug, Clone, Default)]
@@ -26,30 +26,6 @@ pub struct ConnectionGauges {
     pub websocket: Gauge,
 }
 
-/// Time that readers waited until the state was as fresh as requested.
-#[derive(Debug, Default)]
-pub(crate) struct ReadCounts {
-    times: [Histogram; READS.len()],
-    failed: AtomicU64,
-}
-
-const READS: [&str; 3] = ["linearizable", "local", "at_least"];
-
-impl ReadCounts {
-    pub(crate) fn record(&self, consistency: Consistency, took: Duration, is_served: bool) {
-        if !is_served {
-            self.failed.fetch_add(1, Ordering::Relaxed);
-            return;
-        }
-        let at = match consistency {
-            Consistency::Linearizable => 0,
-            Consistency::Local => 1,
-            Consistency::AtLeast(_) => 2,
-        };
-        self.times[at].record(took);
-    }
-}
-
 impl Service {
     /// Adds all metrics of this node except those of its transports. Briefly takes the locks of log, state and index,
     /// and reads files.
@@ -60,7 +36,7 @@ impl Service {
             &[("version", env!("CARGO_PKG_VERSION"))],
         );
         self.gather_cluster(families);
-        let seen = self.0.replica.observe();
+        let seen = self.0.layers.replica.observe();
         gather_raft(self.node_id(), &seen, families);
         gather_round_trips(&seen, families);
         self.gather_replica(families);
@@ -71,7 +47,7 @@ impl Service {
         self.gather_sessions(families);
         self.gather_mqtt(families);
         self.views().gather(families);
-        self.gather_sync(families);
+        self.scheduler().gather(families);
         let bytes = Unit::Bytes;
         let help = "Changes in memory that are not in a checkpoint yet.";
         families.gauge_of("banyan_state_layer", bytes, help, &[], seen.layer_bytes as f64);
@@ -90,7 +66,7 @@ impl Service {
         families.gauge(
             "banyan_ready",
             "1 if the node can serve writes and linearizable reads: it has contact with a quorum and does not lag.",
-            u64::from(self.is_ready().is_ok()),
+            u64::from(self.readiness().check().is_ok()),
         );
         let raised = self.alarms().own();
         for kind in AlarmKind::ALL {
@@ -103,7 +79,7 @@ impl Service {
                 f64::from(u8::from(is_raised)),
             );
         }
-        if let Some(staleness) = self.staleness() {
+        if let Some(staleness) = self.readiness().staleness() {
             families.gauge_of(
                 "banyan_staleness",
                 Unit::Seconds,
@@ -115,7 +91,7 @@ impl Service {
     }
 
     fn gather_replica(&self, families: &mut Families) {
-        let counts = self.0.replica.counts();
+        let counts = self.0.layers.replica.counts();
         let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         families.counter(
             "banyan_raft_elections",
@@ -158,7 +134,7 @@ impl Service {
     }
 
     fn gather_writes(&self, families: &mut Families) {
-        let counts = self.0.origin.counts();
+        let counts = self.0.layers.origin.counts();
         for source in CommandSource::ALL {
             families.histogram(
                 "banyan_write",
@@ -191,7 +167,7 @@ impl Service {
     }
 
     fn gather_reads(&self, families: &mut Families) {
-        let reads = &self.0.reads;
+        let reads = &self.reader().counts;
         for (name, times) in READS.iter().zip(&reads.times) {
             families.histogram(
                 "banyan_read",
@@ -208,7 +184,7 @@ impl Service {
     }
 
     fn gather_state(&self, families: &mut Families) {
-        let view = self.local_view();
+        let view = self.reader().local();
         families.gauge("banyan_revision", "Revision of the keyspace.", view.revision);
         families.gauge("banyan_topics", "Topics that hold a value.", view.topic_count);
         families.gauge(
@@ -241,12 +217,12 @@ impl Service {
         families.gauge(
             "banyan_dispatch_lag_revisions",
             "Revisions that are applied on this node and not yet dispatched to subscribers.",
-            view.revision.saturating_sub(self.0.broker.dispatched_revision()),
+            view.revision.saturating_sub(self.0.layers.broker.dispatched_revision()),
         );
     }
 
     fn gather_sessions(&self, families: &mut Families) {
-        let broker = &self.0.broker;
+        let broker = &self.0.layers.broker;
         let connections = broker.connections();
         let persistent = connections.iter().filter(|outbox| outbox.is_persistent()).count();
         let behind = connections.iter().filter(|outbox| outbox.is_behind()).count();
@@ -318,7 +294,7 @@ impl Service {
             "Logins with wrong credentials that were refused.",
             self.authenticator().failure_count(),
         );
-        let traffic = self.0.broker.traffic();
+        let traffic = self.0.layers.broker.traffic();
         let counts = traffic.counts();
         families.counter("banyan_mqtt_connects", "CONNECTs accepted.", counts.connections);
         for (direction, kind, packets) in [

@@ -7,8 +7,9 @@ use banyan_core::position::MessagePosition;
 use banyan_core::state::{Change, ChangeKind, Group, Session, StateView, SubscriptionRow, WaitingRow};
 use banyan_core::topic::{FilterTrie, SubscriptionFilter};
 use banyan_runtime::blocking;
+use tokio::sync::Semaphore;
 
-use crate::{ReadError, Service};
+use crate::reader::ReadError;
 
 /// Largest number of messages examined per request. Further ones are not counted.
 const ROWS_MAX: usize = 50_000;
@@ -31,16 +32,23 @@ pub struct Lag {
 }
 
 /// Number of requests that examine sessions or groups at a time.
-pub(crate) const INSPECTIONS_MAX: usize = 4;
+const INSPECTIONS_MAX: usize = 4;
 
-impl Service {
+/// Limits the work of requests that examine all sessions or groups.
+pub struct Inspector(Arc<Semaphore>);
+
+impl Inspector {
+    pub(crate) fn new() -> Self {
+        Self(Arc::new(Semaphore::new(INSPECTIONS_MAX)))
+    }
+
     /// Runs `work`, which may examine all sessions or groups of `view`, on a thread that may block.
-    pub async fn inspect<T: Send + 'static>(
+    pub async fn run<T: Send + 'static>(
         &self,
         view: &StateView,
         work: impl FnOnce(&StateView) -> T + Send + 'static,
     ) -> T {
-        let slot = Arc::clone(&self.0.inspections).acquire_owned().await;
+        let slot = Arc::clone(&self.0).acquire_owned().await;
         let view = view.clone();
         blocking::run(move || {
             // The work continues if its request is cancelled.

@@ -50,6 +50,7 @@ use self::join_token::JoinToken;
 pub use self::keys::Settings;
 pub use self::page_origin::PageOrigin;
 pub use self::remotes::Remotes;
+pub use self::value::parse_bytes;
 use self::value::{Source, Value, Values};
 
 /// A kind of listener for clients.

@@ -168,15 +168,16 @@ pub(crate) fn parse_switch(text: &str) -> Option<bool> {
     }
 }
 
-/// Parses a size in bytes, such as `1048576`, `1MiB` or `1 MiB`.
-pub(crate) fn parse_bytes(text: &str) -> Option<u64> {
+/// Parses a size in bytes, such as `1048576`, `1M`, `1MiB` or `1 MiB`.
+#[must_use]
+pub fn parse_bytes(text: &str) -> Option<u64> {
     let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
     let (number, unit) = text.split_at(digits);
-    let factor: u64 = match unit.trim_start() {
+    let factor: u64 = match unit.trim().to_ascii_uppercase().as_str() {
         "" | "B" => 1,
-        "KiB" => 1 << 10,
-        "MiB" => 1 << 20,
-        "GiB" => 1 << 30,
+        "K" | "KIB" => 1 << 10,
+        "M" | "MIB" => 1 << 20,
+        "G" | "GIB" => 1 << 30,
         _ => return None,
     };
     number.parse::<u64>().ok()?.checked_mul(factor)

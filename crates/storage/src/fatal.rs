@@ -1,11 +1,9 @@
 //! Stops the node after a fatal error. The first fatal error ends the process.
 
-use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use banyan_core::feature::UnknownLevel;
+use banyan_runtime::tasks::Tasks;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
@@ -14,9 +12,6 @@ use crate::os_error::remedy_in;
 /// Instructions for a node whose state has diverged.
 pub const NEVER_AGAIN: &str = "do not start this node again: replace it with a new node that has an empty directory and a new id \
                                (banyanctl member add --replace ID), and keep this directory to find the cause";
-
-/// A task often ends because another part has failed. That part has this long to report the cause.
-const CAUSE_WAIT: Duration = Duration::from_secs(1);
 
 /// A fatal error.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -60,8 +55,6 @@ pub struct Fatal(Arc<Inner>);
 struct Inner {
     error: Mutex<Option<FatalError>>,
     token: CancellationToken,
-    /// Set when the node begins to stop in order.
-    tasks_may_end: AtomicBool,
 }
 
 impl Fatal {
@@ -76,24 +69,12 @@ impl Fatal {
         self.0.token.cancel();
     }
 
-    /// Starts a task that must run as long as the node.
-    pub fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        tokio::spawn(self.clone().supervise(name, Box::pin(task)));
-    }
-
-    /// Runs `task`, and stops the node if it returns before [`let_tasks_end`](Self::let_tasks_end). Without the task the node would
-    /// seem healthy, but no longer deliver messages or write checkpoints, for example.
-    pub async fn supervise(self, name: &'static str, task: Pin<Box<dyn Future<Output = ()> + Send>>) {
-        task.await;
-        if !self.0.tasks_may_end.load(Ordering::Acquire) {
-            tokio::time::sleep(CAUSE_WAIT).await;
-            self.stop(FatalError::TaskEnded(name));
-        }
-    }
-
-    /// Announces an orderly stop.
-    pub fn let_tasks_end(&self) {
-        self.0.tasks_may_end.store(true, Ordering::Release);
+    /// Creates a set of tasks, each of which stops the node if it returns early. Without one of its tasks the node would seem
+    /// healthy, but no longer deliver messages or write checkpoints, for example.
+    #[must_use]
+    pub fn tasks(&self) -> Tasks {
+        let fatal = self.clone();
+        Tasks::new(move |name| fatal.stop(FatalError::TaskEnded(name)))
     }
 
     /// Waits for a fatal error and returns it.
@@ -127,11 +108,16 @@ mod tests {
     async fn task_that_ends_stops_the_node_unless_it_is_stopping() {
         let [running, stopping, failing] = std::array::from_fn(|_| Fatal::default());
         let cause = FatalError::Consensus("the cause".to_owned());
-        stopping.let_tasks_end();
-        let supervise = |fatal: &Fatal| fatal.clone().supervise("dispatcher", Box::pin(async {}));
-        tokio::join!(supervise(&running), supervise(&stopping), supervise(&failing), async {
-            failing.stop(cause.clone());
-        });
+        let owners = [&running, &stopping, &failing].map(Fatal::tasks);
+        owners[1].let_end();
+        for tasks in &owners {
+            tasks.spawn_finite(async {});
+            tasks.spawn("dispatcher", async {});
+        }
+        tokio::task::yield_now().await;
+        failing.stop(cause.clone());
+        // The clock is paused: this only lets all timers expire.
+        tokio::time::sleep(std::time::Duration::from_secs(60)).await;
         assert_eq!(running.error(), Some(FatalError::TaskEnded("dispatcher")));
         assert_eq!((stopping.error(), failing.error()), (None, Some(cause)));
     }

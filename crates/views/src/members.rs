@@ -6,8 +6,7 @@ use std::time::Duration;
 use banyan_api::view::{DefinitionStatus, IndexStatus, NodeIndex, ViewState, ViewStatus};
 use banyan_core::command::ViewChange;
 use banyan_core::keyspace::catalog::{Catalog, StoredDefinition};
-use banyan_peer::Lane;
-use banyan_peer::kinds::INDEXES_REQUEST;
+use banyan_peer::{Codec, Request, Response, kinds};
 use bytes::Bytes;
 use futures_util::future::join_all;
 
@@ -23,6 +22,8 @@ const CHANGE_OVER_LAG_MAX_S: f64 = 5.0;
 
 /// The indexes of one node, by the revision of their definition.
 type Indexes = BTreeMap<u64, IndexStatus>;
+
+const INDEXES: Request<(), Indexes> = Request::new(kinds::INDEXES, Codec::EMPTY, Codec::JSON);
 
 /// By member; `None` if it does not answer.
 type MemberIndexes = BTreeMap<u64, Option<Indexes>>;
@@ -49,9 +50,9 @@ impl Views {
         views.collect()
     }
 
-    /// Answers [`INDEXES_REQUEST`].
-    pub fn answer_indexes(&self) -> Bytes {
-        serde_json::to_vec(&self.indexes()).unwrap_or_default().into()
+    /// Answers [`kinds::INDEXES`].
+    pub fn answer_indexes(&self, body: &Bytes) -> Response {
+        INDEXES.answer(body, |()| std::future::ready(Ok(self.indexes())))
     }
 
     /// While this node leads, activates each replacement that is built.
@@ -112,15 +113,8 @@ impl Views {
 
     async fn member_indexes(&self) -> MemberIndexes {
         let request = |node_id| async move {
-            let answer = self
-                .parts
-                .peers
-                .request(node_id, Lane::Control, INDEXES_REQUEST, Bytes::new(), REQUEST_TIMEOUT)
-                .await;
-            (
-                node_id,
-                answer.ok().and_then(|answer| serde_json::from_slice(&answer).ok()),
-            )
+            let indexes = INDEXES.send(&self.parts.peers, node_id, &(), REQUEST_TIMEOUT).await;
+            (node_id, indexes.ok())
         };
         let others = join_all(self.other_members().into_iter().map(request)).await;
         others

@@ -3,7 +3,7 @@
 //! The checksum finds mistakes, not forgery. A cursor grants nothing: rights are checked for every item.
 
 use banyan_api::record::{decode_base64url, encode_base64url};
-use banyan_consensus::wire;
+use banyan_peer::wire;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -11,7 +11,7 @@ const VERSION: u8 = 1;
 
 pub(crate) fn encode(view: &str, cursor: &impl Serialize) -> String {
     let mut bytes = vec![VERSION];
-    bytes.extend(wire::encode(cursor).unwrap_or_default());
+    bytes.extend(wire::encode(cursor));
     bytes.extend(checksum(view, &bytes));
     encode_base64url(&bytes)
 }

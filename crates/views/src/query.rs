@@ -4,11 +4,11 @@
 
 use std::sync::Arc;
 
-use banyan_consensus::wire;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::security::ClusterRight;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_index::{Chunk, Content, Item, Query, Snapshot, Subject};
+use banyan_peer::wire;
 use banyan_runtime::blocking;
 use banyan_security::{Access, Permissions};
 use serde::{Deserialize, Serialize};
@@ -131,7 +131,7 @@ impl Views {
 }
 
 fn fingerprint(query: &Query) -> u64 {
-    xxh3_64(&wire::encode(query).unwrap_or_default())
+    xxh3_64(&wire::encode(query))
 }
 
 impl Reading {

@@ -3,11 +3,9 @@
 
 use std::sync::Arc;
 
-use banyan_consensus::wire;
 use banyan_core::topic::TopicFilter;
 use banyan_index::{Chunk, Query};
-use banyan_peer::Lane;
-use banyan_peer::kinds::CHUNK_REQUEST;
+use banyan_peer::{Codec, Lane, Request, Response, kinds};
 use banyan_security::Access;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -16,6 +14,8 @@ use tokio::time::Instant;
 use crate::fresh::BEHIND_TIMEOUT;
 use crate::query::SnapshotId;
 use crate::{ViewError, Views};
+
+const CHUNK: Request<ChunkRequest, ChunkAnswer> = Request::new(kinds::CHUNK, Codec::BINCODE, Codec::BINCODE);
 
 /// The snapshot to read.
 #[derive(Serialize, Deserialize)]
@@ -53,34 +53,27 @@ impl Views {
             Source::Fresh(..) => peers.is_connected(*node_id, Lane::Control),
             Source::Kept(id) => id.node_id == *node_id,
         });
-        let request = wire::encode(&ChunkRequest {
+        let request = ChunkRequest {
             source,
             query: query.clone(),
             items_max,
-        })
-        .ok()?;
+        };
         let begun = Instant::now();
         for node_id in candidates {
             let timeout = BEHIND_TIMEOUT.checked_sub(begun.elapsed())?;
-            if let Ok(answer) = peers
-                .request(node_id, Lane::Control, CHUNK_REQUEST, request.clone(), timeout)
-                .await
-            {
-                let ChunkAnswer { id, filter, chunk } = wire::decode(&answer).ok()?;
+            if let Ok(ChunkAnswer { id, filter, chunk }) = CHUNK.send(peers, node_id, &request, timeout).await {
                 return Some((id, (TopicFilter::parse(&filter).ok()?, chunk)));
             }
         }
         None
     }
 
-    /// Answers [`CHUNK_REQUEST`].
-    ///
-    /// # Errors
-    /// This node does not have the snapshot.
-    pub async fn answer_chunk(self: &Arc<Self>, request: &Bytes) -> Result<Bytes, String> {
-        let request = wire::decode(request).map_err(|error| error.to_string())?;
-        let answer = self.read_for_member(request).await.map_err(|error| error.to_string())?;
-        wire::encode(&answer).map_err(|error| error.to_string())
+    /// Answers [`kinds::CHUNK`]. The request fails if this node does not have the snapshot.
+    #[must_use]
+    pub fn answer_chunk(self: Arc<Self>, body: &Bytes) -> Response {
+        CHUNK.answer(body, async move |request| {
+            self.read_for_member(request).await.map_err(|error| error.to_string())
+        })
     }
 
     async fn read_for_member(

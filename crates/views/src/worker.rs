@@ -16,7 +16,7 @@ use banyan_core::topic::TopicFilter;
 use banyan_function::{EngineError, Purpose};
 use banyan_index::{IndexError, Indexer, Mapper, count_records};
 use banyan_runtime::simulation::FaultPoint;
-use banyan_runtime::{blocking, simulation};
+use banyan_runtime::{blocking, simulation, tasks};
 use banyan_storage::StoreOpenError;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
@@ -211,7 +211,7 @@ impl Worker<'_> {
         self.report(None);
         let former = self.handle.snapshot.send_replace(Some(Arc::new(snapshot)));
         // It may hold the last reference to a whole layer of the state.
-        tokio::spawn(blocking::run_in_background(move || drop(former)));
+        tasks::spawn(blocking::run_in_background(move || drop(former)));
         self.save_if_due().await?;
         Ok(revision)
     }

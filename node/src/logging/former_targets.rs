@@ -16,6 +16,29 @@ const CRATES: [&str; 12] = [
     "views",
 ];
 
+/// Former modules whose log lines have moved elsewhere, with their present paths after `banyan_`.
+const MOVED: &[(&str, &str)] = &[
+    ("alarms::asking", "alarms::status_exchange"),
+    ("alarms::looking", "alarms::self_check"),
+    ("consensus::checkpoint", "consensus::apply::checkpoint"),
+    ("consensus::housekeeping", "consensus::leader::housekeeping"),
+    ("consensus::intake", "consensus::leader::intake"),
+    ("consensus::lost_leader", "consensus::timing::lost_leader"),
+    ("consensus::state_machine", "consensus::apply::state_machine"),
+    ("consensus::timings", "consensus::timing::timings"),
+    ("consensus::topic_cache", "consensus::apply::topic_cache"),
+    ("http::changes", "transport::http::feeds::changes"),
+    ("http::page", "service::lists::remote"),
+    ("http::problem", "transport::request::failure"),
+    ("http::serve", "transport::http::connection::serve"),
+    ("http::snapshot", "transport::http::cluster::snapshot"),
+    ("http::websocket", "transport::http::connection::websocket"),
+    ("security::first", "node::server::first_administrator"),
+    ("service::clients", "service::enforcer"),
+    ("service::drain::hand_over", "service::drainer::hand_over"),
+    ("service::drain::orders", "service::drainer"),
+];
+
 /// `filter` with today's targets in place of the former ones.
 pub(super) fn translate(filter: &str) -> String {
     let translated = |directive: &str| translate_directive(directive.trim()).unwrap_or_else(|| directive.to_owned());
@@ -28,7 +51,11 @@ fn translate_directive(directive: &str) -> Option<String> {
         // A directive applies to all targets that begin with its own.
         return Some(format!("banyan_{rest}"));
     };
-    let parent = match path.split([':', '=', '[']).next()? {
+    let (module, condition) = path.split_at(path.find(['=', '[']).unwrap_or(path.len()));
+    if let Some((_, present)) = MOVED.iter().find(|(former, _)| *former == module) {
+        return Some(format!("banyan_{present}{condition}"));
+    }
+    let parent = match module.split(':').next()? {
         module if CRATES.contains(&module) => "",
         "http" | "jobs" | "mqtt" | "request" => "transport::",
         "blocking" | "metrics" | "net" | "trace" => "runtime::",
@@ -44,6 +71,18 @@ mod tests {
     use super::*;
 
     #[test]
+    fn moved_targets_exist() {
+        let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+        for (_, present) in MOVED {
+            let folder = if present.starts_with("node") { "" } else { "crates" };
+            let module = root
+                .join(folder)
+                .join(present.replacen("::", "/src/", 1).replace("::", "/"));
+            assert!(module.is_dir() || module.with_extension("rs").is_file(), "{present}");
+        }
+    }
+
+    #[test]
     fn former_targets_select_the_same_code() {
         for (former, today) in [
             (
@@ -51,6 +90,10 @@ mod tests {
                 "warn,banyan_=debug,openraft=error",
             ),
             ("banyan_node::storage::log=trace", "banyan_storage::log=trace"),
+            (
+                "banyan_node::consensus::intake=debug",
+                "banyan_consensus::leader::intake=debug",
+            ),
             ("info, banyan_node::mqtt=off", "info,banyan_transport::mqtt=off"),
             ("banyan_node::server,banyan_peer", "banyan_node::server,banyan_peer"),
         ] {

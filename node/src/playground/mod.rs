@@ -22,6 +22,7 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use banyan_runtime::tasks;
 use banyan_storage::data_dir;
 use banyan_storage::data_dir::DataDirError;
 use tokio::signal::unix::{SignalKind, signal};
@@ -176,7 +177,7 @@ pub async fn run(options: Options) -> Result<(), PlaygroundError> {
     // Handle signals from here on, so that none leaves a child process behind.
     let stop = CancellationToken::new();
     let kill = CancellationToken::new();
-    let signals = tokio::spawn(watch_signals(stop.clone(), kill.clone()));
+    let signals = tasks::spawn(watch_signals(stop.clone(), kill.clone()));
 
     let mut cluster = Cluster {
         program: std::env::current_exe()?,
@@ -270,6 +271,9 @@ impl Cluster {
                 Some(password) => format!("The rules apply: log in as admin with the password {password}\n"),
                 None => "With users and TLS: the same command with --secure and another --data-dir.\n".to_owned(),
             });
+        }
+        if cfg!(debug_assertions) {
+            say("This is the quick build. To measure speed, use `cargo build --release`.");
         }
         say(if self.keeps_data {
             "Ctrl-C stops all nodes; the same command starts them again with their data."

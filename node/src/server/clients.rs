@@ -6,6 +6,7 @@ use std::time::Duration;
 use axum::Extension;
 use banyan_runtime::blocking;
 use banyan_runtime::net::counted::counted;
+use banyan_runtime::tasks::Tasks;
 use banyan_security::OwnNames;
 use banyan_service::drain::ClientTransport;
 use banyan_service::{Service, sys_topics};
@@ -22,44 +23,49 @@ use tokio_util::task::TaskTracker;
 use super::listeners::ClientListeners;
 use super::lost_administrator;
 
-/// Serves the clients of `listeners`, runs jobs, and publishes the status topics. The returned tasks end after `stop_clients` is
-/// cancelled and all clients are disconnected.
+/// The tasks that serve clients.
+pub(super) struct Serving {
+    /// Work that can be aborted at any time.
+    chores: Tasks,
+    /// They end their connections in order when `stop` is cancelled.
+    listeners: Tasks,
+    stop: CancellationToken,
+    /// Empty when all listeners and WebSocket connections have ended.
+    connections: TaskTracker,
+}
+
+impl Serving {
+    /// Accepts no more clients, and waits until all are disconnected.
+    pub(super) async fn stop(&self) {
+        self.chores.abort();
+        self.listeners.let_end();
+        self.stop.cancel();
+        self.connections.wait().await;
+    }
+}
+
+/// Serves the clients of `listeners`, runs jobs, and publishes the status topics.
 pub(super) fn serve_clients(
     service: &Service,
     settings: &Settings,
     disk: &Arc<dyn Disk>,
     listeners: ClientListeners,
-    stop_clients: &CancellationToken,
     fatal: &Fatal,
-) -> TaskTracker {
-    let clients = TaskTracker::new();
-    clients.spawn(
-        stop_clients
-            .clone()
-            .run_until_cancelled_owned(service.clone().raise_level()),
-    );
+) -> Serving {
+    let (chores, accepting) = (fatal.tasks(), fatal.tasks());
+    let (stop, clients) = (CancellationToken::new(), TaskTracker::new());
+    service.start_chores(&chores);
     let recovery = lost_administrator::follow_requests(service.clone(), Arc::clone(disk), settings.data_dir.clone());
-    let chores = [
-        ("rules", service.clone().follow_rules().boxed()),
-        ("load history", service.clone().record_history().boxed()),
-        ("documents", service.clone().follow_documents().boxed()),
-        ("job placement", service.clone().spread_jobs().boxed()),
-        ("administrator recovery", recovery.boxed()),
-        ("views", Arc::clone(service.views()).run().boxed()),
-    ];
-    for (name, chore) in chores {
-        let chore = fatal.clone().supervise(name, chore);
-        clients.spawn(stop_clients.clone().run_until_cancelled_owned(chore));
-    }
+    chores.spawn("administrator recovery", recovery);
     if settings.sys_interval_s > 0 {
         let interval = Duration::from_secs(settings.sys_interval_s);
-        clients.spawn(sys_topics::run(service.clone(), interval, stop_clients.clone()));
+        chores.spawn("$SYS", sys_topics::run(service.clone(), interval));
     }
     let mqtt_settings = mqtt::MqttSettings::new(settings);
     let connections = listeners.connections;
     let serve_mqtt = {
         let settings = mqtt_settings.with_transport(ClientTransport::WebSocket);
-        let (service, stop) = (service.clone(), stop_clients.clone());
+        let (service, stop) = (service.clone(), stop.clone());
         let clients = clients.clone();
         ServeMqtt::new(move |stream, peer| {
             let stream = counted(stream, &connections.websocket);
@@ -81,16 +87,12 @@ pub(super) fn serve_clients(
     };
     let jobs = jobs::run(JobParts {
         service: service.clone(),
-        couch: http::serve_couch(service.clone(), http_settings.clone(), stop_clients.clone()),
+        couch: http::serve_couch(service.clone(), http_settings.clone(), stop.clone()),
         remotes: settings.sync_remotes.clone(),
         ca: settings.sync_ca.clone().map(Into::into),
     });
-    clients.spawn(
-        stop_clients
-            .clone()
-            .run_until_cancelled_owned(blocking::spawn_aside(jobs)),
-    );
-    let routes = http::router(service.clone(), http_settings, stop_clients.clone());
+    chores.spawn("jobs", blocking::spawn_aside(jobs).map(drop));
+    let routes = http::router(service.clone(), http_settings, stop.clone());
     let mqtt = listeners
         .mqtt
         .into_iter()
@@ -101,17 +103,25 @@ pub(super) fn serve_clients(
         .map(|listener| (listener, ClientTransport::Mqtts));
     for (listener, transport) in mqtt.chain(mqtts) {
         let (service, settings) = (service.clone(), mqtt_settings.with_transport(transport));
-        clients.spawn(mqtt::serve(listener, service, settings, stop_clients.clone()));
+        let serve = mqtt::serve(listener, service, settings, stop.clone());
+        accepting.spawn("MQTT listener", clients.track_future(serve));
     }
     // With TLS the browser compares the name with the certificate.
     let on_loopback = routes.clone().layer(Extension(OwnNames::of(settings)));
     for (listener, address) in listeners.http.into_iter().zip(&settings.http) {
         let routes = if address.is_loopback() { &on_loopback } else { &routes };
-        clients.spawn(http::serve(listener, routes.clone(), stop_clients.clone()));
+        let serve = http::serve(listener, routes.clone(), stop.clone());
+        accepting.spawn("HTTP listener", clients.track_future(serve));
     }
     for listener in listeners.https {
-        clients.spawn(http::serve(listener, routes.clone(), stop_clients.clone()));
+        let serve = http::serve(listener, routes.clone(), stop.clone());
+        accepting.spawn("HTTP listener", clients.track_future(serve));
     }
     clients.close();
-    clients
+    Serving {
+        chores,
+        listeners: accepting,
+        stop,
+        connections: clients,
+    }
 }

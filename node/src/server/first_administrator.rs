@@ -72,11 +72,11 @@ pub async fn create_administrator(service: Service, password: Arc<str>) {
         (Condition::None, SecurityChange::SetMode(Mode::Enforce)),
     ];
     while service.authenticator().is_waiting() {
-        if service.require_level(HAS_SECURITY, "security").await.is_ok() {
+        if service.levels().require(HAS_SECURITY, "security").await.is_ok() {
             for (condition, change) in steps.clone() {
                 let operation = Operation::Security(Box::new(ChangeSecurity { condition, change }));
                 // Whatever fails is repeated.
-                let _ = service.write(&Access::free(), operation).await;
+                let _ = service.writer().write(&Access::free(), operation).await;
             }
         }
         tokio::time::sleep(RETRY).await;

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use banyan_consensus::wire;
-use banyan_peer::{ClusterIds, HandshakeRefusal, JoinError, Question, Topic};
+use banyan_peer::{ClusterIds, HandshakeRefusal, JoinError, Question, Topic, wire};
 use banyan_runtime::net::Net;
 use banyan_service::components::Components;
 use banyan_service::members::{JoinAnswer, JoinQuestion};
@@ -175,7 +174,7 @@ impl Applicant<'_> {
     }
 
     async fn ask(&self, address: &Address, from: u64, question: &JoinQuestion) -> Result<JoinAnswer, JoinError> {
-        let body = wire::encode(question).map_err(|error| JoinError::Unreachable(error.to_string()))?;
+        let body = wire::encode(question);
         let question = Question {
             topic: Topic::Join,
             cluster_id: self.token.cluster_id,

@@ -13,11 +13,11 @@ use banyan_runtime::net::tls::peers::{PeerConfigs, SecuredNet};
 use banyan_runtime::net::tls::reload::Reloading;
 use banyan_runtime::net::{Listener, Net};
 use banyan_runtime::simulation;
+use banyan_runtime::tasks::Tasks;
 use banyan_service::components::Components;
 use banyan_service::metrics::ConnectionGauges;
 use banyan_settings::{Address, ClientListener, Settings};
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
 
 use super::RunError;
 
@@ -151,14 +151,16 @@ impl Certificates {
         })
     }
 
-    /// Reloads certificates when their files change, until `stop` is cancelled; checks them at once when `reload`
-    /// changes.
-    pub(super) fn follow(&self, reload: &watch::Sender<()>, stop: &CancellationToken) {
+    /// Reloads certificates when their files change; checks them at once when `reload` changes.
+    pub(super) fn follow(&self, reload: &watch::Sender<()>, tasks: &Tasks) {
         if let Some(clients) = &self.clients {
-            tokio::spawn(Arc::clone(clients).follow(reload.subscribe(), stop.clone()));
+            tasks.spawn(
+                "certificates for clients",
+                Arc::clone(clients).follow(reload.subscribe()),
+            );
         }
         if let Some(peers) = &self.peers {
-            tokio::spawn(Arc::clone(peers).follow(reload.subscribe(), stop.clone()));
+            tasks.spawn("certificates for peers", Arc::clone(peers).follow(reload.subscribe()));
         }
     }
 

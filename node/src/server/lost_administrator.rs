@@ -47,10 +47,10 @@ async fn recover(service: &Service, request: &Request) {
                 keeps_password: false,
             },
         };
-        let outcome = match service.require_level(HAS_SECURITY, "security").await {
+        let outcome = match service.levels().require(HAS_SECURITY, "security").await {
             Ok(()) => {
                 let (access, operation) = (Access::free(), Operation::Security(Box::new(change)));
-                let written = service.write(&access, operation).await;
+                let written = service.writer().write(&access, operation).await;
                 written.map_err(|error| error.to_string())
             }
             Err(error) => Err(error.to_string()),

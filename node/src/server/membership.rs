@@ -5,9 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_consensus::Replica;
-use banyan_peer::kinds::ADDRESS_REQUEST;
-use banyan_peer::{Lane, Peers};
-use bytes::Bytes;
+use banyan_peer::Peers;
+use banyan_service::members::ADDRESS;
 use tokio::time::Instant;
 
 /// Interval at which a node checks whether it must leave.
@@ -61,10 +60,7 @@ pub(super) async fn announce_address(replica: Arc<Replica>, peers: Peers, addres
             let _ = replica.set_address(replica.node_id(), &address).await;
         }
         let others = members.iter().filter(|member| member.node_id != replica.node_id());
-        let told = others.map(|member| {
-            let body = Bytes::copy_from_slice(address.as_bytes());
-            peers.request(member.node_id, Lane::Control, ADDRESS_REQUEST, body, ANSWER_TIMEOUT)
-        });
+        let told = others.map(|member| ADDRESS.send(&peers, member.node_id, &address, ANSWER_TIMEOUT));
         futures_util::future::join_all(told).await;
         tokio::time::sleep(ASK_INTERVAL).await;
     }

@@ -39,18 +39,18 @@ use banyan_delivery::session::{Registry, TakeView, backlog, housekeeping};
 use banyan_mqtt::reason::ReasonCode;
 use banyan_origin::Origin;
 use banyan_peer::{ClusterIdentity, Peers};
+use banyan_runtime::tasks::Tasks;
 use banyan_runtime::trace::Telemetry;
-use banyan_service::Service;
 use banyan_service::components::Components;
-use banyan_service::events::PeerEvents;
+use banyan_service::events::Events;
 use banyan_service::peer_requests::ServiceRequests;
+use banyan_service::{Layers, Service};
 use banyan_settings::Settings;
-use banyan_storage::disk::Disk;
 use banyan_storage::fatal::Fatal;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
+use self::clients::Serving;
 use self::founding::Founder;
 use self::listeners::{Addresses, ClientListeners, Listeners};
 use self::part_settings::{alarm_settings, replica_settings, service_settings, telemetry_settings, write_timeout};
@@ -74,14 +74,10 @@ struct Opened {
 /// The parts of a node whose replica is open.
 struct Parts {
     settings: Settings,
-    components: Components,
+    layers: Layers,
     fatal: Fatal,
-    peers: Peers,
-    origin: Origin,
-    alarms: Alarms,
-    registry: Registry,
-    broker: Arc<Broker>,
-    replica: Arc<Replica>,
+    /// The tasks that run until the replica has stopped.
+    tasks: Tasks,
 }
 
 /// Log and state are open, and Raft runs. Applied entries reach the origin, the broker and the sessions.
@@ -152,28 +148,33 @@ impl Opened {
             fatal.clone(),
         )
         .await?;
+        let tasks = fatal.tasks();
         broker.start_after(replica.opened_revision());
-        fatal.spawn("dispatcher", Arc::clone(&broker).dispatch(Arc::clone(replica.ring())));
+        tasks.spawn("dispatcher", Arc::clone(&broker).dispatch(Arc::clone(replica.ring())));
         let take_view: TakeView = {
             let replica = Arc::clone(&replica);
             Arc::new(move || replica.view())
         };
-        registry.start(origin.clone(), Arc::clone(&take_view), &fatal);
-        fatal.spawn(
+        registry.start(origin.clone(), Arc::clone(&take_view), &tasks);
+        tasks.spawn(
             "lagging connections",
             backlog::run(Arc::clone(&broker), take_view, fatal.clone()),
         );
-        fatal.spawn("idle cursors", housekeeping::run(Arc::clone(&broker), origin.clone()));
-        let parts = Parts {
-            settings,
+        tasks.spawn("idle cursors", housekeeping::run(Arc::clone(&broker), origin.clone()));
+        let layers = Layers {
             components,
-            fatal,
             peers,
             origin,
             alarms,
             registry,
             broker,
             replica,
+        };
+        let parts = Parts {
+            settings,
+            layers,
+            fatal,
+            tasks,
         };
         Ok(Replicating {
             parts,
@@ -193,22 +194,28 @@ impl Replicating {
         } = self;
         let Parts {
             settings,
+            layers,
+            fatal,
+            tasks,
+        } = &parts;
+        let Layers {
+            components,
             peers,
             replica,
             ..
-        } = &parts;
-        let founder = Founder::open(settings, &parts.components, replica, peers).await?;
+        } = layers;
+        let founder = Founder::open(settings, components, replica, peers).await?;
         let stop_peers = CancellationToken::new();
         let requests = Arc::new(PeerRequests {
             replica: ReplicaRequests::new(Arc::clone(replica), settings.catch_up_rate_max),
-            origin: parts.origin.clone(),
-            events: PeerEvents::new(Arc::clone(&parts.broker), Arc::clone(replica)),
-            service: ServiceRequests::new(parts.alarms.clone()),
+            origin: layers.origin.clone(),
+            events: Arc::new(Events::new(layers)),
+            service: ServiceRequests::new(layers.alarms.clone()),
             founder: Arc::clone(&founder),
         });
         let reload = watch::Sender::new(());
-        listeners.certificates.follow(&reload, &stop_peers);
-        parts.fatal.spawn(
+        listeners.certificates.follow(&reload, tasks);
+        tasks.spawn(
             "peer listener",
             banyan_peer::serve(
                 listeners.peer,
@@ -218,27 +225,21 @@ impl Replicating {
                 stop_peers.clone(),
             ),
         );
-        parts.fatal.spawn(
+        tasks.spawn(
             "peer links",
             membership::follow_members(Arc::clone(replica), peers.clone()),
         );
-        parts
-            .fatal
-            .spawn("membership", Arc::clone(replica).keep_members(stop_peers.clone()));
+        tasks.spawn("membership", Arc::clone(replica).keep_members(stop_peers.clone()));
         if settings.peer_advertise.port() != 0 {
             let address = settings.peer_advertise.to_string();
-            tokio::spawn(membership::announce_address(
-                Arc::clone(replica),
-                peers.clone(),
-                address,
-            ));
+            let announce = membership::announce_address(Arc::clone(replica), peers.clone(), address);
+            tasks.spawn("address", announce);
         }
-        let founding = founder.run_or_stop(Arc::clone(&listeners.peer_net), parts.fatal.clone());
-        tokio::spawn(stop_peers.clone().run_until_cancelled_owned(founding));
+        tasks.spawn_finite(founder.run_or_stop(Arc::clone(&listeners.peer_net), fatal.clone()));
         let first_password =
-            first_administrator::awaited_password(settings, &parts.components, &replica.view(), &replica.directory())
+            first_administrator::awaited_password(settings, components, &replica.view(), &replica.directory())
                 .map_err(RunError::Settings)?;
-        pending.start(Arc::clone(replica), peers.clone(), &parts.components.random);
+        pending.start(Arc::clone(replica), peers.clone(), &components.random, tasks);
         Ok(Connected {
             parts,
             listeners: listeners.clients,
@@ -263,75 +264,52 @@ impl Connected {
         } = self;
         let Parts {
             settings,
-            components,
+            layers,
             fatal,
-            peers,
-            origin,
-            alarms,
-            registry,
-            broker,
-            replica,
+            tasks,
         } = parts;
-        let disk = Arc::clone(&components.disk);
-        alarms.start(Watched {
-            replica: Arc::clone(&replica),
-            peers: peers.clone(),
-            disk: Arc::clone(&disk),
+        let disk = &layers.components.disk;
+        let watched = Watched {
+            replica: Arc::clone(&layers.replica),
+            peers: layers.peers.clone(),
+            disk: Arc::clone(disk),
             fatal: fatal.clone(),
-            stop: stop_peers.clone(),
-        });
+        };
+        layers.alarms.start(watched, &tasks);
         let service = Service::new(
             service_settings(&settings, &listeners, first_password.is_some()),
-            components,
-            Arc::clone(&replica),
-            origin.clone(),
-            registry.clone(),
-            Arc::clone(&broker),
-            peers.clone(),
-            alarms,
+            &layers,
+            Arc::clone(&requests.events),
+            &tasks,
         );
         requests.service.set_service(service.clone());
         if let Some(password) = first_password {
-            tokio::spawn(first_administrator::create_administrator(service.clone(), password));
+            tasks.spawn_finite(first_administrator::create_administrator(service.clone(), password));
         }
-
-        let addresses = listeners.addresses();
-        let stop_clients = CancellationToken::new();
-        let clients = clients::serve_clients(&service, &settings, &disk, listeners, &stop_clients, &fatal);
         Server {
+            addresses: listeners.addresses(),
+            clients: clients::serve_clients(&service, &settings, disk, listeners, &fatal),
             service,
             settings,
-            disk,
-            peers,
-            replica,
-            origin,
-            registry,
-            broker,
+            layers,
             fatal,
-            addresses,
+            tasks,
             reload,
-            clients,
-            stop_clients,
             stop_peers,
         }
     }
 }
 
-/// A running node.
+/// A running node. Dropping it aborts its tasks; [`stop`](Self::stop) ends them in order.
 pub struct Server {
     service: Service,
     settings: Settings,
-    disk: Arc<dyn Disk>,
-    peers: Peers,
-    replica: Arc<Replica>,
-    origin: Origin,
-    registry: Registry,
-    broker: Arc<Broker>,
+    layers: Layers,
     fatal: Fatal,
+    tasks: Tasks,
     addresses: Addresses,
     reload: watch::Sender<()>,
-    clients: TaskTracker,
-    stop_clients: CancellationToken,
+    clients: Serving,
     stop_peers: CancellationToken,
 }
 
@@ -356,7 +334,13 @@ impl Server {
     /// This node's replica of the shard.
     #[must_use]
     pub fn replica(&self) -> &Arc<Replica> {
-        &self.replica
+        &self.layers.replica
+    }
+
+    /// Clients and subscriptions of this node.
+    #[must_use]
+    pub fn broker(&self) -> &Broker {
+        &self.layers.broker
     }
 
     /// Addresses of the MQTT listeners.
@@ -397,13 +381,13 @@ impl Server {
     /// Waits until this node is no longer a member. Disconnects its clients before, as soon as its removal is
     /// requested.
     pub async fn removed(&self) {
-        membership::leaving(&self.replica, &self.peers).await;
+        membership::leaving(&self.layers.replica, &self.layers.peers).await;
         tracing::info!(
-            node = self.replica.node_id(),
+            node = self.layers.replica.node_id(),
             "leaving the cluster: disconnecting clients"
         );
         self.part_with_clients().await;
-        membership::removed(&self.replica, &self.peers).await;
+        membership::removed(&self.layers.replica, &self.layers.peers).await;
     }
 
     /// Marks the data directory as removed from the cluster; returns the error to exit with.
@@ -411,7 +395,7 @@ impl Server {
     pub fn mark_removed(&self) -> RunError {
         let removed = enter::removed(&self.settings);
         tracing::warn!(node = self.settings.node_id, "removed from the cluster; the node stops");
-        match enter::mark_removed(&self.settings, &*self.disk) {
+        match enter::mark_removed(&self.settings, &*self.layers.components.disk) {
             Ok(()) => removed,
             Err(error) => error,
         }
@@ -419,14 +403,13 @@ impl Server {
 
     /// Disconnects the clients and waits until the cluster has recorded it.
     async fn part_with_clients(&self) {
-        self.stop_clients.cancel();
         self.service.drain().stop();
-        if tokio::time::timeout(DRAIN_TIMEOUT, self.clients.wait()).await.is_err() {
+        if tokio::time::timeout(DRAIN_TIMEOUT, self.clients.stop()).await.is_err() {
             tracing::warn!("some clients did not disconnect in time");
-            self.broker.close_all(ReasonCode::ServerShuttingDown);
+            self.layers.broker.close_all(ReasonCode::ServerShuttingDown);
         }
         // Otherwise their wills and sessions would wait until the cluster considers this node lost.
-        if tokio::time::timeout(FAREWELL_TIMEOUT, self.registry.settled())
+        if tokio::time::timeout(FAREWELL_TIMEOUT, self.layers.registry.settled())
             .await
             .is_err()
         {
@@ -436,19 +419,20 @@ impl Server {
 
     /// Stops the node in order: no acknowledged write is lost, and clients receive a DISCONNECT.
     pub async fn stop(self) {
-        self.fatal.let_tasks_end();
+        self.tasks.let_end();
         tracing::info!("shutting down: disconnecting clients and handing over the leadership");
         self.part_with_clients().await;
-        self.origin.close();
-        let timeout = self.replica.stretched(HAND_OVER_TIMEOUT);
-        if tokio::time::timeout(timeout, self.replica.transfer_leadership())
+        self.layers.origin.close();
+        let timeout = self.layers.replica.stretched(HAND_OVER_TIMEOUT);
+        if tokio::time::timeout(timeout, self.layers.replica.transfer_leadership())
             .await
             .is_err()
         {
             tracing::warn!("the leadership was not handed over in time");
         }
-        self.replica.shutdown().await;
+        self.layers.replica.shutdown().await;
         self.stop_peers.cancel();
+        self.tasks.abort();
         tracing::info!("stopped");
     }
 }

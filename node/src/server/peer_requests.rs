@@ -6,18 +6,17 @@
 //! |---|---|---|
 //! | [`ReplicaRequests`] | Raft's, read index, opening of an origin | batch |
 //! | [`Origin`] | | rejection |
-//! | [`PeerEvents`] | | events |
+//! | [`Events`] | | events |
 //! | [`ServiceRequests`] | all others | |
 
 use std::sync::Arc;
 
 use banyan_consensus::peer_requests::ReplicaRequests;
 use banyan_origin::Origin;
-use banyan_peer::{DataLossCheck, Lane, PeerHandler, PeerStream};
-use banyan_service::events::PeerEvents;
+use banyan_peer::{DataLossCheck, Lane, PeerHandler, PeerStream, Response};
+use banyan_service::events::Events;
 use banyan_service::peer_requests::ServiceRequests;
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
 
 use super::founding::Founder;
 
@@ -25,7 +24,7 @@ use super::founding::Founder;
 pub(super) struct PeerRequests {
     pub(super) replica: ReplicaRequests,
     pub(super) origin: Origin,
-    pub(super) events: PeerEvents,
+    pub(super) events: Arc<Events>,
     pub(super) service: ServiceRequests,
     pub(super) founder: Arc<Founder>,
 }
@@ -39,9 +38,9 @@ impl PeerHandler for PeerRequests {
         self.replica.is_removed(node)
     }
 
-    fn on_request(&self, from: u64, lane: Lane, kind: u8, body: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
+    fn on_request(&self, from: u64, lane: Lane, kind: u8, body: Bytes) -> Response {
         let answer = self.service.on_request(from, kind, &body);
-        answer.unwrap_or_else(|| self.replica.on_request(from, lane, kind, body))
+        answer.unwrap_or_else(|| self.replica.on_request(from, lane, kind, &body))
     }
 
     fn on_message(&self, from: u64, _lane: Lane, kind: u8, body: Bytes) {
@@ -57,11 +56,11 @@ impl PeerHandler for PeerRequests {
         self.replica.on_stream(from, lane, kind, stream);
     }
 
-    fn on_join(&self, from: u64, body: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
+    fn on_join(&self, from: u64, body: Bytes) -> Response {
         self.service.on_join(from, body)
     }
 
-    fn on_founding(&self, from: u64, body: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
+    fn on_founding(&self, from: u64, body: Bytes) -> Response {
         let founder = Arc::clone(&self.founder);
         Box::pin(async move { founder.answer(from, &body).await })
     }

@@ -2,7 +2,6 @@
 //! drains are refused.
 
 use std::io::Read;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
@@ -13,12 +12,6 @@ use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, ClientError, ConnectOptions, message};
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::wait;
-
-/// Runs one test at a time, because each starts a whole cluster.
-fn one_at_a_time() -> MutexGuard<'static, ()> {
-    static RUNNING: Mutex<()> = Mutex::new(());
-    RUNNING.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// `METHOD path` at node `index`: status and body.
 fn call(cluster: &Cluster, index: usize, method: &str, path: &str) -> (u16, String) {
@@ -104,7 +97,6 @@ fn names_the_others(cluster: &Cluster, index: usize, reference: Option<&str>) ->
 
 #[test]
 fn drain_moves_clients_and_leadership_and_is_reversible() {
-    let _alone = one_at_a_time();
     let cluster = Cluster::start(3, &[("drain_rate", "40")]);
     let node = cluster.wait_for_leader();
     let other = (node + 1) % 3;
@@ -217,7 +209,6 @@ fn drain_moves_clients_and_leadership_and_is_reversible() {
 
 #[test]
 fn unsafe_drain_is_refused() {
-    let _alone = one_at_a_time();
     let cluster = Cluster::start(3, &[]);
     let (kind, detail) = refused(&cluster, 0, 9, "");
     assert_eq!(kind, "/problems/member-not-found", "{detail}");

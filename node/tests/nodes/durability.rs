@@ -17,7 +17,6 @@
 //! | `BANYAN_KEEP` | any value: keep data and logs of the nodes | |
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
@@ -41,15 +40,8 @@ const SMALL_FILES: &[(&str, &str)] = &[
     ("checkpoint_bytes", "1 MiB"),
 ];
 
-/// Runs one test at a time, because each starts a whole cluster.
-fn one_at_a_time() -> MutexGuard<'static, ()> {
-    static RUNNING: Mutex<()> = Mutex::new(());
-    RUNNING.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 #[test]
 fn acknowledged_writes_survive_killed_leaders() {
-    let _alone = one_at_a_time();
     let mut kills = [0_u32; 3];
     run_rounds("leader killed", |cluster, load, round| {
         let leader = cluster.wait_for_leader();
@@ -68,7 +60,6 @@ fn acknowledged_writes_survive_killed_leaders() {
 
 #[test]
 fn acknowledged_writes_survive_killing_all_nodes() {
-    let _alone = one_at_a_time();
     run_rounds("all killed at once", |cluster, load, _| {
         cluster.kill_all();
         cluster.start_all();
@@ -79,7 +70,6 @@ fn acknowledged_writes_survive_killing_all_nodes() {
 /// A leader that is paused and then resumes must not acknowledge or serve anything that the others have not agreed to.
 #[test]
 fn acknowledged_writes_survive_paused_leaders() {
-    let _alone = one_at_a_time();
     run_rounds("leader paused", |cluster, load, _| {
         let leader = cluster.wait_for_leader();
         cluster.pause(leader);
@@ -177,7 +167,6 @@ impl Drop for Release<'_> {
 #[test]
 fn acknowledged_writes_are_synced_by_a_majority() {
     const WRITES: usize = 30;
-    let _alone = one_at_a_time();
     let cluster = Cluster::start(3, &[]);
     // A member that does not respond in time is listed without its own status.
     let fsyncs = || -> Vec<u64> {

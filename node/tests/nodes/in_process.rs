@@ -103,7 +103,7 @@ impl Node {
     }
 
     fn wait_until_ready(&self) {
-        wait::until("ready node", READY_TIMEOUT, || self.service().is_ready().ok());
+        wait::until("ready node", READY_TIMEOUT, || self.service().readiness().check().ok());
     }
 
     /// The node itself.

@@ -18,7 +18,6 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -32,9 +31,6 @@ const DEVICES: usize = 6;
 const WINDOW: usize = 64;
 /// Longest time without any progress while a majority is up.
 const PATIENCE: Duration = Duration::from_secs(60);
-
-/// Runs one test at a time, because each starts a whole cluster.
-static RUNNING: Mutex<()> = Mutex::new(());
 
 #[test]
 fn qos_2_is_exactly_once_despite_killed_nodes() {
@@ -57,7 +53,6 @@ struct Position {
 
 /// Runs the ring and checks it; returns the number of duplicated messages.
 fn run_ring(qos: QoS) -> usize {
-    let _alone = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);
     let rounds = number_from_environment("BANYAN_ROUNDS", 3);
     let messages = number_from_environment("BANYAN_MESSAGES", 6_000) as u64;
     let each = messages.div_ceil(DEVICES as u64);

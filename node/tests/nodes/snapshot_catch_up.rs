@@ -15,7 +15,6 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use banyan_mqtt::QoS;
@@ -43,16 +42,9 @@ const SMALL_FILES: &[(&str, &str)] = &[
 const SHORT_LOG: &[(&str, &str)] = &[("log_keep_bytes", "0"), ("checkpoint_bytes", "4 MiB")];
 const MIB: usize = 1024 * 1024;
 
-/// Runs one test at a time, because each starts a whole cluster.
-fn one_at_a_time() -> MutexGuard<'static, ()> {
-    static RUNNING: Mutex<()> = Mutex::new(());
-    RUNNING.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 #[test]
 fn node_behind_purged_log_catches_up_by_snapshot() {
     let writes = number_from_environment("BANYAN_WRITES", 10_000) as u64;
-    let _alone = one_at_a_time();
     let cluster = Cluster::start(3, SMALL_FILES);
     let options = LoadOptions {
         payload_bytes: 400,
@@ -123,7 +115,6 @@ fn node_behind_purged_log_catches_up_by_snapshot() {
 fn node_catches_up_under_load() {
     /// A new leader begins again.
     const SNAPSHOTS_MAX: usize = 2;
-    let _alone = one_at_a_time();
     let cluster = Cluster::start(3, SMALL_FILES);
     let options = LoadOptions {
         payload_bytes: 1_000,
@@ -158,7 +149,6 @@ fn interrupted_snapshot_transfer_resumes() {
     const VALUE_BYTES: usize = 256 * 1024;
     /// Longer than the 3 s of silence after which a connection counts as broken.
     const STANDSTILL: Duration = Duration::from_secs(5);
-    let _alone = one_at_a_time();
     let cluster = Cluster::start(3, SMALL_FILES);
     leave_behind(&cluster, VALUES, &vec![1; VALUE_BYTES]);
 
@@ -197,7 +187,6 @@ fn the_log_is_held_in_proportion_to_a_snapshot() {
     /// The log is held up to four times this size.
     const LOADED_MIB: usize = 80;
     const WRITTEN_MIB: usize = 280;
-    let _alone = one_at_a_time();
     let cluster = Cluster::start(3, SHORT_LOG);
     // Cannot be compressed, so the files of node 3 show the progress.
     let value: Vec<u8> = rand::random_iter().take(MIB).collect();
@@ -221,7 +210,6 @@ fn the_log_is_held_in_proportion_to_a_snapshot() {
 /// A follower that keeps receiving the log, but more slowly than it grows, must not fill the disk of the leader.
 #[test]
 fn the_log_is_purged_beyond_a_follower_that_is_too_slow() {
-    let _alone = one_at_a_time();
     let cluster = Cluster::new(3, SHORT_LOG);
     (0..AWAY).for_each(|index| cluster.spawn_with(index, &[("bootstrap_majority", "true")]));
     let leader = cluster.wait_for_leader();

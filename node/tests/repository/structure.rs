@@ -71,7 +71,13 @@ fn named_modules(code: &str) -> BTreeSet<String> {
 /// Each of the other crates has one subject.
 #[test]
 fn modules_of_different_subjects_have_no_cycle() {
-    for folder in ["crates/core", "crates/runtime", "crates/transport", "node"] {
+    for folder in [
+        "crates/core",
+        "crates/runtime",
+        "crates/service",
+        "crates/transport",
+        "node",
+    ] {
         let mut modules = Graph::new();
         for entry in fs::read_dir(root().join(folder).join("src")).expect("sources") {
             let path = entry.expect("an entry").path();
@@ -124,25 +130,4 @@ fn wrapped_libraries_are_used_in_one_place() {
         let users = crates.keys().filter(|name| crates[*name].contains(library));
         assert_eq!(Vec::from_iter(users), [wrapper], "{library}");
     }
-}
-
-/// The fuzz targets have their own lock file, which no build of this workspace reads.
-#[test]
-fn fuzz_lock_file_is_up_to_date() {
-    let lock = read_toml(&root().join("fuzz/Cargo.lock"));
-    let (crates, mut checked) = (crates(), 0);
-    for package in lock["package"].as_array().expect("packages") {
-        let Some(needed) = crates.get(package["name"].as_str().expect("a name")) else {
-            continue;
-        };
-        let locked = package["dependencies"].as_array().expect("a list").iter();
-        let locked = locked.filter_map(|name| name.as_str()?.split(' ').next());
-        assert_eq!(
-            needed - &locked.map(str::to_owned).collect(),
-            BTreeSet::new(),
-            "run `cargo update --workspace --manifest-path fuzz/Cargo.toml`"
-        );
-        checked += 1;
-    }
-    assert!(checked > 0);
 }

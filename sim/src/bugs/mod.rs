@@ -100,6 +100,13 @@ impl PlantedBug {
         }
     }
 
+    /// Whether this program can plant it. Bugs inside the node need the feature `planted-bugs`.
+    #[must_use]
+    pub fn is_built_in(&self) -> bool {
+        let is_in_node = |place: &PlantedIn| matches!(place, PlantedIn::Code(_) | PlantedIn::Entries(_));
+        cfg!(feature = "planted-bugs") || !self.planted_in.iter().any(is_in_node)
+    }
+
     /// Whether it needs the scenario `mesh`.
     #[must_use]
     pub fn is_of_sync(&self) -> bool {

@@ -40,9 +40,6 @@ enum Search {
 
 /// Returns whether all bugs were found.
 pub(super) fn run(arguments: &Arguments) -> Result<bool, String> {
-    if cfg!(not(feature = "planted-bugs")) {
-        return Err(NOT_BUILT_IN.to_owned());
-    }
     let bugs: Vec<&PlantedBug> = match arguments.ids.as_slice() {
         [] => BUGS.iter().collect(),
         ids => ids
@@ -50,6 +47,9 @@ pub(super) fn run(arguments: &Arguments) -> Result<bool, String> {
             .map(|id| bugs::find(id).ok_or_else(|| format!("unknown bug `{id}`")))
             .collect::<Result<_, _>>()?,
     };
+    if !bugs.iter().all(|bug| bug.is_built_in()) {
+        return Err(NOT_BUILT_IN.to_owned());
+    }
     let program = std::env::current_exe().map_err(|error| error.to_string())?;
     println!(
         "{:<7} {:<12} {:>16} {:<9} what",

@@ -84,7 +84,7 @@ impl RunOptions {
             .map(|id| crate::bugs::find(id).ok_or_else(|| format!("unknown bug `{id}`")))
             .transpose()?;
         if let Some(bug) = bug {
-            if cfg!(not(feature = "planted-bugs")) {
+            if !bug.is_built_in() {
                 return Err(bugs::NOT_BUILT_IN.to_owned());
             }
             bug.turn(&mut plan);

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use banyan_consensus::types::{LogId, StoredMembership};
-use banyan_consensus::wire;
 use banyan_core::command::MemberGoal;
 use banyan_node::server::Server;
+use banyan_peer::wire;
 use banyan_storage::log::{EntryKind, LogEntry};
 use openraft::async_runtime::watch::WatchReceiver;
 

@@ -59,5 +59,5 @@ fn check(run: &Run<'_>, fleet: &Fleet) -> Result<(), Violation> {
 
 fn is_at_latest_level(run: &Run<'_>) -> bool {
     let mut servers = run.cluster.nodes().values().map(|node| node.server());
-    servers.all(|server| server.is_some_and(|server| server.service().feature_level() == FeatureLevel::KNOWN))
+    servers.all(|server| server.is_some_and(|server| server.service().levels().current() == FeatureLevel::KNOWN))
 }

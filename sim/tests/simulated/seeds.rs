@@ -121,6 +121,12 @@ fn a_mesh_converges_and_repeats_itself() {
     simulate(&["meta", "--scenario", "mesh", "--minutes", "0.1", "--seeds", "0..1"]);
 }
 
+/// `just sim-bugs` searches for all of them.
+#[test]
+fn a_planted_bug_is_found() {
+    simulate(&["bugs", "--bases", "1", "P-half"]);
+}
+
 #[cfg(feature = "planted-bugs")]
 #[test]
 fn the_mesh_finds_the_bugs_of_sync() {

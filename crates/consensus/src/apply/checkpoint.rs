@@ -10,6 +10,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use banyan_core::store::Store;
+use banyan_peer::wire;
 use banyan_storage::fatal::FatalError;
 use openraft::Raft;
 use openraft::async_runtime::Instant as _;
@@ -22,7 +23,6 @@ use super::state_machine::{CurrentSnapshot, SharedState, StateMachine, log_id_of
 use crate::log_hold::Follower;
 use crate::log_store::LogHandle;
 use crate::types::{LogId, StoredMembership, TypeConfig};
-use crate::wire;
 
 /// Longest time between two checkpoints while there are changes.
 const INTERVAL_MAX: Duration = Duration::from_secs(30);
@@ -85,6 +85,7 @@ pub async fn run(
                 // checkpoint longer.
                 let index_keeping = |bytes| log.index_keeping_bytes(bytes).min(index);
                 let purge_index = shared.log_hold.decide(&followers(raft), log_keep_bytes, index_keeping);
+                assert!(purge_index <= index, "a restart needs the log after the checkpoint");
                 let told = async {
                     raft.trigger().snapshot().await?;
                     if purge_index > 0 {
@@ -171,7 +172,12 @@ pub async fn write(shared: &Arc<SharedState>, log: &LogHandle) -> Result<Option<
         last_log_id: Some(log_id_of(applied)),
         last_membership,
     };
-    *shared.snapshot.lock() = Some(CurrentSnapshot { meta, view });
+    let former = shared.snapshot.lock().replace(CurrentSnapshot { meta, view });
+    let former_index = former.and_then(|former| former.meta.last_log_id).map(|id| id.index());
+    assert!(
+        former_index < Some(applied.index),
+        "a checkpoint has replaced a later one"
+    );
     shared.counts.checkpoint.record(begun.elapsed());
     tracing::debug!(index = applied.index, "checkpoint written");
     Ok(Some(applied.index))

@@ -17,6 +17,7 @@ use banyan_core::state::{
     self, AppliedId, ApplyError, Assigned, BatchOutcome, Closed, OpenError, OriginOpened, State, StateView,
 };
 use banyan_core::store::Store;
+use banyan_peer::wire;
 use banyan_runtime::simulation;
 use banyan_runtime::simulation::FaultPoint;
 use banyan_storage::fatal::{Fatal, FatalError};
@@ -44,7 +45,6 @@ use crate::observe::ReplicaCounts;
 use crate::snapshot::SnapshotData;
 use crate::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig, last_index};
 use crate::unfinished::Unfinished;
-use crate::wire;
 
 /// The position up to which this node has applied the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -259,6 +259,17 @@ impl SharedState {
         }
     }
 
+    /// Publishes how far this node has applied, and returns the former position. A reader that has waited for a position relies on it from then on.
+    fn publish_position(&self, position: Applied) -> Applied {
+        let former = self.applied.send_replace(position);
+        assert!(former.index <= position.index, "the applied index has decreased");
+        assert!(
+            former.revision <= position.revision,
+            "the applied revision has decreased"
+        );
+        former
+    }
+
     async fn apply_entry(
         self: &Arc<Self>,
         log_id: &LogId,
@@ -270,15 +281,15 @@ impl SharedState {
                 let mut state = self.state.lock().await;
                 state.apply_blank(id);
                 self.record_digest(&state, id);
-                self.applied.send_replace(self.position_of(&state));
+                self.publish_position(self.position_of(&state));
             }
             EntryPayload::Membership(membership) => {
                 let stored = StoredMembership::new(Some(*log_id), membership);
-                let encoded = wire::encode(&stored).map_err(|error| self.fail(&error))?;
+                let encoded = wire::encode(&stored);
                 let mut state = self.state.lock().await;
                 state.set_membership(id, encoded);
                 self.record_digest(&state, id);
-                self.applied.send_replace(self.position_of(&state));
+                self.publish_position(self.position_of(&state));
             }
             EntryPayload::Normal(data) => self.apply_commands(id, data.0).await?,
         }
@@ -330,7 +341,7 @@ impl SharedState {
         })?;
         self.follow_level(level)?;
         // Update readers first: a client that gets the outcome may read, subscribe or request changes at once.
-        let former = self.applied.send_replace(position);
+        let former = self.publish_position(position);
         // Also without changes: the first entry of a restored cluster moves the revision, and replays wait for the dispatcher to
         // reach it.
         if position.revision > former.revision {
@@ -509,7 +520,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let former = std::mem::replace(&mut *self.shared.state.lock().await, state);
         banyan_runtime::blocking::run_in_background(move || drop(former)).await;
         load_topic_cache(&self.shared);
-        self.shared.applied.send_replace(position);
+        self.shared.publish_position(position);
         self.shared.layer_room.notify_one();
         self.shared.ring.skip(position.revision);
         if let Some(observer) = self.shared.observer.get() {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use banyan_runtime::blocking;
+use banyan_runtime::{blocking, tasks};
 use banyan_storage::fatal::FatalError;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -10,7 +10,7 @@ use super::state_machine::SharedState;
 
 /// Begins to load the cache, and ends the load for an earlier state.
 pub(crate) fn load_topic_cache(shared: &Arc<SharedState>) {
-    let task = tokio::spawn(run(Arc::clone(shared)));
+    let task = tasks::spawn(run(Arc::clone(shared)));
     *shared.cache_load.lock() = Some(AbortOnDropHandle::new(task));
 }
 

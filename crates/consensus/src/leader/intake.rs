@@ -267,6 +267,10 @@ impl Intake {
     fn lead(&mut self) -> Option<&mut Term> {
         let leader = self.raft.as_leader().ok()?.to_committed_leader_id();
         if self.term.as_ref().is_none_or(|term| term.leader != leader) {
+            assert!(
+                self.term.as_ref().is_none_or(|former| former.leader.term < leader.term),
+                "this node leads in an earlier term again"
+            );
             let log_time_us = self.shared.applied.borrow().log_time_us;
             let time = LogClock::new(log_time_us, self.clock.now_us());
             self.term = Some(Term {
@@ -375,6 +379,7 @@ impl Intake {
     }
 
     async fn propose(&mut self, entry: EntryBuilder, waiting: Waiting) {
+        assert!(!entry.is_empty(), "an empty entry would cost every member a sync");
         let wall_us = self.clock.now_us();
         let Some(term) = self.term.as_mut() else {
             return;

@@ -6,7 +6,7 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use banyan_peer::{PeerStream, StreamReceiver};
+use banyan_peer::{PeerStream, StreamReceiver, wire};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use openraft::Raft;
@@ -17,9 +17,8 @@ use tokio::time::{Instant, Sleep};
 
 use super::backlog::Backlog;
 use super::{network_error, speaks_for_itself};
+use crate::append_format::{AppendEntriesRequest, decode_append, encode_append};
 use crate::types::TypeConfig;
-use crate::wire;
-use crate::wire::AppendEntriesRequest;
 
 /// Maximum number of unanswered requests of a stream.
 const REQUESTS_IN_FLIGHT_MAX: usize = 64;
@@ -72,7 +71,7 @@ impl<S: Stream<Item = AppendEntriesRequest> + Unpin> AppendStream<S> {
                 Poll::Pending => return Ok(()),
                 Poll::Ready(None) => self.input = None,
                 Poll::Ready(Some(request)) => {
-                    let body = wire::encode_append(&request).map_err(|error| network_error(&error))?;
+                    let body = encode_append(&request);
                     let bytes = body.len();
                     self.stream.sender.send(body).map_err(|error| network_error(&error))?;
                     if self.in_flight.is_empty() {
@@ -147,10 +146,7 @@ where
             Ok(result) => result,
             Err(fatal) => return stream.sender.fail(&fatal.to_string()),
         };
-        let Ok(response) = wire::encode(&result) else {
-            return;
-        };
-        if stream.sender.send(response).is_err() {
+        if stream.sender.send(wire::encode(&result)).is_err() {
             return;
         }
     }
@@ -166,7 +162,7 @@ fn requests<SM: RaftStateMachine<TypeConfig>>(
         let body = receiver.recv().await?.ok()?;
         // Without heartbeats the wait does not end, and the leader gives up a stream after `STALL_MAX` too.
         tokio::time::timeout(STALL_MAX, backlog.wait_for_room()).await.ok()?;
-        let request = wire::decode_append(&body).map_err(|error| error.to_string());
+        let request = decode_append(&body).map_err(|error| error.to_string());
         match request.and_then(|request| speaks_for_itself(&request.vote, from).map(|()| request)) {
             Ok(request) => Some((request, (receiver, backlog))),
             Err(error) => {

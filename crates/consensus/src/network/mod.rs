@@ -19,7 +19,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use banyan_core::store::Store;
-use banyan_peer::{Lane, PeerError, PeerStream, Peers, kinds};
+use banyan_peer::{Lane, PeerError, PeerStream, Peers, Request, Response, kinds};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::{Stream, StreamExt};
@@ -34,20 +34,18 @@ use openraft::storage::RaftStateMachine;
 use openraft::type_config::TypeConfigExt;
 use openraft::type_config::alias::SnapshotOf;
 use openraft::{BasicNode, OptionalSend, RPCTypes, Raft, RaftNetworkFactory, RaftNetworkV2};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use tokio::sync::Notify;
 
 use self::append::AppendStream;
 use self::backlog::Backlog;
+use crate::append_format::AppendEntriesRequest;
 use crate::log_hold::LogHold;
 use crate::observe::ReplicaCounts;
+use crate::requests::{APPEND, PRE_VOTE, TRANSFER_LEADER, VOTE};
 use crate::snapshot::{SnapshotData, SnapshotInbox, SnapshotOutbox};
 use crate::timing::clock;
 use crate::types::{NodeId, TypeConfig, Vote, last_index};
 use crate::unfinished::Unfinished;
-use crate::wire;
-use crate::wire::AppendEntriesRequest;
 
 type RaftResult<T> = Result<T, RPCError<TypeConfig>>;
 
@@ -115,31 +113,16 @@ pub struct RaftClient {
 }
 
 impl RaftClient {
-    async fn ask<Q: Serialize + Sync, A: DeserializeOwned>(
+    async fn ask<Q, A: 'static>(
         &self,
         action: RPCTypes,
-        kind: u8,
-        request: &Q,
-        option: &RPCOption,
-    ) -> RaftResult<A> {
-        let body = wire::encode(request).map_err(|error| network_error(&error))?;
-        self.ask_encoded(action, kind, body, option).await
-    }
-
-    async fn ask_encoded<A: DeserializeOwned>(
-        &self,
-        action: RPCTypes,
-        kind: u8,
-        body: Bytes,
+        request: Request<Q, A>,
+        body: &Q,
         option: &RPCOption,
     ) -> RaftResult<A> {
         let timeout = self.time_limit(option);
-        let answer = self
-            .peers
-            .request(self.target, Lane::Control, kind, body, timeout)
-            .await;
-        let answer = answer.map_err(|error| self.error(action, timeout, &error))?;
-        wire::decode(&answer).map_err(|error| network_error(&error))
+        let answer = request.send(&self.peers, self.target, body, timeout).await;
+        answer.map_err(|error| self.error(action, timeout, &error))
     }
 
     /// Time limit of a request. openraft grants every member the same, which suits most of them; a more distant member
@@ -166,7 +149,7 @@ impl RaftClient {
             PeerError::Unreachable(_) | PeerError::Failed(_) | PeerError::Busy => {
                 RPCError::Unreachable(Unreachable::from_string(error))
             }
-            PeerError::Disconnected | PeerError::TooLarge(_) => network_error(error),
+            PeerError::Disconnected | PeerError::TooLarge(_) | PeerError::InvalidResponse(_) => network_error(error),
         }
     }
 }
@@ -183,9 +166,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         request: AppendEntriesRequest,
         option: RPCOption,
     ) -> RaftResult<AppendEntriesResponse<TypeConfig>> {
-        let body = wire::encode_append(&request).map_err(|error| network_error(&error))?;
-        self.ask_encoded(RPCTypes::AppendEntries, kinds::APPEND, body, &option)
-            .await
+        self.ask(RPCTypes::AppendEntries, APPEND, &request, &option).await
     }
 
     fn stream_append<'s, S>(
@@ -223,7 +204,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> RaftResult<VoteResponse<TypeConfig>> {
-        self.ask(RPCTypes::Vote, kinds::VOTE, &request, &option).await
+        self.ask(RPCTypes::Vote, VOTE, &request, &option).await
     }
 
     async fn pre_vote(
@@ -231,7 +212,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> RaftResult<VoteResponse<TypeConfig>> {
-        self.ask(RPCTypes::Vote, kinds::PRE_VOTE, &request, &option).await
+        self.ask(RPCTypes::Vote, PRE_VOTE, &request, &option).await
     }
 
     async fn full_snapshot(
@@ -271,7 +252,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> RaftResult<TransferLeaderResponse<TypeConfig>> {
-        self.ask(RPCTypes::TransferLeader, kinds::TRANSFER_LEADER, &request, &option)
+        self.ask(RPCTypes::TransferLeader, TRANSFER_LEADER, &request, &option)
             .await
     }
 }
@@ -303,36 +284,28 @@ where
     }
 
     /// See [`PeerHandler::on_request`](banyan_peer::PeerHandler::on_request). A kind that is not Raft's is refused.
-    pub fn on_request(
-        &self,
-        from: u64,
-        lane: Lane,
-        kind: u8,
-        body: Bytes,
-    ) -> BoxFuture<'static, Result<Bytes, String>> {
+    pub fn on_request(&self, from: u64, lane: Lane, kind: u8, body: &Bytes) -> Response {
         let raft = self.raft.clone();
         match kind {
-            kinds::VOTE => Box::pin(async move {
-                let request: VoteRequest<TypeConfig> = decode(&body)?;
+            kinds::VOTE => VOTE.answer(body, async move |request| {
                 speaks_for_itself(&request.vote, from)?;
-                encode(raft.vote(request).await)
+                raft.vote(request).await.map_err(|error| error.to_string())
             }),
-            kinds::PRE_VOTE => Box::pin(async move {
-                let request: VoteRequest<TypeConfig> = decode(&body)?;
+            kinds::PRE_VOTE => PRE_VOTE.answer(body, async move |request| {
                 speaks_for_itself(&request.vote, from)?;
-                encode(raft.pre_vote(request).await)
+                raft.pre_vote(request).await.map_err(|error| error.to_string())
             }),
-            kinds::TRANSFER_LEADER => Box::pin(async move {
-                let request: TransferLeaderRequest<TypeConfig> = decode(&body)?;
+            kinds::TRANSFER_LEADER => TRANSFER_LEADER.answer(body, async move |request| {
                 speaks_for_itself(request.from_leader(), from)?;
-                encode(raft.handle_transfer_leader(request).await)
+                raft.handle_transfer_leader(request)
+                    .await
+                    .map_err(|error| error.to_string())
             }),
             kinds::APPEND => {
                 self.heartbeats.notify_waiters();
-                Box::pin(async move {
-                    let request = wire::decode_append(&body).map_err(|error| error.to_string())?;
+                APPEND.answer(body, async move |request| {
                     speaks_for_itself(&request.vote, from)?;
-                    encode(raft.append_entries(request).await)
+                    raft.append_entries(request).await.map_err(|error| error.to_string())
                 })
             }
             _ => Box::pin(std::future::ready(Err(format!(
@@ -358,15 +331,6 @@ where
                 .fail(&format!("unknown stream 0x{kind:02x} on lane {lane:?}")),
         }
     }
-}
-
-fn decode<T: DeserializeOwned>(body: &Bytes) -> Result<T, String> {
-    wire::decode(body).map_err(|error| error.to_string())
-}
-
-fn encode<T: Serialize, E: std::fmt::Display>(result: Result<T, E>) -> Result<Bytes, String> {
-    let answer = result.map_err(|error| error.to_string())?;
-    wire::encode(&answer).map_err(|error| error.to_string())
 }
 
 /// Refuses a message of `from` in the name of another node.

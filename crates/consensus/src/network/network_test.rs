@@ -6,7 +6,7 @@ use std::io;
 use std::ops::RangeBounds;
 
 use banyan_core::store::{Direction, MemoryStore};
-use banyan_peer::PeerHandler;
+use banyan_peer::{PeerHandler, wire};
 use banyan_runtime::net::{Net, Tcp};
 use banyan_runtime::random::SystemRandom;
 use futures_util::{FutureExt, StreamExt};
@@ -19,6 +19,7 @@ use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::*;
+use crate::append_format::{decode_append, encode_append};
 use crate::types::{Entry, EntryData, LogId, SnapshotMeta, StoredMembership};
 
 const LONG: Duration = Duration::from_secs(60);
@@ -222,7 +223,7 @@ struct RaftHandler(RaftServer<Machine>);
 
 impl PeerHandler for RaftHandler {
     fn on_request(&self, from: u64, lane: Lane, kind: u8, body: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
-        self.0.on_request(from, lane, kind, body)
+        self.0.on_request(from, lane, kind, &body)
     }
 
     fn on_message(&self, _from: u64, _lane: Lane, _kind: u8, _body: Bytes) {}
@@ -522,7 +523,7 @@ impl PeerHandler for Holding {
             let mut held = Vec::new();
             for _ in 0..hold {
                 let body = stream.receiver.recv().await.unwrap().unwrap();
-                held.push(wire::decode_append(&body).unwrap().entries[0].log_id);
+                held.push(decode_append(&body).unwrap().entries[0].log_id);
             }
             let last = *held.last().unwrap();
             for log_id in held {
@@ -531,7 +532,7 @@ impl PeerHandler for Holding {
                 } else {
                     Ok(Some(log_id))
                 };
-                stream.sender.send(wire::encode(&result).unwrap()).unwrap();
+                stream.sender.send(wire::encode(&result)).unwrap();
             }
         });
     }
@@ -604,8 +605,8 @@ async fn nobody_speaks_for_another_node_and_unknown_kinds_are_refused() {
     let node = start_new(2, Machine::default()).await;
     let impostor = peers(9);
     impostor.set_address(2, node.address.clone());
-    let vote = wire::encode(&VoteRequest::<TypeConfig>::new(Vote::new(7, 1), None)).unwrap();
-    let append = wire::encode_append(&append(1)).unwrap();
+    let vote = wire::encode(&VoteRequest::<TypeConfig>::new(Vote::new(7, 1), None));
+    let append = encode_append(&append(1));
     for (kind, body) in [
         (kinds::VOTE, vote.clone()),
         (kinds::PRE_VOTE, vote),
@@ -643,7 +644,7 @@ async fn a_snapshot_that_breaks_off_is_damaged_or_is_overtaken_leaves_no_trace()
             .await
             .unwrap()
     };
-    let begin = wire::encode(&(Vote::new_committed(7, 9), SnapshotMeta::default())).unwrap();
+    let begin = wire::encode(&(Vote::new_committed(7, 9), SnapshotMeta::default()));
     let begin = Bytes::from([&[0][..], &begin].concat());
     let chunk = Bytes::from_static(b"\x01\0\0\0\x03\0\0\0\x01keyv");
     let taken = Some(Ok(Bytes::from_static(&[0])));
@@ -694,7 +695,7 @@ async fn a_snapshot_that_broke_off_goes_on_where_it_was() {
     let sender = peers(9);
     sender.set_address(2, node.address.clone());
     let begin_of = |meta: &SnapshotMeta| {
-        let begin = wire::encode(&(Vote::new_committed(7, 9), meta)).unwrap();
+        let begin = wire::encode(&(Vote::new_committed(7, 9), meta));
         Bytes::from([&[0][..], &begin].concat())
     };
     let begin = begin_of(&SnapshotMeta::default());
@@ -797,7 +798,7 @@ impl PeerHandler for Breaking {
                 let message = stream.receiver.recv().await.unwrap().unwrap();
                 if message[0] == 2 {
                     let response = SnapshotResponse::<TypeConfig>::new(Vote::new_committed(1, 1));
-                    let done = [&[1][..], &wire::encode(&response).unwrap()].concat();
+                    let done = [&[1][..], &wire::encode(&response)].concat();
                     return stream.sender.send(done.into()).unwrap();
                 }
                 attempts.lock().last_mut().unwrap().push(message);

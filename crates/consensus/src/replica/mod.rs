@@ -21,11 +21,9 @@ use banyan_core::planted::{Bug, planted};
 use banyan_core::security::Directory;
 use banyan_core::state::{Databases, Jobs, StateView};
 use banyan_core::store::Store;
-use banyan_peer::kinds::READ_INDEX;
-use banyan_peer::{DataLossCheck, Lane, Peers};
-use banyan_storage::fatal::Fatal;
+use banyan_peer::{DataLossCheck, Peers};
+use banyan_runtime::tasks::Tasks;
 use banyan_storage::log::EntryId;
-use bytes::Bytes;
 use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::ReadPolicy;
@@ -46,6 +44,7 @@ use crate::leader::intake::Submission;
 use crate::leader::submissions::Submissions;
 use crate::log_store::LogHandle;
 use crate::read_index::{ReadIndex, ReadIndexError};
+use crate::requests::READ_INDEX;
 use crate::timing::clock::RaftClock;
 use crate::timing::timings::Timings;
 use crate::types::{NodeId, TypeConfig};
@@ -74,6 +73,7 @@ pub struct Replica {
     committed: Mutex<Option<EntryId>>,
     /// Raft is about to stop and gets no further requests.
     stops: AtomicBool,
+    tasks: Tasks,
 }
 
 impl Replica {
@@ -269,15 +269,10 @@ impl Replica {
         Arc::clone(&self.shared.store)
     }
 
-    /// Stops the node after a failure.
-    #[must_use]
-    pub fn fatal(&self) -> &Fatal {
-        &self.shared.fatal
-    }
-
     /// Writes a last checkpoint and stops Raft. No proposals are allowed afterwards.
     pub async fn shutdown(&self) {
         self.stops.store(true, Ordering::Relaxed);
+        self.tasks.let_end();
         if let Err(error) = self.raft.shutdown().await {
             tracing::warn!(%error, "consensus did not stop cleanly");
         }
@@ -287,6 +282,7 @@ impl Replica {
         if let Err(error) = self.log.close() {
             tracing::warn!(%error, "the log was not closed cleanly");
         }
+        self.tasks.abort();
     }
 }
 
@@ -307,13 +303,8 @@ fn read_index_round(node_id: NodeId, raft: Raft<TypeConfig, StateMachine>, peers
                 None => Err(ReadIndexError("no leader is known".to_owned())),
                 Some(leader) if leader == node_id => confirm_read_index(&raft).await,
                 Some(leader) => {
-                    let asked = peers.request(leader, Lane::Control, READ_INDEX, Bytes::new(), READ_INDEX_TIMEOUT);
-                    let answer = asked.await.map_err(|error| ReadIndexError(error.to_string()))?;
-                    let index = answer
-                        .as_ref()
-                        .try_into()
-                        .map_err(|_| ReadIndexError("an unreadable answer".to_owned()))?;
-                    Ok(u64::from_be_bytes(index))
+                    let index = READ_INDEX.send(&peers, leader, &(), READ_INDEX_TIMEOUT).await;
+                    index.map_err(|error| ReadIndexError(error.to_string()))
                 }
             }
         })

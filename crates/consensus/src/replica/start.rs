@@ -125,7 +125,8 @@ impl Replica {
         let (mut state, mark) = open_state(directory, components, settings.cache_bytes, &log)?;
         state.feature_level().check(settings.feature_level_max)?;
         state.set_topic_cache_bytes(settings.topic_cache_bytes);
-        tokio::spawn(verify_digest(state.view(), fatal.clone()));
+        let tasks = fatal.tasks();
+        tasks.spawn_finite(verify_digest(state.view(), fatal.clone()));
         let opened_revision = state.revision();
         let restored_members = restored_members(&state.view(), &log)?;
         let ring = Arc::new(ChangeRing::new(settings.change_ring_bytes));
@@ -157,7 +158,7 @@ impl Replica {
             Arc::clone(&shared.counts),
         );
         let raft_once = Arc::new(OnceLock::new());
-        shared.fatal.spawn(
+        tasks.spawn(
             "checkpoints",
             checkpoint::run(
                 Arc::clone(&shared),
@@ -176,7 +177,7 @@ impl Replica {
 
         let _ = raft_once.set(raft.clone());
         let (submissions, submitted) = submissions::queue();
-        shared.fatal.spawn(
+        tasks.spawn(
             "intake",
             intake::run(
                 Arc::clone(&shared),
@@ -195,7 +196,7 @@ impl Replica {
         let (leadership_sender, leadership) = watch::channel(leadership_of(&raft));
         let (members_sender, members) = watch::channel(members_of(&raft));
         let counts = Arc::clone(&shared.counts);
-        shared.fatal.spawn(
+        tasks.spawn(
             "leadership",
             follow_metrics(raft.clone(), leadership_sender, members_sender, counts, fatal),
         );
@@ -208,7 +209,7 @@ impl Replica {
             members: members.clone(),
         };
         if !settings.timings.are_fixed {
-            shared.fatal.spawn("timings", keeper.run());
+            tasks.spawn("timings", keeper.run());
         }
         let lost_leader = LostLeader {
             node_id: settings.node_id,
@@ -219,13 +220,13 @@ impl Replica {
             leadership: leadership.clone(),
             members: members.clone(),
         };
-        shared.fatal.spawn("lost leader", lost_leader.run());
+        tasks.spawn("lost leader", lost_leader.run());
         let paused_leader = PausedLeader {
             timings: settings.timings,
             raft: raft.clone(),
             clock: Arc::clone(&clock),
         };
-        shared.fatal.spawn("paused leader", paused_leader.run());
+        tasks.spawn("paused leader", paused_leader.run());
         let read_index = ReadIndex::new(read_index_round(settings.node_id, raft.clone(), peers.clone()));
         let node_id = settings.node_id;
         Ok(Arc::new(Self {
@@ -246,6 +247,7 @@ impl Replica {
             restored_members,
             committed: Mutex::default(),
             stops: AtomicBool::new(false),
+            tasks,
         }))
     }
 

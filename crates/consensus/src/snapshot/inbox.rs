@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_core::store::{Replacement, Store};
-use banyan_peer::PeerStream;
+use banyan_peer::{PeerStream, wire};
 use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::SnapshotResponse;
@@ -18,7 +18,6 @@ use super::{Begin, CHUNK_TIMEOUT, SnapshotData, TransferError, receive, sum_of, 
 use crate::network::speaks_for_itself;
 use crate::types::{NodeId, SnapshotMeta, TypeConfig};
 use crate::unfinished::{Sum, UNFINISHED_TIMEOUT};
-use crate::wire;
 
 /// The loaded part of an incomplete snapshot.
 struct Loaded {
@@ -55,10 +54,7 @@ impl SnapshotInbox {
     {
         let mut begun = None;
         match self.try_receive(&raft, from, &mut stream, &mut begun).await {
-            Ok(response) => match wire::encode(&response) {
-                Ok(response) => drop(stream.sender.send(tagged(tag::DONE, &response))),
-                Err(error) => stream.sender.fail(&error.to_string()),
-            },
+            Ok(response) => drop(stream.sender.send(tagged(tag::DONE, &wire::encode(&response)))),
             Err(error) => {
                 tracing::warn!(from, %error, "snapshot transfer failed");
                 stream.sender.fail(&error.to_string());

@@ -27,6 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_core::store::{ReadView, Replacement, StoreError};
+use banyan_peer::wire::WireError;
 use banyan_peer::{PeerError, PeerStream};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
@@ -35,7 +36,6 @@ pub(crate) use self::inbox::SnapshotInbox;
 pub(crate) use self::outbox::SnapshotOutbox;
 use crate::types::{SnapshotMeta, Vote};
 use crate::unfinished::Sum;
-use crate::wire::WireError;
 
 /// The contents of a snapshot.
 pub enum SnapshotData {

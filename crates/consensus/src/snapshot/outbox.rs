@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_peer::{PeerError, PeerStream};
+use banyan_peer::{PeerError, PeerStream, wire};
 use bytes::Bytes;
 use openraft::StorageError;
 use openraft::errors::{ErrorSource, NetworkError, StreamingError, Unreachable};
@@ -16,7 +16,6 @@ use crate::apply::state_machine::CurrentSnapshot;
 use crate::log_hold::LogHold;
 use crate::types::{NodeId, TypeConfig, Vote};
 use crate::unfinished::{Sum, Unfinished};
-use crate::wire;
 
 /// Chunks in flight: one is read while another is sent.
 const CHUNKS_IN_FLIGHT_MAX: u32 = 2;
@@ -84,7 +83,7 @@ impl<'a> SnapshotOutbox<'a> {
         snapshot: &CurrentSnapshot,
     ) -> Result<SnapshotResponse<TypeConfig>, TransferError> {
         let meta = snapshot.meta.clone();
-        let begin = wire::encode(&Begin { vote, meta })?;
+        let begin = wire::encode(&Begin { vote, meta });
         self.stream.sender.send(tagged(tag::BEGIN, &begin))?;
         self.untaken += 1;
         let held = match self.take(CHUNK_TIMEOUT).await? {

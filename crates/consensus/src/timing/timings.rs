@@ -144,7 +144,7 @@ impl TimingsKeeper {
         tracing::info!(
             round_trip_ms = round_trip.as_millis() as u64,
             stretch = %wanted,
-            "timings of consensus follow the round trip to a quorum"
+            "election timeouts adjusted to the network latency"
         );
         self.clock.set_stretch(wanted);
     }

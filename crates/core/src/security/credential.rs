@@ -30,7 +30,7 @@ pub struct Claims {
 }
 
 impl Credential {
-    /// The part that a session keeps. What an issuer says about its user matters to nothing but a will.
+    /// The part that a session keeps. Claims are kept only if the session has a will.
     #[must_use]
     pub fn for_session(&self, has_will: bool) -> Self {
         let reduced = |claims: &Arc<Claims>| {

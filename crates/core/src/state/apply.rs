@@ -3,7 +3,9 @@
 use bytes::Bytes;
 
 use super::write::MissingExpiry;
-use super::{AppliedId, Assigned, BatchOutcome, Change, Closed, Disposition, OriginOpened, Outcome, Retention, State};
+use super::{
+    AppliedId, Assigned, BatchOutcome, Change, Closed, Disposition, OriginOpened, Outcome, Retention, State, invariants,
+};
 use crate::authorize::Sight;
 use crate::command::{Batch, BatchId, Command, Entry, Item, Operation, Sender};
 use crate::feature::{FeatureLevel, UnknownLevel};
@@ -54,8 +56,9 @@ impl State {
     /// Any error is final: the state must not be used afterwards.
     ///
     /// # Panics
-    /// If `id` is not the log index after the last applied one (0 for the first).
+    /// If `id` is not the log index after the last applied one (0 for the first), or the entry breaks an invariant.
     pub fn apply(&mut self, id: AppliedId, entry: &Bytes) -> Result<Applied, ApplyError> {
+        let before = self.position;
         self.advance(id);
         let entry = Entry::parse(entry.clone())?;
         self.position.log_time_us = self.position.log_time_us.max(entry.time_us());
@@ -108,6 +111,7 @@ impl State {
         self.settle_groups()?;
         self.settle_sessions();
         self.read_ahead.clear();
+        invariants::assert_entry(&before, &self.position, &applied);
         Ok(applied)
     }
 
@@ -160,6 +164,10 @@ impl State {
                 Disposition::Taken(outcomes)
             }
         };
+        if let Disposition::Taken(outcomes) = &disposition {
+            // The origin matches outcomes to its clients by their order.
+            assert_eq!(outcomes.len(), batch.count(), "each command has one outcome");
+        }
         applied.batches.push(BatchOutcome {
             id: batch.id(),
             disposition,

@@ -14,6 +14,7 @@
 //! | file | concept |
 //! |---|---|
 //! | `apply` | entries and batches: log time, origin streams, deadlines, senders |
+//! | `invariants` | the assertions after each entry |
 //! | `outcome` | the results, for the senders of commands, for subscribers and for nodes |
 //! | `write` | puts, deletes and events |
 //! | `transaction` | tests, and several reads and writes at one revision |
@@ -97,6 +98,7 @@ mod group;
 mod group_rows;
 mod image;
 mod interest;
+mod invariants;
 mod lookups;
 mod members;
 mod messages;

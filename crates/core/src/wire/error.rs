@@ -45,7 +45,7 @@ pub enum DecodeError {
     #[error("the operation does not allow this sender, or requires one")]
     Sender,
     /// More than [`CAUGHT_UP_FENCES_MAX`] connections at once.
-    #[error("{0} connections that caught up; at most {CAUGHT_UP_FENCES_MAX}")]
+    #[error("CaughtUp lists {0} connections; the limit is {CAUGHT_UP_FENCES_MAX}")]
     TooManyFences(usize),
     /// An invalid change of members.
     #[error("change of members: {0}")]

@@ -14,7 +14,7 @@ use banyan_core::command::{Command, Disconnect, Operation, Sender};
 use banyan_core::state::{Assigned, CloseReason, Closed, StateView};
 use banyan_mqtt::reason::ReasonCode;
 use banyan_origin::{Answers, Completion, Origin, RequestId};
-use banyan_storage::fatal::Fatal;
+use banyan_runtime::tasks::Tasks;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
@@ -110,8 +110,8 @@ impl Registry {
     }
 
     /// Starts proposing disconnects.
-    pub fn start(&self, origin: Origin, take_view: TakeView, fatal: &Fatal) {
-        fatal.spawn("disconnects", self.clone().run(origin, take_view));
+    pub fn start(&self, origin: Origin, take_view: TakeView, tasks: &Tasks) {
+        tasks.spawn("disconnects", self.clone().run(origin, take_view));
     }
 
     /// Registers a connection that the state has accepted, so that every entry that ends it closes its outbox. An entry

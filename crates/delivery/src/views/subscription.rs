@@ -12,6 +12,7 @@ use banyan_mqtt::connection::Connection;
 use banyan_mqtt::connection::deliver::{DeliverResult, OutgoingMessage};
 use banyan_mqtt::connection::subscribe::Subscription;
 use banyan_mqtt::packet::QoS;
+use banyan_runtime::tasks;
 use banyan_security::Readable;
 use banyan_views::Since;
 use bytes::BytesMut;
@@ -80,7 +81,7 @@ impl ViewSubscription {
                 pages: sender,
                 start,
             };
-            tokio::spawn(reader.run(Arc::clone(views), subscription.readable.clone()));
+            tasks::spawn(reader.run(Arc::clone(views), subscription.readable.clone()));
         }
         subscription
     }

@@ -9,19 +9,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_broker::ChangeWatch;
-use banyan_core::command::{ChangeSync, Operation};
+use banyan_broker::{Broker, ChangeWatch};
+use banyan_consensus::Replica;
 use banyan_core::keyspace::sync::Database;
-use banyan_core::state::{Databases, Outcome, StateView};
+use banyan_core::state::{Databases, StateView};
 use banyan_core::store::Direction;
 use banyan_core::topic::{TopicFilter, TopicName};
-use banyan_security::Access;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 pub use self::reviser::ReviseError;
-use crate::{Reply, Service};
+use crate::layers::Layers;
+use crate::writer::Writer;
 
 /// How long a subtree stays open after the start of its last request, if none is running.
 const IDLE_TIME: Duration = Duration::from_secs(30);
@@ -32,7 +32,7 @@ const MATCHED_CHANGES_MAX: usize = 256;
 
 /// The subtrees that clients of this node read.
 #[derive(Default)]
-pub(crate) struct OpenSubtrees {
+struct OpenSubtrees {
     by_root: Mutex<BTreeMap<TopicName, (Arc<OpenSubtree>, Instant)>>,
     opened: Notify,
 }
@@ -68,39 +68,43 @@ impl OpenSubtree {
     }
 }
 
-impl Service {
+/// Revises the documents that clients of this node read.
+pub struct Documents {
+    replica: Arc<Replica>,
+    broker: Arc<Broker>,
+    writer: Writer,
+    subtrees: OpenSubtrees,
+}
+
+impl Documents {
+    pub(crate) fn new(layers: &Layers) -> Self {
+        Self {
+            replica: Arc::clone(&layers.replica),
+            broker: Arc::clone(&layers.broker),
+            writer: Writer::new(layers),
+            subtrees: OpenSubtrees::default(),
+        }
+    }
+
     /// The databases that this node has applied. Cheaper than a view.
     #[must_use]
     pub fn databases(&self) -> Databases {
-        self.0.replica.databases()
-    }
-
-    /// Proposes `change` until it is not deferred, and returns its outcome.
-    ///
-    /// # Errors
-    /// As [`write`](Self::write).
-    pub async fn change_sync(&self, access: &Arc<Access>, change: ChangeSync) -> Reply {
-        loop {
-            match self.write(access, Operation::from(change.clone())).await {
-                Ok(Outcome::Deferred) => {}
-                reply => return reply,
-            }
-        }
+        self.replica.databases()
     }
 
     /// Opens the subtree beneath `root`, which `filter` matches.
     #[must_use]
     pub fn open_subtree(&self, root: &TopicName, filter: &TopicFilter) -> Arc<OpenSubtree> {
-        let mut by_root = self.0.subtrees.by_root.lock();
+        let mut by_root = self.subtrees.by_root.lock();
         if by_root.len() >= SUBTREES_MAX {
             by_root.retain(|_, (subtree, _)| Arc::strong_count(subtree) > 1);
         }
         let subtree = by_root.remove(root).map(|(subtree, _)| subtree).unwrap_or_else(|| {
-            self.0.subtrees.opened.notify_one();
+            self.subtrees.opened.notify_one();
             Arc::new(OpenSubtree {
                 root: root.clone(),
                 filter: filter.clone(),
-                topics: self.0.broker.watches().watch(Some(std::slice::from_ref(filter))),
+                topics: self.broker.watches().watch(Some(std::slice::from_ref(filter))),
                 documents: watch::Sender::default(),
                 progress: tokio::sync::Mutex::default(),
             })
@@ -110,9 +114,9 @@ impl Service {
     }
 
     /// Wakes the readers of changed documents, and closes idle subtrees.
-    pub async fn follow_documents(self) {
-        let subtrees = &self.0.subtrees;
-        let mut applied = self.0.replica.follow_applied();
+    pub(crate) async fn wake_readers(self: Arc<Self>) {
+        let subtrees = &self.subtrees;
+        let mut applied = self.replica.follow_applied();
         let (mut former, mut close_at) = (Databases::default(), Instant::now());
         loop {
             if close_at <= Instant::now() {
@@ -123,8 +127,8 @@ impl Service {
             if subtrees.by_root.lock().is_empty() {
                 subtrees.opened.notified().await;
             }
-            if !self.databases().is_clone_of(&former) {
-                let view = self.local_view();
+            if !self.replica.databases().is_clone_of(&former) {
+                let view = self.replica.view();
                 subtrees.wake(&former, &view);
                 former = view.databases().clone();
             }

@@ -10,10 +10,10 @@ use banyan_core::position::MessagePosition;
 use banyan_core::state::{Outcome, StateView};
 use banyan_core::store::StoreError;
 use banyan_core::topic::TopicName;
+use banyan_origin::ProposeError;
 use banyan_security::Access;
 
-use super::OpenSubtree;
-use crate::{ProposeError, Service};
+use super::{Documents, OpenSubtree};
 
 /// Topics of one step, and of one command.
 const STEP_TOPICS: usize = 256;
@@ -56,7 +56,7 @@ enum Source {
     Rows(KeyKind, TopicName),
 }
 
-impl Service {
+impl Documents {
     /// Revises those of `topics` that are behind in `view`, and returns a view that contains the result. While disks are low, they stay behind.
     ///
     /// # Errors
@@ -73,7 +73,7 @@ impl Service {
                 None => tokio::task::yield_now().await,
             }
         }
-        Ok(if has_changed { self.local_view() } else { view })
+        Ok(if has_changed { self.replica.view() } else { view })
     }
 
     /// Takes one step towards `revision`, which this node has applied. Returns whether the reader need not take another.
@@ -85,7 +85,7 @@ impl Service {
         if progress.through >= revision {
             return Ok(true);
         }
-        let view = self.local_view();
+        let view = self.replica.view();
         let Some(database) = view.databases().enclosing(&subtree.root) else {
             return Ok(true);
         };
@@ -119,7 +119,11 @@ impl Service {
                 through,
             };
             let topic = subtree.clone();
-            match self.change_sync(&Access::free(), ChangeSync { topic, change }).await {
+            match self
+                .writer
+                .change_sync(&Access::free(), ChangeSync { topic, change })
+                .await
+            {
                 Ok(Outcome::Revised { count }) if count < topics.len() => topics = topics.split_off(count),
                 Ok(Outcome::Revised { .. }) => return Ok(true),
                 Ok(Outcome::SyncRefused(_)) => return Ok(false),

@@ -28,11 +28,16 @@ mod remote;
 mod search;
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use banyan_broker::Broker;
 use banyan_budget::{Busy, ConditionError, Reservation};
+use banyan_consensus::Replica;
 use banyan_core::state::StateView;
 use banyan_core::store::StoreError;
 use banyan_core::topic::TopicName;
+use banyan_peer::Peers;
+use banyan_runtime::clock::Clock;
 use banyan_runtime::leases::Leases;
 use banyan_security::{Access, Readable};
 
@@ -41,15 +46,16 @@ use self::cursor::ListPosition;
 pub use self::cursor::{Cursor, Listing};
 use self::page::LocalPages;
 pub use self::page::{PAGE_BYTES_MAX, Page, Row, row_bytes};
+pub(crate) use self::remote::PAGE;
 use self::remote::RemotePages;
 pub use self::search::{Found, Search};
-use crate::Service;
+use crate::layers::Layers;
 
 /// The views that cursors read, by revision.
-pub(crate) type ListViews = Leases<u64, StateView>;
+type ListViews = Leases<u64, StateView>;
 
 /// Largest number of views that cursors hold at a time.
-pub(crate) const LIST_VIEWS_MAX: usize = 64;
+const LIST_VIEWS_MAX: usize = 64;
 /// Rows read at a time to count them.
 const COUNT_CHUNK_ROWS: usize = 1_000;
 
@@ -78,7 +84,7 @@ pub enum ListError {
 
 /// A list that is being read.
 pub struct List {
-    service: Service,
+    lists: Arc<Lists>,
     listing: Listing,
     search: Search,
     access: Arc<Access>,
@@ -114,21 +120,43 @@ impl Pages {
     }
 }
 
-impl Service {
+/// Starts and continues lists.
+pub struct Lists {
+    replica: Arc<Replica>,
+    peers: Peers,
+    broker: Arc<Broker>,
+    clock: Arc<dyn Clock>,
+    /// Time limit for a page from another node.
+    read_timeout: Duration,
+    leases: ListViews,
+}
+
+impl Lists {
+    pub(crate) fn new(layers: &Layers, lease: Duration, read_timeout: Duration) -> Self {
+        Self {
+            replica: Arc::clone(&layers.replica),
+            peers: layers.peers.clone(),
+            broker: Arc::clone(&layers.broker),
+            clock: Arc::clone(&layers.components.clock),
+            read_timeout,
+            leases: ListViews::new(lease, LIST_VIEWS_MAX),
+        }
+    }
+
     /// Starts a list of the topics in `view` that a client with `access` may read.
     #[must_use]
-    pub fn list(&self, access: &Arc<Access>, view: StateView, listing: Listing) -> List {
+    pub fn start(self: &Arc<Self>, access: &Arc<Access>, view: StateView, listing: Listing) -> List {
         let (rules, readable) = (access.revision(), listing.readable(access));
         let scan = readable.narrow(view.scan(listing.selection.clone(), listing.direction));
         List {
-            service: self.clone(),
+            lists: Arc::clone(self),
             listing,
             access: Arc::clone(access),
             readable,
             rules,
             search: Search::default(),
             revision: view.revision,
-            node_id: self.node_id(),
+            node_id: self.replica.node_id(),
             view: Some(view),
             confirmed: None,
             pages: Pages::Local(LocalPages::new(scan)),
@@ -140,18 +168,18 @@ impl Service {
     ///
     /// # Errors
     /// [`ListError::Storage`].
-    pub fn list_node_topics(&self, access: &Arc<Access>, listing: Listing) -> Result<List, ListError> {
+    pub fn start_node_topics(self: &Arc<Self>, access: &Arc<Access>, listing: Listing) -> Result<List, ListError> {
         let (rules, readable) = (access.revision(), listing.readable(access));
         let scan = readable.narrow(self.scan_node_topics(&listing, None)?);
         Ok(List {
-            service: self.clone(),
+            lists: Arc::clone(self),
             listing,
             access: Arc::clone(access),
             readable,
             rules,
             search: Search::default(),
-            revision: self.local_view().revision,
-            node_id: self.node_id(),
+            revision: self.replica.view().revision,
+            node_id: self.replica.node_id(),
             view: None,
             confirmed: None,
             pages: Pages::Local(LocalPages::new(scan)),
@@ -167,7 +195,7 @@ impl Service {
             Ok((cursor, Some(condition))) => (cursor, condition),
             other => return Ok(other.map(|(cursor, _)| cursor)),
         };
-        match self.budgets().conditions.parse(&condition).await {
+        match self.broker.budgets().conditions.parse(&condition).await {
             Ok(condition) => cursor.search.condition = Some(condition),
             Err(ConditionError::Invalid(_)) => return Ok(Err(ListError::InvalidCursor)),
             Err(ConditionError::Busy) => return Err(Busy),
@@ -179,22 +207,22 @@ impl Service {
     ///
     /// # Errors
     /// [`ListError::Expired`] if this node should have the view but does not; [`ListError::Storage`].
-    pub fn resume_list(&self, access: &Arc<Access>, cursor: Cursor) -> Result<List, ListError> {
+    pub fn resume(self: &Arc<Self>, access: &Arc<Access>, cursor: Cursor) -> Result<List, ListError> {
         let Cursor {
             node_id,
             position,
             search,
         } = cursor;
         let (rules, readable) = (access.revision(), position.listing.readable(access));
-        let is_own = node_id == self.node_id();
+        let is_own = node_id == self.replica.node_id();
         let (listing, revision) = (position.listing.clone(), position.revision);
         // Views of the same revision are identical on all nodes.
-        let view = self.0.list_views.get(revision);
+        let view = self.leases.get(revision);
         if is_own && listing.selects_node_topics() {
             let scan = self.scan_node_topics(&listing, Some(&position.after))?;
             let scan = readable.narrow(position.skip_branch(scan));
             return Ok(List {
-                service: self.clone(),
+                lists: Arc::clone(self),
                 listing,
                 access: Arc::clone(access),
                 readable,
@@ -210,14 +238,14 @@ impl Service {
         let confirmed = Some(position.clone());
         let (node_id, pages) = match &view {
             Some(view) => (
-                self.node_id(),
+                self.replica.node_id(),
                 Pages::Local(LocalPages::new(readable.narrow(position.scan(view)))),
             ),
             None if is_own => return Err(ListError::Expired),
             None => (node_id, Pages::Remote(RemotePages { node_id, position })),
         };
         Ok(List {
-            service: self.clone(),
+            lists: Arc::clone(self),
             listing,
             access: Arc::clone(access),
             readable,
@@ -233,8 +261,8 @@ impl Service {
 
     /// Number of views that are kept for cursors.
     #[must_use]
-    pub fn list_view_count(&self) -> usize {
-        self.0.list_views.count()
+    pub fn lease_count(&self) -> usize {
+        self.leases.count()
     }
 }
 
@@ -265,7 +293,7 @@ impl List {
         loop {
             let page = match &mut self.pages {
                 Pages::Local(pages) => pages.next(rows_max, bytes_max).await?,
-                Pages::Remote(pages) => pages.next(&self.service, &self.readable, rows_max, bytes_max).await?,
+                Pages::Remote(pages) => pages.next(&self.lists, &self.readable, rows_max, bytes_max).await?,
             };
             if !self.is_still_readable() {
                 return Err(ListError::RulesChanged);
@@ -275,7 +303,7 @@ impl List {
             }
             if let Some(turn) = turn.as_deref_mut() {
                 turn.resize(0);
-                *turn = self.service.budgets().pages.take().await;
+                *turn = self.lists.broker.budgets().pages.take().await;
             }
         }
     }
@@ -315,7 +343,7 @@ impl List {
             (_, Some(view), None) => view.scan(self.listing.selection.clone(), self.listing.direction),
             (_, None, position) => {
                 let after = position.as_ref().map(|position| &position.after);
-                self.service.scan_node_topics(&self.listing, after)?
+                self.lists.scan_node_topics(&self.listing, after)?
             }
         };
         self.pages = Pages::Local(LocalPages::new(self.readable.narrow(scan)));
@@ -340,7 +368,7 @@ impl List {
         let mut count = 0;
         loop {
             let rows_max = usize::try_from(count_max - count).unwrap_or(usize::MAX);
-            let turn = &mut self.service.budgets().pages.take().await;
+            let turn = &mut self.lists.broker.budgets().pages.take().await;
             let page = self
                 .next(rows_max.min(COUNT_CHUNK_ROWS), PAGE_BYTES_MAX, Some(turn))
                 .await?;
@@ -359,7 +387,7 @@ impl List {
 
     fn cursor(&self, after: &TopicName, branch_levels: u16) -> String {
         if let Some(view) = &self.view {
-            self.service.0.list_views.keep(view.revision, view.clone());
+            self.lists.leases.keep(view.revision, view.clone());
         }
         let position = ListPosition {
             revision: self.revision,

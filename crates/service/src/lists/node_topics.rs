@@ -8,8 +8,8 @@ use banyan_core::store::{MemoryStore, Store, StoreError};
 use banyan_core::topic::TopicName;
 use bytes::Bytes;
 
+use super::Lists;
 use super::cursor::Listing;
-use crate::Service;
 
 impl Listing {
     /// Whether the list contains topics that the node publishes about itself, and not stored ones. As in MQTT, only a
@@ -23,18 +23,18 @@ impl Listing {
     }
 }
 
-impl Service {
+impl Lists {
     /// The record of `topic`, if this node publishes it about itself.
     #[must_use]
     pub fn node_topic(&self, topic: &TopicName) -> Option<TopicRecord> {
-        let payload = self.broker().status(topic)?;
-        (!payload.is_empty()).then(|| record(self.now_us(), &payload))
+        let payload = self.broker.status(topic)?;
+        (!payload.is_empty()).then(|| record(self.clock.now_us(), &payload))
     }
 
     /// The topics that `listing` selects, as of now; those after `after` if it is given.
     pub(super) fn scan_node_topics(&self, listing: &Listing, after: Option<&TopicName>) -> Result<Scan, StoreError> {
-        let statuses = self.broker().statuses();
-        let now_us = self.now_us();
+        let statuses = self.broker.statuses();
+        let now_us = self.clock.now_us();
         let rows = statuses
             .iter()
             .filter(|(_, payload)| !payload.is_empty())

@@ -9,15 +9,15 @@
 
 use banyan_core::keyspace::TopicRecord;
 use banyan_core::topic::{TopicFilter, TopicName};
-use banyan_peer::kinds::PAGE_REQUEST;
-use banyan_peer::{Lane, PeerError};
+use banyan_peer::{Codec, Request, kinds};
 use banyan_security::Readable;
 use bytes::Bytes;
 
 use super::cursor::{CursorReader, ListPosition, put_text};
 use super::page::{LocalPages, PAGE_BYTES_MAX, Page};
-use super::{ListError, ListViews};
-use crate::Service;
+use super::{ListError, ListViews, Lists};
+
+pub(crate) const PAGE: Request<Bytes, Bytes> = Request::new(kinds::PAGE, Codec::RAW, Codec::RAW);
 
 /// Largest number of rows in a page for another node.
 const REMOTE_ROWS_MAX: usize = 10_000;
@@ -41,13 +41,16 @@ impl RemotePages {
     /// Requests a page of at most `rows_max` rows and about `bytes_max` bytes.
     pub(super) async fn next(
         &mut self,
-        service: &Service,
+        lists: &Lists,
         readable: &Readable,
         rows_max: usize,
         bytes_max: usize,
     ) -> Result<Page, ListError> {
         let request = encode_request(rows_max, bytes_max, readable.among(), &self.position);
-        let answer = match service.request_page(self.node_id, request).await {
+        let answer = match PAGE
+            .send(&lists.peers, self.node_id, &request, lists.read_timeout)
+            .await
+        {
             Ok(answer) => answer,
             // For the client the view is lost with its node.
             Err(error) => {
@@ -64,19 +67,11 @@ impl RemotePages {
     }
 }
 
-impl Service {
-    async fn request_page(&self, node_id: u64, request: Bytes) -> Result<Bytes, PeerError> {
-        let timeout = self.0.settings.read_timeout;
-        let peers = &self.0.peers;
-        peers
-            .request(node_id, Lane::Control, PAGE_REQUEST, request, timeout)
-            .await
-    }
-
-    /// Answers [`PAGE_REQUEST`]. The answer is at most about 5 MiB long. An invalid request is answered as an expired
+impl Lists {
+    /// Answers [`PAGE`]. The answer is at most about 5 MiB long. An invalid request is answered as an expired
     /// cursor.
     pub(crate) async fn answer_page(&self, request: Bytes) -> Bytes {
-        answer(&self.0.list_views, &request).await
+        answer(&self.leases, &request).await
     }
 }
 
@@ -122,9 +117,9 @@ fn encode_request(rows_max: usize, bytes_max: usize, among: Option<&[TopicFilter
 }
 
 /// Numbers of rows and bytes, the filters of what may be read, and the position.
-type Request = (usize, usize, Option<Vec<TopicFilter>>, ListPosition);
+type PageRequest = (usize, usize, Option<Vec<TopicFilter>>, ListPosition);
 
-fn decode_request(request: &Bytes) -> Option<Request> {
+fn decode_request(request: &Bytes) -> Option<PageRequest> {
     let mut reader = CursorReader(request);
     let is_narrowed = match reader.u8()? {
         VERSION => false,

@@ -8,6 +8,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 use super::publish;
 use crate::Service;
 use crate::clients::TrafficCounts;
+use crate::status::memory_bytes;
 
 /// Periods over which loads are averaged, minutes.
 const LOAD_MINUTES: [u8; 3] = [1, 5, 15];
@@ -64,12 +65,12 @@ impl<'a> Status<'a> {
     }
 
     fn publish_all(&mut self) {
-        let counts = self.service.traffic().counts();
-        let dropped = self.service.dropped_count();
-        let view = self.service.local_view();
-        let (connected, subscriptions) = self.service.client_counts();
+        let counts = self.service.clients().traffic().counts();
+        let dropped = self.service.clients().dropped_count();
+        let view = self.service.reader().local();
+        let (connected, subscriptions) = self.service.clients().counts();
         self.clients_maximum = self.clients_maximum.max(connected);
-        let memory = self.service.memory_bytes().unwrap_or_default();
+        let memory = memory_bytes().unwrap_or_default();
         self.memory_maximum = self.memory_maximum.max(memory);
         let disconnected = view.session_count().saturating_sub(view.connection_count);
         if self.is_first {

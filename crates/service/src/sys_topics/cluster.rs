@@ -21,7 +21,7 @@ pub(super) async fn run(service: &Service) {
 }
 
 fn publish_all(service: &Service) {
-    let summary = service.summary();
+    let summary = service.status().summary();
     let node = |id: Option<u64>| id.map_or_else(|| "none".to_owned(), |id| id.to_string());
     let quorum = match &summary.not_ready {
         None => "yes".to_owned(),

@@ -20,27 +20,23 @@ use std::time::Duration;
 
 use banyan_core::topic::TopicName;
 use bytes::Bytes;
-use tokio_util::sync::CancellationToken;
 
 use crate::Service;
 
-/// Updates the topics until `stop` is cancelled: those about clients and messages every `interval`, the others at least
+/// Updates the topics: those about clients and messages every `interval`, the others at least
 /// every second.
-pub async fn run(service: Service, interval: Duration, stop: CancellationToken) {
-    let topics = async {
-        tokio::join!(
-            alarms::run(&service),
-            broker::run(&service, interval),
-            cluster::run(&service),
-            sync::run(&service),
-            views::run(&service)
-        )
-    };
-    stop.run_until_cancelled(topics).await;
+pub async fn run(service: Service, interval: Duration) {
+    tokio::join!(
+        alarms::run(&service),
+        broker::run(&service, interval),
+        cluster::run(&service),
+        sync::run(&service),
+        views::run(&service)
+    );
 }
 
 fn publish(service: &Service, name: &str, value: impl Into<Bytes>) {
     if let Ok(topic) = TopicName::parse(&format!("$SYS/broker/{name}")) {
-        service.publish_status(&topic, value.into());
+        service.clients().publish_status(&topic, value.into());
     }
 }

@@ -16,18 +16,20 @@ pub(super) async fn run(service: &Service) {
     let (mut databases, mut jobs) = (Databases::default(), Jobs::default());
     let publish = |rest: String, value: Option<String>| {
         if let Ok(topic) = TopicName::parse(&format!("$SYS/sync/{rest}")) {
-            service.publish_status(&topic, value.unwrap_or_default().into());
+            service
+                .clients()
+                .publish_status(&topic, value.unwrap_or_default().into());
         }
     };
     loop {
-        let former = std::mem::replace(&mut databases, service.databases());
+        let former = std::mem::replace(&mut databases, service.documents().databases());
         for name in former.differing(&databases) {
             publish(
                 format!("conflicts/{name}"),
                 databases.get(name).map(|database| database.conflict_count.to_string()),
             );
         }
-        let former = std::mem::replace(&mut jobs, service.jobs());
+        let former = std::mem::replace(&mut jobs, service.scheduler().jobs());
         for name in former
             .keys()
             .chain(jobs.keys())

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use banyan_runtime::tasks;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -23,7 +24,7 @@ impl WriterTask {
             writer: Arc::new(Mutex::new(writer)),
             wake: Arc::default(),
         };
-        tokio::spawn(run(Arc::clone(&task.writer), Arc::clone(&task.wake), mark_idle));
+        tasks::spawn(run(Arc::clone(&task.writer), Arc::clone(&task.wake), mark_idle));
         task
     }
 

@@ -20,9 +20,8 @@ use banyan_security::{Access, Credentials, Login, LoginError, Permissions};
 use futures_util::StreamExt;
 
 use super::extract::query::Query;
-use super::feeds::changes;
 use super::respond::problem::{Answer, Failure};
-use super::{Http, cors, couch, views};
+use super::{Http, cors};
 pub(super) use crate::request::failure::sentence;
 use crate::request::{Requester, transaction};
 
@@ -151,6 +150,7 @@ impl Caller {
     ) -> Result<Outcome, Failure> {
         let written = self
             .service
+            .writer()
             .write(&self.access, Command::from(operation).with_key(key))
             .await;
         written.map_err(|error| Failure::not_written(&self.access, error))
@@ -164,7 +164,7 @@ impl Caller {
 
     /// Carries out `change` and waits for its outcome.
     pub(super) async fn change_sync(&self, change: ChangeSync) -> Result<Outcome, Failure> {
-        let changed = self.service.change_sync(&self.access, change).await;
+        let changed = self.service.writer().change_sync(&self.access, change).await;
         changed.map_err(|error| Failure::not_written(&self.access, error))
     }
 
@@ -184,12 +184,31 @@ impl Caller {
     }
 }
 
+/// The kinds of long responses whose access is checked in a way of their own.
+#[derive(Clone, Copy)]
+pub(super) enum Streaming {
+    /// The handler follows changes of the rules itself, if it streams at all.
+    Plain,
+    /// Likewise, and `feed=eventsource` may come with `access_token` among these parameters.
+    EventSource(&'static [&'static str]),
+    /// The response is read with the rights of its beginning, and aborted when the access ends.
+    WithFirstRights,
+}
+
 /// Checks that `request` may pass to the handler of its route, and adds the access to it. `None` if the route needs nothing.
-pub(super) async fn authorize(http: &Http, needs: Needs, request: &mut Request) -> Result<Option<Authorized>, Failure> {
+pub(super) async fn authorize(
+    http: &Http,
+    needs: Needs,
+    streaming: Streaming,
+    request: &mut Request,
+) -> Result<Option<Authorized>, Failure> {
     if needs == Needs::Nothing {
         return Ok(None);
     }
-    let in_url = token_in_url(request)?;
+    let in_url = match streaming {
+        Streaming::EventSource(parameters) => token_in_url(request, parameters)?,
+        Streaming::Plain | Streaming::WithFirstRights => None,
+    };
     let peer = request.extensions().get::<Peer>();
     let login = Login {
         credentials: match &in_url {
@@ -197,7 +216,7 @@ pub(super) async fn authorize(http: &Http, needs: Needs, request: &mut Request) 
                 user: None,
                 password: Some(token.clone().into_bytes()),
             },
-            None => shown(request.headers()),
+            None => presented(request.headers()),
         },
         client_id: None,
         address: address_of(request.extensions()),
@@ -219,7 +238,7 @@ pub(super) async fn authorize(http: &Http, needs: Needs, request: &mut Request) 
         access,
         needs,
         is_read: request.method().is_safe(),
-        is_couch: couch::serves(request.uri().path()),
+        streaming,
     };
     authorized.authorize()?;
     request.extensions_mut().insert(Arc::clone(&authorized.access));
@@ -231,7 +250,7 @@ pub(super) struct Authorized {
     access: Arc<Access>,
     needs: Needs,
     is_read: bool,
-    is_couch: bool,
+    streaming: Streaming,
 }
 
 impl Authorized {
@@ -253,14 +272,17 @@ impl Authorized {
             }
             self.authorize()?;
         }
-        Ok(match self.is_couch && response.body().size_hint().exact().is_none() {
-            true => response.map(|body| until_ended(body, self.access)),
-            false => response,
-        })
+        Ok(
+            match matches!(self.streaming, Streaming::WithFirstRights) && response.body().size_hint().exact().is_none()
+            {
+                true => response.map(|body| until_ended(body, self.access)),
+                false => response,
+            },
+        )
     }
 }
 
-/// Aborts `body` when `access` has ended. A long response of `/couch` is read with the rights of its beginning.
+/// Aborts `body` when `access` has ended.
 fn until_ended(body: Body, access: Arc<Access>) -> Body {
     Body::from_stream(body.into_data_stream().map(move |chunk| match access.permissions() {
         Permissions::Ended(ended) => Err(axum::Error::new(ended)),
@@ -269,14 +291,9 @@ fn until_ended(body: Body, access: Arc<Access>) -> Body {
 }
 
 /// `access_token` of a feed for `EventSource`, which cannot send headers. No other request may have its credentials in the URL.
-fn token_in_url(request: &Request) -> Result<Option<String>, Failure> {
+fn token_in_url(request: &Request, parameters: &'static [&'static str]) -> Result<Option<String>, Failure> {
     let has_token = |query: &str| query.split('&').any(|pair| pair.starts_with("access_token="));
     let uri = request.uri();
-    let parameters = match uri.path() {
-        changes::PATH => changes::PARAMETERS,
-        path if views::is_feed(path) => views::FEED_PARAMETERS,
-        _ => return Ok(None),
-    };
     if request.headers().contains_key(AUTHORIZATION) || !uri.query().is_some_and(has_token) {
         return Ok(None);
     }
@@ -295,7 +312,7 @@ fn address_of(extensions: &Extensions) -> IpAddr {
     peer.map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |ConnectInfo(peer)| peer.ip())
 }
 
-fn shown(headers: &HeaderMap) -> Credentials {
+fn presented(headers: &HeaderMap) -> Credentials {
     let header = headers.get(AUTHORIZATION);
     // Other bytes prove nothing either.
     let credentials = header.map(|header| Credentials::from_authorization(header.to_str().unwrap_or("?")));

@@ -74,12 +74,13 @@ pub async fn run(parts: JobParts) {
     let (service, parts) = (parts.service.clone(), Arc::new(parts));
     let mut running = BTreeMap::new();
     // Until then its state may be outdated, or that of a backup whose jobs are not paused yet.
-    while service.is_ready().is_err() {
+    while service.readiness().check().is_err() {
         tokio::time::sleep(INTERVAL).await;
     }
     loop {
         let mut former = std::mem::take(&mut running);
         for (name, job) in service
+            .scheduler()
             .jobs()
             .iter()
             .filter(|(_, job)| job.node_id == service.node_id() && !job.is_paused)

@@ -9,7 +9,7 @@ use banyan_api::job::{FlowProgress, JobDirection, JobProgress, JobSettings, JobS
 use banyan_api::url::RemoteUrl;
 use banyan_core::keyspace::sync::Job;
 use banyan_service::Service;
-use banyan_service::jobs::describe;
+use banyan_service::jobs::{describe, settings_of};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -81,7 +81,7 @@ impl Runner {
 
     pub(super) async fn report(&self) -> Result<()> {
         let progress = self.progress.lock().clone();
-        let is_stored = self.service().report_job(&self.name, &self.job, progress).await;
+        let is_stored = self.service().scheduler().report(&self.name, &self.job, progress).await;
         is_stored
             .then_some(())
             .ok_or_else(|| JobError::new("this cluster: the progress could not be stored"))
@@ -149,6 +149,7 @@ impl Runner {
     }
 
     async fn attempt(&self, own: &Side) -> Result<()> {
+        settings_of(&self.job).map_err(JobError::new)?;
         let directions = [JobDirection::Push, JobDirection::Pull];
         *self.unproven.lock() = directions
             .into_iter()
@@ -174,7 +175,7 @@ impl Runner {
     }
 
     async fn connect(&self) -> Result<Side> {
-        let view = self.service().local_view();
+        let view = self.service().reader().local();
         // The secret of newer settings may be for another server.
         if view
             .jobs()

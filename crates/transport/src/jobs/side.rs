@@ -82,6 +82,7 @@ impl Side {
     pub(super) fn own(parts: &Arc<JobParts>, job: &str, database: &TopicName) -> Self {
         let started_at_us = parts
             .service
+            .documents()
             .databases()
             .get(database)
             .map(|database| database.started_at_us);

@@ -81,7 +81,7 @@ impl HeldConnects {
         let (service, turns, began) = (service.clone(), turns.clone(), Instant::now());
         Some(Box::pin(async move {
             let _room = room;
-            if let Err(reason) = service.wait_until_ready(HOLD_MAX).await {
+            if let Err(reason) = service.readiness().wait(HOLD_MAX).await {
                 return Decided::Unavailable(reason);
             }
             let left = HOLD_MAX.saturating_sub(began.elapsed());

@@ -43,7 +43,9 @@ impl Task {
                 Effect::Renew(token) => self.renew(token),
                 Effect::Propose { token, command } => {
                     let completion = Completion::connection(&self.answers, RequestId::Packet(token));
-                    self.service.propose(&self.access, self.keyed(command), completion);
+                    self.service
+                        .writer()
+                        .propose(&self.access, self.keyed(command), completion);
                 }
                 Effect::Transact { token, sender, request } => self.begin_transaction(token, sender, *request),
                 Effect::PublishEvent(event) => self.publish_event(event),
@@ -76,7 +78,7 @@ impl Task {
     fn publish_event(&self, mut event: Event) {
         self.service.control_names().take_write_id(&mut event.metadata);
         // One that the rules do not permit is dropped, and recorded.
-        let _ = self.service.publish_event(&self.access, event);
+        let _ = self.service.events().publish(&self.access, event);
     }
 
     /// Handles the outcome of a message that the client has published.
@@ -104,7 +106,7 @@ impl Task {
         let number = self.asked_count;
         self.asked_count += 1;
         self.session_requests.insert(number, request);
-        self.service.propose(
+        self.service.writer().propose(
             &self.access,
             command,
             Completion::connection(&self.answers, RequestId::Session(number)),
@@ -160,7 +162,7 @@ impl Task {
     /// Checks the credentials and registers the client identifier.
     fn connect(&mut self, mut authenticated: Box<Authenticated>) {
         let login = self.login(&mut authenticated);
-        let ready = self.service.is_ready();
+        let ready = self.service.readiness().check();
         if ready.is_ok()
             && let Some(turn) = self.settings.connect_turns.try_take()
             && let Some(admitted) = self.service.authenticator().admit_now(&login)
@@ -263,7 +265,7 @@ impl Task {
         if let Err(refused) = self.access.authorize(&operation) {
             return self.refuse(ReasonCode::NotAuthorized, format!("the will: {refused}"));
         }
-        let connecting = self.service.connecting(authenticated.client_id.clone());
+        let connecting = self.service.clients().connecting(authenticated.client_id.clone());
         self.request(operation, SessionRequest::Connect(connecting, authenticated, turn));
     }
 
@@ -316,6 +318,7 @@ impl Task {
         let settings = &self.settings.delivery;
         let attached = self
             .service
+            .clients()
             .attach(fence, session_present, authenticated, &self.access, settings);
         let attached = attached.map_err(|error| io::Error::other(error.to_string()))?;
         Ok(attached.map(|(driver, registered)| {
@@ -336,7 +339,7 @@ impl Task {
             self.request(Operation::Progress(progress), SessionRequest::Progress(None));
         }
         if let Some(driver) = self.driver.take() {
-            self.service.depart(driver.outbox().id(), disconnect);
+            self.service.clients().depart(driver.outbox().id(), disconnect);
         }
     }
 }

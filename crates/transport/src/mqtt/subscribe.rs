@@ -70,7 +70,7 @@ impl Task {
                 Some(text) => service.budgets().conditions.parse(text).await.map(Some),
                 None => Ok(None),
             };
-            let fresh = service.read(consistency).await.map(|_| received);
+            let fresh = service.reader().read(consistency).await.map(|_| received);
             Box::new(Prepared {
                 request,
                 condition,
@@ -203,7 +203,7 @@ impl Task {
     fn subscribe_took(&self, received: Instant, first: Option<SubscriptionFilter>) {
         let ended = Instant::now();
         let took = ended.saturating_duration_since(received);
-        self.service.traffic().subscribe_times().record(took);
+        self.service.clients().traffic().subscribe_times().record(took);
         if let Some(reasons) = self.service.telemetry().reasons_to_report(took, None) {
             let report = OperationReport {
                 kind: "mqtt subscribe",

@@ -202,7 +202,7 @@ impl Task {
                         if count == 0 {
                             return Ok(());
                         }
-                        self.service.traffic().received(count);
+                        self.service.clients().traffic().received(count);
                         self.large_packet.received(count);
                     }
                 }
@@ -262,7 +262,7 @@ impl Task {
         if written == 0 {
             return Err(io::ErrorKind::WriteZero.into());
         }
-        self.service.traffic().sent(written);
+        self.service.clients().traffic().sent(written);
         if let Some(driver) = &mut self.driver {
             driver.count_sent(written);
         }
@@ -398,7 +398,7 @@ impl Task {
     /// Adds the counters of the connection to those of the node.
     pub(super) fn count(&mut self) {
         let counters = self.connection.take_counters();
-        self.service.traffic().add(&counters);
+        self.service.clients().traffic().add(&counters);
     }
 
     /// Passes received bytes to the connection, as far as it accepts them.

@@ -156,8 +156,14 @@ async fn serve(
         expiry_s: None,
     };
     // The transaction is decided, so it is acknowledged even if the log cannot take the response: the client must not repeat it.
-    if response.qos == 0 || service.write(access, Operation::from(response.clone())).await.is_err() {
-        let _ = service.publish_event(access, Event { qos: 0, ..response });
+    if response.qos == 0
+        || service
+            .writer()
+            .write(access, Operation::from(response.clone()))
+            .await
+            .is_err()
+    {
+        let _ = service.events().publish(access, Event { qos: 0, ..response });
     }
     Ok(result)
 }

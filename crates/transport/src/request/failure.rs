@@ -164,14 +164,14 @@ impl Failure {
     /// The rules do not permit the request.
     pub(crate) fn refused(access: &Access, refused: &Refused) -> Self {
         let detail = sentence(refused);
-        if access.is_mistaken() && matches!(refused, Refused::Ended(_)) {
+        if access.has_invalid_credentials() && matches!(refused, Refused::Ended(_)) {
             // They were compared with the users and tokens of an older state.
             return Self::new(
                 ProblemKind::Unavailable,
                 "The credentials must be checked again, because this node has caught up. Send the request again.",
             );
         }
-        if access.is_mistaken() {
+        if access.has_invalid_credentials() {
             return Self::new(ProblemKind::InvalidCredentials, sentence(&LoginError::Invalid));
         }
         match (access.credential(), refused) {

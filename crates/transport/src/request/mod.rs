@@ -61,11 +61,12 @@ pub(crate) const fn record_bytes_max(packet_bytes_max: u32) -> u32 {
 /// Refuses `what`, which came with transactions, views and databases, until all members support it.
 pub(crate) async fn require_upgrade(service: &Service, what: &'static str) -> Result<(), Failure> {
     let level = service
-        .require_level(HAS_TRANSACTIONS.max(HAS_VIEWS).max(HAS_SYNC), what)
+        .levels()
+        .require(HAS_TRANSACTIONS.max(HAS_VIEWS).max(HAS_SYNC), what)
         .await;
     level.map_err(|error| {
         // Without a quorum, this node may not have applied the level yet.
-        let is_temporary = error.by.is_empty() || service.is_ready().is_err();
+        let is_temporary = error.by.is_empty() || service.readiness().check().is_err();
         let kind = if is_temporary {
             ProblemKind::Unavailable
         } else {

@@ -38,7 +38,7 @@ pub(crate) fn key_of(service: &Service, access: &Access, operation: &Operation, 
         Operation::Event(event) => key(access, &event.topic, id, [b"event", &event.payload]),
         _ => return None,
     };
-    (service.feature_level() >= HAS_TRANSACTIONS).then_some(key)
+    (service.levels().current() >= HAS_TRANSACTIONS).then_some(key)
 }
 
 /// The key for `request`, which is its kind and its payload. Properties are not compared: a client may compute timestamp,

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use banyan_consensus::{Replica, wire};
-use banyan_peer::{HandshakeRefusal, JoinError, Question, Topic};
+use banyan_consensus::Replica;
+use banyan_peer::{HandshakeRefusal, JoinError, Question, Topic, wire};
 use banyan_runtime::net::Net;
 use banyan_service::members::{JoinAnswer, JoinQuestion};
 use banyan_settings::InitialMember;
@@ -46,7 +46,7 @@ pub(super) async fn ask(net: &dyn Net, candidate: &Candidate, member: &InitialMe
 
 /// Asks a node of a version before 0.3. It has founded a cluster at its first start, with its plan as the id.
 async fn ask_earlier_version(net: &dyn Net, candidate: &Candidate, question: &Question<'_>) -> Answer {
-    let request = wire::encode(&JoinQuestion::Begin).expect("one byte");
+    let request = wire::encode(&JoinQuestion::Begin);
     let reply = match question.ask(net, request).await {
         Ok(reply) => reply,
         Err(JoinError::Refused(HandshakeRefusal::Cluster)) => return Answer::OtherCluster,

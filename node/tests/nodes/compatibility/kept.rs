@@ -5,7 +5,7 @@ use std::process::Command;
 
 use banyan_testing::cluster::Cluster;
 
-use super::{SETTINGS, archive, contents, level_3, one_at_a_time};
+use super::{SETTINGS, archive, contents, level_3};
 
 /// For each level, the data directory of a node that was stopped, and of one that was killed.
 const KEPT: &[&str] = &[
@@ -19,7 +19,6 @@ const KEPT: &[&str] = &[
 
 #[test]
 fn data_of_earlier_versions_is_readable() {
-    let _alone = one_at_a_time();
     for name in KEPT {
         let cluster = Cluster::new(1, SETTINGS);
         fs::create_dir_all(cluster.data_dir(0)).expect("a directory");

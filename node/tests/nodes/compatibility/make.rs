@@ -11,7 +11,7 @@ use banyan_core::feature::HAS_SYNC;
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::{banyanctl, wait};
 
-use super::{SETTINGS, archive, contents, level_3, one_at_a_time};
+use super::{SETTINGS, archive, contents, level_3};
 
 /// The level that introduced join tokens and membership changes.
 const MEMBERS_LEVEL: u16 = 2;
@@ -19,7 +19,6 @@ const MEMBERS_LEVEL: u16 = 2;
 #[test]
 #[ignore = "writes node/tests/data, with the program of another version"]
 fn make() {
-    let _alone = one_at_a_time();
     let program = std::env::var_os("BANYAN_PROGRAM").expect("set BANYAN_PROGRAM to the program that writes the data");
     let name = std::env::var("BANYAN_ARCHIVE").expect("set BANYAN_ARCHIVE to the name of the archives");
     for is_stopped in [true, false] {

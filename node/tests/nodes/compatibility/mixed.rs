@@ -17,7 +17,7 @@ use banyan_testing::{banyanctl, wait};
 use tokio::runtime::Runtime;
 
 use super::inputs::Target;
-use super::{SETTINGS, contents, inputs, one_at_a_time};
+use super::{SETTINGS, contents, inputs};
 use crate::in_process::Node;
 
 /// The node with the lower level.
@@ -64,7 +64,6 @@ fn levels(cluster: &Cluster, asked: usize) -> Option<Vec<(u16, u16)>> {
 
 #[test]
 fn mixed_versions_agree_until_feature_level_rises() {
-    let _alone = one_at_a_time();
     let cluster = Cluster::new(3, SETTINGS);
     cluster.indexes().for_each(|node| start(&cluster, node));
     cluster.indexes().for_each(|node| cluster.wait_until_ready(node));
@@ -131,10 +130,9 @@ fn mixed_versions_agree_until_feature_level_rises() {
 
 #[test]
 fn new_features_refused_naming_the_outdated_node() {
-    let _alone = one_at_a_time();
     let ask = |nodes: &[Node; 3], asked: usize| {
         let runtime = Runtime::new().expect("a runtime");
-        let required = nodes[asked].service().require_level(FeatureLevel::KNOWN, "a test");
+        let required = nodes[asked].service().levels().require(FeatureLevel::KNOWN, "a test");
         runtime.block_on(required).map_err(|error| error.to_string())
     };
     let is_held_back = |settings: &mut Settings| {
@@ -169,7 +167,6 @@ fn new_features_refused_naming_the_outdated_node() {
 /// A member that died before the upgrade would block the level for ever if it could not be removed.
 #[test]
 fn lost_node_can_be_removed_at_any_feature_level() {
-    let _alone = one_at_a_time();
     let cluster = Cluster::new(3, SETTINGS);
     cluster.indexes().for_each(|node| match node {
         OLD => cluster.spawn_with(OLD, &[("feature_level_max", "1")]),

@@ -17,7 +17,6 @@ mod make;
 mod mixed;
 
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Settings of the nodes on stored data: small files, and sessions that never expire.
 const SETTINGS: &[(&str, &str)] = &[
@@ -27,12 +26,6 @@ const SETTINGS: &[(&str, &str)] = &[
     ("session_expiry_max_s", "4294967295"),
     ("message_keep_s", "315360000"),
 ];
-
-/// Runs one test at a time, because each starts several nodes.
-fn one_at_a_time() -> MutexGuard<'static, ()> {
-    static RUNNING: Mutex<()> = Mutex::new(());
-    RUNNING.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// The archive named `name`.
 fn archive(name: &str) -> PathBuf {

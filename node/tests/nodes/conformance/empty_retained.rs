@@ -24,7 +24,7 @@ const EACH_QOS: [QoS; 3] = [QoS::AtMostOnce, QoS::AtLeastOnce, QoS::ExactlyOnce]
 fn three_nodes() -> [Node; 3] {
     let nodes = Node::three();
     wait::until("feature level", RAISED_TIMEOUT, || {
-        let mut levels = nodes.iter().map(|node| node.service().feature_level());
+        let mut levels = nodes.iter().map(|node| node.service().levels().current());
         levels.all(|level| level >= DELIVERS_EMPTY_RETAINED).then_some(())
     });
     nodes
@@ -52,7 +52,7 @@ fn assert_nothing_stored(nodes: &[Node; 3], topic: &str) {
         assert_eq!(node.topic_status(topic), 404);
     }
     let parsed = TopicName::parse(topic).expect("a topic");
-    let tombstone = nodes[0].service().local_view().tombstone(&parsed);
+    let tombstone = nodes[0].service().reader().local().tombstone(&parsed);
     assert_eq!(tombstone, Ok(None), "{topic}");
     let mut late = nodes[1].client("late");
     late.follow(topic);

@@ -130,7 +130,7 @@ fn interval_gives_batches_with_each_topic_once() {
 fn other_topics_wake_no_feed() {
     let node = Node::start();
     let filters = [TopicFilter::parse("a/+").unwrap()];
-    let watch = node.service().broker().watches().watch(Some(&filters));
+    let watch = node.server().broker().watches().watch(Some(&filters));
     let start = MessagePosition::end_of(node.put("a/1", "x"));
     let other = MessagePosition::end_of(node.put("b/1", "x"));
     let timeout = Duration::from_secs(30);
@@ -162,7 +162,7 @@ fn sleeping_feed_survives_the_compaction_of_other_topics() {
     node.call("DELETE", "/v1/topics/b", &[], b"");
     until("compaction", Duration::from_secs(30), || {
         node.put("c", "x");
-        (node.service().local_view().compacted_revision > 0).then_some(())
+        (node.service().reader().local().compacted_revision > 0).then_some(())
     });
     node.put("a", "x");
     assert!(feed.any(|line| line["topic"] == "a"));

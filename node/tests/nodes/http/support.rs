@@ -5,6 +5,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use banyan_core::state::TombstoneBounds;
+use banyan_node::server::Server;
 use banyan_runtime::net::{Net, Tcp};
 use banyan_service::components::Components;
 use banyan_settings::Settings;
@@ -98,6 +99,10 @@ impl Node {
     /// Its service.
     pub(crate) fn service(&self) -> &banyan_service::Service {
         self.node.service()
+    }
+
+    pub(crate) fn server(&self) -> &Server {
+        self.node.server()
     }
 
     /// Its MQTT address.

@@ -49,7 +49,7 @@ fn every_transport_closes_without_connack() {
         stopped.finish_stop(stopping);
     }
     wait::until("loss of the quorum", Duration::from_secs(30), || {
-        node.service().is_ready().err()
+        node.service().readiness().check().err()
     });
     assert_closed_without_connack(&ways);
 

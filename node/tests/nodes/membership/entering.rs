@@ -7,7 +7,6 @@ use crate::certificates::{Authority, CLIENT, SERVER};
 
 #[test]
 fn refused_join_reports_the_reason() {
-    let _alone = one_at_a_time();
     let cluster = Cluster::growing(4, 1, &[]);
     cluster.start_node(0);
     let other = Cluster::start(1, &[]);
@@ -96,7 +95,6 @@ fn refused_join_reports_the_reason() {
 /// A founding node without its data would not remember its vote.
 #[test]
 fn founding_node_with_lost_data_does_not_found_a_new_cluster() {
-    let _alone = one_at_a_time();
     let cluster = Cluster::start(3, &[]);
     let lost = (0..3)
         .find(|index| *index != cluster.wait_for_leader())
@@ -117,7 +115,6 @@ fn founding_node_with_lost_data_does_not_found_a_new_cluster() {
 /// certificate are refused.
 #[test]
 fn dead_node_is_replaced_using_token_with_peer_tls() {
-    let _alone = one_at_a_time();
     let dir = tempfile::tempdir().expect("a directory");
     let authority = Authority::new("nodes");
     let files = authority.issue("node", &[SERVER, CLIENT]).write(dir.path());
@@ -156,7 +153,6 @@ fn dead_node_is_replaced_using_token_with_peer_tls() {
 /// A node that restarts with another address updates it in the membership.
 #[test]
 fn node_can_change_its_address() {
-    let _alone = one_at_a_time();
     let cluster = Cluster::start(3, &[]);
     let new_port = banyan_testing::ports::ReservedPort::new();
     let address = format!("127.0.0.1:{}", new_port.number());
@@ -178,7 +174,6 @@ fn node_can_change_its_address() {
 
 #[test]
 fn nodes_without_an_id_get_the_lowest_that_was_never_used() {
-    let _alone = one_at_a_time();
     let cluster = Cluster::growing(4, 1, &[]);
     cluster.start_node(0);
     wait_for_feature_level(&cluster);
@@ -211,7 +206,6 @@ fn nodes_without_an_id_get_the_lowest_that_was_never_used() {
 /// The settings of the Debian package: one node founds the cluster, and `members` never lists the others.
 #[test]
 fn only_founder_of_a_grown_cluster_founds_no_second_one() {
-    let _alone = one_at_a_time();
     let cluster = Cluster::growing(2, 1, &[("bootstrap_wait_ms", "3000")]);
     cluster.start_node(0);
     wait_for_feature_level(&cluster);

@@ -11,7 +11,6 @@ use super::*;
 /// another node.
 #[test]
 fn clients_of_a_removed_node_move_to_other_nodes() {
-    let _alone = one_at_a_time();
     let cluster = Cluster::start(3, &[]);
     wait_for_feature_level(&cluster);
     let leaves = leader(&cluster, 0);
@@ -41,7 +40,6 @@ fn clients_of_a_removed_node_move_to_other_nodes() {
 /// The leader dies as soon as it has accepted the command: the next leader continues the change.
 #[test]
 fn membership_change_continues_after_leader_failure() {
-    let _alone = one_at_a_time();
     let cluster = Cluster::growing(4, 3, &[]);
     (0..3).for_each(|index| cluster.spawn(index));
     (0..3).for_each(|index| cluster.wait_until_ready(index));

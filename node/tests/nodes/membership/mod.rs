@@ -12,7 +12,6 @@ mod entering;
 mod leaving;
 mod session;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use banyan_api::cluster::Member;
@@ -30,12 +29,6 @@ const SMALL_FILES: &[(&str, &str)] = &[
     ("log_keep_bytes", "1 MiB"),
     ("checkpoint_bytes", "1 MiB"),
 ];
-
-/// Runs one test at a time, because each starts a whole cluster.
-fn one_at_a_time() -> MutexGuard<'static, ()> {
-    static RUNNING: Mutex<()> = Mutex::new(());
-    RUNNING.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// The settings for a joining node, parsed from the output of `member add`.
 fn entry(printed: &str) -> Vec<(String, String)> {

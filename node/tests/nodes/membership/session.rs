@@ -12,7 +12,6 @@ use super::*;
 #[test]
 fn grow_to_five_nodes_and_shrink_to_three_under_load() {
     let writes = number_from_environment("BANYAN_WRITES", 300) as u64;
-    let _alone = one_at_a_time();
     let cluster = Cluster::growing(6, 1, SMALL_FILES);
     let started = Instant::now();
     cluster.start_node(0);

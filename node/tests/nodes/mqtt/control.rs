@@ -13,7 +13,7 @@ use crate::in_process::Node;
 
 fn upgraded(node: Node) -> Node {
     wait::until("the feature level", ANSWER_TIMEOUT, || {
-        (node.service().feature_level() >= HAS_TRANSACTIONS).then_some(())
+        (node.service().levels().current() >= HAS_TRANSACTIONS).then_some(())
     });
     node
 }
@@ -85,7 +85,7 @@ fn a_write_id_that_an_earlier_version_has_stored_is_not_delivered() {
     };
     let operation = Operation::Put(put);
     node.runtime()
-        .block_on(node.service().write(&Access::free(), operation))
+        .block_on(node.service().writer().write(&Access::free(), operation))
         .unwrap();
     let mut reader = node.client("reader");
     reader.follow("t");

@@ -207,15 +207,15 @@ fn lost_connection_is_cleaned_up() {
     gone.follow("#");
     drop(gone);
     banyan_testing::wait::until("end of the connection", Duration::from_secs(20), || {
-        (node.service().broker().client_count() == 0).then_some(())
+        (node.server().broker().client_count() == 0).then_some(())
     });
-    let before = node.service().broker().delivered_count();
+    let before = node.server().broker().delivered_count();
     let mut client = node.client("client");
     client.put(event("x", "y"));
     client.follow("fence");
     client.put(event("fence", ""));
     client.expect("fence", "");
     // Deliveries are counted before the subscriptions are removed, so the count is exact after this one.
-    assert_eq!(node.service().broker().subscription_count(), 1);
-    assert_eq!(node.service().broker().delivered_count(), before + 1);
+    assert_eq!(node.server().broker().subscription_count(), 1);
+    assert_eq!(node.server().broker().delivered_count(), before + 1);
 }

@@ -96,7 +96,7 @@ fn qos_0_reaches_subscribers_of_other_nodes() {
 fn publish_properties_are_forwarded_unchanged() {
     let nodes = Node::three();
     wait::until("feature level", Duration::from_secs(60), || {
-        let mut levels = nodes.iter().map(|node| node.service().feature_level());
+        let mut levels = nodes.iter().map(|node| node.service().levels().current());
         levels.all(|level| level >= KEEPS_PAYLOAD_FORMAT_0).then_some(())
     });
     for payload_format in [0, 1] {

@@ -40,7 +40,7 @@ fn behaviour_without_quorum() {
         node.finish_stop(stopping);
     }
     wait::until("loss of the quorum", Duration::from_secs(30), || {
-        first.service().is_ready().err()
+        first.service().readiness().check().err()
     });
 
     let begun = Instant::now();
@@ -115,7 +115,7 @@ fn first_write_after_idle_leader_change_succeeds() {
     for (at, client) in others.into_iter().zip(&mut clients) {
         wait::until("new leader", Duration::from_secs(20), || {
             leader_of(&nodes[at]).filter(|new| *new != leader)?;
-            nodes[at].service().is_ready().ok()
+            nodes[at].service().readiness().check().ok()
         });
         client.write(&format!("idle/{at}"), "x");
     }

@@ -46,7 +46,7 @@ fn slow_client_ends_with_latest_values() {
             let (topic, payload) = (format!("s/{}", serial % TOPICS), numbered(serial));
             writer.put(state(&topic, payload.clone()));
             written.insert(topic, payload);
-            after_limit += u32::from(node.service().broker().fallen_behind_count() > 0);
+            after_limit += u32::from(node.server().broker().fallen_behind_count() > 0);
             if after_limit > 2 * TOPICS {
                 break;
             }
@@ -64,7 +64,7 @@ fn slow_client_ends_with_latest_values() {
         assert!(received <= last, "{received} of {last} values: nothing was skipped");
         writer.put(state("s/end", "end"));
         slow.expect("s/end", "end");
-        assert_eq!(node.service().broker().dropped_count(), 0);
+        assert_eq!(node.server().broker().dropped_count(), 0);
     }
 }
 
@@ -93,9 +93,9 @@ fn qos_1_queue_overflow_closes_connection() {
         other => panic!("{other:?}"),
     }
     wait::until("end of the slow client", Duration::from_secs(20), || {
-        (node.service().broker().client_count() == 2).then_some(())
+        (node.server().broker().client_count() == 2).then_some(())
     });
-    assert_eq!(node.service().broker().dropped_count(), 0);
+    assert_eq!(node.server().broker().dropped_count(), 0);
 }
 
 /// Exceeding the limit at QoS 0 drops and counts messages. The client stays connected and receives the rest in order;
@@ -111,7 +111,7 @@ fn qos_0_queue_overflow_drops_messages() {
     let mut writer = node.client("writer");
     // The client reads nothing: first its socket buffers fill, then its outbox.
     let mut serial = 0;
-    while node.service().broker().dropped_count() < 10 {
+    while node.server().broker().dropped_count() < 10 {
         assert!(serial < 20_000, "nothing is dropped");
         writer.put(event("b/1", numbered(serial)));
         quick.expect("b/1", &numbered(serial));
@@ -120,7 +120,7 @@ fn qos_0_queue_overflow_drops_messages() {
     // Dropped messages are counted after the fan-out, and before anything that is published later.
     writer.put(event("fence", ""));
     quick.expect("fence", "");
-    let dropped = node.service().broker().dropped_count();
+    let dropped = node.server().broker().dropped_count();
     let mut received = Vec::new();
     let expected = u64::from(serial) - dropped;
     while (received.len() as u64) < expected {
@@ -142,7 +142,7 @@ fn client_that_stops_reading_is_disconnected() {
     stuck.follow("b/#");
     let mut writer = node.client("writer");
     let mut serial = 0;
-    while node.service().broker().client_count() > 1 {
+    while node.server().broker().client_count() > 1 {
         assert!(serial < 20_000, "it is not cut");
         writer.put(event("b/1", numbered(serial)));
         serial += 1;

@@ -15,7 +15,7 @@ const CREATE: &str = r#"{"if":[{"topic":"t/a","absent":true}],"then":[{"put":{"t
 
 fn annotated(node: &Node, client_id: &str) -> Client {
     wait::until("the feature level", ANSWER_TIMEOUT, || {
-        (node.service().feature_level() >= HAS_TRANSACTIONS).then_some(())
+        (node.service().levels().current() >= HAS_TRANSACTIONS).then_some(())
     });
     Client::connect_soon(node.mqtt(), &ConnectOptions::v5(client_id).annotated())
 }

@@ -4,7 +4,7 @@ use std::thread;
 
 use banyan_testing::packets::event;
 
-use super::{one_at_a_time, resume, session};
+use super::{resume, session};
 use crate::in_process::Node;
 
 #[test]
@@ -12,7 +12,6 @@ fn connects_and_deliveries_beyond_their_bounds_wait_and_succeed() {
     const THREADS: usize = 20;
     // Together more than the `Progress` commands that may be under way.
     const EACH: usize = 60;
-    let _alone = one_at_a_time();
     let node = Node::start_with(|settings| settings.connects_pending_max = 2);
     let address = node.mqtt();
     let connect = |first: usize| {

@@ -8,11 +8,10 @@ use banyan_testing::cluster::Cluster;
 use banyan_testing::packets::event;
 use banyan_testing::wait;
 
-use super::{expect_silence, next_unacknowledged, one_at_a_time, resume, session};
+use super::{expect_silence, next_unacknowledged, resume, session};
 
 #[test]
 fn session_resumes_on_another_node_after_kill() {
-    let _alone = one_at_a_time();
     let cluster = Cluster::start(3, &[]);
     let mut subscriber = resume(cluster.mqtt(0), &session("s"), false);
     subscriber.follow("a");
@@ -51,7 +50,6 @@ fn session_resumes_on_another_node_after_kill() {
 #[test]
 fn queued_messages_survive_restart_of_all_nodes() {
     const MESSAGES: usize = 200;
-    let _alone = one_at_a_time();
     let cluster = Cluster::start(3, &[]);
     let mut subscriber = resume(cluster.mqtt(0), &session("s"), false);
     subscriber.follow("a/#");

@@ -23,7 +23,6 @@ mod wills;
 mod workers;
 
 use std::net::SocketAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use banyan_api::session::Session;
@@ -38,16 +37,10 @@ use crate::in_process::Node;
 /// How long to wait before concluding that no message arrives.
 const SILENCE: Duration = Duration::from_millis(700);
 
-/// Runs one test that kills processes at a time, because each starts a whole cluster.
-fn one_at_a_time() -> MutexGuard<'static, ()> {
-    static RUNNING: Mutex<()> = Mutex::new(());
-    RUNNING.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// `node`, once it has raised its feature level, as every new cluster does within seconds.
 fn at_latest_level(node: Node) -> Node {
     until("the feature level", ANSWER_TIMEOUT, || {
-        (node.service().feature_level() == FeatureLevel::KNOWN).then_some(())
+        (node.service().levels().current() == FeatureLevel::KNOWN).then_some(())
     });
     node
 }

@@ -7,7 +7,7 @@ use banyan_testing::client::{Client, ConnectOptions, SubscribeOptions};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::packets::{payload_of, puback, state, topic_of};
 
-use super::{expect_silence, lose, next_unacknowledged, one_at_a_time, resume, session};
+use super::{expect_silence, lose, next_unacknowledged, resume, session};
 use crate::in_process::Node;
 
 #[test]
@@ -79,7 +79,6 @@ fn retained_replay_resumes_after_reconnect() {
 #[test]
 fn retained_replay_resumes_on_another_node() {
     const TOPICS: usize = 200;
-    let _alone = one_at_a_time();
     let cluster = Cluster::start(3, &[]);
     let mut publisher = Client::connect_soon(cluster.mqtt(1), &ConnectOptions::v5("p"));
     for topic in 0..TOPICS {

@@ -10,7 +10,7 @@ use banyan_testing::cluster::Cluster;
 use banyan_testing::packets::{event, payload_of, topic_of};
 use banyan_testing::wait::until;
 
-use super::{at_latest_level, expect_silence, next_unacknowledged, one_at_a_time, publish_all, resume, session};
+use super::{at_latest_level, expect_silence, next_unacknowledged, publish_all, resume, session};
 use crate::in_process::Node;
 
 /// Timeout of a poll for a subscriber without messages.
@@ -131,7 +131,7 @@ fn messages_of_a_stalled_member_wait_in_storage() {
         member.follow("$share/h/a");
         publish_all(&mut node.client("p"), (0..40).map(|count| event("a", payload(count))));
         let queued: usize = node
-            .service()
+            .server()
             .broker()
             .connections()
             .iter()
@@ -150,7 +150,6 @@ fn messages_of_a_stalled_member_wait_in_storage() {
 #[test]
 fn messages_of_lost_shared_subscriber_are_redelivered() {
     const MESSAGES: u64 = 60;
-    let _alone = one_at_a_time();
     let cluster = Cluster::start(3, &[("node_lost_s", "5")]);
     let mut lost = Client::connect_soon(cluster.mqtt(0), &ConnectOptions::v5("m0"));
     lost.follow("$share/g/a");
@@ -204,9 +203,9 @@ fn ended_shared_groups_leave_no_state() {
     let publish = message("a", "1", QoS::AtMostOnce, false);
     publisher.publish_unacknowledged(publish).unwrap();
     member.expect("a", "1");
-    assert_eq!(node.service().group_turn_count(), 1);
+    assert_eq!(node.service().events().group_turn_count(), 1);
     member.disconnect();
     until("end of the group", Duration::from_secs(60), || {
-        (node.service().group_turn_count() == 0).then_some(())
+        (node.service().events().group_turn_count() == 0).then_some(())
     });
 }

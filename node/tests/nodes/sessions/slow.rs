@@ -20,10 +20,7 @@ fn slow_session_misses_nothing_and_stays_connected() {
     for count in 0..MESSAGES {
         publisher.put(event("a", format!("{count:0>256}")));
     }
-    assert!(
-        node.service().broker().fallen_behind_count() > 0,
-        "it has fallen behind"
-    );
+    assert!(node.server().broker().fallen_behind_count() > 0, "it has fallen behind");
     for count in 0..MESSAGES {
         let publish = subscriber.next();
         assert_eq!(payload_of(&publish).parse::<usize>().unwrap(), count);
@@ -54,7 +51,7 @@ fn large_queued_message_keeps_its_order() {
         publisher.put(event("a", vec![b'x'; size]));
     }
     until("session that has fallen behind", ANSWER_TIMEOUT, || {
-        (node.service().broker().fallen_behind_count() > 0).then_some(())
+        (node.server().broker().fallen_behind_count() > 0).then_some(())
     });
     subscriber.send(&puback(&first)).expect("sent");
     assert_eq!(sizes.map(|_| subscriber.next().payload.len()), sizes);

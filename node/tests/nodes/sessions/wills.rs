@@ -11,7 +11,7 @@ use banyan_testing::cluster::Cluster;
 use banyan_testing::packets::{payload_of, topic_of};
 use bytes::Bytes;
 
-use super::{expect_silence, leave, lose, one_at_a_time, resume, session};
+use super::{expect_silence, leave, lose, resume, session};
 use crate::in_process::Node;
 
 fn with_will(mut options: ConnectOptions, delay_s: u32, retain: bool) -> ConnectOptions {
@@ -87,7 +87,6 @@ fn will_delay_is_cancelled_by_reconnect() {
 
 #[test]
 fn will_is_published_after_node_crash() {
-    let _alone = one_at_a_time();
     let cluster = Cluster::start(3, &[("node_lost_s", "5")]);
     let mut witness = Client::connect_soon(cluster.mqtt(1), &ConnectOptions::v5("witness"));
     witness.follow("will/#");

@@ -13,8 +13,6 @@ use banyan_testing::cluster::Cluster;
 use banyan_testing::device::{Device, DeviceOptions};
 use banyan_testing::{OnDrop, number_from_environment, wait};
 
-use super::one_at_a_time;
-
 const PUBLISHERS: usize = 4;
 const WORKERS: usize = 3;
 /// Longest time without an event at any worker.
@@ -22,7 +20,6 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 #[test]
 fn every_event_reaches_a_worker_although_a_worker_and_a_node_are_killed() {
-    let _alone = one_at_a_time();
     let counts = deliveries(QoS::AtLeastOnce);
     println!(
         "{} of {} events arrived again",
@@ -33,7 +30,6 @@ fn every_event_reaches_a_worker_although_a_worker_and_a_node_are_killed() {
 
 #[test]
 fn events_of_qos_2_reach_one_worker_although_a_worker_and_a_node_are_killed() {
-    let _alone = one_at_a_time();
     assert_eq!(
         deliveries(QoS::ExactlyOnce).into_iter().find(|(_, count)| *count != 1),
         None

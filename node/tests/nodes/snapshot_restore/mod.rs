@@ -11,7 +11,7 @@ mod readers;
 use std::fs;
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use std::sync::{LazyLock, Mutex, PoisonError};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use banyan_backup::offline::OfflineError;
@@ -32,9 +32,6 @@ use banyan_testing::wait;
 /// Longest time without any acknowledged write while a majority is up.
 const PATIENCE: Duration = Duration::from_secs(30);
 const TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Runs one test at a time, because each starts a whole cluster.
-static RUNNING: Mutex<()> = Mutex::new(());
 
 /// Requests a backup from node `index` and returns its bytes.
 fn save(cluster: &Cluster, index: usize, query: &str) -> Vec<u8> {
@@ -104,7 +101,6 @@ fn persistent(client_id: &str) -> ConnectOptions {
 
 #[test]
 fn backup_under_load_restores_same_state_in_new_cluster() {
-    let _alone = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);
     let old = Cluster::start(3, &[]);
     let mut away = Client::connect_soon(old.mqtt(0), &persistent("away"));
     away.subscribe(&SubscribeOptions::new("jobs/#")).expect("subscribed");
@@ -220,7 +216,6 @@ fn backup_under_load_restores_same_state_in_new_cluster() {
 
 #[test]
 fn interrupted_backup_is_invalid() {
-    let _alone = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);
     let cluster = Cluster::start(1, &[]);
     let options = LoadOptions {
         payload_bytes: 4_000,
@@ -276,7 +271,6 @@ fn interrupted_backup_is_invalid() {
 
 #[test]
 fn one_node_can_recover_the_cluster_after_majority_loss() {
-    let _alone = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);
     let cluster = Cluster::start(3, &[]);
     Load::run(&cluster, LoadOptions::default(), |load| {
         load.wait_until_acknowledged(1_000, PATIENCE);

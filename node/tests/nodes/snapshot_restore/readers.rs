@@ -143,7 +143,6 @@ fn backup_and_writes(cluster: &Cluster) -> (Vec<u8>, Positions) {
 
 #[test]
 fn readers_from_before_a_restore_always_get_a_reset() {
-    let _alone = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);
     let old = Cluster::start(3, &[]);
     let (file, former) = backup_and_writes(&old);
     let path = written(&old, "first.snapshot", &file);
@@ -173,7 +172,6 @@ fn readers_from_before_a_restore_always_get_a_reset() {
 
 #[test]
 fn readers_from_before_a_recovery_get_a_reset() {
-    let _alone = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);
     let cluster = Cluster::start(3, &[]);
     let (_, former) = backup_and_writes(&cluster);
     cluster.wait_until_equal();
@@ -189,7 +187,6 @@ fn readers_from_before_a_recovery_get_a_reset() {
 
 #[test]
 fn two_clusters_from_one_backup_refuse_each_others_cursors() {
-    let _alone = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);
     let old = Cluster::start(1, &[]);
     let (file, _) = backup_and_writes(&old);
     let path = written(&old, "first.snapshot", &file);
@@ -211,7 +208,6 @@ fn two_clusters_from_one_backup_refuse_each_others_cursors() {
 
 #[test]
 fn queued_shared_messages_survive_restore() {
-    let _alone = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);
     let old = Cluster::start(1, &[]);
     let mut worker = Client::connect_soon(old.mqtt(0), &persistent("worker"));
     worker

@@ -125,7 +125,7 @@ impl Churn {
         let (answers, sent_at) = (Arc::clone(&self.answers), world.cluster.now());
         world.cluster.nodes()[&id].spawn(async move {
             for request in requests {
-                let result = service.change_members(request.clone(), false).await.map(drop);
+                let result = service.members().change(request.clone(), false).await.map(drop);
                 let goes_on = result.is_ok();
                 answers.lock().push(Answer {
                     request,

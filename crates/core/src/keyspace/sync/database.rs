@@ -36,7 +36,8 @@ pub struct Database {
     pub revision: u64,
     /// Log time of `instance`.
     pub started_at_us: u64,
-    /// Log time of the last restore whose values count as written then; 0 if there was none.
+    /// Log time of the last restore that rolled the database back; 0 if there was none. Older values compete with this
+    /// timestamp, so that they win against the changes that other replicas still have.
     pub rolled_back_at_us: u64,
     /// Number of `_local` documents.
     pub local_count: u64,

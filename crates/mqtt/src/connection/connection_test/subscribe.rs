@@ -394,7 +394,7 @@ fn latest_of_a_shared_subscription_is_refused() {
 
 /// Contract: 0x97 for each filter beyond the limits of filters per SUBSCRIBE and of subscriptions per session.
 #[test]
-fn limits() {
+fn subscriptions_beyond_the_limits_are_refused() {
     let settings = ConnectionSettings {
         filters_per_packet_max: 2,
         subscriptions_max: 3,

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use parking_lot::RwLock;
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
 
 use super::clients::{ClientCertificates, ClientConfigs};
 use super::files::Contents;
@@ -71,12 +70,11 @@ impl<C: Send + Sync + 'static> Reloading<C> {
         Arc::clone(&self.current.read())
     }
 
-    /// Reloads the files when they change, until `stop` is cancelled; checks them at once when `asked` changes.
-    pub async fn follow(self: Arc<Self>, mut asked: watch::Receiver<()>, stop: CancellationToken) {
+    /// Reloads the files when they change; checks them at once when `asked` changes.
+    pub async fn follow(self: Arc<Self>, mut asked: watch::Receiver<()>) {
         let mut last = FileCheck::default();
         loop {
             let is_requested = tokio::select! {
-                () = stop.cancelled() => return,
                 () = tokio::time::sleep(CHECK_INTERVAL) => false,
                 Ok(()) = asked.changed() => true,
             };

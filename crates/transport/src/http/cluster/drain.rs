@@ -5,7 +5,8 @@ use axum::extract::Path;
 use axum::http::Uri;
 use banyan_api::drain::Drain;
 use banyan_api::problem::ProblemKind;
-use banyan_service::drain::{DrainError, DrainOptions, DrainOrder, DrainReport, DrainState};
+use banyan_service::drain::{DrainOptions, DrainState};
+use banyan_service::drainer::{DrainError, DrainOrder, DrainReport};
 
 use crate::http::Http;
 use crate::http::access::Caller;
@@ -43,7 +44,7 @@ async fn order(http: &Http, id: &str, order: DrainOrder) -> Result<Json<Drain>, 
             .parse()
             .map_err(|_| Failure::new(ProblemKind::MemberNotFound, format!("{id} is not a node id.")))?,
     };
-    let report = http.service.order_drain(node_id, order).await?;
+    let report = http.service.drainer().order(node_id, order).await?;
     Ok(Json(render(report)))
 }
 

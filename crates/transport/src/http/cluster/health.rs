@@ -17,7 +17,8 @@ pub(crate) async fn live() -> Json<Health> {
 /// Returns 503 without a leader, or while this node lags.
 pub(crate) async fn ready(State(http): State<Http>) -> Result<Json<Health>, Failure> {
     http.service
-        .is_ready()
+        .readiness()
+        .check()
         .map_err(|reason| Failure::unavailable(&reason))?;
     Ok(Json(Health {
         status: "ok".to_owned(),

@@ -43,7 +43,11 @@ pub(crate) async fn add(http: Caller, uri: Uri) -> Answer {
         }
     };
     let lifetime = Duration::from_secs(lifetime_s);
-    let (plan, issued) = http.service.issue_token(voter, replaces, lifetime, dry_run).await?;
+    let (plan, issued) = http
+        .service
+        .members()
+        .issue_token(voter, replaces, lifetime, dry_run)
+        .await?;
     Ok(answer(plan, dry_run, issued))
 }
 
@@ -79,7 +83,7 @@ pub(crate) async fn lead(http: Caller, uri: Uri) -> Answer {
 
 async fn change(http: &Http, request: MemberRequest, query: &Query) -> Answer {
     let dry_run = query.flag("dry_run", false)?;
-    let plan = http.service.change_members(request, dry_run).await?;
+    let plan = http.service.members().change(request, dry_run).await?;
     Ok(answer(plan, dry_run, None))
 }
 

@@ -207,7 +207,7 @@ impl Http {
         families.gauge(
             "banyan_http_list_views",
             "Moments of the state that are held for cursors of lists.",
-            self.service.list_view_count() as u64,
+            self.service.lists().lease_count() as u64,
         );
     }
 }

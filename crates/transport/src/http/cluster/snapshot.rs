@@ -12,6 +12,7 @@ use axum::response::Response;
 use banyan_api::problem::ProblemKind;
 use banyan_core::security::ClusterRight;
 use banyan_core::state::StateView;
+use banyan_runtime::tasks;
 use banyan_security::Access;
 use tokio::time::{Duration, Instant};
 
@@ -51,7 +52,7 @@ pub(crate) async fn get(http: Caller, RawQuery(query): RawQuery) -> Answer {
     let (writer, body) = stream::body(&http);
     let shutdown = http.shutdown.clone();
     let access = Arc::clone(&http.access);
-    tokio::spawn(async move {
+    tasks::spawn(async move {
         tokio::select! {
             biased;
             () = shutdown.cancelled() => writer.abort("the node is stopping").await,

@@ -14,12 +14,12 @@ use crate::http::respond::{gzip, render};
 
 /// The cluster as this node sees it. Works without a quorum too.
 pub(crate) async fn get_status(http: Caller) -> Json<ClusterStatus> {
-    Json(render(http.service.status().await))
+    Json(render(http.service.status().of_cluster().await))
 }
 
 /// Only the members.
 pub(crate) async fn get_members(http: Caller) -> Json<Members> {
-    let status = http.service.status().await;
+    let status = http.service.status().of_cluster().await;
     let tokens = status.tokens.iter().map(|(expires_at, voter)| OpenToken {
         expires_at: *expires_at,
         voter: *voter,
@@ -40,7 +40,7 @@ pub(crate) async fn get_members(http: Caller) -> Json<Members> {
 /// The recent load of all members. Works without a quorum too.
 pub(crate) async fn get_history(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
     Query::parse(uri.query(), &[])?;
-    let history = http.service.history();
+    let history = http.service.history().samples();
     let count = history.members.iter().map(|member| member.samples.len()).sum();
     let response = render::respond(count, move || history).await?;
     Ok(gzip::if_accepted(&headers, response))

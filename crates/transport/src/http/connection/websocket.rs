@@ -17,6 +17,7 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::IntoResponse;
 use banyan_api::problem::ProblemKind;
 use banyan_runtime::net::{BoxStream, Peer};
+use banyan_runtime::tasks;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use tungstenite::handshake::derive_accept_key;
@@ -81,7 +82,7 @@ pub(crate) async fn upgrade(
         ));
     }
     let message_bytes_max = http.settings.packet_bytes_max as usize + MESSAGE_EXTRA_BYTES;
-    tokio::spawn(async move {
+    tasks::spawn(async move {
         let Some(Extension(on_upgrade)) = on_upgrade else {
             return;
         };

@@ -120,7 +120,7 @@ impl Feed {
             _ => call.query.number("heartbeat")?.map(Duration::from_millis),
         };
         let timeout = call.query.number("timeout")?.map(Duration::from_millis);
-        let subtree = scope.http.service.open_subtree(&scope.root, &scope.filter);
+        let subtree = scope.http.service.documents().open_subtree(&scope.root, &scope.filter);
         Ok(Self {
             changed: subtree.follow(),
             subtree,
@@ -199,7 +199,14 @@ impl Feed {
                 }
             } else {
                 drop(view);
-                self.revised = match self.scope.http.service.revise_step(&self.subtree, revision).await {
+                self.revised = match self
+                    .scope
+                    .http
+                    .service
+                    .documents()
+                    .revise_step(&self.subtree, revision)
+                    .await
+                {
                     Ok(true) => Revised::All,
                     Ok(false) => Revised::Some,
                     Err(ReviseError::DisksLow) => Revised::DisksLow,
@@ -268,11 +275,11 @@ impl Feed {
                 () = http.access.clone().expired() => return Ok(false),
                 () = sleep_until(self.last_row_at + self.timeout) => return Ok(false),
                 _ = self.changed.changed() => return Ok(true),
-                () = service.wait_for_change(self.subtree.topics(), MessagePosition::end_of(revision)) => return Ok(true),
+                () = service.feeds().wait_for_change(self.subtree.topics(), MessagePosition::end_of(revision)) => return Ok(true),
                 () = sleep_until(check_at) => {}
             }
             // Silence must not look like a database without changes.
-            if service.staleness().is_none_or(|age| age > CONTACT_INTERVAL) {
+            if service.readiness().staleness().is_none_or(|age| age > CONTACT_INTERVAL) {
                 return Ok(false);
             }
             // Nothing is revised while disks are low.

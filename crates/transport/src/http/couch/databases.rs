@@ -39,7 +39,7 @@ pub(super) fn welcome(http: &Caller) -> Response {
 
 /// The databases of which the client may read something.
 pub(super) async fn list(http: &Caller) -> Answer {
-    let view = http.service.read(Consistency::Linearizable).await?;
+    let view = http.service.reader().read(Consistency::Linearizable).await?;
     http.require_some(None)?;
     let is_readable = |name: &&str| {
         parse_name(name).is_ok_and(|(_, filter)| http.access.among(&filter).is_none_or(|parts| !parts.is_empty()))

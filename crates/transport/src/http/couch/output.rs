@@ -9,6 +9,7 @@ use banyan_api::record::encode_base64;
 use banyan_budget::{Busy, Reservation, SMALL_BYTES_MAX};
 use banyan_core::sync::Attachment;
 use banyan_couch::{Part, Parts};
+use banyan_runtime::tasks;
 use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
@@ -48,7 +49,7 @@ where
         slot: None,
         parameters: None,
     }));
-    tokio::spawn(async move {
+    tasks::spawn(async move {
         let _streaming = http.service.drain().streaming();
         let result = tokio::select! {
             biased;
@@ -126,7 +127,7 @@ impl Output {
 
     /// Pieces never change and outlive their last revision by an hour, so any view will do.
     fn piece(&self, attachment: &Attachment, index: u32) -> Result<Bytes> {
-        let piece = self.http.service.local_view().piece(&attachment.blob, index)?;
+        let piece = self.http.service.reader().local().piece(&attachment.blob, index)?;
         Ok(piece.ok_or_else(|| Failure::unavailable("The attachment was removed meanwhile. Try again."))?)
     }
 

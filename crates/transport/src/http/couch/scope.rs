@@ -59,7 +59,7 @@ impl Scope {
     /// Waits until this node has all acknowledged writes. A client that may read nothing there does not learn whether `name` exists.
     pub(super) async fn open(http: Caller, name: &str) -> Result<Self> {
         let (root, filter) = parse_name(name)?;
-        let view = http.service.read(Consistency::Linearizable).await?;
+        let view = http.service.reader().read(Consistency::Linearizable).await?;
         let authorized = http.access.require_part_of(&filter);
         authorized.map_err(|refused| Failure::refused(&http.access, &refused))?;
         let database = view
@@ -77,7 +77,7 @@ impl Scope {
 
     /// The state that this node has applied.
     pub(super) fn view(&self) -> Result<ScopeView> {
-        self.within(self.http.service.local_view())
+        self.within(self.http.service.reader().local())
     }
 
     /// As [`view`](Self::view), after the documents with `ids` were revised.
@@ -85,7 +85,7 @@ impl Scope {
         let mut view = self.view()?;
         for ids in ids.chunks(REVISED_AT_ONCE) {
             let topics: Vec<_> = ids.iter().filter_map(|id| view.topic_of(id)).collect();
-            view = self.within(self.http.service.revise(view.state, &topics).await?)?;
+            view = self.within(self.http.service.documents().revise(view.state, &topics).await?)?;
             tokio::task::consume_budget().await;
         }
         Ok(view)
@@ -100,10 +100,10 @@ impl Scope {
     /// Revises documents until `patience` has passed or disks are low. Returns whether all are revised.
     pub(super) async fn revise_all(&self, patience: Duration) -> Result<bool> {
         let (service, begun) = (&self.http.service, Instant::now());
-        let subtree = service.open_subtree(&self.root, &self.filter);
-        let revision = service.local_view().revision;
+        let subtree = service.documents().open_subtree(&self.root, &self.filter);
+        let revision = service.reader().local().revision;
         loop {
-            match service.revise_step(&subtree, revision).await {
+            match service.documents().revise_step(&subtree, revision).await {
                 Ok(false) if begun.elapsed() < patience => {}
                 Err(ReviseError::DisksLow) => return Ok(false),
                 step => return Ok(step?),

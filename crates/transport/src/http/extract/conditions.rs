@@ -143,7 +143,12 @@ pub(crate) async fn of_write(http: &Caller, topic: &TopicName, headers: &HeaderM
         WriteCondition::AnyOf(revisions) => revisions,
     };
     http.require(Action::Read, topic)?;
-    let record = http.service.read(Consistency::Linearizable).await?.get(topic)?;
+    let record = http
+        .service
+        .reader()
+        .read(Consistency::Linearizable)
+        .await?
+        .get(topic)?;
     let current = record.map_or(0, |record| record.revision());
     let is_named = revisions.contains(&current);
     Ok(Condition::Revision(if is_named { current } else { NO_REVISION }))

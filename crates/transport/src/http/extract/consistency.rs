@@ -60,9 +60,9 @@ pub(crate) fn parse(query: &Query) -> Result<Consistency, Failure> {
 pub(crate) async fn read(http: &Http, query: &Query) -> Result<Read, Failure> {
     let consistency = parse(query)?;
     let staleness = matches!(consistency, Consistency::Local)
-        .then(|| http.service.staleness())
+        .then(|| http.service.readiness().staleness())
         .flatten();
-    let view = http.service.read(consistency).await?;
+    let view = http.service.reader().read(consistency).await?;
     http.service.budgets().space_out_read().await;
     Ok(Read {
         revision_min: match consistency {

@@ -80,8 +80,10 @@ impl ChangeReader {
     /// Waits until there may be a change to read, or the reader may [have ended](Self::has_ended).
     pub(crate) async fn wait(&mut self, service: &Service) {
         let position = self.message_position();
-        let watch = self.watch.get_or_insert_with(|| service.watch_changes(&self.readable));
-        service.wait_for_change(watch, position).await;
+        let watch = self
+            .watch
+            .get_or_insert_with(|| service.feeds().watch_changes(&self.readable));
+        service.feeds().wait_for_change(watch, position).await;
     }
 
     /// Whether `view` still contains all changes that the reader needs, including deletions.

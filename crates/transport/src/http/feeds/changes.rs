@@ -414,8 +414,8 @@ async fn long_poll(
             () = reader.expired() => true,
             () = reader.wait(&http.service) => false,
         };
-        http.service.wait_for_feed_turn().await;
-        view = http.service.local_view();
+        http.service.feeds().wait_for_turn().await;
+        view = http.service.reader().local();
         if !reader.can_continue_in(&view) {
             return Err(too_old(&view));
         }

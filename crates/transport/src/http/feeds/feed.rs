@@ -17,6 +17,7 @@ use axum::response::Response;
 use banyan_api::changes::Progress;
 use banyan_api::{EVENT_STREAM, NDJSON};
 use banyan_core::state::StateView;
+use banyan_runtime::tasks;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
@@ -119,7 +120,7 @@ where
     let http = Http::clone(http);
     let running = run(http.clone(), writer.clone());
     let streaming = http.service.drain().streaming();
-    tokio::spawn(async move {
+    tasks::spawn(async move {
         let ended = tokio::select! {
             biased;
             () = http.shutdown.cancelled() => Ended::Done,
@@ -165,7 +166,7 @@ impl Feed {
                 tokio::time::sleep_until(begun + interval).await;
             }
             let _ = tokio::time::timeout_at(heartbeat_at, self.reader.wait(&http.service)).await;
-            http.service.wait_for_feed_turn().await;
+            http.service.feeds().wait_for_turn().await;
         }
     }
 
@@ -177,7 +178,7 @@ impl Feed {
         loop {
             let turn = http.service.budgets().feeds.take().await;
             let before = (self.reader.position, self.remaining);
-            let view = kept.take().unwrap_or_else(|| http.service.local_view());
+            let view = kept.take().unwrap_or_else(|| http.service.reader().local());
             let (chunk, more) = self.next_chunk(&view).await?;
             kept = (more && self.interval.is_some() && Instant::now() < keep_until).then_some(view);
             drop(turn);

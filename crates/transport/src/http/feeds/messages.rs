@@ -8,7 +8,7 @@ use banyan_api::problem::ProblemKind;
 use banyan_api::record::encode_base64;
 use banyan_budget::SMALL_BYTES_MAX;
 use banyan_core::topic::TopicFilter;
-use banyan_runtime::blocking;
+use banyan_runtime::{blocking, tasks};
 use banyan_security::{Permissions, Readable};
 use banyan_service::feeds::{Message, Tap};
 use tokio::time::Instant;
@@ -45,14 +45,14 @@ pub(crate) async fn get(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
     };
     let readable = http.access.readable_of_any(&filters);
     let messages = MessageStream {
-        tap: http.service.tap_messages(&readable, rate as u64),
+        tap: http.service.feeds().tap_messages(&readable, rate as u64),
         filters,
         readable,
         shown,
     };
     let (writer, body) = stream::body(&http);
     let streaming = http.service.drain().streaming();
-    tokio::spawn(async move {
+    tasks::spawn(async move {
         tokio::select! {
             biased;
             () = http.shutdown.cancelled() => {}
@@ -78,7 +78,7 @@ impl MessageStream {
         let mut period_end = Instant::now() + PERIOD;
         loop {
             let _ = tokio::time::timeout_at(period_end, self.tap.filled()).await;
-            http.service.wait_for_feed_turn().await;
+            http.service.feeds().wait_for_turn().await;
             let turn = http.service.budgets().feeds.take().await;
             let ends_period = Instant::now() >= period_end;
             if ends_period {

@@ -151,7 +151,7 @@ pub(crate) fn route_not_found(uri: &Uri) -> Failure {
     Failure::new(
         ProblemKind::RouteNotFound,
         format!(
-            "The path {} does not exist. Topics are at /v1/topics/TOPIC, lists at /v1/topics?filter=FILTER.",
+            "The path {} does not exist. Topics are at /v1/topics/TOPIC, lists at /v1/topics?filter=FILTER; /docs describes all paths.",
             uri.path()
         ),
     )

@@ -26,12 +26,12 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::routing::{MethodFilter, MethodRouter, on};
 use banyan_core::security::ClusterRight;
 
-use super::access::{Needs, authorize};
+use super::Http;
+use super::access::{Needs, Streaming, authorize};
 use super::extract::headers::name_ignored;
 use super::extract::{conditions, idempotency};
 use super::openapi::Description;
 use super::respond::problem::Answer;
-use super::{Http, couch};
 
 /// One method of one path.
 pub(super) struct Route {
@@ -40,6 +40,9 @@ pub(super) struct Route {
     pub(super) needs: Needs,
     /// `None` for routes that only explain a mistake, repeat another route, or belong to the CouchDB protocol.
     pub(super) description: Option<Description>,
+    /// Whether the handler deals with `If-Match` and `If-None-Match`. Other routes refuse them.
+    has_entity_tags: bool,
+    streaming: Streaming,
     handler: MethodRouter<Http>,
 }
 
@@ -68,6 +71,8 @@ fn route<T: 'static>(
         path,
         needs,
         description: None,
+        has_entity_tags: false,
+        streaming: Streaming::Plain,
         handler: on(filter, handler),
     }
 }
@@ -78,17 +83,25 @@ impl Route {
         self
     }
 
+    fn with_entity_tags(mut self) -> Self {
+        self.has_entity_tags = true;
+        self
+    }
+
+    fn streams(mut self, streaming: Streaming) -> Self {
+        self.streaming = streaming;
+        self
+    }
+
     /// The handler behind the checks that apply to it.
     fn guarded(self, http: &Http) -> MethodRouter<Http> {
-        let has_entity_tags = self.path.starts_with("/v1/topics")
-            || self.path.starts_with("/v1/security/")
-            || self.path == views::VIEW
-            || couch::serves(self.path);
+        let has_entity_tags = self.has_entity_tags;
         let description = self.description.as_ref();
         let of_write = description.filter(|_| !self.method.is_safe());
         let checks = Checks {
             http: http.clone(),
             needs: self.needs,
+            streaming: self.streaming,
             has_entity_tags,
             input: of_write.map(|description| input::Taken::of(self.path, description, has_entity_tags)),
             takes_key: description.is_some_and(|description| description.takes(&parameters::IDEMPOTENCY_KEY)),
@@ -102,6 +115,7 @@ impl Route {
 struct Checks {
     http: Http,
     needs: Needs,
+    streaming: Streaming,
     has_entity_tags: bool,
     input: Option<input::Taken>,
     takes_key: bool,
@@ -109,7 +123,7 @@ struct Checks {
 
 impl Checks {
     async fn apply(State(checks): State<Arc<Self>>, mut request: Request, next: Next) -> Answer {
-        let authorized = authorize(&checks.http, checks.needs, &mut request).await?;
+        let authorized = authorize(&checks.http, checks.needs, checks.streaming, &mut request).await?;
         let (mut parts, mut body) = request.into_parts();
         if !checks.has_entity_tags {
             conditions::refuse_tags(&parts.headers)?;

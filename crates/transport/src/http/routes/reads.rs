@@ -12,6 +12,7 @@ use banyan_api::{EVENT_STREAM, NDJSON};
 use super::parameters::*;
 use super::{GET, Route, route};
 use crate::http::access::Needs::ByHandler;
+use crate::http::access::Streaming;
 use crate::http::feeds::{changes, messages};
 use crate::http::openapi::Values::{Between, Flag, Like, Number, OneOf, Text};
 use crate::http::openapi::{Description, Parameter, anything, bytes, call, either, header, query, schema};
@@ -67,9 +68,13 @@ pub(super) fn topics() -> Vec<Route> {
     )]);
     let of_topic = call("list_children", "List the children of a topic").with(&[TOPIC]);
     vec![
-        route(GET, "/v1/topics/", ByHandler, single::get_by_path),
-        route(GET, "/v1/topics/{*topic}", ByHandler, single::get_by_path).is(get_topic()),
-        route(GET, "/v1/topics", ByHandler, list::get_root).is(list_topics()),
+        route(GET, "/v1/topics/", ByHandler, single::get_by_path).with_entity_tags(),
+        route(GET, "/v1/topics/{*topic}", ByHandler, single::get_by_path)
+            .with_entity_tags()
+            .is(get_topic()),
+        route(GET, "/v1/topics", ByHandler, list::get_root)
+            .with_entity_tags()
+            .is(list_topics()),
         route(GET, "/v1/children", ByHandler, children::get_root).is(list_children(of_root)),
         route(GET, "/v1/children/{*topic}", ByHandler, children::get_by_path).is(list_children(of_topic)),
     ]
@@ -77,7 +82,9 @@ pub(super) fn topics() -> Vec<Route> {
 
 pub(super) fn feeds() -> Vec<Route> {
     vec![
-        route(GET, changes::PATH, ByHandler, changes::get).is(get_changes()),
+        route(GET, changes::PATH, ByHandler, changes::get)
+            .streams(Streaming::EventSource(changes::PARAMETERS))
+            .is(get_changes()),
         route(GET, "/v1/messages", ByHandler, messages::get).is(sample_messages()),
     ]
 }

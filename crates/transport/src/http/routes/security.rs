@@ -24,15 +24,20 @@ const KEEP_CONNECTIONS: Parameter = query(
 );
 
 pub(super) fn routes() -> Vec<Route> {
-    [general(), of_caller(), accounts(), of_tokens()]
-        .into_iter()
-        .flatten()
-        .collect()
+    let beneath = [checks(), of_caller(), accounts(), of_tokens()].into_iter().flatten();
+    mode().into_iter().chain(beneath.map(Route::with_entity_tags)).collect()
 }
 
-fn general() -> Vec<Route> {
+fn mode() -> Vec<Route> {
     let status = call("get_security", "Read the mode of security").returns::<SecurityStatus>();
     let set_mode = change("set_security", "Set the mode of security").body::<SetMode>(r#"{"mode":"enforce"}"#);
+    vec![
+        route(GET, "/v1/security", Security, security::status).is(status),
+        route(PUT, "/v1/security", Security, security::set_mode).is(set_mode),
+    ]
+}
+
+fn checks() -> Vec<Route> {
     let check = call("check_right", "Check a right")
         .explained("Needs the right `admin` unless it is about the caller.")
         .body::<Check>(r#"{"user":"ana","action":"read","topic":"plants/fern"}"#)
@@ -40,8 +45,6 @@ fn general() -> Vec<Route> {
         .fails(&[InvalidTopic, AccountNotFound]);
     let refusals = call("list_refusals", "List recent refusals").returns::<Refusals>();
     vec![
-        route(GET, "/v1/security", Security, security::status).is(status),
-        route(PUT, "/v1/security", Security, security::set_mode).is(set_mode),
         route(POST, "/v1/security/check", ByHandler, check::post).is(check),
         route(GET, "/v1/security/refusals", Security, security::refusals).is(refusals),
     ]

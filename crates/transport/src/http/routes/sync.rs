@@ -5,8 +5,9 @@ use banyan_api::problem::ProblemKind::*;
 use banyan_api::sync::{ConflictPage, Database, DatabaseList, DatabaseSettings, Resolution, Resolved};
 
 use super::parameters::CONSISTENCY;
-use super::{ADMIN, DELETE, GET, MONITOR, POST, PUT, Route, route};
+use super::{ADMIN, DELETE, GET, MONITOR, POST, PUT, Route, Verb, route};
 use crate::http::access::Needs::ByHandler;
+use crate::http::access::Streaming;
 use crate::http::couch;
 use crate::http::openapi::Values::{Between, Flag, Like, Matching};
 use crate::http::openapi::{Parameter, Values, call, path, query, schema};
@@ -23,9 +24,9 @@ pub(super) fn routes() -> Vec<Route> {
     routes.extend(jobs());
     // CouchDB's documentation describes these.
     for path in [couch::PATH, "/couch/"] {
-        routes.push(route(GET, path, ByHandler, couch::serve));
+        routes.push(couch_route(GET, path));
     }
-    routes.extend([GET, PUT, POST, DELETE].map(|verb| route(verb, "/couch/{*path}", ByHandler, couch::serve)));
+    routes.extend([GET, PUT, POST, DELETE].map(|verb| couch_route(verb, "/couch/{*path}")));
     routes
 }
 
@@ -107,4 +108,10 @@ fn jobs() -> [Route; 5] {
         route(DELETE, JOB, ADMIN, jobs::delete).is(of_job("delete_job", "Remove a job")),
         route(POST, "/v1/sync/jobs/{name}/run", ADMIN, jobs::run).is(run),
     ]
+}
+
+fn couch_route(verb: Verb, path: &'static str) -> Route {
+    route(verb, path, ByHandler, couch::serve)
+        .with_entity_tags()
+        .streams(Streaming::WithFirstRights)
 }

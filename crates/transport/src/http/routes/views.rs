@@ -12,11 +12,12 @@ use super::parameters::{CONDITIONS, CONSISTENCY, CURSOR, DRY_RUN, ETAG, IF_MATCH
 use super::reads::{FEED, LIMIT};
 use super::{ADMIN, DELETE, GET, PUT, Route, route};
 use crate::http::access::Needs::ByHandler;
+use crate::http::access::Streaming;
 use crate::http::openapi::Values::{Flag, Like, Matching, OneOf, Text};
 use crate::http::openapi::{Description, Parameter, any_of, call, either, path, query, schema};
 use crate::http::views::{changes, definitions, rows};
 
-pub(super) const VIEW: &str = "/v1/views/{name}";
+const VIEW: &str = "/v1/views/{name}";
 
 const NAME: Parameter = path(
     "name",
@@ -56,16 +57,19 @@ pub(super) fn routes() -> Vec<Route> {
         .returns::<DeleteAnswer>();
     vec![
         route(GET, "/v1/views", ADMIN, definitions::list).is(list),
-        route(GET, VIEW, ADMIN, definitions::get).is(get.fails(&[InvalidView, ViewNotFound, ConditionFailed])),
-        route(PUT, VIEW, ADMIN, definitions::put).is(put_view()),
-        route(DELETE, VIEW, ADMIN, definitions::delete).is(delete.fails(&[
-            InvalidView,
-            ViewNotFound,
-            ConditionFailed,
-            UpgradeIncomplete,
-        ])),
+        route(GET, VIEW, ADMIN, definitions::get)
+            .with_entity_tags()
+            .is(get.fails(&[InvalidView, ViewNotFound, ConditionFailed])),
+        route(PUT, VIEW, ADMIN, definitions::put)
+            .with_entity_tags()
+            .is(put_view()),
+        route(DELETE, VIEW, ADMIN, definitions::delete)
+            .with_entity_tags()
+            .is(delete.fails(&[InvalidView, ViewNotFound, ConditionFailed, UpgradeIncomplete])),
         route(GET, "/v1/views/{name}/rows", ByHandler, rows::get).is(query_view()),
-        route(GET, "/v1/views/{name}/changes", ByHandler, changes::get).is(follow_view()),
+        route(GET, "/v1/views/{name}/changes", ByHandler, changes::get)
+            .streams(Streaming::EventSource(changes::PARAMETERS))
+            .is(follow_view()),
         route(GET, "/v1/views/{name}/errors", ADMIN, rows::get_errors).is(list_errors()),
     ]
 }

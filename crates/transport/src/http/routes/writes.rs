@@ -49,17 +49,29 @@ pub(super) fn topics() -> Vec<Route> {
     let patch = patch_topic(call("patch_topic", "Patch a topic").with(&[TOPIC]));
     let patch_by_query = patch_topic(call("patch_topic_by_query", "Patch a topic, by query").with(&[IN_QUERY]));
     vec![
-        route(PUT, "/v1/topics/{*topic}", ByHandler, single::put_by_path).is(put),
-        route(DELETE, "/v1/topics/{*topic}", ByHandler, single::delete_by_path).is(delete_topic()),
-        route(PATCH, "/v1/topics/{*topic}", ByHandler, patch::by_path).is(patch),
+        route(PUT, "/v1/topics/{*topic}", ByHandler, single::put_by_path)
+            .with_entity_tags()
+            .is(put),
+        route(DELETE, "/v1/topics/{*topic}", ByHandler, single::delete_by_path)
+            .with_entity_tags()
+            .is(delete_topic()),
+        route(PATCH, "/v1/topics/{*topic}", ByHandler, patch::by_path)
+            .with_entity_tags()
+            .is(patch),
         route(POST, "/v1/publish", ByHandler, publish::post).is(publish_messages()),
         route(POST, "/v1/transactions", ByHandler, transactions::post).is(transact()),
-        route(PUT, "/v1/topics", ByHandler, single::put_by_query).is(put_by_query),
-        route(PATCH, "/v1/topics", ByHandler, patch::by_query).is(patch_by_query),
-        route(DELETE, "/v1/topics", ByHandler, delete_filter::delete_root).is(delete_topics()),
-        route(PUT, "/v1/topics/", ByHandler, single::put_by_path),
-        route(DELETE, "/v1/topics/", ByHandler, single::delete_by_path),
-        route(PATCH, "/v1/topics/", ByHandler, patch::by_path),
+        route(PUT, "/v1/topics", ByHandler, single::put_by_query)
+            .with_entity_tags()
+            .is(put_by_query),
+        route(PATCH, "/v1/topics", ByHandler, patch::by_query)
+            .with_entity_tags()
+            .is(patch_by_query),
+        route(DELETE, "/v1/topics", ByHandler, delete_filter::delete_root)
+            .with_entity_tags()
+            .is(delete_topics()),
+        route(PUT, "/v1/topics/", ByHandler, single::put_by_path).with_entity_tags(),
+        route(DELETE, "/v1/topics/", ByHandler, single::delete_by_path).with_entity_tags(),
+        route(PATCH, "/v1/topics/", ByHandler, patch::by_path).with_entity_tags(),
     ]
 }
 

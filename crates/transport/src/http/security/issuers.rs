@@ -9,6 +9,7 @@ use banyan_api::security as api;
 use banyan_core::command::SecurityChange;
 use banyan_core::limits::ISSUER_DENIED_MAX;
 use banyan_core::security::{Directory, Issuer};
+use banyan_runtime::tasks;
 use banyan_security::{usable_authorities, usable_keys};
 
 use super::users::end_sessions;
@@ -96,7 +97,7 @@ pub(in crate::http) async fn delete(caller: Caller, uri: Uri, headers: HeaderMap
     let former = directory.issuer(&name).map(|issuer| issuer.created);
     let answer = change(&caller, &headers, SecurityChange::DeleteIssuer(Arc::from(name))).await?;
     if let Some(created) = former {
-        tokio::spawn(end_sessions(caller.service.clone(), created));
+        tasks::spawn(end_sessions(caller.service.clone(), created));
     }
     Ok(answer)
 }

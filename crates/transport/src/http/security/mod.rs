@@ -66,7 +66,7 @@ pub(super) async fn set_mode(caller: Caller, uri: Uri, headers: HeaderMap, body:
 /// `GET /v1/security/refusals`
 pub(super) async fn refusals(caller: Caller, uri: Uri) -> Answer {
     Query::parse(uri.query(), &[])?;
-    let (refusals, silent) = caller.service.refusals().await;
+    let (refusals, silent) = caller.service.logins().refusals().await;
     let mut items: Vec<_> = refusals
         .into_iter()
         .map(|(refusal, occurrence)| Refusal {
@@ -120,7 +120,7 @@ async fn apply_if(caller: &Caller, condition: Condition, change: SecurityChange)
     } else {
         "security"
     };
-    let level = caller.service.require_level(needed, what).await;
+    let level = caller.service.levels().require(needed, what).await;
     level.map_err(|error| Failure::new(ProblemKind::UnsafeChange, sentence(&error)))?;
     if !change.is_within_limits() {
         return Err(refused(SecurityRefusal::TooLong));
@@ -184,7 +184,7 @@ fn refused(refusal: SecurityRefusal) -> Failure {
 async fn pending(caller: &Caller, revision: u64) -> Vec<u64> {
     let deadline = Instant::now() + SPREAD_TIMEOUT;
     loop {
-        let status = caller.service.status().await;
+        let status = caller.service.status().of_cluster().await;
         let has_applied = |node: &banyan_service::NodeStatus| node.revision >= revision;
         let lagging = status
             .members

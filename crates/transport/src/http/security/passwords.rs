@@ -27,7 +27,7 @@ impl<'a> PasswordChange<'a> {
         let query = Query::parse(uri.query(), &["keep_connections"])?;
         let keeps_connections = query.flag("keep_connections", false)?;
         // The new hash depends on the present one.
-        caller.service.read(Consistency::Linearizable).await?;
+        caller.service.reader().read(Consistency::Linearizable).await?;
         Ok(Self {
             caller,
             name: Arc::clone(name),
@@ -77,7 +77,7 @@ impl<'a> PasswordChange<'a> {
                 condition: Condition::None,
                 change: SecurityChange::DeleteToken(Arc::clone(id)),
             }));
-            let written = service.write(&access, operation).await;
+            let written = service.writer().write(&access, operation).await;
             written.map_err(|error| Failure::not_written(&access, error))?;
         }
         Ok(())

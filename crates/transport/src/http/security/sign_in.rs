@@ -62,7 +62,7 @@ fn credential(caller: &Caller) -> Result<Credential, Failure> {
     caller
         .access
         .credential()
-        .ok_or_else(|| match caller.access.is_mistaken() {
+        .ok_or_else(|| match caller.access.has_invalid_credentials() {
             true => Failure::new(ProblemKind::InvalidCredentials, sentence(&LoginError::Invalid)),
             false => Failure::new(ProblemKind::CredentialsRequired, sentence(&LoginError::Required)),
         })

@@ -8,6 +8,7 @@ use banyan_api::security as api;
 use banyan_core::command::{Kick, Operation, SecurityChange};
 use banyan_core::security::{Bounds, Credential, Directory, User, is_name};
 use banyan_runtime::net::network::Network;
+use banyan_runtime::tasks;
 use banyan_security::{Access, TokenText, is_jwt};
 use banyan_service::Service;
 
@@ -79,7 +80,7 @@ pub(in crate::http) async fn delete(caller: Caller, uri: Uri, headers: HeaderMap
     let answer = change(&caller, &headers, SecurityChange::DeleteUser(Arc::from(name))).await?;
     if let Some(created) = former {
         // They are of no use to anybody else, so the answer need not wait for them.
-        tokio::spawn(end_sessions(caller.service.clone(), created));
+        tasks::spawn(end_sessions(caller.service.clone(), created));
     }
     Ok(answer)
 }
@@ -87,7 +88,7 @@ pub(in crate::http) async fn delete(caller: Caller, uri: Uri, headers: HeaderMap
 /// Ends the sessions of the deleted user, or issuer, that was created at this revision. Those that are left, because this node
 /// stops, expire.
 pub(super) async fn end_sessions(service: Service, created: u64) {
-    let view = service.local_view();
+    let view = service.reader().local();
     let mut after: Option<bytes::Bytes> = None;
     loop {
         let sessions = view.sessions_after(after.as_deref(), SESSIONS_CHUNK);
@@ -98,6 +99,7 @@ pub(super) async fn end_sessions(service: Service, created: u64) {
         {
             let client_id = session.client_id.clone();
             let ended = service
+                .writer()
                 .write(&Access::free(), Operation::Kick(Kick { client_id }))
                 .await;
             if let Err(error) = ended {

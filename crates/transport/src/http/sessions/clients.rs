@@ -42,7 +42,7 @@ pub(crate) async fn list(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
         Some(_) => return Err(Failure::parameter("order", "write client_id or lag.")),
     };
     let read = consistency::read(&http, &query).await?;
-    let page = http.service.inspect(&read.view, move |view| {
+    let page = http.service.inspector().run(&read.view, move |view| {
         let sessions = sessions_after(view, after.as_deref()).filter(|session| needle.is_in(&session.client_id));
         page(view, sessions, limit, is_by_lag).map(|page| Json(page).into_response())
     });
@@ -93,7 +93,10 @@ pub(crate) async fn show(http: Caller, uri: Uri) -> Answer {
     let read = consistency::read(&http, &query).await?;
     let session = read.view.session(&client_id).ok_or_else(problem::session_not_found)?;
     let sessions = [Arc::clone(&session)];
-    let lags = http.service.inspect(&read.view, move |view| lags(view, &sessions));
+    let lags = http
+        .service
+        .inspector()
+        .run(&read.view, move |view| lags(view, &sessions));
     let lag = lags.await?.pop();
     let mut rendered = render(&session, lag.unwrap_or_default());
     rendered.subscriptions = subscriptions(&session);

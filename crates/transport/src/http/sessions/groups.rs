@@ -25,7 +25,7 @@ pub(crate) async fn list(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
     let needle = query.needle("contains")?;
     let after = query.get("cursor").map(clients::cursor).transpose()?;
     let read = consistency::read(&http, &query).await?;
-    let page = http.service.inspect(&read.view, move |view| -> Answer {
+    let page = http.service.inspector().run(&read.view, move |view| -> Answer {
         let mut groups = view.groups_after(after.as_deref()).filter(|group| {
             let shared = group.filter();
             needle.is_in(shared.group().as_bytes()) || needle.is_in(shared.filter().as_str().as_bytes())

@@ -54,7 +54,7 @@ pub async fn list(http: Caller, uri: Uri) -> Answer {
     let readable = http.access.readable(filter.as_ref());
     let (topics, next) = find(&http, &read.view, &readable, after, limit).await?;
     let view = match read.is_linearizable {
-        true => http.service.revise(read.view, &topics).await?,
+        true => http.service.documents().revise(read.view, &topics).await?,
         false => read.view,
     };
     let readable = http.access.readable(filter.as_ref());
@@ -174,7 +174,7 @@ pub async fn resolve(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> 
         ));
     }
     for _ in 0..ATTEMPTS_MAX {
-        let view = http.service.read(Consistency::Linearizable).await?;
+        let view = http.service.reader().read(Consistency::Linearizable).await?;
         http.require(Action::Read, &topic)?;
         let turn = http.service.budgets().pages.take_soon().await?;
         let (keep, result) = blocking::read(true, || plan(&http, &view, &topic, &request.keep, merged.clone()))?;

@@ -61,7 +61,7 @@ pub async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answ
             other => return Err(Failure::of_outcome(&other)),
         }
     };
-    let view = http.service.local_view();
+    let view = http.service.reader().local();
     Ok((status, Json(render(&view, find(&view, &name)?)?)).into_response())
 }
 

@@ -61,7 +61,9 @@ pub async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answ
     }
     let selection = |one: &JobSettings| (one.database.clone(), one.filter.clone(), one.direction);
     let change = JobChange::Put {
-        definition: serde_json::to_vec(&settings).unwrap_or_default().into(),
+        definition: serde_json::to_vec(&settings)
+            .map_err(|error| Failure::body(error.to_string()))?
+            .into(),
         secret: secret.or((!has_same_login).then(Bytes::new)),
         is_paused: settings.paused,
         starts_over: !has_same_login || selection(&former) != selection(&settings),
@@ -77,7 +79,7 @@ pub async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answ
     } else {
         StatusCode::OK
     };
-    Ok((status, show(&http.service.jobs(), name)?).into_response())
+    Ok((status, show(&http.service.scheduler().jobs(), name)?).into_response())
 }
 
 /// Answers with the job as it was.
@@ -91,7 +93,11 @@ pub async fn delete(http: Caller, uri: Uri) -> Answer {
 pub async fn run(http: Caller, uri: Uri) -> Answer {
     let starts_over = Query::parse(uri.query(), &["from_start"])?.flag("from_start", false)?;
     let name = name_of(&uri)?;
-    let job = find(http.service.read(Consistency::Linearizable).await?.jobs(), name)?.clone();
+    let job = find(
+        http.service.reader().read(Consistency::Linearizable).await?.jobs(),
+        name,
+    )?
+    .clone();
     if job.is_paused {
         return Err(Failure::new(ProblemKind::JobPaused, "Resume it first."));
     }
@@ -102,7 +108,7 @@ pub async fn run(http: Caller, uri: Uri) -> Answer {
         starts_over,
     };
     commit(&http, command(name, &job, change)).await?;
-    show(&http.service.jobs(), name)
+    show(&http.service.scheduler().jobs(), name)
 }
 
 /// The settings without their secret, and that as the header `Authorization`.

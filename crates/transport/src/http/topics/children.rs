@@ -92,7 +92,7 @@ fn listing(parent: Option<TopicName>, query: &Query) -> Result<Listing, Failure>
 
 /// Continues from a cursor, which must be one of the same topic.
 async fn resume(http: &Caller, cursor: &str, parent: Option<&TopicName>, query: &Query) -> Result<List, Failure> {
-    let cursor = http.service.decode_cursor(cursor).await??;
+    let cursor = http.service.lists().decode_cursor(cursor).await??;
     let Listing {
         selection, direction, ..
     } = cursor.listing();
@@ -103,7 +103,7 @@ async fn resume(http: &Caller, cursor: &str, parent: Option<&TopicName>, query: 
     if query.get("start").is_some() || query.get("values").is_some() {
         return Err(Failure::parameter("cursor", "contains start and values; omit them."));
     }
-    Ok(http.service.resume_list(&http.access, cursor)?)
+    Ok(http.service.lists().resume(&http.access, cursor)?)
 }
 
 fn item(child: &Child, shown: Shown) -> children::Child {

@@ -122,15 +122,18 @@ pub(crate) async fn begin(http: &Caller, listing: Listing, query: &Query) -> Res
     http.require_some(listing.filter().as_ref())?;
     if listing.selects_node_topics() {
         consistency::parse(query)?;
-        return Ok((http.service.list_node_topics(&http.access, listing)?, None));
+        return Ok((http.service.lists().start_node_topics(&http.access, listing)?, None));
     }
     let read = consistency::read(http, query).await?;
-    Ok((http.service.list(&http.access, read.view.clone(), listing), Some(read)))
+    Ok((
+        http.service.lists().start(&http.access, read.view.clone(), listing),
+        Some(read),
+    ))
 }
 
 /// Continues a list from a cursor. Parameters that the query repeats must match the cursor.
 async fn resume(http: &Caller, cursor: &str, search: &Search, query: &Query) -> Result<List, Failure> {
-    let cursor = http.service.decode_cursor(cursor).await??;
+    let cursor = http.service.lists().decode_cursor(cursor).await??;
     if LISTING_PARAMETERS.iter().any(|name| query.get(name).is_some()) {
         let (repeated, continued) = (listing(query)?, cursor.listing());
         let agrees = |name: &str, equal: bool| query.get(name).is_none() || equal;
@@ -150,7 +153,7 @@ async fn resume(http: &Caller, cursor: &str, search: &Search, query: &Query) -> 
             ));
         }
     }
-    Ok(http.service.resume_list(&http.access, cursor)?)
+    Ok(http.service.lists().resume(&http.access, cursor)?)
 }
 
 /// Returns the next page of a list.

@@ -8,6 +8,7 @@ use axum::response::Response;
 use banyan_api::NDJSON;
 use banyan_api::list::ListEnd;
 use banyan_api::problem::ProblemKind;
+use banyan_runtime::tasks;
 use banyan_service::lists::{List, row_bytes};
 
 use crate::http::Http;
@@ -59,7 +60,7 @@ where
     let http = http.clone();
     let writing = write(http.clone(), writer.clone());
     let streaming = http.service.drain().streaming();
-    tokio::spawn(async move {
+    tasks::spawn(async move {
         let written = tokio::select! {
             biased;
             () = http.shutdown.cancelled() => Err(Broken::Source),

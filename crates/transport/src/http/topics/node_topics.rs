@@ -18,7 +18,11 @@ use crate::http::respond::{problem, render};
 
 /// Returns the value of `topic` at this node.
 pub(crate) fn read(http: &Http, topic: &TopicName, view: View, request: &HeaderMap) -> Answer {
-    let record = http.service.node_topic(topic).ok_or_else(problem::topic_not_found)?;
+    let record = http
+        .service
+        .lists()
+        .node_topic(topic)
+        .ok_or_else(problem::topic_not_found)?;
     conditions::refuse_tags(request)?;
     let mut response = match view {
         View::Payload => {

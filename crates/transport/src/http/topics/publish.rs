@@ -131,7 +131,7 @@ async fn publish(
     let (revision, superseded_by) = match operation {
         // A key needs the log.
         Operation::Event(event) if event.qos == 0 && key.is_none() => {
-            let published = http.service.publish_event(&http.access, event);
+            let published = http.service.events().publish(&http.access, event);
             published.map_err(|refused| Failure::refused(&http.access, &refused))?;
             (None, None)
         }

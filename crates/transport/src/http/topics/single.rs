@@ -83,6 +83,7 @@ pub(crate) async fn read(http: &Caller, topic: &TopicName, query: &Query, reques
         // If this fails, the record has no `rev`.
         let revised = http
             .service
+            .documents()
             .revise(read.view.clone(), std::slice::from_ref(topic))
             .await;
         read.view = revised.unwrap_or(read.view);

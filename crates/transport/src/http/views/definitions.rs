@@ -49,7 +49,7 @@ pub(in crate::http) async fn put(http: Caller, uri: Uri, headers: HeaderMap, bod
     let definition = blocking::compute(move || Definition::parse(&body)).await?;
     let (views, refuse) = (http.service.views(), |error| Failure::of_view(&http.access, error));
     if is_dry_run {
-        let state = http.service.read(Consistency::Linearizable).await?;
+        let state = http.service.reader().read(Consistency::Linearizable).await?;
         return Ok(Json(views.try_out(&http.access, definition, state).await.map_err(refuse)?).into_response());
     }
     let put = ViewChange::Put {

@@ -20,7 +20,6 @@ use banyan_security::Access;
 use banyan_service::lists::ListError;
 use banyan_views::ViewError;
 
-pub(super) use self::changes::PARAMETERS as FEED_PARAMETERS;
 use super::access::sentence;
 use super::extract::query::percent_decode;
 use super::respond::problem::Failure;

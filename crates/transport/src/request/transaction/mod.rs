@@ -32,7 +32,7 @@ pub(crate) async fn prepare(requester: &Requester, body: &Bytes) -> Result<(Tran
     // The cost depends on the topics, so only a client that may read them learns it.
     let authorized = requester.access.authorize(&transaction.clone().into());
     authorized.map_err(|refused| Failure::refused(&requester.access, &refused))?;
-    let view = requester.service.local_view();
+    let view = requester.service.reader().local();
     blocking::compute(move || {
         cost::check_branch(&transaction.then, &view)?;
         cost::check_branch(&transaction.otherwise, &view)?;
@@ -57,7 +57,12 @@ pub(crate) async fn commit(
     };
     let deadline = Instant::now() + PATIENCE;
     while Instant::now() < deadline {
-        match requester.service.write(&requester.access, command.clone()).await {
+        match requester
+            .service
+            .writer()
+            .write(&requester.access, command.clone())
+            .await
+        {
             Ok(Outcome::Deferred) => {}
             reply => return reply,
         }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::Neighbour;
+use crate::drain::Neighbour;
 use crate::status::{ClusterStatus, MemberRole, NodeStatus};
 
 /// The cluster without the node to be drained.

@@ -6,11 +6,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use banyan_broker::Outbox;
+use banyan_runtime::tasks;
 use tokio::time::Instant;
 
+use super::Drainer;
 use super::remaining::RemainingCluster;
-use super::{DrainOptions, Draining};
-use crate::Service;
+use crate::drain::{DrainOptions, Draining};
 use crate::status::{MemberRole, MemberStatus};
 
 /// How often clients are handed over.
@@ -20,17 +21,17 @@ const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 /// Time limit for handing over the leadership.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
 
-impl Service {
+impl Drainer {
     /// Starts a drain, or changes the options of the current one.
-    pub(super) fn begin_drain(&self, options: DrainOptions, remaining: &RemainingCluster) {
+    pub(super) fn begin_drain(self: &Arc<Self>, options: DrainOptions, remaining: &RemainingCluster) {
         let mut begun = None;
-        self.0.drain.state.send_modify(|state| match state {
+        self.drain.state.send_modify(|state| match state {
             Some(draining) => {
                 let rate = options.rate.or(draining.options.rate);
                 draining.options = DrainOptions { rate, ..options };
             }
             None => {
-                let number = self.random();
+                let number = self.random.next_u64();
                 begun = Some(number);
                 *state = Some(Draining {
                     options,
@@ -43,16 +44,18 @@ impl Service {
         });
         let Some(number) = begun else { return };
         tracing::info!(
-            clients = self.0.broker.client_count(),
+            clients = self.broker.client_count(),
             rate = self.drain_rate(&options),
             "drain started: handing clients over to other nodes"
         );
-        let (service, stopped) = (self.clone(), self.0.drain.stopped.clone());
-        tokio::spawn(async move { stopped.run_until_cancelled(service.run_drain(number)).await });
+        let (drainer, stopped) = (Arc::clone(self), self.drain.stopped.clone());
+        tasks::spawn(async move {
+            stopped.run_until_cancelled(drainer.run_drain(number)).await;
+        });
     }
 
     /// Hands over all clients, including those that connect later, until the drain `number` is undone.
-    async fn run_drain(self, number: u64) {
+    async fn run_drain(&self, number: u64) {
         let mut pace = tokio::time::interval(PACE);
         pace.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut updated_at: Option<Instant> = None;
@@ -60,7 +63,7 @@ impl Service {
         let mut handing = HandingOver::default();
         loop {
             pace.tick().await;
-            let options = match &*self.0.drain.state.borrow() {
+            let options = match &*self.drain.state.borrow() {
                 Some(draining) if draining.number == number => draining.options,
                 _ => return,
             };
@@ -68,12 +71,12 @@ impl Service {
                 has_heirs = self.update_neighbours(number).await;
                 updated_at = Some(Instant::now());
             }
-            handing.hand_over(self.drain_rate(&options), || self.0.broker.connections());
-            let is_empty = self.0.broker.client_count() == 0
-                && self.0.drain.streams.load(Ordering::Relaxed) == 0
-                && self.0.registry.is_settled()
+            handing.hand_over(self.drain_rate(&options), || self.broker.connections());
+            let is_empty = self.broker.client_count() == 0
+                && self.drain.streams.load(Ordering::Relaxed) == 0
+                && self.registry.is_settled()
                 && !(self.leads() && has_heirs);
-            self.0.drain.state.send_if_modified(|state| match state {
+            self.drain.state.send_if_modified(|state| match state {
                 Some(draining) if draining.number == number && draining.is_ready != is_empty => {
                     draining.is_ready = is_empty;
                     match is_empty {
@@ -90,11 +93,11 @@ impl Service {
     /// Updates the nodes that can take clients, and hands over the leadership. Returns whether another node can take
     /// it.
     async fn update_neighbours(&self, number: u64) -> bool {
-        let status = self.status().await;
-        let neighbours = RemainingCluster::new(self.node_id(), &status).neighbours;
+        let status = self.status.of_cluster().await;
+        let neighbours = RemainingCluster::new(self.replica.node_id(), &status).neighbours;
         // If no node is ready now, keep the previous ones: they are the best candidates.
         if !neighbours.is_empty() {
-            self.0.drain.state.send_if_modified(|state| match state {
+            self.drain.state.send_if_modified(|state| match state {
                 Some(draining) if draining.number == number => {
                     draining.neighbours = neighbours;
                     true
@@ -104,7 +107,7 @@ impl Service {
         }
         let is_heir = |member: &&MemberStatus| {
             let is_ready = member.node.as_ref().is_some_and(|node| node.not_ready.is_none());
-            member.node_id != self.node_id() && member.role != MemberRole::Learner && is_ready
+            member.node_id != self.replica.node_id() && member.role != MemberRole::Learner && is_ready
         };
         let heirs: BTreeSet<u64> = status
             .members
@@ -114,8 +117,8 @@ impl Service {
             .collect();
         let has_heirs = !heirs.is_empty();
         if has_heirs && self.leads() {
-            let transfer = self.0.replica.transfer_leadership_to(heirs);
-            let timeout = self.0.replica.stretched(HAND_OVER_TIMEOUT);
+            let transfer = self.replica.transfer_leadership_to(heirs);
+            let timeout = self.replica.stretched(HAND_OVER_TIMEOUT);
             if tokio::time::timeout(timeout, transfer).await.is_err() {
                 tracing::warn!("the leadership was not handed over in time; retrying");
             }

@@ -10,16 +10,7 @@
 //! over at a rate that the other nodes can take. It still serves HTTP requests; feeds end after a complete change and
 //! continue on another node.
 //!
-//! | module | responsibility |
-//! |---|---|
-//! | `orders` | orders between nodes, and reports |
-//! | `remaining` | the cluster without the drained node |
-//! | `hand_over` | handing over the clients and the leadership |
-//! | this one | [`Drain`]: the state that transports read |
-
-mod hand_over;
-mod orders;
-mod remaining;
+//! [`Drain`] is the state that transports read; [`drainer`](crate::drainer) does the work.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -31,9 +22,6 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-
-pub use self::orders::{DrainError, DrainOptions, DrainOrder, DrainReport};
-use crate::Service;
 
 /// Time that lists being streamed have to complete.
 const LIST_GRACE: Duration = Duration::from_secs(30);
@@ -50,11 +38,25 @@ pub enum DrainState {
     ReadyToStop,
 }
 
+/// Options of a drain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct DrainOptions {
+    /// Clients handed over per second, 0 for all at once; `None`: the setting `drain_rate`.
+    pub rate: Option<u32>,
+    /// The node will not return: clients are redirected permanently (0x9D).
+    pub for_good: bool,
+    /// Drain even if no node can take the clients, or the quorum will be lost.
+    pub force: bool,
+    /// Change nothing; only report what the drain would do.
+    pub dry_run: bool,
+}
+
 /// A ready member that clients can be sent to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Neighbour {
-    mqtt: String,
-    mqtts: String,
+pub(crate) struct Neighbour {
+    pub(crate) mqtt: String,
+    pub(crate) mqtts: String,
 }
 
 /// The transport of a client, which decides the addresses it is redirected to.
@@ -69,24 +71,24 @@ pub enum ClientTransport {
 }
 
 #[derive(Debug, Clone)]
-struct Draining {
-    options: DrainOptions,
-    since: Instant,
-    neighbours: Arc<[Neighbour]>,
-    is_ready: bool,
+pub(crate) struct Draining {
+    pub(crate) options: DrainOptions,
+    pub(crate) since: Instant,
+    pub(crate) neighbours: Arc<[Neighbour]>,
+    pub(crate) is_ready: bool,
     /// Distinguishes this drain from later ones.
-    number: u64,
+    pub(crate) number: u64,
 }
 
 /// Drain state of this node, shared by all its parts.
 #[derive(Debug)]
 pub struct Drain {
-    state: watch::Sender<Option<Draining>>,
-    streams: Arc<AtomicUsize>,
+    pub(crate) state: watch::Sender<Option<Draining>>,
+    pub(crate) streams: Arc<AtomicUsize>,
     /// Rotates the neighbour that is listed first.
     turn: AtomicUsize,
     /// Cancelled when the node stops.
-    stopped: CancellationToken,
+    pub(crate) stopped: CancellationToken,
 }
 
 /// A stream that a drain waits for, until dropped.
@@ -178,27 +180,11 @@ impl Drain {
 }
 
 /// The addresses of `neighbours` for clients with this transport.
-fn addresses(neighbours: &[Neighbour], transport: ClientTransport) -> Vec<&str> {
+pub(crate) fn addresses(neighbours: &[Neighbour], transport: ClientTransport) -> Vec<&str> {
     let addresses = neighbours.iter().map(|neighbour| match transport {
         ClientTransport::Mqtt => neighbour.mqtt.as_str(),
         ClientTransport::Mqtts => neighbour.mqtts.as_str(),
         ClientTransport::WebSocket => "",
     });
     addresses.filter(|address| !address.is_empty()).collect()
-}
-
-impl Service {
-    /// The drain state of this node.
-    #[must_use]
-    pub fn drain(&self) -> &Drain {
-        &self.0.drain
-    }
-
-    fn drain_rate(&self, options: &DrainOptions) -> u32 {
-        options.rate.unwrap_or(self.0.settings.drain_rate)
-    }
-
-    fn leads(&self) -> bool {
-        self.0.replica.leadership().leader == Some(self.node_id())
-    }
 }

@@ -1,27 +1,51 @@
 //! The status that a node reports about itself and its cluster.
 
+mod first;
+
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 pub use banyan_alarms::ClusterAlarm;
-use banyan_alarms::{AlarmKind, Vitals};
+use banyan_alarms::{AlarmKind, Alarms, Vitals};
+use banyan_broker::Broker;
+use banyan_consensus::Replica;
 use banyan_consensus::replica::{ClusterMember, Leadership};
-use banyan_consensus::wire;
 use banyan_core::command::{MemberGoal, TokenHash};
 use banyan_core::keyspace::member::{MemberRow, TokenRow};
-use banyan_peer::kinds::{FIRST_STATUS_REQUEST, STATUS_REQUEST};
-use banyan_peer::{Lane, PeerError};
+use banyan_origin::Origin;
+use banyan_peer::{Codec, PeerError, Peers, Request, kinds};
 use banyan_runtime::metrics::{Recorded, Window, process};
 use banyan_runtime::simulation;
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::Service;
-use crate::first_status::FirstStatus;
+use self::first::FirstStatus;
+use crate::layers::Layers;
+use crate::readiness::Readiness;
 
 /// A member that has not answered within this is shown as unreachable.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(700);
+
+/// Unknown fields are ignored, and missing ones have their default values. Fields are only added, and never change their meaning.
+pub(crate) const STATUS: Request<(), NodeStatus> = Request::new(kinds::STATUS, Codec::EMPTY, Codec::JSON);
+
+/// The same for nodes of version 0.1.
+pub(crate) const FIRST_STATUS: Request<(), FirstStatus> =
+    Request::new(kinds::FIRST_STATUS, Codec::EMPTY, Codec::BINCODE);
+
+/// A node's addresses.
+#[derive(Debug, Clone, Default)]
+pub struct Identity {
+    /// Address for redirected MQTT clients; empty: none.
+    pub mqtt_address: String,
+    /// The same, with TLS.
+    pub mqtts_address: String,
+    /// Address for HTTP clients; that of the first listener.
+    pub http_address: String,
+    /// The origin at which browsers reach it, `SCHEME://HOST[:PORT]`.
+    pub http_origin: Option<String>,
+}
 
 /// Status of a node, as reported by itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -179,9 +203,17 @@ pub struct NodeSummary {
 
 /// Recent latencies that nodes report to each other.
 #[derive(Debug, Default)]
-pub(crate) struct Windows {
+struct Windows {
     writes: Window,
     fsyncs: Window,
+}
+
+/// Memory of the process, bytes; `None` in simulations, which have no process.
+pub(crate) fn memory_bytes() -> Option<u64> {
+    if simulation::is_active() {
+        return None;
+    }
+    process::resident_bytes()
 }
 
 fn p99_us(window: &Window, recorded: &Recorded) -> Option<u64> {
@@ -189,23 +221,50 @@ fn p99_us(window: &Window, recorded: &Recorded) -> Option<u64> {
     u64::try_from(recent.quantile(0.99)?.as_micros()).ok()
 }
 
-impl Service {
+/// Collects the status of this node and of the other members.
+pub struct Status {
+    replica: Arc<Replica>,
+    peers: Peers,
+    origin: Origin,
+    alarms: Alarms,
+    broker: Arc<Broker>,
+    readiness: Arc<Readiness>,
+    identity: Identity,
+    windows: Windows,
+    started: Instant,
+}
+
+impl Status {
+    pub(crate) fn new(layers: &Layers, readiness: &Arc<Readiness>, identity: Identity) -> Self {
+        Self {
+            replica: Arc::clone(&layers.replica),
+            peers: layers.peers.clone(),
+            origin: layers.origin.clone(),
+            alarms: layers.alarms.clone(),
+            broker: Arc::clone(&layers.broker),
+            readiness: Arc::clone(readiness),
+            identity,
+            windows: Windows::default(),
+            started: Instant::now(),
+        }
+    }
+
     /// Status of this node.
     #[must_use]
-    pub fn node_status(&self) -> NodeStatus {
-        let progress = self.0.replica.progress();
+    pub fn of_node(&self) -> NodeStatus {
+        let progress = self.replica.progress();
         // Read index, revision and digest from one view, so that they belong together.
-        let view = self.0.replica.view();
-        let counters = self.0.replica.log().counters();
+        let view = self.replica.view();
+        let counters = self.replica.log().counters();
         NodeStatus {
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            feature_level: self.feature_level().number(),
-            feature_level_max: self.0.replica.feature_level_max().number(),
-            mqtt_address: self.0.settings.identity.mqtt_address.clone(),
-            mqtts_address: self.0.settings.identity.mqtts_address.clone(),
-            http_address: self.0.settings.identity.http_address.clone(),
-            http_origin: self.0.settings.identity.http_origin.clone(),
-            term: self.0.replica.leadership().term,
+            feature_level: self.replica.feature_level().number(),
+            feature_level_max: self.replica.feature_level_max().number(),
+            mqtt_address: self.identity.mqtt_address.clone(),
+            mqtts_address: self.identity.mqtts_address.clone(),
+            http_address: self.identity.http_address.clone(),
+            http_origin: self.identity.http_origin.clone(),
+            term: self.replica.leadership().term,
             last_log_index: progress.last_log_index,
             committed_index: progress.committed_index,
             applied_index: view.applied.map_or(0, |applied| applied.index),
@@ -214,39 +273,39 @@ impl Service {
             revision: view.revision,
             digest: view.digest.to_string(),
             topic_count: view.topic_count,
-            client_count: self.0.broker.client_count() as u64,
+            client_count: self.broker.client_count() as u64,
             session_count: view.session_count() as u64,
             message_count: view.message_count,
             message_bytes: view.message_bytes,
-            delivered_count: self.0.broker.delivered_count(),
-            dropped_count: self.0.broker.dropped_count(),
-            fallen_behind_count: self.0.broker.fallen_behind_count(),
-            gap_count: self.0.broker.gap_count(),
+            delivered_count: self.broker.delivered_count(),
+            dropped_count: self.broker.dropped_count(),
+            fallen_behind_count: self.broker.fallen_behind_count(),
+            gap_count: self.broker.gap_count(),
             log_appends: counters.appends,
             log_fsyncs: counters.fsyncs,
-            write_count: self.0.origin.counts().answered(),
-            write_p99_us: p99_us(&self.0.windows.writes, &self.0.origin.counts().client_times()),
-            log_fsync_p99_us: p99_us(&self.0.windows.fsyncs, &self.0.replica.log().times().fsync),
-            memory_bytes: self.memory_bytes(),
-            uptime_s: self.0.started.elapsed().as_secs(),
-            not_ready: self.is_ready().err(),
+            write_count: self.origin.counts().answered(),
+            write_p99_us: p99_us(&self.windows.writes, &self.origin.counts().client_times()),
+            log_fsync_p99_us: p99_us(&self.windows.fsyncs, &self.replica.log().times().fsync),
+            memory_bytes: memory_bytes(),
+            uptime_s: self.started.elapsed().as_secs(),
+            not_ready: self.readiness.check().err(),
         }
     }
 
     /// State of this node in its cluster.
     #[must_use]
     pub fn summary(&self) -> NodeSummary {
-        let leadership = self.leadership_if(!self.0.alarms.is_raised(AlarmKind::NoQuorum));
-        let members = self.0.replica.members();
-        let progress = self.0.replica.progress();
-        let own = members.iter().find(|member| member.node_id == self.node_id());
+        let leadership = self.leadership_if(!self.alarms.is_raised(AlarmKind::NoQuorum));
+        let members = self.replica.members();
+        let progress = self.replica.progress();
+        let own = members.iter().find(|member| member.node_id == self.replica.node_id());
         let voters = members.iter().filter(|member| member.voter).count();
         NodeSummary {
-            cluster_id: self.cluster_id(),
+            cluster_id: self.peers.identity().cluster_id(),
             leader: leadership.leader,
             term: leadership.term,
             role: match own {
-                _ if leadership.leader == Some(self.node_id()) => "leader",
+                _ if leadership.leader == Some(self.replica.node_id()) => "leader",
                 Some(own) if own.voter => "follower",
                 Some(_) => "learner",
                 None => "none",
@@ -255,39 +314,30 @@ impl Service {
             learners: members.len() - voters,
             committed_index: progress.committed_index,
             applied_index: progress.applied_index,
-            not_ready: self.is_ready().err(),
+            not_ready: self.readiness.check().err(),
         }
     }
 
     /// The term, and the leader if this node `has_contact` with it. Without a quorum nobody is elected, so Raft keeps naming the
     /// former leader.
     fn leadership_if(&self, has_contact: bool) -> Leadership {
-        let Leadership { term, leader } = self.0.replica.leadership();
+        let Leadership { term, leader } = self.replica.leadership();
         Leadership {
             term,
             leader: leader.filter(|_| has_contact),
         }
     }
 
-    /// Memory of the process, bytes; `None` in simulations, which have no process.
-    #[must_use]
-    pub fn memory_bytes(&self) -> Option<u64> {
-        if simulation::is_active() {
-            return None;
-        }
-        process::resident_bytes()
-    }
-
     /// Status of the cluster: requests the status of every member; those that do not answer in time have none.
-    pub async fn status(&self) -> ClusterStatus {
-        let leadership = self.leadership_if(self.0.replica.has_contact().await);
-        let goals = self.0.replica.member_goals();
-        let mut members = self.0.replica.members().to_vec();
+    pub async fn of_cluster(&self) -> ClusterStatus {
+        let leadership = self.leadership_if(self.replica.has_contact().await);
+        let goals = self.replica.member_goals();
+        let mut members = self.replica.members().to_vec();
         let present: BTreeSet<u64> = members.iter().map(|member| member.node_id).collect();
         if members.is_empty() {
             // The node has no membership yet; its own status gives the reason.
             members.push(ClusterMember {
-                node_id: self.node_id(),
+                node_id: self.replica.node_id(),
                 peer_address: String::new(),
                 voter: false,
             });
@@ -303,8 +353,8 @@ impl Service {
         members.extend(goals.rows().filter_map(entering));
         let (goals, present) = (&goals, &present);
         let ask = |member: ClusterMember| async move {
-            let node = if member.node_id == self.node_id() {
-                Some(self.node_status())
+            let node = if member.node_id == self.replica.node_id() {
+                Some(self.of_node())
             } else {
                 self.ask_status(member.node_id).await
             };
@@ -322,24 +372,24 @@ impl Service {
                 peer_address: member.peer_address,
                 role,
                 node,
-                vitals: self.0.alarms.vitals_of(member.node_id),
-                round_trip: match member.node_id == self.node_id() {
+                vitals: self.alarms.vitals_of(member.node_id),
+                round_trip: match member.node_id == self.replica.node_id() {
                     true => None,
-                    false => self.0.peers.round_trip(member.node_id),
+                    false => self.peers.round_trip(member.node_id),
                 },
             }
         };
         let members = futures_util::future::join_all(members.iter().cloned().map(ask)).await;
-        let now_us = self.log_time_us();
+        let now_us = self.replica.log_time_us();
         let tokens = goals.tokens();
         let is_open = |(_, row): &(&TokenHash, &TokenRow)| row.used_by.is_none() && row.expires_at_us > now_us;
         ClusterStatus {
-            cluster_id: self.cluster_id(),
-            node_id: self.node_id(),
+            cluster_id: self.peers.identity().cluster_id(),
+            node_id: self.replica.node_id(),
             term: leadership.term,
             leader: leadership.leader,
             members,
-            alarms: self.0.alarms.all(),
+            alarms: self.alarms.all(),
             tokens: tokens
                 .filter(is_open)
                 .map(|(_, row)| (row.expires_at_us, row.voter))
@@ -348,15 +398,11 @@ impl Service {
     }
 
     async fn ask_status(&self, node_id: u64) -> Option<NodeStatus> {
-        let ask = |kind| {
-            let peers = &self.0.peers;
-            peers.request(node_id, Lane::Control, kind, Bytes::new(), STATUS_TIMEOUT)
-        };
-        match ask(STATUS_REQUEST).await {
-            Ok(status) => serde_json::from_slice(&status).ok(),
+        match STATUS.send(&self.peers, node_id, &(), STATUS_TIMEOUT).await {
+            Ok(status) => Some(status),
             Err(PeerError::Failed(_)) => {
-                let status = ask(FIRST_STATUS_REQUEST).await.ok()?;
-                wire::decode::<FirstStatus>(&status).ok().map(NodeStatus::from)
+                let status = FIRST_STATUS.send(&self.peers, node_id, &(), STATUS_TIMEOUT).await;
+                status.ok().map(NodeStatus::from)
             }
             Err(_) => None,
         }

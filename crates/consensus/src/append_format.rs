@@ -1,64 +1,18 @@
-//! Encodes openraft's values and other rarely used records, with bincode. Only this module depends on bincode, whose
-//! maintainers have stopped: a change of encoding is a change of this file. Frequent or permanent data has documented
-//! formats of its own. Nodes of different versions agree on these encodings through the protocol version of the
-//! handshake.
-//!
 //! AppendEntries has its own layout around bincode's, so that commands are copied once when sent and not at all when
 //! received: `length of the head u32 (big-endian), head, payloads of the entries one after the other`.
 
-use banyan_core::limits::PEER_FRAME_BYTES_MAX;
+use banyan_peer::wire::{WireError, decode, encode};
 use bytes::{BufMut, Bytes, BytesMut};
 use openraft::entry::RaftEntry;
 use openraft::{BasicNode, EntryPayload};
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::types::{Entry, EntryData, LogId, NodeId, TypeConfig, Vote};
-
-/// Maximum size of a decoded value: the limit for messages between nodes.
-const DECODED_BYTES_MAX: usize = PEER_FRAME_BYTES_MAX;
 
 type Membership = openraft::Membership<NodeId, BasicNode>;
 
 /// openraft's AppendEntries.
 pub type AppendEntriesRequest = openraft::raft::AppendEntriesRequest<TypeConfig>;
-
-/// An error of encoding or decoding.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct WireError(String);
-
-impl WireError {
-    pub(crate) fn new(error: &impl std::fmt::Display) -> Self {
-        Self(error.to_string())
-    }
-}
-
-fn config() -> impl bincode::config::Config {
-    bincode::config::standard().with_limit::<DECODED_BYTES_MAX>()
-}
-
-/// Encodes `value`.
-///
-/// # Errors
-/// The value exceeds the limit for messages between nodes.
-pub fn encode<T: Serialize>(value: &T) -> Result<Bytes, WireError> {
-    bincode::serde::encode_to_vec(value, config())
-        .map(Bytes::from)
-        .map_err(|error| WireError::new(&error))
-}
-
-/// Decodes a value written by [`encode`]. Remaining bytes are an error.
-///
-/// # Errors
-/// The bytes are invalid.
-pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, WireError> {
-    match bincode::serde::decode_from_slice(bytes, config()) {
-        Ok((value, used)) if used == bytes.len() => Ok(value),
-        Ok((_, used)) => Err(WireError(format!("{} bytes too many", bytes.len() - used))),
-        Err(error) => Err(WireError::new(&error)),
-    }
-}
 
 #[derive(Serialize, Deserialize)]
 struct AppendHead {
@@ -83,10 +37,7 @@ enum PayloadHead {
 }
 
 /// Encodes an AppendEntries request.
-///
-/// # Errors
-/// The request exceeds the limit for messages between nodes.
-pub fn encode_append(request: &AppendEntriesRequest) -> Result<Bytes, WireError> {
+pub fn encode_append(request: &AppendEntriesRequest) -> Bytes {
     let mut payload_bytes = 0;
     let mut entries = Vec::with_capacity(request.entries.len());
     for entry in &request.entries {
@@ -95,7 +46,7 @@ pub fn encode_append(request: &AppendEntriesRequest) -> Result<Bytes, WireError>
             EntryPayload::Membership(membership) => PayloadHead::Membership(membership.clone()),
             EntryPayload::Normal(data) => {
                 payload_bytes += data.0.len();
-                PayloadHead::Normal(u32::try_from(data.0.len()).map_err(|error| WireError::new(&error))?)
+                PayloadHead::Normal(u32::try_from(data.0.len()).expect("entries are far below 4 GiB"))
             }
         };
         entries.push(EntryHead {
@@ -109,16 +60,16 @@ pub fn encode_append(request: &AppendEntriesRequest) -> Result<Bytes, WireError>
         leader_commit: request.leader_commit,
         entries,
     };
-    let head = encode(&head)?;
+    let head = encode(&head);
     let mut out = BytesMut::with_capacity(4 + head.len() + payload_bytes);
-    out.put_u32(u32::try_from(head.len()).map_err(|error| WireError::new(&error))?);
+    out.put_u32(u32::try_from(head.len()).expect("entries are far below 4 GiB"));
     out.extend_from_slice(&head);
     for entry in &request.entries {
         if let EntryPayload::Normal(data) = &entry.payload {
             out.extend_from_slice(&data.0);
         }
     }
-    Ok(out.freeze())
+    out.freeze()
 }
 
 /// Decodes the output of [`encode_append`]. The commands are slices of `bytes`.
@@ -126,7 +77,7 @@ pub fn encode_append(request: &AppendEntriesRequest) -> Result<Bytes, WireError>
 /// # Errors
 /// The bytes are invalid.
 pub fn decode_append(bytes: &Bytes) -> Result<AppendEntriesRequest, WireError> {
-    let cut = || WireError("cut short".to_owned());
+    let cut = || WireError::new("cut short");
     let (head_len, _) = bytes.split_first_chunk::<4>().ok_or_else(cut)?;
     let payloads_at = 4_usize.saturating_add(u32::from_be_bytes(*head_len) as usize);
     let head: AppendHead = decode(bytes.get(4..payloads_at).ok_or_else(cut)?)?;
@@ -144,7 +95,7 @@ pub fn decode_append(bytes: &Bytes) -> Result<AppendEntriesRequest, WireError> {
         entries.push(Entry::new(entry.log_id, payload));
     }
     if !payloads.is_empty() {
-        return Err(WireError(format!("{} bytes too many", payloads.len())));
+        return Err(WireError::new(format!("{} bytes too many", payloads.len())));
     }
     Ok(AppendEntriesRequest {
         vote: head.vote,
@@ -161,6 +112,7 @@ mod tests {
     use openraft::raft::{StreamAppendError, StreamAppendResult, VoteRequest, VoteResponse};
     use openraft::type_config::alias::CommittedLeaderIdOf;
     use proptest::prelude::*;
+    use serde::de::DeserializeOwned;
 
     use super::*;
     use crate::types::{SnapshotMeta, StoredMembership};
@@ -196,7 +148,7 @@ mod tests {
     }
 
     fn round_trip<T: Serialize + DeserializeOwned + PartialEq + std::fmt::Debug>(value: T) {
-        let bytes = encode(&value).unwrap();
+        let bytes = encode(&value);
         assert_eq!(decode::<T>(&bytes), Ok(value));
         let mut longer = bytes.to_vec();
         longer.push(0);
@@ -225,7 +177,7 @@ mod tests {
     #[test]
     fn an_append_request_travels_and_its_commands_are_not_copied() {
         let request = request();
-        let bytes = encode_append(&request).unwrap();
+        let bytes = encode_append(&request);
         let decoded = decode_append(&bytes).unwrap();
         assert_eq!(format!("{decoded:?}"), format!("{request:?}"));
         assert_eq!(decoded.entries, request.entries);
@@ -237,7 +189,7 @@ mod tests {
 
     #[test]
     fn an_append_request_of_any_other_length_is_refused() {
-        let bytes = encode_append(&request()).unwrap();
+        let bytes = encode_append(&request());
         for len in 0..bytes.len() {
             assert!(decode_append(&bytes.slice(..len)).is_err(), "{len}");
         }
@@ -255,7 +207,7 @@ mod tests {
 
         #[test]
         fn damaged_requests_never_panic(at in 0_usize..100, byte: u8) {
-            let mut bytes = encode_append(&request()).unwrap().to_vec();
+            let mut bytes = encode_append(&request()).to_vec();
             let at = at % bytes.len();
             bytes[at] = byte;
             let _ = decode_append(&bytes.into());

@@ -1,16 +1,28 @@
 //! Orders to drain a node, which any member accepts and passes on, and the reports that answer them.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `remaining` | the cluster without the drained node |
+//! | `hand_over` | handing over the clients and the leadership |
 
+mod hand_over;
+mod remaining;
+
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use banyan_peer::kinds::DRAIN_REQUEST;
-use banyan_peer::{Lane, PeerError};
-use bytes::Bytes;
+use banyan_broker::Broker;
+use banyan_consensus::Replica;
+use banyan_delivery::session::Registry;
+use banyan_peer::{Codec, PeerError, Peers, Request, kinds};
+use banyan_runtime::random::Random;
 use serde::{Deserialize, Serialize};
 
-use super::remaining::RemainingCluster;
-use super::{ClientTransport, DrainState, addresses};
-use crate::Service;
+use self::remaining::RemainingCluster;
+use crate::drain::{ClientTransport, Drain, DrainOptions, DrainState, addresses};
+use crate::layers::Layers;
+use crate::status::Status;
 
 /// Time for another node's answer: it requests the status of all members first.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -24,20 +36,6 @@ pub enum DrainOrder {
     Drain(DrainOptions),
     /// Cancel the drain and serve clients again.
     Undo,
-}
-
-/// Options of a drain.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct DrainOptions {
-    /// Clients handed over per second, 0 for all at once; `None`: the setting `drain_rate`.
-    pub rate: Option<u32>,
-    /// The node will not return: clients are redirected permanently (0x9D).
-    pub for_good: bool,
-    /// Drain even if no node can take the clients, or the quorum will be lost.
-    pub force: bool,
-    /// Change nothing; only report what the drain would do.
-    pub dry_run: bool,
 }
 
 /// Progress of a drain, and the effect of stopping the node.
@@ -80,55 +78,69 @@ pub enum DrainError {
     Refused(Vec<String>),
 }
 
-type DrainAnswer = Result<DrainReport, DrainError>;
+pub(crate) const DRAIN: Request<DrainOrder, Result<DrainReport, DrainError>> =
+    Request::new(kinds::DRAIN, Codec::JSON, Codec::JSON);
 
-impl Service {
+/// Drains this node, and passes orders on to other nodes.
+pub struct Drainer {
+    replica: Arc<Replica>,
+    peers: Peers,
+    broker: Arc<Broker>,
+    registry: Registry,
+    random: Arc<dyn Random>,
+    status: Arc<Status>,
+    drain: Arc<Drain>,
+    /// Clients per second; 0: all at once.
+    default_rate: u32,
+}
+
+impl Drainer {
+    pub(crate) fn new(layers: &Layers, status: &Arc<Status>, drain: &Arc<Drain>, default_rate: u32) -> Self {
+        Self {
+            replica: Arc::clone(&layers.replica),
+            peers: layers.peers.clone(),
+            broker: Arc::clone(&layers.broker),
+            registry: layers.registry.clone(),
+            random: Arc::clone(&layers.components.random),
+            status: Arc::clone(status),
+            drain: Arc::clone(drain),
+            default_rate,
+        }
+    }
+
     /// Sends `order` to the member `node_id`.
     ///
     /// # Errors
     /// See [`DrainError`]. Nothing has changed then, except that an unreachable node may have received the order.
-    pub async fn order_drain(&self, node_id: u64, order: DrainOrder) -> Result<DrainReport, DrainError> {
-        if node_id == self.node_id() {
-            return self.obey_drain(order).await;
+    pub async fn order(self: &Arc<Self>, node_id: u64, order: DrainOrder) -> Result<DrainReport, DrainError> {
+        if node_id == self.replica.node_id() {
+            return self.obey(order).await;
         }
-        let members = self.0.replica.members();
+        let members = self.replica.members();
         if !members.iter().any(|member| member.node_id == node_id) {
             return Err(DrainError::NotAMember(node_id));
         }
         let unreachable = |why: String| DrainError::Unreachable(node_id, why);
-        let body = serde_json::to_vec(&order).map_err(|error| unreachable(error.to_string()))?;
-        let peers = &self.0.peers;
-        let asked = peers.request(node_id, Lane::Control, DRAIN_REQUEST, body.into(), ANSWER_TIMEOUT);
-        let answer = asked.await.map_err(|error| match error {
+        let answer = DRAIN.send(&self.peers, node_id, &order, ANSWER_TIMEOUT).await;
+        answer.map_err(|error| match error {
             PeerError::Failed(why) => unreachable(format!("{why}; if its version has no drain, stop it directly")),
             other => unreachable(other.to_string()),
-        })?;
-        serde_json::from_slice::<DrainAnswer>(&answer).map_err(|error| unreachable(error.to_string()))?
+        })?
     }
 
-    /// Answers [`DRAIN_REQUEST`].
-    ///
-    /// # Errors
-    /// The request cannot be read.
-    pub async fn answer_drain(&self, body: Bytes) -> Result<Bytes, String> {
-        let order = serde_json::from_slice(&body).map_err(|error| error.to_string())?;
-        let answer: DrainAnswer = self.obey_drain(order).await;
-        let encoded = serde_json::to_vec(&answer).map_err(|error| error.to_string())?;
-        Ok(Bytes::from(encoded))
-    }
-
-    async fn obey_drain(&self, order: DrainOrder) -> Result<DrainReport, DrainError> {
-        let remaining = RemainingCluster::new(self.node_id(), &self.status().await);
+    /// Carries out an order for this node.
+    pub(crate) async fn obey(self: &Arc<Self>, order: DrainOrder) -> Result<DrainReport, DrainError> {
+        let remaining = RemainingCluster::new(self.replica.node_id(), &self.status.of_cluster().await);
         match order {
             DrainOrder::Report => {}
             DrainOrder::Undo => {
-                if self.0.drain.state.send_replace(None).is_some() {
+                if self.drain.state.send_replace(None).is_some() {
                     tracing::info!("drain undone: this node accepts clients again");
                 }
             }
             DrainOrder::Drain(options) if options.dry_run => {}
             DrainOrder::Drain(options) => {
-                if !options.force && !self.0.drain.is_draining() && !remaining.objections.is_empty() {
+                if !options.force && !self.drain.is_draining() && !remaining.objections.is_empty() {
                     return Err(DrainError::Refused(remaining.objections));
                 }
                 self.begin_drain(options, &remaining);
@@ -138,7 +150,7 @@ impl Service {
     }
 
     fn report(&self, remaining: &RemainingCluster, order: DrainOrder) -> DrainReport {
-        let underway = self.0.drain.state.borrow().as_ref().map(|draining| draining.options);
+        let underway = self.drain.state.borrow().as_ref().map(|draining| draining.options);
         let options = match order {
             DrainOrder::Drain(options) => Some(options),
             _ => underway,
@@ -149,10 +161,10 @@ impl Service {
                 .map(str::to_owned)
         };
         DrainReport {
-            node_id: self.node_id(),
-            state: self.0.drain.state(),
-            clients: self.0.broker.client_count() as u64,
-            streams: self.0.drain.streams.load(Ordering::Relaxed) as u64,
+            node_id: self.replica.node_id(),
+            state: self.drain.state(),
+            clients: self.broker.client_count() as u64,
+            streams: self.drain.streams.load(Ordering::Relaxed) as u64,
             leads: self.leads(),
             rate: self.drain_rate(&options.unwrap_or_default()),
             sends_to: sends_to(ClientTransport::Mqtt)
@@ -162,5 +174,13 @@ impl Service {
             voters_left: remaining.voters_left,
             objections: remaining.objections.clone(),
         }
+    }
+
+    fn drain_rate(&self, options: &DrainOptions) -> u32 {
+        options.rate.unwrap_or(self.default_rate)
+    }
+
+    fn leads(&self) -> bool {
+        self.replica.leadership().leader == Some(self.replica.node_id())
     }
 }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::status::NodeStatus;
+use super::NodeStatus;
 
 /// The fields of the first version, in its order. The encoding identifies fields only by position, so this must never
 /// change.
@@ -96,7 +96,7 @@ impl From<FirstStatus> for NodeStatus {
 
 #[cfg(test)]
 mod tests {
-    use banyan_consensus::wire;
+    use banyan_peer::wire;
 
     use super::*;
 
@@ -114,7 +114,7 @@ mod tests {
             not_ready: Some("why".to_owned()),
             ..NodeStatus::default()
         };
-        let encoded = wire::encode(&FirstStatus::from(status.clone())).unwrap();
+        let encoded = wire::encode(&FirstStatus::from(status.clone()));
         let expected = b"\x050.1.0\x03a:1\x03b:2\x03\0\0\0\0\0\xfb\x2c\x01\x02cd\0\0\0\0\0\0\0\0\0\0\x05\x01\x03why";
         assert_eq!(encoded[..], expected[..]);
         let decoded: FirstStatus = wire::decode(&encoded).unwrap();

@@ -1,0 +1,31 @@
+//! The requests that a replica answers.
+
+use banyan_peer::{Codec, Request, kinds};
+use openraft::raft::{AppendEntriesResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse};
+
+use crate::append_format::{AppendEntriesRequest, decode_append, encode_append};
+use crate::types::TypeConfig;
+
+pub(crate) const VOTE: Request<VoteRequest<TypeConfig>, VoteResponse<TypeConfig>> =
+    Request::new(kinds::VOTE, Codec::BINCODE, Codec::BINCODE);
+
+pub(crate) const PRE_VOTE: Request<VoteRequest<TypeConfig>, VoteResponse<TypeConfig>> =
+    Request::new(kinds::PRE_VOTE, Codec::BINCODE, Codec::BINCODE);
+
+pub(crate) const TRANSFER_LEADER: Request<TransferLeaderRequest<TypeConfig>, TransferLeaderResponse<TypeConfig>> =
+    Request::new(kinds::TRANSFER_LEADER, Codec::BINCODE, Codec::BINCODE);
+
+pub(crate) const APPEND: Request<AppendEntriesRequest, AppendEntriesResponse<TypeConfig>> = Request::new(
+    kinds::APPEND,
+    Codec {
+        encode: encode_append,
+        decode: decode_append,
+    },
+    Codec::BINCODE,
+);
+
+/// The response is a log index.
+pub(crate) const READ_INDEX: Request<(), u64> = Request::new(kinds::READ_INDEX, Codec::EMPTY, Codec::NUMBER);
+
+/// The body is the origin's nonce. The leader responds once it has submitted the opening.
+pub const OPEN_ORIGIN: Request<u64, ()> = Request::new(kinds::OPEN_ORIGIN, Codec::NUMBER, Codec::EMPTY);

@@ -1,0 +1,113 @@
+//! Exchanges refusals and the results of password checks with the other members.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use banyan_consensus::Replica;
+use banyan_peer::wire::WireError;
+use banyan_peer::{Codec, Peers, Request, kinds};
+use banyan_security::{Authenticator, Occurrence, PasswordCacheCursor, Refusal};
+use bytes::Bytes;
+use tokio::time::MissedTickBehavior;
+
+use crate::layers::Layers;
+
+const REFUSALS_TIMEOUT: Duration = Duration::from_secs(2);
+/// Interval and time limit of the requests for password checks.
+const PASSWORDS_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(crate) const REFUSALS: Request<(), Refusals> = Request::new(kinds::REFUSALS, Codec::EMPTY, Codec::JSON);
+
+/// The response is a page of the receiver's password cache, after the cursor.
+pub(crate) const PASSWORD_CHECKS: Request<PasswordCacheCursor, Bytes> = Request::new(
+    kinds::PASSWORD_CHECKS,
+    Codec {
+        encode: |cursor| cursor.encode(),
+        decode: |body| PasswordCacheCursor::decode(&mut body.clone()).ok_or_else(|| WireError::new("no cursor")),
+    },
+    Codec::RAW,
+);
+
+type Refusals = Vec<(Refusal, Occurrence)>;
+
+/// The logins at all members.
+pub struct Logins {
+    replica: Arc<Replica>,
+    peers: Peers,
+    authenticator: Arc<Authenticator>,
+}
+
+impl Logins {
+    pub(crate) fn new(layers: &Layers, authenticator: &Arc<Authenticator>) -> Self {
+        Self {
+            replica: Arc::clone(&layers.replica),
+            peers: layers.peers.clone(),
+            authenticator: Arc::clone(authenticator),
+        }
+    }
+
+    /// The refusals of all members in the last hour, and the members that do not answer.
+    pub async fn refusals(&self) -> (BTreeMap<Refusal, Occurrence>, Vec<u64>) {
+        let members = self.replica.members();
+        let ask = |node_id| async move { (node_id, self.refusals_of(node_id).await) };
+        let answers = futures_util::future::join_all(members.iter().map(|member| ask(member.node_id))).await;
+        let (mut all, mut silent) = (BTreeMap::new(), Vec::new());
+        for (node_id, refusals) in answers {
+            let Some(refusals) = refusals else {
+                silent.push(node_id);
+                continue;
+            };
+            for (refusal, occurrence) in refusals {
+                let sum: &mut Occurrence = all.entry(refusal).or_default();
+                sum.count += occurrence.count;
+                sum.last = sum.last.max(occurrence.last);
+            }
+        }
+        (all, silent)
+    }
+
+    async fn refusals_of(&self, node_id: u64) -> Option<Refusals> {
+        if node_id == self.replica.node_id() {
+            return Some(self.authenticator.rules().refusals().recent());
+        }
+        REFUSALS.send(&self.peers, node_id, &(), REFUSALS_TIMEOUT).await.ok()
+    }
+
+    /// Copies the password checks of the other members, while there are users; never returns.
+    pub(crate) async fn follow_password_checks(self: Arc<Self>) {
+        let mut cursors: BTreeMap<u64, PasswordCacheCursor> = BTreeMap::new();
+        let mut tick = tokio::time::interval(PASSWORDS_INTERVAL);
+        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            tick.tick().await;
+            if !self.authenticator.shares_password_checks() {
+                continue;
+            }
+            let members = self.replica.members();
+            let others = members.iter().map(|member| member.node_id);
+            cursors = others
+                .filter(|id| *id != self.replica.node_id())
+                .map(|id| (id, cursors.get(&id).copied().unwrap_or_default()))
+                .collect();
+            let copies = cursors
+                .iter_mut()
+                .map(|(id, cursor)| self.copy_password_checks(*id, cursor));
+            futures_util::future::join_all(copies).await;
+        }
+    }
+
+    async fn copy_password_checks(&self, node_id: u64, cursor: &mut PasswordCacheCursor) {
+        // After an error, the next round continues at `cursor`.
+        while let Ok(page) = PASSWORD_CHECKS
+            .send(&self.peers, node_id, cursor, PASSWORDS_INTERVAL)
+            .await
+            && let Some((next, has_more)) = self.authenticator.import_password_checks(page)
+        {
+            *cursor = next;
+            if !has_more {
+                return;
+            }
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! Decides whether this node can serve clients.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use banyan_alarms::{AlarmKind, Alarms};
+use banyan_broker::Broker;
+use banyan_consensus::Replica;
+use banyan_origin::Origin;
+use banyan_peer::Peers;
+use banyan_runtime::tasks::Tasks;
+use banyan_security::Authenticator;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::drain::{Drain, DrainState};
+use crate::layers::Layers;
+
+/// A node is not ready if it needs longer than this to apply entries that it knows to be committed.
+const APPLY_LAG_MAX: Duration = Duration::from_secs(1);
+
+/// The readiness of this node.
+pub struct Readiness {
+    replica: Arc<Replica>,
+    peers: Peers,
+    origin: Origin,
+    alarms: Alarms,
+    broker: Arc<Broker>,
+    authenticator: Arc<Authenticator>,
+    drain: Arc<Drain>,
+    /// When this node was last in contact with the cluster, and had applied everything committed by then.
+    heard: watch::Receiver<Option<Instant>>,
+}
+
+impl Readiness {
+    pub(crate) fn new(layers: &Layers, authenticator: &Arc<Authenticator>, drain: &Arc<Drain>, tasks: &Tasks) -> Self {
+        let (sender, heard) = watch::channel(None);
+        tasks.spawn("readiness", follow_readiness(Arc::clone(&layers.replica), sender));
+        Self {
+            replica: Arc::clone(&layers.replica),
+            peers: layers.peers.clone(),
+            origin: layers.origin.clone(),
+            alarms: layers.alarms.clone(),
+            broker: Arc::clone(&layers.broker),
+            authenticator: Arc::clone(authenticator),
+            drain: Arc::clone(drain),
+            heard,
+        }
+    }
+
+    /// Greatest possible age of this node's state: time since it was last in contact with the cluster and had applied
+    /// everything committed by then; `None` if that has not happened since its start.
+    #[must_use]
+    pub fn staleness(&self) -> Option<Duration> {
+        self.heard.borrow().map(|at| at.elapsed())
+    }
+
+    /// Waits until this node [is ready](Self::check), at most `timeout`; returns at once while it drains.
+    ///
+    /// # Errors
+    /// The reason why it is not ready, as readable text.
+    pub async fn wait(&self, timeout: Duration) -> Result<(), String> {
+        let mut heard = self.heard.clone();
+        let ready = async {
+            loop {
+                heard.mark_unchanged();
+                if self.check().is_ok() {
+                    return;
+                }
+                // The value changes ten times a second while the node is in contact with the cluster, and never without
+                // contact.
+                if heard.changed().await.is_err() {
+                    std::future::pending::<()>().await;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            () = self.drain.begins() => {}
+            _ = tokio::time::timeout(timeout, ready) => {}
+        }
+        self.check()
+    }
+
+    /// Whether this node can serve writes and linearizable reads, according to its own information.
+    ///
+    /// # Errors
+    /// The reason why it cannot, as readable text.
+    pub fn check(&self) -> Result<(), String> {
+        match self.drain.state() {
+            DrainState::Serving => {}
+            DrainState::Draining => {
+                return Err(format!("draining: {} clients left", self.broker.client_count()));
+            }
+            DrainState::ReadyToStop => return Err("drained: ready to stop".to_owned()),
+        }
+        if self.replica.member_goals().is_leaving(self.replica.node_id()) {
+            return Err("this node is leaving the cluster".to_owned());
+        }
+        if let Some(reason) = self.peers.identity().wait_reason() {
+            return Err(format!("the cluster is not founded yet: {reason}"));
+        }
+        if !*self.origin.is_open().borrow() {
+            return Err("this node has not joined the cluster yet".to_owned());
+        }
+        if self.replica.leadership().leader.is_none() {
+            return Err("no quorum: no leader is known".to_owned());
+        }
+        if self.alarms.is_raised(AlarmKind::NoQuorum) {
+            return Err("this node has no contact with a leader that has a quorum".to_owned());
+        }
+        if self.staleness().is_none_or(|age| age > APPLY_LAG_MAX) {
+            return Err("this node lags behind the cluster".to_owned());
+        }
+        if self.authenticator.is_waiting() {
+            return Err("the first administrator (`admin_password_file`) does not exist yet".to_owned());
+        }
+        Ok(())
+    }
+}
+
+/// Records when this node was last in contact with the cluster and had applied everything committed by then.
+async fn follow_readiness(replica: Arc<Replica>, heard: watch::Sender<Option<Instant>>) {
+    let mut tick = tokio::time::interval(Duration::from_millis(100));
+    let mut target: Option<(u64, Instant)> = None;
+    loop {
+        tick.tick().await;
+        if !replica.has_contact().await {
+            target = None;
+            continue;
+        }
+        let progress = replica.progress();
+        let (index, since) = *target.get_or_insert((progress.committed_index, Instant::now()));
+        if replica.applied().index >= index {
+            heard.send_replace(Some(since));
+            target = None;
+        }
+    }
+}

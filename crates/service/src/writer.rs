@@ -1,0 +1,68 @@
+//! Proposes commands, and returns their outcomes once this node has applied them.
+
+use std::sync::Arc;
+
+use banyan_alarms::Alarms;
+use banyan_core::command::{ChangeSync, Command, Operation};
+use banyan_core::state::Outcome;
+use banyan_origin::{Completion, Origin, ProposeError, Reply};
+use banyan_runtime::trace::context;
+use banyan_security::Access;
+
+use crate::layers::Layers;
+
+/// Writes to the state of the cluster.
+pub struct Writer {
+    origin: Origin,
+    alarms: Alarms,
+}
+
+impl Writer {
+    pub(crate) fn new(layers: &Layers) -> Self {
+        Self {
+            origin: layers.origin.clone(),
+            alarms: layers.alarms.clone(),
+        }
+    }
+
+    /// Proposes `command` for a client with `access`. `completion` gets the outcome within the write timeout, when this node
+    /// applies the command. Never blocks.
+    ///
+    /// While disk space is low, commands that add to the state are refused; those that delete or end something are not.
+    pub fn propose(&self, access: &Arc<Access>, command: impl Into<Command>, completion: Completion) {
+        let command = command.into();
+        let adds = command.adds_data();
+        match self.alarms.refusal().filter(|_| adds) {
+            Some(reason) => self
+                .origin
+                .refuse(&command.operation, completion, ProposeError::Full(reason)),
+            None => self.origin.propose_as(Some(access), command, completion),
+        }
+    }
+
+    /// Proposes `command` for a client with `access`, and waits for its outcome.
+    ///
+    /// # Errors
+    /// The command had no effect, or its outcome is unknown.
+    pub async fn write(&self, access: &Arc<Access>, command: impl Into<Command>) -> Reply {
+        let (completion, reply) = Completion::oneshot();
+        self.propose(access, command, completion.beneath(context::current()));
+        // A dropped completion also sends a result, so the channel never closes without one.
+        reply
+            .await
+            .unwrap_or_else(|_| Err(ProposeError::Unknown("the node is stopping".to_owned())))
+    }
+
+    /// Proposes `change` until it is not deferred, and returns its outcome.
+    ///
+    /// # Errors
+    /// As [`write`](Self::write).
+    pub async fn change_sync(&self, access: &Arc<Access>, change: ChangeSync) -> Reply {
+        loop {
+            match self.write(access, Operation::from(change.clone())).await {
+                Ok(Outcome::Deferred) => {}
+                reply => return reply,
+            }
+        }
+    }
+}
