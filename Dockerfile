@@ -11,9 +11,9 @@ WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/target \
-    cargo build --profile dist --locked -p banyan-node -p banyan-cli \
+    cargo build --release --locked -p banyan-node -p banyan-cli \
     && install -d -m 0755 /out/root/usr/local/bin /out/root/var/lib /out/data \
-    && cp target/dist/banyan target/dist/banyanctl /out/root/usr/local/bin/
+    && cp target/release/banyan target/release/banyanctl /out/root/usr/local/bin/
 
 FROM scratch
 # With /var/lib: the next step would create it with mode 0700, and no other user could reach the volume.

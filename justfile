@@ -51,4 +51,4 @@ deb:
 
 # Three nodes on loopback.
 playground:
-    cargo run --release -- playground
+    cargo run -- playground

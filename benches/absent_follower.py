@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A follower is away for many writes and comes back: what do writers see while it catches up?
 
-    cargo build --profile dist -p banyan-node -p banyan-bench && benches/absent_follower.py
+    cargo build --release -p banyan-node -p banyan-bench && benches/absent_follower.py
 
 Starts three nodes of its own on loopback, with data in a directory that is removed at the end. A paced load is measured with all
 nodes; one follower is stopped and the others take --writes as fast as they acknowledge them; the paced load is measured without
@@ -180,8 +180,8 @@ def main():
     parser.add_argument("--seconds", type=int, default=20, help="of each phase")
     parser.add_argument("--away-directory", help="where the node that goes away has its data: a disk of its own")
     parser.add_argument("--base-port", type=int, default=21_000)
-    parser.add_argument("--banyan", default=os.path.join(ROOT, "target/dist/banyan"))
-    parser.add_argument("--bench", default=os.path.join(ROOT, "target/dist/banyan-bench"))
+    parser.add_argument("--banyan", default=os.path.join(ROOT, "target/release/banyan"))
+    parser.add_argument("--bench", default=os.path.join(ROOT, "target/release/banyan-bench"))
     arguments = parser.parse_args()
     prefix = "banyan-absent-"
     with tempfile.TemporaryDirectory(prefix=prefix) as one, tempfile.TemporaryDirectory(

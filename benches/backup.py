@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A backup of many topics under load: how fast, what it costs those who write, and whether it is the same elsewhere.
 
-    cargo build --profile dist -p banyan-node -p banyan-cli -p banyan-bench && benches/backup.py
+    cargo build --release -p banyan-node -p banyan-cli -p banyan-bench && benches/backup.py
 
 Runs a playground in a temporary directory, fills it, measures writes without and with backups going on, verifies the last
 backup, restores it to three other data directories at other addresses, starts them, and compares revision and digest.
@@ -22,7 +22,7 @@ from cluster import HTTP, MQTT, PEER, nodes, playground
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--bin", default="target/dist", help="where the programs are")
+    parser.add_argument("--bin", default="target/release", help="where the programs are")
     parser.add_argument("--topics", type=int, default=1_000_000)
     parser.add_argument("--seconds", type=float, default=30, help="of load without backups")
     parser.add_argument("--payload", type=int, default=128)

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Reads over HTTP in a large keyspace, and their effect on writers.
 
-    cargo build --profile dist -p banyan-node -p banyan-cli -p banyan-bench && benches/reads.py
+    cargo build --release -p banyan-node -p banyan-cli -p banyan-bench && benches/reads.py
 
 Fills three nodes with 1,000,000 topics in 100 branches, and measures reads, a restart, and writes beside readers. Then
 grows the keyspace to --millions and measures reads and restart again. Ten million topics need 10 GB in TMPDIR.
@@ -31,7 +31,7 @@ Reader = Callable[[threading.Event], object]
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--bin", type=Path, default="target/dist", help="where the programs are")
+    parser.add_argument("--bin", type=Path, default="target/release", help="where the programs are")
     parser.add_argument("--millions", type=int, default=10)
     parser.add_argument("--rounds", type=int, default=5, help="of writes beside readers")
     options = parser.parse_args()

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """How the costs of a fleet grow with its size.
 
-    cargo build --profile dist -p banyan-node -p banyan-cli -p banyan-bench && benches/scale.py
+    cargo build --release -p banyan-node -p banyan-cli -p banyan-bench && benches/scale.py
 
 Each experiment starts three new nodes. Every device has a persistent session with two subscriptions. All experiments
 together take a quarter of an hour on two cores, and need 4 GB of memory and a limit of 20,000 open files.
@@ -29,7 +29,7 @@ NODES = range(3)
 def main() -> None:
     experiments = {each.__name__: each for each in (retention, resume, idle, storm, expiry, offline)}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--bin", type=Path, default="target/dist", help="where the programs are")
+    parser.add_argument("--bin", type=Path, default="target/release", help="where the programs are")
     parser.add_argument("--only", choices=experiments, nargs="+", default=list(experiments))
     options = parser.parse_args()
     for name in options.only:

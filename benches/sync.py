@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """What databases cost writers, what a subtree costs its readers, and how fast a job copies.
 
-    cargo build --profile dist -p banyan-node -p banyan-bench && benches/sync.py
+    cargo build --release -p banyan-node -p banyan-bench && benches/sync.py
 
 Runs three nodes with documents of 200 bytes, and for the part copy three more.
 """
@@ -28,7 +28,7 @@ PARTS = ("writers", "pace", "subtree", "copy")
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--bin", type=Path, default="target/dist", help="where the programs are")
+    parser.add_argument("--bin", type=Path, default="target/release", help="where the programs are")
     parser.add_argument("--parts", nargs="+", choices=PARTS, default=PARTS)
     parser.add_argument("--rounds", type=int, default=6)
     parser.add_argument("--documents", type=int, default=1_000_000, help="for the parts subtree and copy")

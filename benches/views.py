@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Builds and queries of views, and their effect on writers.
 
-    cargo build --profile dist -p banyan-node -p banyan-bench && benches/views.py
+    cargo build --release -p banyan-node -p banyan-bench && benches/views.py
 
 Runs three nodes with documents of 200 bytes: first 10,000 of them (parts faults and few), then 1,000,000.
 Writers are compared with a second cluster without views; the two take turns, and the other one is stopped.
@@ -45,7 +45,7 @@ Load = Callable[[str], Any]
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--bin", type=Path, default="target/dist", help="where the programs are")
+    parser.add_argument("--bin", type=Path, default="target/release", help="where the programs are")
     parser.add_argument("--parts", nargs="+", choices=PARTS, default=PARTS)
     parser.add_argument("--pairs", type=int, default=6, help="of runs with and without views")
     parser.add_argument("--rounds", type=int, default=3, help="of builds and of queries")

@@ -59,12 +59,12 @@ class Terminal:
         self.home = home
         self.runs = 0
         self.output = ""
-        release = home / "target/release"
-        release.mkdir(parents=True)
+        built = home / "target/debug"
+        built.mkdir(parents=True)
         for program in PROGRAMS:
-            (release / program).symlink_to(programs / program)
+            (built / program).symlink_to(programs / program)
         # Nothing else is inherited: proxies and BANYAN_ variables would change what the commands do.
-        environment = {"PATH": f"{release}:{os.environ['PATH']}", "HOME": str(home), "LANG": "C.UTF-8"}
+        environment = {"PATH": f"{built}:{os.environ['PATH']}", "HOME": str(home), "LANG": "C.UTF-8"}
         self.shell = subprocess.Popen(
             ["bash", "-eu", "-o", "pipefail"],
             stdin=subprocess.PIPE,

@@ -6,8 +6,8 @@ unsupported() {
     return 1
 }
 
-# target/release already links to the programs.
-cargo() { [[ $* == "build --release" ]] || unsupported cargo "$@"; }
+# target/debug already links to the programs.
+cargo() { [[ $* == "build" ]] || unsupported cargo "$@"; }
 
 chown() { [[ $* == "-R root:banyan "* ]] || unsupported chown "$@"; }
 

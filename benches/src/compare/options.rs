@@ -196,7 +196,7 @@ fn own_build() -> Result<PathBuf, String> {
         .map(|program| program.with_file_name("banyan"))
         .filter(|program| program.is_file());
     beside.or_else(|| process::find("banyan")).ok_or_else(|| {
-        "there is no program `banyan` beside banyan-bench or on the PATH: build it with `cargo build --profile dist \
+        "there is no program `banyan` beside banyan-bench or on the PATH: build it with `cargo build --release \
          -p banyan-node`, or name one with --banyan LABEL=PATH"
             .to_owned()
     })
@@ -206,7 +206,7 @@ fn parse_build(text: &str) -> Result<Build, String> {
     let (label, path) = text
         .split_once('=')
         .filter(|(label, path)| !label.is_empty() && !path.is_empty())
-        .ok_or("write LABEL=PATH, such as new=target/dist/banyan")?;
+        .ok_or("write LABEL=PATH, such as new=target/release/banyan")?;
     let is_allowed = |char: char| char.is_ascii_alphanumeric() || "-_.".contains(char);
     if !label.chars().all(is_allowed) {
         return Err(format!(
@@ -245,7 +245,7 @@ mod tests {
     #[test]
     fn build_needs_a_label_and_a_program() {
         for (text, part) in [
-            ("target/dist/banyan", "LABEL=PATH"),
+            ("target/release/banyan", "LABEL=PATH"),
             ("=x", "LABEL=PATH"),
             ("a b=/bin/sh", "only letters"),
             ("new=/nowhere/banyan", "no program /nowhere/banyan"),
