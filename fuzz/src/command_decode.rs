@@ -13,13 +13,7 @@
 
 use std::sync::Arc;
 
-use banyan_core::command::Batch;
-use banyan_core::command::BatchBuilder;
-use banyan_core::command::BatchId;
-use banyan_core::command::Command;
-use banyan_core::command::Entry;
-use banyan_core::command::EntryBuilder;
-use banyan_core::command::Item;
+use banyan_core::command::{Batch, BatchBuilder, BatchId, Command, Entry, EntryBuilder, Item};
 use banyan_core::limits::BATCH_COMMANDS_MAX;
 use banyan_core::state::{AppliedId, ApplyError, State};
 use banyan_core::store::MemoryStore;

@@ -26,16 +26,16 @@ pub fn run(data: &[u8]) {
         _ => rest.to_vec(),
     };
     match format {
-        0 | 6 => check_record(Bytes::from(stored)),
+        0 | 6 => check_record(&Bytes::from(stored)),
         1 | 7 => check_tombstone(&stored),
         2 | 8 => check_origin(&stored),
         3 | 9 => check_position(&stored),
-        4 => check_metadata(Bytes::from(stored)),
+        4 => check_metadata(&Bytes::from(stored)),
         _ => check_key(&Bytes::from(stored)),
     }
 }
 
-fn check_record(stored: Bytes) {
+fn check_record(stored: &Bytes) {
     let Ok(record) = TopicRecord::parse(stored.clone()) else {
         return;
     };
@@ -57,7 +57,7 @@ fn check_record(stored: Bytes) {
         metadata: &metadata,
         payload: &payload,
     };
-    assert_eq!(fields.encode().as_bytes(), &stored, "{record:?}");
+    assert_eq!(fields.encode().as_bytes(), stored, "{record:?}");
 }
 
 fn check_tombstone(stored: &[u8]) {
@@ -82,7 +82,7 @@ fn check_position(stored: &[u8]) {
     }
 }
 
-fn check_metadata(stored: Bytes) {
+fn check_metadata(stored: &Bytes) {
     let Ok(metadata) = Metadata::from_canonical(stored.clone()) else {
         return;
     };
@@ -105,7 +105,7 @@ fn check_metadata(stored: Bytes) {
     }
     let built = builder.build();
     assert_eq!(built.as_ref(), Ok(&metadata));
-    assert_eq!(metadata.as_bytes(), &stored);
+    assert_eq!(metadata.as_bytes(), stored);
     assert_eq!(metadata.detach(), metadata);
 }
 

@@ -19,33 +19,19 @@ use banyan_mqtt::packet::{
 use banyan_mqtt::{Packet, ProtocolVersion, QoS, ReasonCode, encode};
 use bytes::{Bytes, BytesMut};
 
+pub use crate::condition::seeds as condition;
+pub use crate::couch::seeds as couch;
+pub use crate::json::seeds as json;
+
 /// Environment variable with the folder that [`write`] writes to.
 const FOLDER: &str = "BANYAN_FUZZ_SEEDS";
 
-/// Writes the seeds of `target` to the folder given by `fuzz/run`, if it is set.
-pub fn write(target: &str) {
+/// Writes `seeds` to the folder given by `fuzz/run`, if it is set.
+pub fn write(seeds: Vec<Vec<u8>>) {
     let Some(folder) = env::var_os(FOLDER) else { return };
-    for (number, seed) in of(target).into_iter().enumerate() {
+    for (number, seed) in seeds.into_iter().enumerate() {
         let path = Path::new(&folder).join(format!("seed-{number:02}"));
         fs::write(&path, seed).unwrap_or_else(|error| panic!("cannot write {}: {error}", path.display()));
-    }
-}
-
-/// The seeds of `target`.
-pub fn of(target: &str) -> Vec<Vec<u8>> {
-    match target {
-        "packet_decode" => packet_decode(),
-        "connection" => connection(),
-        "topic_filter" => topic_filter(),
-        "topic_name" => topic_name(),
-        "rules" => rules(),
-        "credentials" => credentials(),
-        "record_decode" => record_decode(),
-        "command_decode" => command_decode(),
-        "apply" => apply(),
-        "backup" => backup(),
-        "log_record" => log_record(),
-        other => panic!("unknown target {other}"),
     }
 }
 
@@ -226,7 +212,7 @@ fn stream(head: &[u8], packets: &[Packet], version: ProtocolVersion) -> Vec<u8> 
 }
 
 /// The sides are those of `packet_decode`: 0 server before CONNECT, 1 and 2 server, 3 and 4 client, each 5.0 then 3.1.1.
-fn packet_decode() -> Vec<Vec<u8>> {
+pub fn packet_decode() -> Vec<Vec<u8>> {
     let mut seeds = Vec::new();
     for (at, version) in [ProtocolVersion::V5, ProtocolVersion::V3].into_iter().enumerate() {
         for all in [true, false] {
@@ -255,7 +241,8 @@ fn packet_decode() -> Vec<Vec<u8>> {
     seeds
 }
 
-fn connection() -> Vec<Vec<u8>> {
+/// The seeds of `connection`.
+pub fn connection() -> Vec<Vec<u8>> {
     let mut seeds = Vec::new();
     for (at, version) in [ProtocolVersion::V5, ProtocolVersion::V3].into_iter().enumerate() {
         // A valid CONNECT without properties, and one with all fields.
@@ -294,7 +281,8 @@ fn connection() -> Vec<Vec<u8>> {
     seeds
 }
 
-fn topic_filter() -> Vec<Vec<u8>> {
+/// The seeds of `topic_filter`.
+pub fn topic_filter() -> Vec<Vec<u8>> {
     let texts = [
         "a/b/c\u{FE}a/+/c\u{FE}a/#\u{FE}#\u{FE}+/b/c",
         "$SYS/x\u{FE}+/x\u{FE}$SYS/#\u{FE}#",
@@ -304,7 +292,8 @@ fn topic_filter() -> Vec<Vec<u8>> {
     texts.map(separated).to_vec()
 }
 
-fn topic_name() -> Vec<Vec<u8>> {
+/// The seeds of `topic_name`.
+pub fn topic_name() -> Vec<Vec<u8>> {
     let texts = [
         "a/b\u{FE}a/b/c\u{FE}a!\u{FE}a",
         "/\u{FE}//\u{FE}$SYS/x\u{FE}é/🌳",
@@ -314,7 +303,8 @@ fn topic_name() -> Vec<Vec<u8>> {
     texts.map(separated).to_vec()
 }
 
-fn rules() -> Vec<Vec<u8>> {
+/// The seeds of `rules`.
+pub fn rules() -> Vec<Vec<u8>> {
     let texts = [
         "allow read a/#\u{FE}allow write a/%u/#\u{FE}deny put,delete a/+/b\u{FE}a/a/b\u{FE}a/c\u{FE}a/+\u{FE}#",
         "allow monitor\u{FE}allow read %c/%{x}\u{FE}deny event %{x}/b\u{FE}$SYS/x\u{FE}b/b\u{FE}+/b",
@@ -324,7 +314,8 @@ fn rules() -> Vec<Vec<u8>> {
     texts.map(separated).to_vec()
 }
 
-fn credentials() -> Vec<Vec<u8>> {
+/// The seeds of `credentials`.
+pub fn credentials() -> Vec<Vec<u8>> {
     let token = r#"{"iss":"i","aud":["a","b"],"sub":"s","exp":1001,"nbf":1,"iat":2.5,"roles":"everyone","x":1}"#;
     let texts = [
         "\0Bearer bnyn_a_b".to_owned(),
@@ -342,7 +333,8 @@ fn separated(text: &str) -> Vec<u8> {
     texts.join(&0xFE)
 }
 
-fn record_decode() -> Vec<Vec<u8>> {
+/// The seeds of `record_decode`.
+pub fn record_decode() -> Vec<Vec<u8>> {
     let metadata = metadata();
     let record = RecordFields {
         revision: 9,
@@ -439,7 +431,8 @@ pub(crate) fn operations() -> Vec<Operation> {
     ]
 }
 
-fn command_decode() -> Vec<Vec<u8>> {
+/// The seeds of `command_decode`.
+pub fn command_decode() -> Vec<Vec<u8>> {
     let id = BatchId {
         node_id: 1,
         incarnation: 1,
@@ -467,7 +460,7 @@ fn command_decode() -> Vec<Vec<u8>> {
 }
 
 /// Decisions of `apply`: two origins, then writes of each, with checkpoints between.
-fn apply() -> Vec<Vec<u8>> {
+pub fn apply() -> Vec<Vec<u8>> {
     let open = [0, 1, 1, 0, 7, 1, 7, 1];
     let put = [0, 1, 0, 0xFE, 0x20, 1, 0, 4, 0, 9, 9, 9, 1, 1];
     let mut mixed = open.to_vec();
@@ -521,7 +514,7 @@ fn sessions(open: &[u8]) -> Vec<u8> {
 }
 
 /// Decisions of `backup`, a few for each form.
-fn backup() -> Vec<Vec<u8>> {
+pub fn backup() -> Vec<Vec<u8>> {
     vec![
         vec![0, 0, 60, 0, 1],
         vec![0, 0, 200, 1],
@@ -540,7 +533,7 @@ fn backup() -> Vec<Vec<u8>> {
 }
 
 /// Decisions of `log_record`, a few for each form.
-fn log_record() -> Vec<Vec<u8>> {
+pub fn log_record() -> Vec<Vec<u8>> {
     let mut seeds = Vec::new();
     for form in [0, 1] {
         for file in 0..4 {

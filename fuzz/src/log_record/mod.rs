@@ -19,9 +19,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use crate::choices::Choices;
 use banyan_storage::disk::MemoryDisk;
 use banyan_storage::log::{EntryId, EntryKind, Log, LogEntry, LogError, LogSettings, Vote};
+
+use crate::choices::Choices;
 
 const DIR: &str = "log";
 const SALT: u32 = 0xC0FF_EE00;
@@ -117,7 +118,7 @@ fn record(stop: bool) -> Recorded {
     };
     let save_vote = |term| {
         log.save_vote(vote(term), Box::new(|result| result.expect("memory")))
-            .expect("open")
+            .expect("open");
     };
     save_vote(1);
     for first in (0..40).step_by(4) {

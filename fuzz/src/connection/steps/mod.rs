@@ -159,7 +159,7 @@ impl Driver {
             9 => self.deliver(choices),
             10 => {
                 self.now_ms += u64::from(choices.u16());
-                self.call(|connection, now_ms, out| connection.on_tick(now_ms, out));
+                self.call(Connection::on_tick);
             }
             11 => {
                 let result = match choices.below(3) {
