@@ -62,10 +62,10 @@ fn scanning(criterion: &mut Criterion) {
     let matches = REGIONS * DEVICES;
     group.throughput(Throughput::Elements(u64::from(matches)));
     for sites in [100, 1_000, 10_000] {
-        let view = tree(sites).view();
+        let snapshot = tree(sites).snapshot();
         let selection = Selection::Filter(filter("regions/+/sites/7/devices/+"));
         let read = || {
-            let mut scan = Scan::new(Arc::clone(&view), selection.clone(), Direction::Ascending);
+            let mut scan = Scan::new(Arc::clone(&snapshot), selection.clone(), Direction::Ascending);
             let mut rows = Vec::new();
             while scan
                 .next_chunk(1_000, 1 << 20, &mut rows)

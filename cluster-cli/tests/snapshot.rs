@@ -42,7 +42,7 @@ fn snapshot() -> Vec<u8> {
     entry.push_item(&Item::OpenOrigin { node_id: 1, nonce: 9 });
     entry.push_batch(batch.finish(id, u64::MAX));
     state.apply(founding_id(0), &entry.finish(1_000_000)).expect("applies");
-    let mut writer = BackupWriter::new(state.view(), 0xAB, 1, 1_490_347_944_893_743);
+    let mut writer = BackupWriter::new(state.snapshot(), 0xAB, 1, 1_490_347_944_893_743);
     let mut file = Vec::new();
     while let Some(piece) = writer.next_piece().expect("written") {
         file.extend(piece);

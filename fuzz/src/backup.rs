@@ -53,7 +53,7 @@ fn record() -> Vec<u8> {
     state
         .apply(founding_id(0), &entry.finish(1_000_000))
         .expect("a legal entry");
-    let mut writer = BackupWriter::new(state.view(), 7, 1, 5);
+    let mut writer = BackupWriter::new(state.snapshot(), 7, 1, 5);
     let mut file = Vec::new();
     while let Some(piece) = writer.next_piece().expect("a sound state") {
         file.extend(piece);

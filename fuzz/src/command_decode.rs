@@ -116,7 +116,7 @@ fn check_apply(entry: &Bytes, whole: Whole) {
     };
     match (state.apply(id, entry), whole) {
         (Ok(_), Whole::All) => {
-            let digest = state.view().full_digest().expect("memory");
+            let digest = state.snapshot().full_digest().expect("memory");
             assert_eq!(state.digest(), digest);
         }
         // A batch that is not accepted is not read.

@@ -3,7 +3,7 @@
 //! | module | responsibility |
 //! |---|---|
 //! | `format` | header, trailer and rows, byte by byte |
-//! | `writer` | encodes a frozen view of the state, piece by piece |
+//! | `writer` | encodes a snapshot of the state, piece by piece |
 //! | `reader` | decodes and verifies a backup |
 //!
 //! A file starts with eight bytes `banyan\0S`, followed by sections:

@@ -1,6 +1,6 @@
 //! Writes a backup.
 
-use banyan_core::state::{ImageError, ImageSum, StateView};
+use banyan_core::state::{ImageError, ImageSum, StateSnapshot};
 use banyan_core::store::StoreError;
 use bytes::Bytes;
 use xxhash_rust::xxh3::Xxh3;
@@ -18,9 +18,9 @@ pub enum WriterError {
     Image(#[from] ImageError),
 }
 
-/// A backup of one view, written piece by piece: memory holds one piece, whatever the size of the state.
+/// A backup of one snapshot, written piece by piece: memory holds one piece, whatever the size of the state.
 pub struct BackupWriter {
-    view: StateView,
+    snapshot: StateSnapshot,
     header: Header,
     sum: ImageSum,
     last_key: Option<Bytes>,
@@ -31,18 +31,18 @@ pub struct BackupWriter {
 }
 
 impl BackupWriter {
-    /// Creates a backup of `view`, for the cluster `cluster_id`, by the node `node_id`, taken at `now_us`.
+    /// Creates a backup of `snapshot`, for the cluster `cluster_id`, by the node `node_id`, taken at `now_us`.
     #[must_use]
-    pub fn new(view: StateView, cluster_id: u64, node_id: u64, now_us: u64) -> Self {
+    pub fn new(snapshot: StateSnapshot, cluster_id: u64, node_id: u64, now_us: u64) -> Self {
         let header = Header {
             cluster_id,
             node_id,
             taken_at_us: now_us,
-            position: *view.position(),
+            position: *snapshot.position(),
             program: env!("CARGO_PKG_VERSION").to_owned(),
         };
         Self {
-            view,
+            snapshot,
             header,
             sum: ImageSum::default(),
             last_key: None,
@@ -85,7 +85,7 @@ impl BackupWriter {
     }
 
     fn rows(&mut self) -> Result<Option<Vec<u8>>, WriterError> {
-        let rows = self.view.image_after(self.last_key.as_deref(), ROWS_BYTES)?;
+        let rows = self.snapshot.image_after(self.last_key.as_deref(), ROWS_BYTES)?;
         let mut body = Vec::with_capacity(ROWS_BYTES + ROWS_BYTES / 8);
         for (key, value) in &rows {
             self.sum.add(key, value)?;

@@ -111,8 +111,8 @@ fn subscribe(broker: &Broker, outbox: &Arc<Outbox>, replay: u64, filter: &str, s
         latest: false,
     };
     let filter = TopicFilter::parse(filter).unwrap();
-    let view = broker.subscribe(outbox, replay, [(&filter, options)], || state.view());
-    view.revision
+    let snapshot = broker.subscribe(outbox, replay, [(&filter, options)], || state.snapshot());
+    snapshot.revision
 }
 
 fn outbox(broker: &Broker) -> Arc<Outbox> {
@@ -144,9 +144,9 @@ fn persistent(broker: &Broker, cursor: u64, bytes_max: usize) -> Arc<Outbox> {
 
 /// Fills the outboxes that are behind until there is nothing left to do.
 fn feed(broker: &Broker, writer: &mut Writer) {
-    let view = writer.state.view();
+    let snapshot = writer.state.snapshot();
     let mut turns = Turns::default();
-    while broker.feed_lagging(&mut turns, || view.clone()).unwrap() {}
+    while broker.feed_lagging(&mut turns, || snapshot.clone()).unwrap() {}
 }
 
 fn live(revisions: impl IntoIterator<Item = u64>) -> Vec<Got> {
@@ -185,8 +185,8 @@ fn many_returning_sessions_share_few_reads() {
     let batches: Vec<_> = (1..=6_000).map(|id| writer.write_to(&format!("site/{id}"))).collect();
     broker.dispatch_batches(&batches);
     let sessions = returning(&broker, 3_000, |id| format!("+/{}", 2 * id));
-    let (view, mut turns, mut reads) = (writer.state.view(), Turns::default(), 0);
-    while broker.feed_lagging(&mut turns, || view.clone()).unwrap() {
+    let (snapshot, mut turns, mut reads) = (writer.state.snapshot(), Turns::default(), 0);
+    while broker.feed_lagging(&mut turns, || snapshot.clone()).unwrap() {
         reads += 1;
     }
     assert!(reads <= 3, "{reads} reads");
@@ -201,8 +201,8 @@ fn long_read_ends_early_if_all_sessions_need_all_of_it() {
     let batches: Vec<_> = (0..1_100).map(|_| writer.write_anew()).collect();
     broker.dispatch_batches(&batches);
     let sessions = returning(&broker, 400, |_| "#".to_owned());
-    let view = writer.state.view();
-    assert!(broker.feed_lagging(&mut Turns::default(), || view.clone()).unwrap());
+    let snapshot = writer.state.snapshot();
+    assert!(broker.feed_lagging(&mut Turns::default(), || snapshot.clone()).unwrap());
     sessions
         .iter()
         .for_each(|outbox| assert_eq!(drain(outbox), live(1..=256)));
@@ -250,8 +250,8 @@ fn a_replay_has_its_place_among_what_is_stored() {
     let mut batches: Vec<_> = (0..3).map(|_| writer.write_anew()).collect();
     let outbox = persistent(&broker, 1, 1 << 20);
     let filter = TopicFilter::parse("t").unwrap();
-    let view = broker.subscribe(&outbox, 7, [(&filter, OPTIONS)], || writer.state.view());
-    assert_eq!(view.revision, 3);
+    let snapshot = broker.subscribe(&outbox, 7, [(&filter, OPTIONS)], || writer.state.snapshot());
+    assert_eq!(snapshot.revision, 3);
     batches.push(writer.write_anew());
     broker.dispatch_batches(&batches);
     feed(&broker, &mut writer);
@@ -297,7 +297,7 @@ fn the_state_is_told_of_what_is_settled_only() {
 }
 
 #[test]
-fn a_view_ahead_of_the_dispatcher_comes_before_every_later_change() {
+fn a_snapshot_ahead_of_the_dispatcher_comes_before_every_later_change() {
     let mut writer = Writer::new();
     let broker = Broker::new();
     let outbox = outbox(&broker);
@@ -309,7 +309,7 @@ fn a_view_ahead_of_the_dispatcher_comes_before_every_later_change() {
 }
 
 #[test]
-fn a_view_ahead_of_the_dispatcher_comes_behind_what_an_earlier_subscription_brings() {
+fn a_snapshot_ahead_of_the_dispatcher_comes_behind_what_an_earlier_subscription_brings() {
     let mut writer = Writer::new();
     let broker = Broker::new();
     let outbox = outbox(&broker);
@@ -322,9 +322,9 @@ fn a_view_ahead_of_the_dispatcher_comes_behind_what_an_earlier_subscription_brin
     assert_eq!(drain(&outbox), expected);
 }
 
-/// Otherwise a deletion among them would be neither in a view nor in a delivery.
+/// Otherwise a deletion among them would be neither in a snapshot nor in a delivery.
 #[test]
-fn a_filter_subscribed_again_still_brings_what_its_view_is_ahead_by() {
+fn a_filter_subscribed_again_still_brings_what_its_snapshot_is_ahead_by() {
     let mut writer = Writer::new();
     let broker = Broker::new();
     let outbox = outbox(&broker);
@@ -338,7 +338,7 @@ fn a_filter_subscribed_again_still_brings_what_its_view_is_ahead_by() {
 }
 
 #[test]
-fn a_view_that_is_dispatched_already_has_its_place_at_once() {
+fn a_snapshot_that_is_dispatched_already_has_its_place_at_once() {
     let mut writer = Writer::new();
     let broker = Broker::new();
     let outbox = outbox(&broker);
@@ -355,16 +355,16 @@ fn the_index_is_free_while_stored_messages_are_read() {
     let broker = Broker::new();
     writer.write_anew();
     let outbox = persistent(&broker, 0, 1 << 20);
-    let view = writer.state.view();
-    let take_view = || {
+    let snapshot = writer.state.snapshot();
+    let take_snapshot = || {
         assert!(
             broker.index.try_lock().is_some(),
             "the index is locked during the next read"
         );
-        view.clone()
+        snapshot.clone()
     };
     let mut turns = Turns::default();
-    while broker.feed_lagging(&mut turns, take_view).unwrap() {}
+    while broker.feed_lagging(&mut turns, take_snapshot).unwrap() {}
     assert!(!outbox.is_behind());
     assert_eq!(drain(&outbox), live([1]));
 }
@@ -375,7 +375,7 @@ fn a_session_goes_live_only_once_it_has_what_was_dispatched_while_it_read() {
     let broker = Broker::new();
     let mut batches = vec![writer.write_anew()];
     let outbox = persistent(&broker, 0, 1 << 20);
-    let earlier = writer.state.view();
+    let earlier = writer.state.snapshot();
     batches.push(writer.write_anew());
     broker.dispatch_batches(&batches);
     let mut turns = Turns::default();
@@ -474,8 +474,8 @@ fn slow_client_also_receives_the_topic_that_changes_most_often() {
         let messages = take(&outbox, 50);
         received_hot += messages.iter().filter(|(topic, _)| topic == "hot").count();
         let state = &mut writer.state;
-        let view = state.view();
-        while broker.feed_lagging(&mut turns, || view.clone()).unwrap() {}
+        let snapshot = state.snapshot();
+        while broker.feed_lagging(&mut turns, || snapshot.clone()).unwrap() {}
     }
     assert!(outbox.is_behind());
     assert!(received_hot >= 5, "{received_hot} values of `hot`");
@@ -575,7 +575,7 @@ fn replay_of_a_subscribe_during_a_read_is_not_lost() {
     let broker = Broker::new();
     let mut batches = vec![writer.write_anew()];
     let outbox = persistent(&broker, 0, 1 << 20);
-    let earlier = writer.state.view();
+    let earlier = writer.state.snapshot();
     batches.push(writer.write_anew());
     subscribe(&broker, &outbox, 7, "t", &mut writer.state);
     assert!(broker.feed_lagging(&mut Turns::default(), || earlier.clone()).unwrap());
@@ -584,9 +584,9 @@ fn replay_of_a_subscribe_during_a_read_is_not_lost() {
     assert_eq!(drain(&outbox), [Got::Live(1), Got::Live(2), Got::Replay(7)]);
 }
 
-/// A view prevents old data from being reclaimed, so a client that reads nothing must not hold one for long.
+/// A snapshot prevents old data from being reclaimed, so a client that reads nothing must not hold one for long.
 #[tokio::test(start_paused = true)]
-async fn view_of_a_stuck_client_is_dropped() {
+async fn snapshot_of_a_stuck_client_is_dropped() {
     let mut writer = Writer::new();
     let broker = Broker::new();
     let outbox = slow_client(&broker, QoS::AtMostOnce, 4_000);
@@ -595,11 +595,11 @@ async fn view_of_a_stuck_client_is_dropped() {
     assert!(outbox.is_behind());
     take(&outbox, usize::MAX);
     let mut turns = Turns::default();
-    let view = writer.state.view();
-    while broker.feed_lagging(&mut turns, || view.clone()).unwrap() {}
+    let snapshot = writer.state.snapshot();
+    while broker.feed_lagging(&mut turns, || snapshot.clone()).unwrap() {}
     let deadline = turns.deadline().expect("the client has not read everything");
     tokio::time::sleep_until(deadline).await;
-    assert!(!broker.feed_lagging(&mut turns, || view.clone()).unwrap());
+    assert!(!broker.feed_lagging(&mut turns, || snapshot.clone()).unwrap());
     assert_eq!(turns.deadline(), None);
     assert!(outbox.is_behind());
 }

@@ -79,7 +79,7 @@ pub struct Subscription {
     outbox: Arc<Outbox>,
     slot: Slot,
     options: DeliveryOptions,
-    /// Messages up to this revision are not delivered: they are in the view with which the filter was first subscribed,
+    /// Messages up to this revision are not delivered: they are in the snapshot with which the filter was first subscribed,
     /// or precede it.
     after: u64,
 }
@@ -141,7 +141,7 @@ pub(crate) struct Index {
     behind: FilterTrie<Key, Subscription>,
     /// Everything up to this revision is in the outboxes of its receivers, or they are behind.
     pub(crate) dispatched_revision: u64,
-    /// Replays whose view is ahead of the dispatcher: (revision of the view, outbox, replay).
+    /// Replays whose snapshot is ahead of the dispatcher: (revision of the snapshot, outbox, replay).
     waiting_replays: Vec<(u64, Arc<Outbox>, u64)>,
     /// The deliveries of the changes that are being matched.
     pub(crate) shares: Shares,

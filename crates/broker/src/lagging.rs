@@ -10,7 +10,7 @@
 //!
 //! The latest value of a topic moves to the end of the order with every change. A client that is slower than the changes
 //! would never get there, and never see the topics that change most often. So a connection that needs only the latest
-//! values reads on in the same view until it has reached its end: a *round*, in which it receives every changed topic
+//! values reads on in the same snapshot until it has reached its end: a *round*, in which it receives every changed topic
 //! once.
 //!
 //! The state may be ahead of the dispatcher. A session that ends with its connection gets its events from the dispatcher
@@ -23,7 +23,7 @@ use std::time::Duration;
 
 use banyan_budget::SMALL_BYTES_MAX;
 use banyan_core::position::MessagePosition;
-use banyan_core::state::{StateView, Waiting, WaitingRow};
+use banyan_core::state::{StateSnapshot, Waiting, WaitingRow};
 use banyan_core::store::StoreError;
 use banyan_mqtt::reason::ReasonCode;
 use banyan_runtime::blocking;
@@ -40,7 +40,7 @@ const CHUNK_ROWS_MAX: usize = 16 * 1024;
 /// Approximate bytes that a read may have for each of its messages.
 const ROW_BYTES: usize = 1024;
 
-/// Longest time that a round may hold its view, which prevents old data from being reclaimed.
+/// Longest time that a round may hold its snapshot, which prevents old data from being reclaimed.
 const ROUND_MAX: Duration = Duration::from_secs(30);
 
 /// The connections that a read serves.
@@ -55,16 +55,16 @@ pub struct Turns {
     queued_count: usize,
     /// The connections that have received a chunk since.
     served: BTreeSet<ConnectionId>,
-    /// The views of connections that need only the latest values and have not read them all.
+    /// The snapshots of connections that need only the latest values and have not read them all.
     rounds: BTreeMap<ConnectionId, Round>,
     /// The connections that have too many topics to read by topic.
     wide: BTreeSet<ConnectionId>,
 }
 
-/// A view, and when it was taken.
+/// A snapshot, and when it was taken.
 #[derive(Clone)]
 struct Round {
-    view: StateView,
+    snapshot: StateSnapshot,
     began: Instant,
 }
 
@@ -73,19 +73,23 @@ impl Broker {
     ///
     /// # Errors
     /// The state could not be read.
-    pub fn feed_lagging(&self, turns: &mut Turns, take_view: impl Fn() -> StateView) -> Result<bool, StoreError> {
+    pub fn feed_lagging(
+        &self,
+        turns: &mut Turns,
+        take_snapshot: impl Fn() -> StateSnapshot,
+    ) -> Result<bool, StoreError> {
         let Some((after, id)) = turns.next(&self.index.lock()) else {
             return Ok(false);
         };
-        let round = turns.round_of(id, after, take_view);
-        let view = &round.view;
-        let is_far_behind = view.revision.saturating_sub(after.revision) > CHUNK_ROWS as u64;
+        let round = turns.round_of(id, after, take_snapshot);
+        let snapshot = &round.snapshot;
+        let is_far_behind = snapshot.revision.saturating_sub(after.revision) > CHUNK_ROWS as u64;
         let mut by_topic = None;
         if is_far_behind
             && !turns.wide.contains(&id)
             && self.connection(id).is_some_and(|outbox| outbox.is_persistent())
         {
-            by_topic = self.read_by_topic(id, after, view)?;
+            by_topic = self.read_by_topic(id, after, snapshot)?;
             turns.wide.extend(by_topic.is_none().then_some(id));
         }
         // Read without locking the index, because every delivery waits for it.
@@ -93,37 +97,39 @@ impl Broker {
             Some(waiting) => (id..=id, waiting),
             None => {
                 let rows = turns.queued_count.clamp(CHUNK_ROWS, CHUNK_ROWS_MAX);
-                let waiting = blocking::read(view.may_block(), || view.waiting_after(after, rows, rows * ROW_BYTES))?;
+                let waiting = blocking::read(snapshot.may_block(), || {
+                    snapshot.waiting_after(after, rows, rows * ROW_BYTES)
+                })?;
                 (0..=ConnectionId::MAX, waiting)
             }
         };
         let mut index = self.index.lock();
-        Self::report_gaps(&index, ids.clone(), view);
-        let end = feed(&mut index, ids.clone(), after, &waiting, view, |id| {
+        Self::report_gaps(&index, ids.clone(), snapshot);
+        let end = feed(&mut index, ids.clone(), after, &waiting, snapshot, |id| {
             drop(turns.rounds.insert(id, round.clone()));
         });
         turns.served(&index, ids.clone(), after, end);
-        self.join(&mut index, ids, view.revision);
+        self.join(&mut index, ids, snapshot.revision);
         Ok(true)
     }
 
-    /// Fills the outbox of a persistent session that was just attached from `view`, as far as it can be read by topic.
+    /// Fills the outbox of a persistent session that was just attached from `snapshot`, as far as it can be read by topic.
     ///
     /// # Errors
     /// The state could not be read.
-    pub fn catch_up(&self, outbox: &Outbox, view: &StateView) -> Result<(), StoreError> {
+    pub fn catch_up(&self, outbox: &Outbox, snapshot: &StateSnapshot) -> Result<(), StoreError> {
         let (id, Some(after)) = (outbox.id(), outbox.refill_from()) else {
             return Ok(());
         };
-        let waiting = match after < MessagePosition::end_of(view.revision) {
-            true => self.read_by_topic(id, after, view)?,
+        let waiting = match after < MessagePosition::end_of(snapshot.revision) {
+            true => self.read_by_topic(id, after, snapshot)?,
             false => Some(Waiting::default()),
         };
         if let Some(waiting) = waiting {
             let mut index = self.index.lock();
-            Self::report_gaps(&index, id..=id, view);
-            feed(&mut index, id..=id, after, &waiting, view, |_| {});
-            self.join(&mut index, id..=id, view.revision);
+            Self::report_gaps(&index, id..=id, snapshot);
+            feed(&mut index, id..=id, after, &waiting, snapshot, |_| {});
+            self.join(&mut index, id..=id, snapshot.revision);
         }
         Ok(())
     }
@@ -134,20 +140,21 @@ impl Broker {
         &self,
         id: ConnectionId,
         after: MessagePosition,
-        view: &StateView,
+        snapshot: &StateSnapshot,
     ) -> Result<Option<Waiting>, StoreError> {
-        // A filter that is added from now on has a view that is not older than this one.
+        // A filter that is added from now on has a snapshot that is not older than this one.
         let filters: Vec<_> = self
             .index
             .lock()
             .filters_of(id)
             .map(|(filter, _)| filter.clone())
             .collect();
-        let read = || view.waiting_by_topic(&filters, after, CHUNK_ROWS, CHUNK_ROWS * ROW_BYTES);
-        let Some(mut waiting) = blocking::read(view.may_block(), read)? else {
+        let read = || snapshot.waiting_by_topic(&filters, after, CHUNK_ROWS, CHUNK_ROWS * ROW_BYTES);
+        let Some(mut waiting) = blocking::read(snapshot.may_block(), read)? else {
             return Ok(None);
         };
-        let is_large = |row: &WaitingRow| Message::of_change(&row.change, view.log_time_us).bytes() > SMALL_BYTES_MAX;
+        let is_large =
+            |row: &WaitingRow| Message::of_change(&row.change, snapshot.log_time_us).bytes() > SMALL_BYTES_MAX;
         if let Some(large) = waiting.rows.iter().position(is_large) {
             waiting.next = Some(waiting.rows[large].change.position().previous());
             waiting.rows.truncate(large);
@@ -177,23 +184,23 @@ impl Broker {
 
     /// Notifies the persistent sessions whose next messages were dropped from storage. Closes other connections if deletions that
     /// they need are no longer stored.
-    fn report_gaps(index: &Index, ids: Ids, view: &StateView) {
+    fn report_gaps(index: &Index, ids: Ids, snapshot: &StateSnapshot) {
         for (outbox, _) in index.lagging_slots(ids) {
             let Some(after) = outbox.refill_from() else {
                 continue;
             };
             if !outbox.is_persistent() {
-                if !view.has_deletions_after(after) {
+                if !snapshot.has_deletions_after(after) {
                     outbox.close(ReasonCode::QuotaExceeded);
                 }
                 continue;
             }
-            if !view.may_have_dropped_after(after) {
+            if !snapshot.may_have_dropped_after(after) {
                 continue;
             }
             let dropped = index
                 .filters_of(outbox.id())
-                .map(|(filter, since)| (view.dropped_through(filter), since));
+                .map(|(filter, since)| (snapshot.dropped_through(filter), since));
             let dropped = dropped.filter_map(|(through, since)| (through.revision > since).then_some(through));
             if let Some(through) = dropped.max() {
                 outbox.note_dropped(through);
@@ -221,16 +228,16 @@ impl Turns {
         turns.first().copied()
     }
 
-    /// The view in which the connection `id` continues after `after`.
-    fn round_of(&self, id: ConnectionId, after: MessagePosition, take_view: impl Fn() -> StateView) -> Round {
+    /// The snapshot in which the connection `id` continues after `after`.
+    fn round_of(&self, id: ConnectionId, after: MessagePosition, take_snapshot: impl Fn() -> StateSnapshot) -> Round {
         let now = Instant::now();
-        let continues = |round: &&Round| after.revision < round.view.revision && now < round.began + ROUND_MAX;
+        let continues = |round: &&Round| after.revision < round.snapshot.revision && now < round.began + ROUND_MAX;
         self.rounds
             .get(&id)
             .filter(continues)
             .cloned()
             .unwrap_or_else(|| Round {
-                view: take_view(),
+                snapshot: take_snapshot(),
                 began: now,
             })
     }
@@ -244,7 +251,7 @@ impl Turns {
         }
     }
 
-    /// Drops the views that are too old, and removes the connections that are no longer behind.
+    /// Drops the snapshots that are too old, and removes the connections that are no longer behind.
     fn end_rounds(&mut self, index: &Index) {
         self.wide.retain(|id| index.is_lagging(*id));
         let now = Instant::now();
@@ -252,26 +259,26 @@ impl Turns {
             .retain(|id, round| now < round.began + ROUND_MAX && index.is_lagging(*id));
     }
 
-    /// When [`Broker::feed_lagging`] must be called even if no connection has room, to drop a view.
+    /// When [`Broker::feed_lagging`] must be called even if no connection has room, to drop a snapshot.
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
         self.rounds.values().map(|round| round.began + ROUND_MAX).min()
     }
 }
 
-/// Adds the messages in `waiting`, which follow `after` in `view`, to the outboxes among `ids` with a position in this range. Calls
+/// Adds the messages in `waiting`, which follow `after` in `snapshot`, to the outboxes among `ids` with a position in this range. Calls
 /// `needs_round` for each that has room for only a part of its latest values. Returns the end of the range.
 fn feed(
     index: &mut Index,
     ids: Ids,
     after: MessagePosition,
     waiting: &Waiting,
-    view: &StateView,
+    snapshot: &StateSnapshot,
     mut needs_round: impl FnMut(ConnectionId),
 ) -> MessagePosition {
     let mut end = waiting
         .next
-        .unwrap_or(MessagePosition::end_of(view.revision))
+        .unwrap_or(MessagePosition::end_of(snapshot.revision))
         .max(after);
     // A long chunk ends early if most of it is for most connections: the lists would grow with the square of their number.
     let (mut matches, matches_max) = (0, CHUNK_ROWS * waiting.rows.len());
@@ -280,14 +287,14 @@ fn feed(
             end = row.change.position().previous();
             break;
         }
-        matches += index.match_behind(Message::of_change(&row.change, view.log_time_us), row.is_latest);
+        matches += index.match_behind(Message::of_change(&row.change, snapshot.log_time_us), row.is_latest);
     }
     let (mut shares, dispatched) = (std::mem::take(&mut index.shares), index.dispatched_revision);
     for (outbox, slot) in index.lagging_slots(ids) {
         if !outbox.needs_messages_in(after, end) {
             continue;
         }
-        let limit = MessagePosition::end_of(readable_revision(outbox, view.revision, dispatched));
+        let limit = MessagePosition::end_of(readable_revision(outbox, snapshot.revision, dispatched));
         let mut deliveries = shares.take(slot);
         deliveries.retain(|delivery| delivery.message.position() <= Some(limit));
         if outbox.push_backlog(deliveries, end.min(limit)) == Filled::UpToLatest {

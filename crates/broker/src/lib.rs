@@ -1,8 +1,8 @@
 //! Node-local delivery: connected clients, the subscription index, and fan-out.
 //!
 //! Every node delivers the changes that it applies to its own subscribers. The dispatcher reads the change ring,
-//! matches each change once, and passes every connection one list per log entry. A subscription takes its view of the
-//! state while the index is locked, so every change is either in the view or dispatched to the subscription, and never
+//! matches each change once, and passes every connection one list per log entry. A subscription takes its snapshot of the
+//! state while the index is locked, so every change is either in the snapshot or dispatched to the subscription, and never
 //! both.
 //!
 //! A connection is *lagging* when it reads too slowly, and at the start of a persistent session: the dispatcher skips
@@ -43,7 +43,7 @@ use banyan_consensus::changes::{ChangeBatch, ChangeRing, Read};
 use banyan_core::command::Event;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::position::MessagePosition;
-use banyan_core::state::StateView;
+use banyan_core::state::StateSnapshot;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_mqtt::packet::QoS;
 use banyan_mqtt::reason::ReasonCode;
@@ -131,7 +131,7 @@ impl Broker {
     pub fn disconnect(&self, id: ConnectionId) {
         self.connections.lock().remove(&id);
         self.index.lock().remove(id);
-        // The scan for lagging connections may hold a view for this one.
+        // The scan for lagging connections may hold a snapshot for this one.
         self.backlog.notify_one();
     }
 
@@ -237,8 +237,8 @@ impl Broker {
         self.connections().iter().for_each(|outbox| outbox.close(reason));
     }
 
-    /// Subscribes `outbox` and takes the view from which its retained messages are sent: later changes are delivered,
-    /// changes in the view are not. An existing subscription to the same filter is replaced without losing messages in
+    /// Subscribes `outbox` and takes the snapshot from which its retained messages are sent: later changes are delivered,
+    /// changes in the snapshot are not. An existing subscription to the same filter is replaced without losing messages in
     /// transit.
     ///
     /// The outbox gets [`Item::Replay`] with `replay` at the position of the retained messages, behind everything older
@@ -248,18 +248,18 @@ impl Broker {
         outbox: &Arc<Outbox>,
         replay: u64,
         filters: impl IntoIterator<Item = (&'a TopicFilter, DeliveryOptions)>,
-        take_view: impl FnOnce() -> StateView,
-    ) -> StateView {
+        take_snapshot: impl FnOnce() -> StateSnapshot,
+    ) -> StateSnapshot {
         // Before the index is locked: with many rules it takes long to find out.
         let among = |(filter, options)| (filter, outbox.access().among(filter), options);
         let filters: Vec<_> = filters.into_iter().map(among).collect();
         let mut index = self.index.lock();
-        let view = take_view();
+        let snapshot = take_snapshot();
         for (filter, among, options) in filters {
-            index.subscribe(outbox.id(), filter, among, options, view.revision);
+            index.subscribe(outbox.id(), filter, among, options, snapshot.revision);
         }
-        index.place_replay(outbox, replay, view.revision);
-        view
+        index.place_replay(outbox, replay, snapshot.revision);
+        snapshot
     }
 
     /// The filters to which `outbox` is subscribed, with their options.
@@ -445,7 +445,7 @@ impl Broker {
                 }
             }
             if index.places_replays(batch.revision) {
-                // Deliver these before anything later than the new view: otherwise the client would end with the older
+                // Deliver these before anything later than the new snapshot: otherwise the client would end with the older
                 // value.
                 self.hand_out(&mut index, batch.revision);
             }

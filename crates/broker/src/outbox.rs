@@ -15,7 +15,7 @@
 //!
 //! The retained messages of a SUBSCRIBE have a position in the outbox too, assigned when the dispatcher has reached their revision R:
 //! everything before it is sent first, and everything after it waits. The dispatcher runs behind apply, so older messages may still
-//! arrive after the SUBSCRIBE; this order needs no pause in apply. The subscription itself was registered together with the view of R,
+//! arrive after the SUBSCRIBE; this order needs no pause in apply. The subscription itself was registered together with the snapshot of R,
 //! under the lock that the dispatcher matches with, so no message is missing or sent twice.
 
 use std::collections::VecDeque;
@@ -83,7 +83,7 @@ impl Delivery {
 pub enum Item {
     /// A message to send.
     Message(Delivery),
-    /// The position of a replay: everything in its view was added before, and everything later is added after it.
+    /// The position of a replay: everything in its snapshot was added before, and everything later is added after it.
     Replay(u64),
     /// The client must be notified that messages were dropped.
     Gap(Gap),

@@ -1,7 +1,7 @@
 //! Outgoing snapshot transfers that may be resumed.
 //!
 //! An interrupted transfer resumes if sender and receiver still have their parts. The receiver keeps the loaded part;
-//! the sender keeps the view, and offers the same snapshot again instead of its latest for some time. It knows the
+//! the sender keeps the rows, and offers the same snapshot again instead of its latest for some time. It knows the
 //! checksums after the last few chunks, so it can verify the receiver's report.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -127,7 +127,7 @@ mod tests {
         let store: Arc<dyn Store> = Arc::new(MemoryStore::new());
         CurrentSnapshot {
             meta,
-            view: store.view(),
+            rows: store.snapshot(),
         }
     }
 

@@ -172,7 +172,7 @@ impl Rights {
             | SyncChange::Job(_) => self.require(ClusterRight::Admin),
             SyncChange::PutLocal { .. } => self.authorize_some_write(topic).map(|()| Sight::Full),
             SyncChange::Write { write, .. } if !matches!(write, DocumentWrite::Resolve { .. }) => {
-                for revision in write.revisions() {
+                for revision in write.revs() {
                     authorize(if revision.is_live { Action::Put } else { Action::Delete })?;
                 }
                 Ok(Sight::Full)

@@ -112,7 +112,7 @@ pub const JOBS_MAX: usize = 1_000;
 pub const JOB_NAME_BYTES_MAX: usize = 64;
 
 /// Number of revisions of each branch whose ids are stored, as in CouchDB and PouchDB.
-pub const HISTORY_REVISIONS: usize = 1_000;
+pub const HISTORY_REVS: usize = 1_000;
 
 /// Maximum number of live branches of a document.
 pub const LIVE_BRANCHES_MAX: usize = 100;
@@ -121,10 +121,10 @@ pub const LIVE_BRANCHES_MAX: usize = 100;
 pub const ENDED_BRANCHES_MAX: usize = 1_000;
 
 /// The branches of a document with more revisions than this keep shorter histories. Live and ended ones each share a half.
-pub const TREE_REVISIONS_MAX: usize = 20_000;
+pub const TREE_REVS_MAX: usize = 20_000;
 
 /// No live branch is cut to fewer revisions.
-pub const LIVE_HISTORY_MIN: usize = TREE_REVISIONS_MAX / 2 / LIVE_BRANCHES_MAX;
+pub const LIVE_HISTORY_MIN: usize = TREE_REVS_MAX / 2 / LIVE_BRANCHES_MAX;
 
 /// Time for which an edit that a value has closed stays listed, microseconds of log time.
 pub const LOST_EDIT_AGE_US: u64 = 30 * 24 * 3600 * 1_000_000;
@@ -158,7 +158,7 @@ pub const UNUSED_BLOB_AGE_US: u64 = 3600 * 1_000_000;
 pub const DOCUMENT_COST_BYTES: usize = 4096;
 
 /// Each of its revisions counts as this many.
-pub const REVISION_COST_BYTES: usize = 128;
+pub const REV_COST_BYTES: usize = 128;
 
 /// Maximum number of records that one expiry entry deletes; the leader proposes another entry while more are due.
 pub const EXPIRY_CHUNK_TOPICS_MAX: u32 = 1_000;
@@ -290,4 +290,4 @@ const _: () = assert!(PACKET_BYTES_MAX <= PACKET_BYTES_LIMIT);
 const _: () = assert!(CONNECT_BYTES_MAX <= PACKET_BYTES_MAX);
 const _: () = assert!(METADATA_BYTES_MAX + TOPIC_BYTES_MAX < PACKET_BYTES_MAX as usize);
 // A client that syncs once a day still finds its last revision in the history.
-const _: () = assert!(PACE_CREDIT as usize + 24 * 3600 / (PACE_INTERVAL_S as usize) < HISTORY_REVISIONS);
+const _: () = assert!(PACE_CREDIT as usize + 24 * 3600 / (PACE_INTERVAL_S as usize) < HISTORY_REVS);

@@ -2,7 +2,7 @@
 
 use std::io::{self, BufRead};
 
-use banyan_core::limits::HISTORY_REVISIONS;
+use banyan_core::limits::HISTORY_REVS;
 use banyan_core::sync::{Rev, RevId};
 use serde::Deserialize;
 
@@ -10,7 +10,7 @@ use crate::attached::{self, Attached};
 use crate::{Invalid, Scanner, members};
 
 /// Ancestors beyond this number are ignored. A client with a longer history than ours needs them to reach a revision that we know.
-const ANCESTORS_MAX: usize = 10 * HISTORY_REVISIONS;
+const ANCESTORS_MAX: usize = 10 * HISTORY_REVS;
 /// Largest value of a reserved member, bytes.
 const RESERVED_BYTES_MAX: usize = 1024 * 1024;
 /// Members that a client has read with the document, and may send back.

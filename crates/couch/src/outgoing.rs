@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use banyan_core::limits::HISTORY_REVISIONS;
+use banyan_core::limits::HISTORY_REVS;
 use banyan_core::sync::{Attachment, Content, Leaf, Rev, RevTree};
 use serde_json::json;
 
@@ -137,7 +137,7 @@ impl Outgoing<'_> {
         if !self.leaf.is_live {
             out.text(r#","_deleted":true"#);
         }
-        self.revisions(out);
+        self.revs(out);
         let includes_data = self.includes_data();
         for (index, attachment) in self.content.attachments.iter().enumerate() {
             out.text(if index == 0 { r#","_attachments":{"# } else { "," });
@@ -155,9 +155,9 @@ impl Outgoing<'_> {
         out.text(if self.content.attachments.is_empty() { "}" } else { "}}" });
     }
 
-    fn revisions(&self, out: &mut Parts) {
+    fn revs(&self, out: &mut Parts) {
         let Self { tree, leaf, shown, .. } = *self;
-        let path = || tree.path(leaf.rev).take(HISTORY_REVISIONS);
+        let path = || tree.path(leaf.rev).take(HISTORY_REVS);
         if shown.revs {
             let ids: serde_json::Value = path()
                 .take(self.history_length())

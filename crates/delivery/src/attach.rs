@@ -38,8 +38,8 @@ pub fn attach(
         backlog,
     );
     outbox.count_in(&settings.queued);
-    let view = registry.register(&outbox, || context.state.view());
-    let session = view.session(&client.client_id);
+    let snapshot = registry.register(&outbox, || context.state.snapshot());
+    let session = snapshot.session(&client.client_id);
     let Some(session) = session.filter(|session| resume::is_of(session, fence)) else {
         registry.depart(fence, LOST);
         return Ok(None);
@@ -47,19 +47,19 @@ pub fn attach(
     if let Some(gap) = session.gap {
         outbox.push_gap(gap);
     }
-    if let Err(error) = resume::begin_assigned(&session, &outbox, &view, Vec::new()) {
+    if let Err(error) = resume::begin_assigned(&session, &outbox, &snapshot, Vec::new()) {
         registry.depart(fence, LOST);
         return Err(error);
     }
     broker.traffic().connected();
     let driver = if replicated {
-        resume::resume(context, &session, &outbox, settings).resume_views(&session, view.revision)
+        resume::resume(context, &session, &outbox, settings).resume_views(&session, snapshot.revision)
     } else {
         broker.attach(&outbox, [], []);
         Driver::new(context, outbox, Recording::SharedExactlyOnce, settings)
     }
     .authorized_by(rules, session.reads);
-    if replicated && let Err(error) = broker.catch_up(driver.outbox(), &view) {
+    if replicated && let Err(error) = broker.catch_up(driver.outbox(), &snapshot) {
         registry.depart(fence, LOST);
         return Err(error);
     }

@@ -101,7 +101,7 @@ pub struct Driver {
     pub(crate) context: Arc<Context>,
     pub(crate) outbox: Arc<Outbox>,
     pub(crate) recording: Recording,
-    pub(crate) view_lease: Duration,
+    pub(crate) snapshot_lease: Duration,
     /// Messages in flight on the previous connection, to be sent again before anything else.
     resends: VecDeque<Resend>,
     pub(crate) replays: Replays,
@@ -145,7 +145,7 @@ impl Driver {
             context: Arc::clone(context),
             outbox,
             recording,
-            view_lease: settings.view_lease,
+            snapshot_lease: settings.snapshot_lease,
             resends: VecDeque::new(),
             replays: Replays::new(settings.replay_rate_max),
             views: VecDeque::new(),
@@ -214,7 +214,7 @@ impl Driver {
         self.next.bytes + self.pending.as_ref().map_or(0, |pending| pending.bytes)
     }
 
-    /// Drops views that were not read for the duration of their lease.
+    /// Drops snapshots that were not read for the duration of their lease.
     pub fn end_leases(&mut self, now: Instant) {
         self.replays.end_leases(now);
     }
@@ -387,14 +387,14 @@ impl Driver {
         if self.resends.is_empty() {
             return Ok(true);
         }
-        let view = self.context.state.view();
+        let snapshot = self.context.state.snapshot();
         let permissions = self.outbox.access().permissions();
         while let Some(resend) = self.resends.front() {
             if out.len() >= bytes_target || self.room.is_waiting() {
                 return Ok(false);
             }
             let packet_id = resend.packet_id;
-            let message = blocking::read(view.may_block(), || view.message_at(resend.position))?;
+            let message = blocking::read(snapshot.may_block(), || snapshot.message_at(resend.position))?;
             let revision = resend.position.revision;
             let gap = (resend.overdue && message.is_none()).then_some(Gap {
                 from: revision,
@@ -402,7 +402,7 @@ impl Driver {
             });
             let finished = match message.filter(|change| permissions.may_receive(&change.topic)) {
                 Some(change) => {
-                    let message = Message::of_change(&change, view.log_time_us);
+                    let message = Message::of_change(&change, snapshot.log_time_us);
                     if !self.room.admit(message.bytes(), false) {
                         return Ok(false);
                     }

@@ -43,8 +43,8 @@ impl Driver {
     /// Adds an unsent notice to the next `Progress`. `None`: there is none.
     pub(crate) fn take_gap_notice(&mut self, connection: &mut Connection) -> Option<Collected> {
         let notice = self.gap_notice.as_mut().filter(|notice| notice.packet_id.is_none())?;
-        let (gap, view) = (notice.gap, self.context.state.view());
-        let session = view.session(self.outbox.client_id());
+        let (gap, snapshot) = (notice.gap, self.context.state.snapshot());
+        let session = snapshot.session(self.outbox.client_id());
         let mut rows = session.iter().flat_map(|session| session.subscriptions.values());
         let qos = if rows.any(|row| row.subscription.options.qos > 0) {
             notice.packet_id = connection.reserve(QoS::AtLeastOnce);
@@ -61,7 +61,7 @@ impl Driver {
         };
         let event = event_of(self.outbox.client_id(), gap, qos);
         let delivery = Delivery {
-            message: Arc::new(Message::of_event(event, view.log_time_us)),
+            message: Arc::new(Message::of_event(event, snapshot.log_time_us)),
             qos,
             retain: false,
             subscription_ids: Vec::new(),

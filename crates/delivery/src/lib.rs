@@ -3,7 +3,7 @@
 //! ```text
 //! broker:  dispatcher or storage ──► outbox ──┐
 //!                                             ├──► driver ──► connection (packets) ──► transport (socket)
-//! state:   view ──► replay ───────────────────┘      ▲
+//! state:   snapshot ──► replay ───────────────┘      ▲
 //!                                                    └── Progress ──► log
 //! ```
 //!
@@ -58,7 +58,7 @@ use std::time::Duration;
 use banyan_broker::Broker;
 use banyan_budget::Budget;
 use banyan_consensus::Replica;
-use banyan_core::state::StateView;
+use banyan_core::state::StateSnapshot;
 use banyan_views::Views;
 
 pub use self::attach::attach;
@@ -68,15 +68,15 @@ pub use self::replay::replay_from;
 
 /// The state that this node has applied.
 pub trait AppliedState: Send + Sync {
-    /// A view of it.
-    fn view(&self) -> StateView;
+    /// A snapshot of it.
+    fn snapshot(&self) -> StateSnapshot;
     /// Current log time, microseconds since the epoch.
     fn log_time_us(&self) -> u64;
 }
 
 impl AppliedState for Replica {
-    fn view(&self) -> StateView {
-        Self::view(self)
+    fn snapshot(&self) -> StateSnapshot {
+        Self::snapshot(self)
     }
 
     fn log_time_us(&self) -> u64 {
@@ -103,6 +103,6 @@ pub struct DeliverySettings {
     pub queued: Budget,
     /// Retained messages sent to one client, bytes per second; 0: as fast as the client reads.
     pub replay_rate_max: u64,
-    /// Time after which an unused view is dropped. A stream of retained messages then continues with a newer one.
-    pub view_lease: Duration,
+    /// Time after which an unused snapshot is dropped. A stream of retained messages then continues with a newer one.
+    pub snapshot_lease: Duration,
 }

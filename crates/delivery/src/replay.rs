@@ -1,9 +1,9 @@
 //! The retained messages of one SUBSCRIBE, or of the subscriptions of a resumed session: the state at one *moment*, as
 //! fast as the client accepts it.
 //!
-//! A replay reads its view in chunks, so its memory use does not depend on the number of messages. Changes after the
-//! moment wait in the outbox. A view that is unused for the duration of its lease is dropped, because it prevents old data
-//! from being reclaimed. Then a replay whose progress is in the replicated state continues in a newer view, where it skips
+//! A replay reads its snapshot in chunks, so its memory use does not depend on the number of messages. Changes after the
+//! moment wait in the outbox. A snapshot that is unused for the duration of its lease is dropped, because it prevents old data
+//! from being reclaimed. Then a replay whose progress is in the replicated state continues in a newer snapshot, where it skips
 //! what has changed since: those values follow as messages. Any other replay starts again at a newer moment, and reports
 //! it to clients that keep track (`reset=on`).
 
@@ -13,7 +13,7 @@ use std::time::Duration;
 use banyan_broker::{Marker, Message};
 use banyan_core::command::ReplayFrom;
 use banyan_core::position::MessagePosition;
-use banyan_core::state::StateView;
+use banyan_core::state::StateSnapshot;
 use banyan_core::store::StoreError;
 use banyan_core::topic::{SubscriptionFilter, TopicFilter};
 use banyan_mqtt::connection::effect::SubscribeRequest;
@@ -50,9 +50,9 @@ pub struct Replay {
     finished: Vec<ReplayFilter>,
     /// Later messages are not sent.
     moment: MessagePosition,
-    view: Option<StateView>,
+    snapshot: Option<StateSnapshot>,
     lease: Duration,
-    /// When the view was last read.
+    /// When the snapshot was last read.
     read_at: Instant,
     rows: Option<Rows>,
     /// The QoS of the next message, if it was [put back](Self::put_back).
@@ -79,13 +79,13 @@ pub enum Next<'a> {
 }
 
 impl Replay {
-    /// Creates the replay for `request`, with the contents of `view`. An unused view is dropped after `lease`; `annotates`:
+    /// Creates the replay for `request`, with the contents of `snapshot`. An unused snapshot is dropped after `lease`; `annotates`:
     /// whether the client has requested annotations. Shared subscriptions have no replay (§4.8.2).
     #[must_use]
-    pub fn of_subscribe(request: &SubscribeRequest, view: StateView, lease: Duration, annotates: bool) -> Self {
+    pub fn of_subscribe(request: &SubscribeRequest, snapshot: StateSnapshot, lease: Duration, annotates: bool) -> Self {
         let is_reset = request
             .since
-            .is_some_and(|since| since < view.compacted_revision || since > view.revision);
+            .is_some_and(|since| since < snapshot.compacted_revision || since > snapshot.revision);
         let from = replay_from(request.since.filter(|_| !is_reset));
         let filters = request.subscriptions.iter().filter(|new| new.sends_retained());
         let filters = filters.filter_map(|new| {
@@ -108,8 +108,8 @@ impl Replay {
             marker: request.marker.then_some(marker),
             ..Self::new(
                 filters.collect(),
-                MessagePosition::end_of(view.revision),
-                Some(view),
+                MessagePosition::end_of(snapshot.revision),
+                Some(snapshot),
                 lease,
             )
         }
@@ -124,12 +124,17 @@ impl Replay {
         }
     }
 
-    fn new(filters: VecDeque<ReplayFilter>, moment: MessagePosition, view: Option<StateView>, lease: Duration) -> Self {
+    fn new(
+        filters: VecDeque<ReplayFilter>,
+        moment: MessagePosition,
+        snapshot: Option<StateSnapshot>,
+        lease: Duration,
+    ) -> Self {
         Self {
             filters,
             finished: Vec::new(),
             moment,
-            view,
+            snapshot,
             lease,
             read_at: Instant::now(),
             rows: None,
@@ -162,42 +167,42 @@ impl Replay {
         })
     }
 
-    /// When the lease of the view ends if it is not read before.
+    /// When the lease of the snapshot ends if it is not read before.
     #[must_use]
     pub fn lease_end(&self) -> Option<Instant> {
-        self.view.as_ref().map(|_| self.read_at + self.lease)
+        self.snapshot.as_ref().map(|_| self.read_at + self.lease)
     }
 
-    /// Drops the view if its lease has ended.
+    /// Drops the snapshot if its lease has ended.
     pub fn end_lease(&mut self, now: Instant) {
         if self.lease_end().is_some_and(|end| end <= now) {
-            self.view = None;
+            self.snapshot = None;
             self.rows = None;
         }
     }
 
-    /// Whether it needs a view to continue: [`read_from`](Self::read_from) or [`restart`](Self::restart).
+    /// Whether it needs a snapshot to continue: [`read_from`](Self::read_from) or [`restart`](Self::restart).
     #[must_use]
-    pub fn needs_view(&self) -> bool {
-        self.view.is_none()
+    pub fn needs_snapshot(&self) -> bool {
+        self.snapshot.is_none()
     }
 
-    /// Continues in a newer view, which also contains the rest of the replay.
-    pub fn read_from(&mut self, view: StateView) {
-        self.view = Some(view);
+    /// Continues in a newer snapshot, which also contains the rest of the replay.
+    pub fn read_from(&mut self, snapshot: StateSnapshot) {
+        self.snapshot = Some(snapshot);
         self.read_at = Instant::now();
     }
 
-    /// Starts again with everything in `view`.
-    pub fn restart(&mut self, view: StateView) {
+    /// Starts again with everything in `snapshot`.
+    pub fn restart(&mut self, snapshot: StateSnapshot) {
         let finished = std::mem::take(&mut self.finished);
         self.filters = finished.into_iter().chain(self.filters.drain(..)).collect();
         for filter in &mut self.filters {
             filter.from = replay_from(None);
         }
-        self.moment = MessagePosition::end_of(view.revision);
+        self.moment = MessagePosition::end_of(snapshot.revision);
         self.is_reset = true;
-        self.read_from(view);
+        self.read_from(snapshot);
     }
 
     /// Stops sending messages for `filters`.
@@ -230,13 +235,13 @@ impl Replay {
         let Some(filter) = self.filters.front_mut() else {
             return Ok(Next::Done);
         };
-        let Some(view) = &self.view else {
+        let Some(snapshot) = &self.snapshot else {
             return Ok(Next::Yield);
         };
         let rows = self.rows.get_or_insert_with(|| {
             let is_kept = match filter.from {
                 ReplayFrom::Topics { .. } => true,
-                ReplayFrom::Changes { after } => view.has_deletions_after(after),
+                ReplayFrom::Changes { after } => snapshot.has_deletions_after(after),
             };
             if !is_kept {
                 // Deletions after this position may no longer be stored, so replay all topics.
@@ -244,7 +249,7 @@ impl Replay {
                 self.is_reset = true;
             }
             Rows::new(
-                view,
+                snapshot,
                 &filter.filter,
                 access.readable(Some(&filter.filter)),
                 &filter.from,
@@ -264,7 +269,7 @@ impl Replay {
             if rows.front().is_some() {
                 break;
             }
-            if !rows.read_chunk(view)? {
+            if !rows.read_chunk(snapshot)? {
                 self.rows = None;
                 let Some(filter) = self.filters.pop_front() else {
                     return Ok(Next::Done);

@@ -22,18 +22,19 @@ impl Driver {
         out: &mut BytesMut,
         replayed: &mut Replayed,
     ) -> Result<Collected, StoreError> {
-        // A view that a client does not read would hold old data without any use.
-        let is_blocked = (replay.needs_view() && !connection.can_deliver(QoS::AtLeastOnce)) || !self.replays.may_send();
+        // A snapshot that a client does not read would hold old data without any use.
+        let is_blocked =
+            (replay.needs_snapshot() && !connection.can_deliver(QoS::AtLeastOnce)) || !self.replays.may_send();
         if is_blocked || replay.put_back_qos().is_some_and(|qos| !connection.can_deliver(qos)) {
             self.replays.current = Some(replay);
             return Ok(Collected::Blocked);
         }
-        if replay.needs_view() && self.recording == Recording::SharedExactlyOnce {
+        if replay.needs_snapshot() && self.recording == Recording::SharedExactlyOnce {
             self.start_over(replay);
             return Ok(Collected::More);
         }
-        if replay.needs_view() {
-            replay.read_from(self.context.state.view());
+        if replay.needs_snapshot() {
+            replay.read_from(self.context.state.snapshot());
         }
         let collected = match replay.next(connection.client_id(), self.outbox.access())? {
             Next::Yield => Collected::Yield,
@@ -115,15 +116,15 @@ impl Driver {
         });
     }
 
-    /// Restarts `expired` with a newer view, at a new position in the outbox.
+    /// Restarts `expired` with a newer snapshot, at a new position in the outbox.
     fn start_over(&mut self, mut expired: Box<Replay>) {
         let number = self.replays.next_number();
         let context = Arc::clone(&self.context);
         // The subscriptions exist already, possibly with newer options, so none are passed.
-        let view = context
+        let snapshot = context
             .broker
-            .subscribe(&self.outbox, number, [], || context.state.view());
-        expired.restart(view);
+            .subscribe(&self.outbox, number, [], || context.state.snapshot());
+        expired.restart(snapshot);
         self.replays.insert(number, expired);
     }
 }

@@ -68,7 +68,7 @@ impl Replays {
         self.all().for_each(|replay| replay.narrow(access));
     }
 
-    /// Drops views that were not read for the duration of their lease.
+    /// Drops snapshots that were not read for the duration of their lease.
     pub(crate) fn end_leases(&mut self, now: Instant) {
         self.all().for_each(|replay| replay.end_lease(now));
     }

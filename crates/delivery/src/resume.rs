@@ -6,7 +6,7 @@ use std::sync::Arc;
 use banyan_broker::{Delivery, DeliveryOptions, Message, Outbox, qos_of};
 use banyan_core::command::SessionSubscription;
 use banyan_core::position::MessagePosition;
-use banyan_core::state::{Session, StateView};
+use banyan_core::state::{Session, StateSnapshot};
 use banyan_core::store::StoreError;
 use banyan_core::topic::{FilterTrie, SubscriptionFilter, ViewFilter};
 use banyan_mqtt::connection::effect::{InFlight, Resumed};
@@ -88,7 +88,7 @@ pub fn is_of(session: &Session, fence: u64) -> bool {
     session.connection.is_some_and(|connection| connection.fence == fence)
 }
 
-/// Adds the messages in `view` that shared subscriptions have assigned to the session's connection to `outbox`, except
+/// Adds the messages in `snapshot` that shared subscriptions have assigned to the session's connection to `outbox`, except
 /// those that are being sent already, as far as it has room.
 ///
 /// # Errors
@@ -96,7 +96,7 @@ pub fn is_of(session: &Session, fence: u64) -> bool {
 pub fn begin_assigned(
     session: &Session,
     outbox: &Outbox,
-    view: &StateView,
+    snapshot: &StateSnapshot,
     mut sending: Vec<MessagePosition>,
 ) -> Result<(), StoreError> {
     sending.sort_unstable();
@@ -109,11 +109,11 @@ pub fn begin_assigned(
     while room > 0
         && let Some(((position, text), qos)) = unsent.next()
     {
-        let change = blocking::read(view.may_block(), || view.message_at(*position))?;
+        let change = blocking::read(snapshot.may_block(), || snapshot.message_at(*position))?;
         let (Some(change), Some(row)) = (change, session.subscriptions.get(text)) else {
             continue;
         };
-        let message = Message::of_change(&change, view.log_time_us);
+        let message = Message::of_change(&change, snapshot.log_time_us);
         room = room.saturating_sub(message.bytes());
         let SessionSubscription {
             options,
@@ -123,7 +123,7 @@ pub fn begin_assigned(
         let ids = subscription_id.iter().copied().collect();
         deliveries.push(Delivery::assigned(message, *qos, options.retain_as_published, ids));
     }
-    let log_index = view.applied.map_or(0, |applied| applied.index);
+    let log_index = snapshot.applied.map_or(0, |applied| applied.index);
     outbox.begin_assigned(deliveries, unsent.next().is_some(), log_index);
     Ok(())
 }
@@ -173,7 +173,7 @@ pub fn resume(context: &Arc<Context>, session: &Session, outbox: &Arc<Outbox>, s
     merge_earliest(&mut replays);
     let replays: BTreeMap<u64, Replay> = (1..)
         .zip(replays)
-        .map(|(number, (moment, filters))| (number, Replay::resumed(filters, moment, settings.view_lease)))
+        .map(|(number, (moment, filters))| (number, Replay::resumed(filters, moment, settings.snapshot_lease)))
         .collect();
     let places: Vec<_> = replays
         .iter()

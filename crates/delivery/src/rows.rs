@@ -1,4 +1,4 @@
-//! Reads the rows that a subscription replays from a view, in chunks: retained messages by topic, or the latest change
+//! Reads the rows that a subscription replays from a snapshot, in chunks: retained messages by topic, or the latest change
 //! of each topic after a revision.
 
 use std::collections::VecDeque;
@@ -8,7 +8,7 @@ use banyan_budget::SMALL_BYTES_MAX;
 use banyan_core::command::ReplayFrom;
 use banyan_core::keyspace::{Scan, Selection};
 use banyan_core::position::MessagePosition;
-use banyan_core::state::{MatchingChanges, StateView};
+use banyan_core::state::{MatchingChanges, StateSnapshot};
 use banyan_core::store::{Direction, StoreError};
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_runtime::blocking;
@@ -44,19 +44,19 @@ enum Source {
 }
 
 impl Rows {
-    /// The rows of `filter` in `view` after `from`, as far as they are `readable`.
+    /// The rows of `filter` in `snapshot` after `from`, as far as they are `readable`.
     #[must_use]
-    pub fn new(view: &StateView, filter: &TopicFilter, readable: Readable, from: &ReplayFrom) -> Self {
+    pub fn new(snapshot: &StateSnapshot, filter: &TopicFilter, readable: Readable, from: &ReplayFrom) -> Self {
         let selection = || Selection::Filter(filter.clone());
         // `None` if the filter contains wildcards.
         let topic = TopicName::parse(filter.as_str()).ok();
         let source = match (from, topic) {
             (ReplayFrom::Topics { after: None }, Some(topic)) => Source::Value(Some(topic)),
-            (ReplayFrom::Topics { after: None }, None) => {
-                Source::Scan(Box::new(readable.narrow(view.scan(selection(), Direction::Ascending))))
-            }
+            (ReplayFrom::Topics { after: None }, None) => Source::Scan(Box::new(
+                readable.narrow(snapshot.scan(selection(), Direction::Ascending)),
+            )),
             (ReplayFrom::Topics { after: Some(last) }, _) => {
-                let scan = view.resume_scan(selection(), Direction::Ascending, last);
+                let scan = snapshot.resume_scan(selection(), Direction::Ascending, last);
                 Source::Scan(Box::new(readable.narrow(scan)))
             }
             (ReplayFrom::Changes { after }, Some(topic)) => Source::Topic(topic, *after),
@@ -111,15 +111,15 @@ impl Rows {
         }
     }
 
-    /// Reads further rows from the same view; `false` if there are no more. A chunk may be empty. A large row is
+    /// Reads further rows from the same snapshot; `false` if there are no more. A chunk may be empty. A large row is
     /// a chunk of its own, so that a client that does not take the rows before it does not hold its memory.
     ///
     /// # Errors
     /// The state could not be read.
-    pub fn read_chunk(&mut self, view: &StateView) -> Result<bool, StoreError> {
+    pub fn read_chunk(&mut self, snapshot: &StateSnapshot) -> Result<bool, StoreError> {
         let before = self.source.clone();
         self.before_large = None;
-        let more = self.read_rows(view, CHUNK_ROWS)?;
+        let more = self.read_rows(snapshot, CHUNK_ROWS)?;
         match self.read.iter().position(|message| message.bytes() > SMALL_BYTES_MAX) {
             None => {}
             Some(0) => self.before_large = Some(before),
@@ -130,22 +130,22 @@ impl Rows {
                 } else {
                     self.read.clear();
                     self.source = before;
-                    self.read_rows(view, count)?;
+                    self.read_rows(snapshot, count)?;
                 }
             }
         }
         Ok(more)
     }
 
-    fn read_rows(&mut self, view: &StateView, rows_max: usize) -> Result<bool, StoreError> {
-        let log_time_us = view.log_time_us;
+    fn read_rows(&mut self, snapshot: &StateSnapshot, rows_max: usize) -> Result<bool, StoreError> {
+        let log_time_us = snapshot.log_time_us;
         match &mut self.source {
             Source::Finished => Ok(false),
             Source::Value(topic) => {
                 let Some(topic) = topic.take().filter(|topic| self.readable.contains(topic)) else {
                     return Ok(false);
                 };
-                let record = blocking::read(view.may_block(), || view.get(&topic))?;
+                let record = blocking::read(snapshot.may_block(), || snapshot.get(&topic))?;
                 self.read
                     .extend(record.map(|record| Message::of_record(&topic, &record, log_time_us)));
                 Ok(true)
@@ -153,7 +153,7 @@ impl Rows {
             Source::Topic(topic, after) => {
                 let is_new = |message: &Message| message.position() > Some(*after);
                 if self.readable.contains(topic) {
-                    self.read.extend(latest_change(view, topic)?.filter(is_new));
+                    self.read.extend(latest_change(snapshot, topic)?.filter(is_new));
                 }
                 self.source = Source::Finished;
                 Ok(true)
@@ -168,12 +168,12 @@ impl Rows {
                 Ok(more || !self.read.is_empty())
             }
             Source::Changes(filter, after) => {
-                let read = || view.changes_of(filter, *after, rows_max, CHUNK_BYTES);
-                let MatchingChanges { rows: changes, next } = blocking::read(view.may_block(), read)?;
+                let read = || snapshot.changes_of(filter, *after, rows_max, CHUNK_BYTES);
+                let MatchingChanges { rows: changes, next } = blocking::read(snapshot.may_block(), read)?;
                 if changes.is_empty() && next.is_none() {
                     return Ok(false);
                 }
-                *after = next.unwrap_or(MessagePosition::end_of(view.revision));
+                *after = next.unwrap_or(MessagePosition::end_of(snapshot.revision));
                 for change in changes.iter().filter(|change| self.readable.contains(&change.topic)) {
                     let position = MessagePosition {
                         revision: change.revision,
@@ -194,11 +194,11 @@ impl Rows {
 }
 
 /// The latest value or deletion of `topic`.
-fn latest_change(view: &StateView, topic: &TopicName) -> Result<Option<Message>, StoreError> {
-    if let Some(record) = view.get(topic)? {
-        return Ok(Some(Message::of_record(topic, &record, view.log_time_us)));
+fn latest_change(snapshot: &StateSnapshot, topic: &TopicName) -> Result<Option<Message>, StoreError> {
+    if let Some(record) = snapshot.get(topic)? {
+        return Ok(Some(Message::of_record(topic, &record, snapshot.log_time_us)));
     }
-    let tombstone = view.tombstone(topic)?;
+    let tombstone = snapshot.tombstone(topic)?;
     Ok(tombstone.map(|tombstone| {
         let position = MessagePosition {
             revision: tombstone.revision,

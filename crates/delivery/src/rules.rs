@@ -85,8 +85,8 @@ impl Driver {
         let Some(rights) = rights.filter(|_| is_changed || !is_checked) else {
             return Some(Vec::new());
         };
-        let view = self.context.state.view();
-        let session = view.session(self.outbox.client_id());
+        let snapshot = self.context.state.snapshot();
+        let session = snapshot.session(self.outbox.client_id());
         let rows = session.iter().flat_map(|session| session.subscriptions.values());
         let lost = rows
             .map(|row| &row.subscription.filter)

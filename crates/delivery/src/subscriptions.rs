@@ -28,7 +28,7 @@ impl Driver {
         self.reset_copies();
         self.note_copies(&request);
         let revision = match request.subscriptions.is_empty() {
-            true => self.context.state.view().revision,
+            true => self.context.state.snapshot().revision,
             false => self.subscribe_topics(&request, annotates).1,
         };
         for new in &views {
@@ -61,15 +61,15 @@ impl Driver {
         let number = self.replays.next_number();
         let plain = request.subscriptions.iter().filter_map(DeliveryOptions::of_plain);
         let context = Arc::clone(&self.context);
-        let view = context
+        let snapshot = context
             .broker
-            .subscribe(&self.outbox, number, plain, || context.state.view());
-        let revision = view.revision;
+            .subscribe(&self.outbox, number, plain, || context.state.snapshot());
+        let revision = snapshot.revision;
         let status = request.subscriptions.iter().filter(|new| new.sends_retained());
         context
             .broker
             .send_status(&self.outbox, status.filter_map(DeliveryOptions::of_plain));
-        // After the view is taken, so that the rules are at least as new.
+        // After the snapshot is taken, so that the rules are at least as new.
         let retained = request.subscriptions.iter().filter(|new| new.sends_retained());
         let has_other_rights = |since: &u64| {
             let filters = retained.filter_map(DeliveryOptions::of_plain).map(|(filter, _)| filter);
@@ -79,7 +79,12 @@ impl Driver {
             since: Some(RESET),
             ..request.clone()
         });
-        let replay = Replay::of_subscribe(reset.as_ref().unwrap_or(request), view, self.view_lease, annotates);
+        let replay = Replay::of_subscribe(
+            reset.as_ref().unwrap_or(request),
+            snapshot,
+            self.snapshot_lease,
+            annotates,
+        );
         self.replays.insert(number, Box::new(replay));
         (number, revision)
     }
@@ -127,10 +132,10 @@ impl Driver {
         if !self.outbox.awaits_assigned() {
             return Ok(());
         }
-        let view = self.context.state.view();
-        match view.session(self.outbox.client_id()) {
+        let snapshot = self.context.state.snapshot();
+        match snapshot.session(self.outbox.client_id()) {
             Some(session) if resume::is_of(&session, self.outbox.id()) => {
-                resume::begin_assigned(&session, &self.outbox, &view, self.sending())
+                resume::begin_assigned(&session, &self.outbox, &snapshot, self.sending())
             }
             _ => Ok(()),
         }

@@ -9,7 +9,7 @@ use banyan_core::command::{
     StoredOptions, Subscribe,
 };
 use banyan_core::metadata::Metadata;
-use banyan_core::state::{AppliedId, Disposition, Outcome, State, StateView};
+use banyan_core::state::{AppliedId, Disposition, Outcome, State, StateSnapshot};
 use banyan_core::store::MemoryStore;
 use banyan_core::topic::{SubscriptionFilter, TopicName};
 use banyan_mqtt::connection::Connection;
@@ -31,8 +31,8 @@ struct Applied {
 }
 
 impl AppliedState for Applied {
-    fn view(&self) -> StateView {
-        self.state.lock().0.view()
+    fn snapshot(&self) -> StateSnapshot {
+        self.state.lock().0.snapshot()
     }
 
     fn log_time_us(&self) -> u64 {
@@ -139,7 +139,7 @@ fn connect(applied: &Arc<Applied>, context: &Arc<Context>, registry: &Registry) 
         outbox_bytes_max: 1 << 20,
         queued: banyan_budget::Budget::new(1 << 30),
         replay_rate_max: 0,
-        view_lease: Duration::from_secs(1),
+        snapshot_lease: Duration::from_secs(1),
     };
     let attached = attach(context, registry, fence, false, &client, &Access::free(), &settings).unwrap();
     let (driver, registered) = attached.expect("still connected");
@@ -168,8 +168,8 @@ async fn messages_assigned_by_skipped_entries_are_sent() {
     };
     applied.publish();
     assert_eq!(pump(), 0, "the node has not heard of the message");
-    registry.on_installed(&applied.view());
+    registry.on_installed(&applied.snapshot());
     assert_eq!(pump(), 1);
-    registry.on_installed(&applied.view());
+    registry.on_installed(&applied.snapshot());
     assert_eq!(pump(), 0, "the message is on its way");
 }

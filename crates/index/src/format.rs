@@ -14,7 +14,7 @@
 
 use banyan_api::rows::KeyValue;
 use banyan_api::view::RecordError;
-use banyan_core::store::{ReadView, StoreError};
+use banyan_core::store::{StoreError, StoreSnapshot};
 use banyan_core::topic::TopicName;
 use banyan_document::key;
 use banyan_function::Fault;
@@ -103,7 +103,7 @@ pub(crate) fn parse_entry(stored: Option<Bytes>) -> Result<Entry, StoreError> {
 }
 
 /// The rows of `topic`, in the order of emission.
-pub(crate) fn rows_of(index: &dyn ReadView, topic: &TopicName) -> Result<Vec<Emitted>, StoreError> {
+pub(crate) fn rows_of(index: &dyn StoreSnapshot, topic: &TopicName) -> Result<Vec<Emitted>, StoreError> {
     Ok(parse_entry(index.get(&Kind::Entry.key(&topic_place(topic)))?)?.unwrap_or_default())
 }
 

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use banyan_core::store::{Layered, LayeredView, Store, StoreError};
+use banyan_core::store::{Layered, LayeredSnapshot, Store, StoreError};
 use banyan_core::topic::TopicName;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -39,7 +39,7 @@ impl Index {
         let stored = store.get(&Kind::Position.key(&[]))?;
         let saved = stored.map_or_else(|| Ok(Position::default()), |bytes| format::decode(&bytes))?;
         Ok(Self {
-            runs: RunWriter::open(&*store.view())?,
+            runs: RunWriter::open(&*store.snapshot())?,
             layer: Layered::new(store),
             position: saved.clone(),
             saved,
@@ -91,10 +91,10 @@ impl Index {
     }
 
     /// The present contents; later changes do not affect them.
-    pub(crate) fn contents(&mut self) -> Result<(LayeredView, Runs), StoreError> {
-        let view = self.layer.view();
-        let runs = self.runs.settle(&view)?.clone();
-        Ok((view, runs))
+    pub(crate) fn contents(&mut self) -> Result<(LayeredSnapshot, Runs), StoreError> {
+        let snapshot = self.layer.snapshot();
+        let runs = self.runs.settle(&snapshot)?.clone();
+        Ok((snapshot, runs))
     }
 
     /// Memory of the changes since the last checkpoint, bytes.

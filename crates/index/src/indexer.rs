@@ -1,7 +1,7 @@
 //! Brings an index to the revision of a state.
 //!
 //! A *build* scans the topics of the filter, each chunk from the state that is current then. A *step* reads the latest change of each
-//! topic after the position of the index, all from one state, and ends with a [`Snapshot`] of that revision. The first step begins at the
+//! topic after the position of the index, all from one state, and ends with an [`IndexSnapshot`] of that revision. The first step begins at the
 //! revision at which the build began.
 //!
 //! Setting an entry again does no harm, and the position moves only at the end of a step. So a checkpoint may fall anywhere.
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use banyan_core::keyspace::{Selection, TopicRecord};
 use banyan_core::planted::{Bug, planted};
 use banyan_core::position::MessagePosition;
-use banyan_core::state::StateView;
+use banyan_core::state::StateSnapshot;
 use banyan_core::store::Direction::Ascending;
 use banyan_core::store::{Store, StoreError};
 use banyan_core::topic::TopicName;
@@ -23,7 +23,7 @@ use crate::history::{Difference, History, StepDifferences};
 use crate::index::Index;
 use crate::mapper::{Mapped, Mapper};
 use crate::range::KeyRange;
-use crate::snapshot::Snapshot;
+use crate::snapshot::IndexSnapshot;
 
 /// Most records of one call.
 const CHUNK_RECORDS: usize = 1_000;
@@ -64,7 +64,7 @@ pub struct Indexer {
 }
 
 struct Step {
-    state: StateView,
+    state: StateSnapshot,
     /// The entries to compare with the topics, if the state no longer contains all deletions since the position.
     unswept: Option<KeyRange>,
     /// The changes up to here are indexed.
@@ -137,7 +137,7 @@ impl Indexer {
     ///
     /// # Panics
     /// If `state` is older than [`revision_min`](Self::revision_min).
-    pub fn scan(&mut self, state: &StateView) -> Result<(), IndexError> {
+    pub fn scan(&mut self, state: &StateSnapshot) -> Result<(), IndexError> {
         self.read_from(state);
         let selection = Selection::Filter(self.mapper.filter().clone());
         let mut scan = match &self.index.position.last_scanned {
@@ -164,7 +164,7 @@ impl Indexer {
     ///
     /// # Panics
     /// If the build or the previous step has not ended, or `state` is older than [`revision_min`](Self::revision_min).
-    pub fn begin_step(&mut self, state: StateView) {
+    pub fn begin_step(&mut self, state: StateSnapshot) {
         assert!(
             self.is_scanned() && self.step.is_none(),
             "the index is not ready for a step"
@@ -189,7 +189,7 @@ impl Indexer {
     ///
     /// # Panics
     /// If no step has begun.
-    pub fn continue_step(&mut self) -> Result<Option<Snapshot>, IndexError> {
+    pub fn continue_step(&mut self) -> Result<Option<IndexSnapshot>, IndexError> {
         let mut step = self.step.take().expect("a step has begun");
         if let Some(entries) = &step.unswept {
             step.unswept = self.sweep(&step.state, entries)?;
@@ -202,7 +202,7 @@ impl Indexer {
         Ok(None)
     }
 
-    fn read_from(&mut self, state: &StateView) {
+    fn read_from(&mut self, state: &StateSnapshot) {
         assert!(
             state.revision >= self.revision_min(),
             "the state is older than the index"
@@ -211,7 +211,7 @@ impl Indexer {
     }
 
     /// Removes those of the next `entries` whose topic has no value. Returns the remaining ones.
-    fn sweep(&mut self, state: &StateView, entries: &KeyRange) -> Result<Option<KeyRange>, StoreError> {
+    fn sweep(&mut self, state: &StateSnapshot, entries: &KeyRange) -> Result<Option<KeyRange>, StoreError> {
         let (index, _) = self.index.contents()?;
         let mut last = None;
         for row in entries.read(&index, Kind::Entry, Ascending).take(CHUNK_RECORDS) {
@@ -253,7 +253,7 @@ impl Indexer {
         Ok(changes.next)
     }
 
-    fn finish(&mut self, Step { state, differences, .. }: Step) -> Result<Snapshot, StoreError> {
+    fn finish(&mut self, Step { state, differences, .. }: Step) -> Result<IndexSnapshot, StoreError> {
         self.index.position.revision = state.revision;
         let history = match self.history.take() {
             Some(history) => history.with(differences, state.revision),
@@ -261,7 +261,7 @@ impl Indexer {
         };
         self.history = Some(history.clone());
         let (index, runs) = self.index.contents()?;
-        Ok(Snapshot {
+        Ok(IndexSnapshot {
             state,
             filter: self.mapper.filter().clone(),
             index,

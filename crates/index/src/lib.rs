@@ -1,9 +1,9 @@
 //! The index of one view: its rows, how they follow the state, and how they are read.
 //!
 //! ```text
-//! StateView ──► Indexer ──► Mapper ──► Index ──► Snapshot ──► Query, Follower
-//!               (build,     (paths or  (rows,    (state and index
-//!                steps)      function)  runs)     at one revision)
+//! StateSnapshot ──► Indexer ──► Mapper ──► Index ──► IndexSnapshot ──► Query, Follower
+//!                   (build,     (paths or  (rows,    (state and index
+//!                    steps)      function)  runs)     at one revision)
 //! ```
 //!
 //! Calls are synchronous and do a bounded amount of work. The node decides when they run, and on which thread.
@@ -43,6 +43,6 @@ pub use indexer::{IndexError, Indexer, Statistics};
 pub use mapper::{Mapper, meets};
 pub use query::{Chunk, Content, Item, Query, Subject};
 pub use range::KeyRange;
-pub use snapshot::Snapshot;
+pub use snapshot::IndexSnapshot;
 pub use summary::Totals;
 pub use trial::{count_records, try_out};

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::format::{self, Emitted, Kind, RecordFault};
 use crate::range::KeyRange;
-use crate::snapshot::Snapshot;
+use crate::snapshot::IndexSnapshot;
 use crate::summary::{Summary, Totals};
 
 /// A chunk takes no further item once it has this many bytes.
@@ -124,7 +124,7 @@ impl Query {
     ///
     /// # Errors
     /// The index or the state cannot be read.
-    pub fn read(&self, snapshot: &Snapshot, items_max: usize) -> Result<Chunk, StoreError> {
+    pub fn read(&self, snapshot: &IndexSnapshot, items_max: usize) -> Result<Chunk, StoreError> {
         let (mut chunk, mut bytes) = (Chunk::default(), 0);
         for (range_index, range) in self.ranges.iter().enumerate().rev() {
             let mut sink = |place, content| {
@@ -164,7 +164,7 @@ impl Query {
 
     fn read_each(
         &self,
-        snapshot: &Snapshot,
+        snapshot: &IndexSnapshot,
         range: &KeyRange,
         kind: Kind,
         sink: &mut Sink<'_>,
@@ -179,7 +179,7 @@ impl Query {
         Ok(())
     }
 
-    fn content(&self, snapshot: &Snapshot, place: &Bytes, value: Bytes) -> Result<Content, StoreError> {
+    fn content(&self, snapshot: &IndexSnapshot, place: &Bytes, value: Bytes) -> Result<Content, StoreError> {
         if self.subject == Subject::Errors {
             return Ok(Content::Error(
                 format::decode::<RecordFault>(&value)?.render(&format::parse_topic(place)?),
@@ -207,7 +207,7 @@ impl Query {
 
     fn read_groups(
         &self,
-        snapshot: &Snapshot,
+        snapshot: &IndexSnapshot,
         range: &KeyRange,
         level: usize,
         sink: &mut Sink<'_>,

@@ -1,7 +1,7 @@
 //! Ranges of keys.
 
 use banyan_core::limits::{STORE_KEY_BYTES_MAX, TOPIC_BYTES_MAX};
-use banyan_core::store::{Direction, ReadView, StoreError};
+use banyan_core::store::{Direction, StoreError, StoreSnapshot};
 use banyan_document::{Value, key};
 use banyan_function::limits::KEY_BYTES_MAX;
 use bytes::Bytes;
@@ -99,7 +99,7 @@ impl KeyRange {
     /// The places of `kind` in this range, with their values.
     pub(crate) fn read<'a>(
         &self,
-        index: &'a dyn ReadView,
+        index: &'a dyn StoreSnapshot,
         kind: Kind,
         direction: Direction,
     ) -> impl Iterator<Item = Result<(Bytes, Bytes), StoreError>> + use<'a> {

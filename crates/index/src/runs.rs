@@ -8,7 +8,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
 use banyan_core::store::Direction::Ascending;
-use banyan_core::store::{Layered, ReadView, StoreError};
+use banyan_core::store::{Layered, StoreError, StoreSnapshot};
 use bytes::Bytes;
 use imbl::OrdMap;
 
@@ -25,7 +25,7 @@ pub(crate) struct Runs(OrdMap<Bytes, Arc<Summary>>);
 
 impl Runs {
     /// The summary of the rows in `range`.
-    pub(crate) fn summarize(&self, index: &dyn ReadView, range: &KeyRange) -> Result<Summary, StoreError> {
+    pub(crate) fn summarize(&self, index: &dyn StoreSnapshot, range: &KeyRange) -> Result<Summary, StoreError> {
         let mut summary = Summary::default();
         let upper = range.upper();
         let ends = match self.0.get_next(&range.lower).zip(self.0.get_prev(&upper)) {
@@ -57,7 +57,7 @@ pub(crate) struct RunWriter {
 }
 
 impl RunWriter {
-    pub(crate) fn open(index: &dyn ReadView) -> Result<Self, StoreError> {
+    pub(crate) fn open(index: &dyn StoreSnapshot) -> Result<Self, StoreError> {
         let mut runs = OrdMap::unit(Bytes::new(), Arc::default());
         for row in KeyRange::default().read(index, Kind::Run, Ascending) {
             let (start, summary) = row?;
@@ -84,7 +84,7 @@ impl RunWriter {
     }
 
     /// Corrects the changed runs by the rows of `index`.
-    pub(crate) fn settle(&mut self, index: &dyn ReadView) -> Result<&Runs, StoreError> {
+    pub(crate) fn settle(&mut self, index: &dyn StoreSnapshot) -> Result<&Runs, StoreError> {
         for start in std::mem::take(&mut self.unsettled) {
             let run = &self.runs.0[&start];
             if run.is_stale() || run.count > RUN_ROWS_MAX {
@@ -98,7 +98,7 @@ impl RunWriter {
 
     /// Adds the changed runs to the next checkpoint.
     pub(crate) fn save(&mut self, layer: &mut Layered) -> Result<(), StoreError> {
-        self.settle(&layer.view())?;
+        self.settle(&layer.snapshot())?;
         for start in std::mem::take(&mut self.unsaved) {
             match self.runs.0.get(&start) {
                 Some(run) => layer.put(Kind::Run.key(&start), format::encode(&**run)),
@@ -109,7 +109,7 @@ impl RunWriter {
     }
 
     /// Summarizes a run from its rows, in equal parts if it is too long.
-    fn recount(&mut self, index: &dyn ReadView, start: &Bytes) -> Result<(), StoreError> {
+    fn recount(&mut self, index: &dyn StoreSnapshot, start: &Bytes) -> Result<(), StoreError> {
         let count = self.runs.0[start].count.max(1);
         let part_rows = count.div_ceil(count.div_ceil(RUN_ROWS_MAX));
         let next = self.runs.0.range::<_, Bytes>((Excluded(start), Unbounded)).next();

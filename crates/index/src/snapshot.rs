@@ -1,8 +1,8 @@
 //! An index and the state, both at one revision.
 
 use banyan_core::position::MessagePosition;
-use banyan_core::state::StateView;
-use banyan_core::store::{LayeredView, StoreError};
+use banyan_core::state::StateSnapshot;
+use banyan_core::store::{LayeredSnapshot, StoreError};
 use banyan_core::topic::TopicFilter;
 
 use crate::history::History;
@@ -11,17 +11,17 @@ use crate::runs::Runs;
 use crate::summary::Summary;
 
 /// The result of a step: exactly the rows that the definition makes of `state`. It retains memory and disk space until it is dropped.
-pub struct Snapshot {
+pub struct IndexSnapshot {
     /// The state.
-    pub state: StateView,
+    pub state: StateSnapshot,
     /// The topics of the view.
     pub filter: TopicFilter,
-    pub(crate) index: LayeredView,
+    pub(crate) index: LayeredSnapshot,
     pub(crate) runs: Runs,
     pub(crate) history: History,
 }
 
-impl Snapshot {
+impl IndexSnapshot {
     /// The revision of state and index.
     #[must_use]
     pub const fn revision(&self) -> u64 {

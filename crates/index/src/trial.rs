@@ -5,7 +5,7 @@ use std::time::Duration;
 use banyan_api::rows::{KeyValue, ViewRow};
 use banyan_api::view::{ViewEstimate, ViewTrial};
 use banyan_core::keyspace::Selection;
-use banyan_core::state::StateView;
+use banyan_core::state::StateSnapshot;
 use banyan_core::store::{Direction, StoreError};
 use banyan_core::topic::TopicFilter;
 
@@ -24,7 +24,7 @@ const ROW_S: f64 = 8e-6;
 ///
 /// # Errors
 /// The state cannot be read.
-pub fn count_records(state: &StateView, filter: &TopicFilter) -> Result<u64, StoreError> {
+pub fn count_records(state: &StateSnapshot, filter: &TopicFilter) -> Result<u64, StoreError> {
     let mut scan = state.scan(Selection::Filter(filter.clone()), Direction::Ascending);
     let (mut records, mut count, mut more) = (Vec::new(), 0, true);
     while more {
@@ -38,7 +38,11 @@ pub fn count_records(state: &StateView, filter: &TopicFilter) -> Result<u64, Sto
 ///
 /// # Errors
 /// The state cannot be read, or the function cannot be run.
-pub fn try_out(mut mapper: Mapper, state: &StateView, elapsed: impl Fn() -> Duration) -> Result<ViewTrial, IndexError> {
+pub fn try_out(
+    mut mapper: Mapper,
+    state: &StateSnapshot,
+    elapsed: impl Fn() -> Duration,
+) -> Result<ViewTrial, IndexError> {
     let mut scan = state.scan(Selection::Filter(mapper.filter().clone()), Direction::Ascending);
     let (mut rows, mut errors, mut records) = (Vec::new(), Vec::new(), Vec::new());
     let (mut tried, mut stored_bytes, mut more) = (0, 0, true);

@@ -43,7 +43,7 @@ use banyan_consensus::types::NodeId;
 use banyan_consensus::{Leadership, Replica};
 use banyan_core::command::{Command, Operation};
 use banyan_core::security::Directory;
-use banyan_core::state::{BatchOutcome, OriginOpened, StateView};
+use banyan_core::state::{BatchOutcome, OriginOpened, StateSnapshot};
 use banyan_peer::kinds::BATCH;
 use banyan_peer::{Lane, Peers};
 use banyan_runtime::random::Random;
@@ -260,8 +260,8 @@ impl Origin {
     }
 
     /// The state was replaced by a snapshot.
-    pub fn on_installed(&self, view: &StateView) {
-        let row = view.origin(self.shared.node_id);
+    pub fn on_installed(&self, snapshot: &StateSnapshot) {
+        let row = snapshot.origin(self.shared.node_id);
         let (incarnation, next_sequence) = row.map_or((0, 0), |row| (row.incarnation, row.next_sequence));
         let _ = self.shared.notices.send(Notice::Installed {
             incarnation,

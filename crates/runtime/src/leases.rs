@@ -94,26 +94,26 @@ mod tests {
 
     #[tokio::test]
     async fn the_least_recently_used_goes_first() {
-        let views = Leases::new(Duration::from_secs(3600), 2);
-        views.keep(1, ());
-        views.keep(2, ());
-        assert!(views.get(1).is_some());
-        views.keep(3, ());
-        assert!(views.get(2).is_none());
-        assert!(views.get(1).is_some() && views.get(3).is_some());
-        views.keep(3, ());
-        assert_eq!(views.count(), 2, "one view per revision");
+        let snapshots = Leases::new(Duration::from_secs(3600), 2);
+        snapshots.keep(1, ());
+        snapshots.keep(2, ());
+        assert!(snapshots.get(1).is_some());
+        snapshots.keep(3, ());
+        assert!(snapshots.get(2).is_none());
+        assert!(snapshots.get(1).is_some() && snapshots.get(3).is_some());
+        snapshots.keep(3, ());
+        assert_eq!(snapshots.count(), 2, "one view per revision");
     }
 
     #[tokio::test]
-    async fn idle_views_are_dropped_without_being_asked_for() {
-        let views = Leases::new(Duration::ZERO, 2);
+    async fn idle_snapshots_are_dropped_without_being_asked_for() {
+        let snapshots = Leases::new(Duration::ZERO, 2);
         for revision in 1..3 {
-            views.keep(revision, ());
-            while views.count() > 0 {
+            snapshots.keep(revision, ());
+            while snapshots.count() > 0 {
                 tokio::task::yield_now().await;
             }
-            assert!(views.get(revision).is_none());
+            assert!(snapshots.get(revision).is_none());
         }
     }
 }

@@ -84,8 +84,8 @@ impl Events {
 
     /// Sends an event of QoS 0 to one member of each matching shared subscription, best effort.
     fn share(&self, event: &Event, rules: u64) {
-        let view = self.replica.view();
-        let receivers = view.shared_receivers(&event.topic, &mut self.turns.lock());
+        let snapshot = self.replica.snapshot();
+        let receivers = snapshot.shared_receivers(&event.topic, &mut self.turns.lock());
         for receiver in receivers {
             let Receiver {
                 node_id,
@@ -115,8 +115,8 @@ impl Events {
         loop {
             tokio::time::sleep(GROUPS_INTERVAL).await;
             if !self.turns.lock().is_empty() {
-                let view = self.replica.view();
-                view.remove_ended_groups(&mut self.turns.lock());
+                let snapshot = self.replica.snapshot();
+                snapshot.remove_ended_groups(&mut self.turns.lock());
             }
         }
     }

@@ -93,8 +93,8 @@ pub struct ServiceSettings {
     pub read_timeout: Duration,
     /// Time that a write waits for its outcome.
     pub write_timeout: Duration,
-    /// How long the view of a list's cursor is kept after its last use.
-    pub view_lease: Duration,
+    /// How long the snapshot of a list's cursor is kept after its last use.
+    pub snapshot_lease: Duration,
     /// Clients per second that a drain disconnects by default; 0: all at once.
     pub drain_rate: u32,
     /// Addresses of this node.
@@ -186,7 +186,7 @@ impl Service {
         let views = new_views(&settings, layers);
         let parts = Parts {
             writer: Writer::new(layers),
-            lists: Arc::new(Lists::new(layers, settings.view_lease, settings.read_timeout)),
+            lists: Arc::new(Lists::new(layers, settings.snapshot_lease, settings.read_timeout)),
             feeds: Feeds::new(layers, &authenticator, &reader),
             documents: Arc::new(Documents::new(layers)),
             scheduler: Arc::new(Scheduler::new(layers, &drain)),
@@ -326,7 +326,7 @@ fn new_authenticator(settings: &ServiceSettings, layers: &Layers) -> Authenticat
 fn new_views(settings: &ServiceSettings, layers: &Layers) -> Arc<Views> {
     Views::new(ViewParts {
         directory: settings.data_dir.join("views"),
-        lease: settings.view_lease,
+        lease: settings.snapshot_lease,
         indexes: Arc::clone(&layers.components.indexes),
         functions: Arc::clone(&layers.components.functions),
         replica: Arc::clone(&layers.replica),

@@ -254,9 +254,11 @@ impl Members {
         if let Err(error) = replica.catch_up(Instant::now() + REQUEST_TIMEOUT).await {
             return JoinAnswer::Unavailable(error.to_string());
         }
-        let (view, goals, members) = (replica.view(), replica.member_goals(), replica.members());
+        let (snapshot, goals, members) = (replica.snapshot(), replica.member_goals(), replica.members());
         let was_used = |id: u64| {
-            goals.get(id).is_some() || view.origin(id).is_some() || members.iter().any(|member| member.node_id == id)
+            goals.get(id).is_some()
+                || snapshot.origin(id).is_some()
+                || members.iter().any(|member| member.node_id == id)
         };
         let mut unused = 1;
         while was_used(unused) {

@@ -184,40 +184,42 @@ impl Service {
     }
 
     fn gather_state(&self, families: &mut Families) {
-        let view = self.reader().local();
-        families.gauge("banyan_revision", "Revision of the keyspace.", view.revision);
-        families.gauge("banyan_topics", "Topics that hold a value.", view.topic_count);
+        let snapshot = self.reader().local();
+        families.gauge("banyan_revision", "Revision of the keyspace.", snapshot.revision);
+        families.gauge("banyan_topics", "Topics that hold a value.", snapshot.topic_count);
         families.gauge(
             "banyan_tombstones",
             "Tombstones of deleted topics.",
-            view.tombstone_count,
+            snapshot.tombstone_count,
         );
         families.counter(
             "banyan_state_rows_read",
             "Rows of the state that were read from memory or disk, for clients and by the node itself.",
-            view.read_view().rows_read(),
+            snapshot.store().rows_read(),
         );
         families.gauge(
             "banyan_sessions",
             "Sessions of the cluster, connected or not.",
-            view.session_count() as u64,
+            snapshot.session_count() as u64,
         );
         families.gauge(
             "banyan_messages_kept",
             "Messages kept for sessions that have not received them.",
-            view.message_count,
+            snapshot.message_count,
         );
         families.gauge_of(
             "banyan_messages_kept",
             Unit::Bytes,
             "Size of the messages kept for sessions that have not received them.",
             &[],
-            view.message_bytes as f64,
+            snapshot.message_bytes as f64,
         );
         families.gauge(
             "banyan_dispatch_lag_revisions",
             "Revisions that are applied on this node and not yet dispatched to subscribers.",
-            view.revision.saturating_sub(self.0.layers.broker.dispatched_revision()),
+            snapshot
+                .revision
+                .saturating_sub(self.0.layers.broker.dispatched_revision()),
         );
     }
 

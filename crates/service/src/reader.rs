@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use banyan_consensus::{Applied, Replica};
-use banyan_core::state::StateView;
+use banyan_core::state::StateSnapshot;
 use banyan_runtime::metrics::Histogram;
 use banyan_runtime::tasks::Tasks;
 use banyan_runtime::trace::{Telemetry, context};
@@ -44,7 +44,7 @@ pub struct Reader {
 
 impl Reader {
     pub(crate) fn new(layers: &Layers, read_timeout: Duration, tasks: &Tasks) -> Self {
-        let (sender, revision) = watch::channel(layers.replica.view().revision);
+        let (sender, revision) = watch::channel(layers.replica.snapshot().revision);
         tasks.spawn("revision", follow_revision(layers.replica.follow_applied(), sender));
         Self {
             replica: Arc::clone(&layers.replica),
@@ -55,24 +55,24 @@ impl Reader {
         }
     }
 
-    /// Returns a view with the requested consistency.
+    /// Returns a snapshot with the requested consistency.
     ///
     /// # Errors
-    /// No such view was available in time.
-    pub async fn read(&self, consistency: Consistency) -> Result<StateView, ReadError> {
+    /// No such snapshot was available in time.
+    pub async fn read(&self, consistency: Consistency) -> Result<StateSnapshot, ReadError> {
         let begun = Instant::now();
-        let view = self.read_from(begun, consistency).await;
+        let snapshot = self.read_from(begun, consistency).await;
         let ended = Instant::now();
-        self.counts.record(consistency, ended - begun, view.is_ok());
+        self.counts.record(consistency, ended - begun, snapshot.is_ok());
         if let Some(parent) = context::current() {
-            let outcome = if view.is_ok() { "fresh" } else { "unavailable" };
+            let outcome = if snapshot.is_ok() { "fresh" } else { "unavailable" };
             self.telemetry
                 .report_part("wait for consistency", outcome, (begun, ended), parent);
         }
-        view
+        snapshot
     }
 
-    async fn read_from(&self, begun: Instant, consistency: Consistency) -> Result<StateView, ReadError> {
+    async fn read_from(&self, begun: Instant, consistency: Consistency) -> Result<StateSnapshot, ReadError> {
         let deadline = begun + self.read_timeout;
         match consistency {
             Consistency::Local => {}
@@ -92,21 +92,21 @@ impl Reader {
                 }
             }
         }
-        self.view_of_this_cluster(deadline).await
+        self.snapshot_of_this_cluster(deadline).await
     }
 
-    /// Returns a view of the applied state. In a restored or recovered cluster it waits for the first entry: until then revisions
+    /// Returns a snapshot of the applied state. In a restored or recovered cluster it waits for the first entry: until then revisions
     /// are those of the former cluster, and cursors of its readers would seem valid.
-    async fn view_of_this_cluster(&self, deadline: Instant) -> Result<StateView, ReadError> {
-        let view = self.replica.view();
-        if !view.position().is_founding() {
-            return Ok(view);
+    async fn snapshot_of_this_cluster(&self, deadline: Instant) -> Result<StateSnapshot, ReadError> {
+        let snapshot = self.replica.snapshot();
+        if !snapshot.position().is_founding() {
+            return Ok(snapshot);
         }
         let mut applied = self.replica.follow_applied();
         loop {
-            let view = self.replica.view();
-            if !view.position().is_founding() {
-                return Ok(view);
+            let snapshot = self.replica.snapshot();
+            if !snapshot.position().is_founding() {
+                return Ok(snapshot);
             }
             if !matches!(tokio::time::timeout_at(deadline, applied.changed()).await, Ok(Ok(()))) {
                 let reason =
@@ -116,10 +116,10 @@ impl Reader {
         }
     }
 
-    /// A view of the state that this node has applied.
+    /// A snapshot of the state that this node has applied.
     #[must_use]
-    pub fn local(&self) -> StateView {
-        self.replica.view()
+    pub fn local(&self) -> StateSnapshot {
+        self.replica.snapshot()
     }
 
     /// Subscribes to the revision that this node has applied.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use banyan_core::position::MessagePosition;
-use banyan_core::state::{Change, ChangeKind, Group, Session, StateView, SubscriptionRow, WaitingRow};
+use banyan_core::state::{Change, ChangeKind, Group, Session, StateSnapshot, SubscriptionRow, WaitingRow};
 use banyan_core::topic::{FilterTrie, SubscriptionFilter};
 use banyan_runtime::blocking;
 use tokio::sync::Semaphore;
@@ -42,28 +42,28 @@ impl Inspector {
         Self(Arc::new(Semaphore::new(INSPECTIONS_MAX)))
     }
 
-    /// Runs `work`, which may examine all sessions or groups of `view`, on a thread that may block.
+    /// Runs `work`, which may examine all sessions or groups of `snapshot`, on a thread that may block.
     pub async fn run<T: Send + 'static>(
         &self,
-        view: &StateView,
-        work: impl FnOnce(&StateView) -> T + Send + 'static,
+        snapshot: &StateSnapshot,
+        work: impl FnOnce(&StateSnapshot) -> T + Send + 'static,
     ) -> T {
         let slot = Arc::clone(&self.0).acquire_owned().await;
-        let view = view.clone();
+        let snapshot = snapshot.clone();
         blocking::run(move || {
             // The work continues if its request is cancelled.
             let _slot = slot;
-            work(&view)
+            work(&snapshot)
         })
         .await
     }
 }
 
-/// Returns the undelivered messages of each of `sessions` in `view`, with one scan for all. Blocks.
+/// Returns the undelivered messages of each of `sessions` in `snapshot`, with one scan for all. Blocks.
 ///
 /// # Errors
 /// The state could not be read.
-pub fn lags(view: &StateView, sessions: &[Arc<Session>]) -> Result<Vec<Lag>, ReadError> {
+pub fn lags(snapshot: &StateSnapshot, sessions: &[Arc<Session>]) -> Result<Vec<Lag>, ReadError> {
     let mut lags: Vec<Lag> = sessions
         .iter()
         .map(|session| Lag {
@@ -81,8 +81,15 @@ pub fn lags(view: &StateView, sessions: &[Arc<Session>]) -> Result<Vec<Lag>, Rea
     }
     let waiting = sessions.iter().filter(|session| !session.subscriptions.is_empty());
     let after = waiting.map(|session| session.cursor).min();
-    let is_partial = scan(view, after, |row| {
-        count(&row.change, row.is_latest, &subscriptions, sessions, view, &mut lags)
+    let is_partial = scan(snapshot, after, |row| {
+        count(
+            &row.change,
+            row.is_latest,
+            &subscriptions,
+            sessions,
+            snapshot,
+            &mut lags,
+        )
     })?;
     for (lag, session) in lags.iter_mut().zip(sessions) {
         lag.is_partial = is_partial && !session.subscriptions.is_empty();
@@ -90,11 +97,11 @@ pub fn lags(view: &StateView, sessions: &[Arc<Session>]) -> Result<Vec<Lag>, Rea
     Ok(lags)
 }
 
-/// Returns the messages in `view` that wait for a member of each of `groups`, with one scan for all. Blocks.
+/// Returns the messages in `snapshot` that wait for a member of each of `groups`, with one scan for all. Blocks.
 ///
 /// # Errors
 /// The state could not be read.
-pub fn group_lags(view: &StateView, groups: &[&Group]) -> Result<Vec<Lag>, ReadError> {
+pub fn group_lags(snapshot: &StateSnapshot, groups: &[&Group]) -> Result<Vec<Lag>, ReadError> {
     let mut lags = Vec::new();
     let mut cursors = FilterTrie::new();
     for (index, group) in groups.iter().enumerate() {
@@ -107,8 +114,8 @@ pub fn group_lags(view: &StateView, groups: &[&Group]) -> Result<Vec<Lag>, ReadE
         }
     }
     let after = groups.iter().filter_map(|group| group.cursor()).min();
-    let is_partial = scan(view, after, |WaitingRow { change, .. }| {
-        let waits = change.qos() > 0 && change.expires_at_us().is_none_or(|at_us| at_us > view.log_time_us);
+    let is_partial = scan(snapshot, after, |WaitingRow { change, .. }| {
+        let waits = change.qos() > 0 && change.expires_at_us().is_none_or(|at_us| at_us > snapshot.log_time_us);
         let mut matches = 0;
         cursors.for_each_match(&change.topic, &mut |index, cursor| {
             matches += 1;
@@ -127,13 +134,13 @@ pub fn group_lags(view: &StateView, groups: &[&Group]) -> Result<Vec<Lag>, ReadE
 /// Passes the stored messages after a position to `count`, which returns the number of matching subscriptions. Returns
 /// whether a limit has ended the scan.
 fn scan(
-    view: &StateView,
+    snapshot: &StateSnapshot,
     mut after: Option<MessagePosition>,
     mut count: impl FnMut(&WaitingRow) -> usize,
 ) -> Result<bool, ReadError> {
     let (mut rows, mut matches) = (0, 0);
     while let Some(position) = after.filter(|_| rows < ROWS_MAX) {
-        let waiting = view.waiting_after(position, CHUNK_ROWS, CHUNK_BYTES);
+        let waiting = snapshot.waiting_after(position, CHUNK_ROWS, CHUNK_BYTES);
         let waiting = waiting.map_err(|error| ReadError::Unavailable(error.to_string()))?;
         for row in &waiting.rows {
             if matches >= MATCHES_MAX {
@@ -153,7 +160,7 @@ fn count(
     is_latest: bool,
     subscriptions: &FilterTrie<usize, &SubscriptionRow>,
     sessions: &[Arc<Session>],
-    view: &StateView,
+    snapshot: &StateSnapshot,
     lags: &mut [Lag],
 ) -> usize {
     let position = MessagePosition {
@@ -179,7 +186,7 @@ fn count(
         let is_due = position > session.cursor && change.revision > row.since && (is_latest || !subscription.latest);
         if is_due && !is_own && counted.insert(*index) {
             lag.messages += 1;
-            lag.oldest_us = lag.oldest_us.max(view.log_time_us.saturating_sub(at_us));
+            lag.oldest_us = lag.oldest_us.max(snapshot.log_time_us.saturating_sub(at_us));
         }
     });
     matches

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_core::security::is_covered;
-use banyan_index::{FeedCursor, FeedItem, FollowError, Followed, Follower, Snapshot};
+use banyan_index::{FeedCursor, FeedItem, FollowError, Followed, Follower, IndexSnapshot};
 use banyan_runtime::blocking;
 use banyan_security::{Access, Permissions, Readable, Refused};
 use tokio::sync::{OwnedSemaphorePermit, watch};
@@ -94,7 +94,7 @@ pub struct ViewFeed {
     /// Continues at `since`. It is made again after a call that has failed or was cancelled.
     follower: Option<Follower>,
     /// Also shows the worker that its index is followed.
-    snapshots: Option<watch::Receiver<Option<Arc<Snapshot>>>>,
+    snapshots: Option<watch::Receiver<Option<Arc<IndexSnapshot>>>>,
     _slot: OwnedSemaphorePermit,
 }
 
@@ -272,7 +272,7 @@ impl ViewFeed {
     }
 
     /// The topics of the view that the client may read at present.
-    fn readable(&self, snapshot: &Snapshot) -> Result<Readable, ViewError> {
+    fn readable(&self, snapshot: &IndexSnapshot) -> Result<Readable, ViewError> {
         if let Permissions::Ended(ended) = self.access.permissions() {
             return Err(ViewError::Refused(ended.into()));
         }

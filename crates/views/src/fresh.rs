@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use banyan_core::planted::{Bug, planted};
 use banyan_core::store::StoreError;
-use banyan_index::Snapshot;
+use banyan_index::IndexSnapshot;
 use banyan_security::Access;
 use tokio::time::timeout;
 
@@ -56,7 +56,7 @@ impl Views {
         access: &Access,
         name: &str,
         revision: u64,
-    ) -> Result<(Active, Arc<Snapshot>), ViewError> {
+    ) -> Result<(Active, Arc<IndexSnapshot>), ViewError> {
         let waiting = async {
             self.applied(revision).await;
             while !self.stop.is_cancelled() {
@@ -93,7 +93,7 @@ impl Views {
     }
 }
 
-async fn reach(handle: &IndexHandle, access: &Access, revision: u64) -> Result<Arc<Snapshot>, ViewError> {
+async fn reach(handle: &IndexHandle, access: &Access, revision: u64) -> Result<Arc<IndexSnapshot>, ViewError> {
     let mut snapshots = handle.snapshot.subscribe();
     loop {
         if let Some(snapshot) = snapshots

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use banyan_api::view::{IndexStatus, ViewState};
 use banyan_core::keyspace::catalog::StoredDefinition;
 use banyan_core::store::StoreError;
-use banyan_index::{Definition, InvalidDefinition, Snapshot};
+use banyan_index::{Definition, IndexSnapshot, InvalidDefinition};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -21,7 +21,7 @@ pub(crate) struct IndexHandle {
     pub(crate) definition: Result<Definition, InvalidDefinition>,
     pub(crate) directory: PathBuf,
     /// The result of the last step. Its receivers are the followers, and the queries that wait.
-    pub(crate) snapshot: watch::Sender<Option<Arc<Snapshot>>>,
+    pub(crate) snapshot: watch::Sender<Option<Arc<IndexSnapshot>>>,
     /// The greatest revision that a query has waited for.
     pub(crate) wanted: watch::Sender<u64>,
     /// An error that a reader has met.

@@ -40,9 +40,9 @@ use std::time::Duration;
 use banyan_alarms::Alarms;
 use banyan_consensus::Replica;
 use banyan_core::command::{ChangeView, Condition, Operation, ViewChange};
-use banyan_core::state::StateView;
+use banyan_core::state::StateSnapshot;
 use banyan_function::Engine;
-use banyan_index::Snapshot;
+use banyan_index::IndexSnapshot;
 use banyan_origin::{Completion, Origin};
 use banyan_peer::Peers;
 use banyan_runtime::leases::Leases;
@@ -95,9 +95,9 @@ pub struct Views {
     /// By the revision of their definition.
     handles: Mutex<BTreeMap<u64, Arc<IndexHandle>>>,
     /// By definition and revision.
-    leases: Leases<(u64, u64), Arc<Snapshot>>,
-    /// The view of the state that a worker took last. Taking one holds up apply, so workers share it.
-    recent_state: Mutex<Option<(Instant, StateView)>>,
+    leases: Leases<(u64, u64), Arc<IndexSnapshot>>,
+    /// The snapshot of the state that a worker took last. Taking one holds up apply, so workers share it.
+    recent_state: Mutex<Option<(Instant, StateSnapshot)>>,
     space: watch::Sender<Space>,
     pace: Pace,
     query_turns: Arc<Semaphore>,

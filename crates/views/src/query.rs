@@ -7,7 +7,7 @@ use std::sync::Arc;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::security::ClusterRight;
 use banyan_core::topic::{TopicFilter, TopicName};
-use banyan_index::{Chunk, Content, Item, Query, Snapshot, Subject};
+use banyan_index::{Chunk, Content, IndexSnapshot, Item, Query, Subject};
 use banyan_peer::wire;
 use banyan_runtime::blocking;
 use banyan_security::{Access, Permissions};
@@ -55,7 +55,7 @@ pub struct Reading {
     /// Until a snapshot is chosen: the oldest revision that may answer.
     revision_min: Option<u64>,
     /// The snapshot, if this node has it.
-    snapshot: Option<Arc<Snapshot>>,
+    snapshot: Option<Arc<IndexSnapshot>>,
     cursor: Cursor,
     has_more: bool,
 }
@@ -101,7 +101,7 @@ impl Views {
         access: &Access,
         name: &str,
         revision: u64,
-    ) -> Result<(SnapshotId, Arc<Snapshot>), ViewError> {
+    ) -> Result<(SnapshotId, Arc<IndexSnapshot>), ViewError> {
         let (active, snapshot) = self.snapshot(access, name, revision).await?;
         Ok((
             SnapshotId {
@@ -116,7 +116,7 @@ impl Views {
     pub(crate) async fn read_chunk(
         &self,
         id: SnapshotId,
-        snapshot: Arc<Snapshot>,
+        snapshot: Arc<IndexSnapshot>,
         query: Query,
         items_max: usize,
     ) -> Result<Chunk, ViewError> {

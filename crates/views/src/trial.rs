@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use banyan_api::view::ViewTrial;
-use banyan_core::state::StateView;
+use banyan_core::state::StateSnapshot;
 use banyan_function::{EngineError, Purpose};
 use banyan_index::{Definition, IndexError, InvalidDefinition, Mapper};
 use banyan_runtime::blocking;
@@ -29,7 +29,7 @@ impl Views {
         &self,
         access: &Access,
         definition: Definition,
-        state: StateView,
+        state: StateSnapshot,
     ) -> Result<ViewTrial, ViewError> {
         access.require_whole_view(&definition.filter)?;
         self.with_mapper(definition, move |mapper| {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use banyan_api::view::{BuildProgress, ViewState};
 use banyan_core::command::ViewChange;
 use banyan_core::planted::{Bug, planted};
-use banyan_core::state::StateView;
+use banyan_core::state::StateSnapshot;
 use banyan_core::store::StoreError;
 use banyan_core::topic::TopicFilter;
 use banyan_function::{EngineError, Purpose};
@@ -234,14 +234,14 @@ impl Worker<'_> {
         let _ = tokio::time::timeout_at(end, self.handle.until_wanted()).await;
     }
 
-    /// A view of the state that has at least `revision` and suits the index, with the time at which it was taken.
-    async fn state(&self, revision: u64) -> (Instant, StateView) {
+    /// A snapshot of the state that has at least `revision` and suits the index, with the time at which it was taken.
+    async fn state(&self, revision: u64) -> (Instant, StateSnapshot) {
         let revision = revision.max(self.indexer.lock().revision_min()).max(self.handle.id);
         self.views.applied(revision).await;
         let mut recent = self.views.recent_state.lock();
         recent.take_if(|(taken, state)| state.revision < revision || taken.elapsed() > REST_MAX);
         recent
-            .get_or_insert_with(|| (Instant::now(), self.views.parts.replica.view()))
+            .get_or_insert_with(|| (Instant::now(), self.views.parts.replica.snapshot()))
             .clone()
     }
 

@@ -24,7 +24,7 @@ use banyan_core::keyspace::{KeyKind, Selection, Tombstone, TopicRecord};
 use banyan_core::limits::{TIMESTAMP_AHEAD_MAX_US, TOMBSTONE_AGE_MIN_US, TOMBSTONE_REVISIONS_MIN};
 use banyan_core::metadata::{Metadata, MetadataBuilder};
 use banyan_core::state::{AppliedId, Disposition, FrozenState, State};
-use banyan_core::store::{Direction, MemoryStore, ReadView, Store};
+use banyan_core::store::{Direction, MemoryStore, Store, StoreSnapshot};
 use banyan_core::topic::{TopicFilter, TopicName};
 use bytes::Bytes;
 
@@ -333,9 +333,9 @@ impl Run {
             self.frozen.checkpoint_half();
         }
         checkpoint(&mut self.frozen.state, &self.frozen.store);
-        let view = self.frozen.store.view();
+        let snapshot = self.frozen.store.snapshot();
         let mut replacement = self.reopened.store.begin_replacement().expect("memory");
-        for row in view.range(&[], None, Direction::Ascending) {
+        for row in snapshot.range(&[], None, Direction::Ascending) {
             let (key, value) = row.expect("memory");
             replacement.push(key, value).expect("memory");
         }
@@ -346,12 +346,12 @@ impl Run {
     /// A scan, forward or backward and in chunks, finds the same topics as a comparison of every topic.
     fn check_scan(&mut self, filter: &str, ascending: bool) {
         let filter = TopicFilter::parse(filter).expect("a filter");
-        let view = self.frozen.state.view();
+        let snapshot = self.frozen.state.snapshot();
         let matching = |text: &&str| filter.matches(&name(text));
         let mut expected: Vec<_> = NAMES
             .iter()
             .filter(|text| matching(text))
-            .filter_map(|text| Some((name(text), view.get(&name(text)).expect("memory")?)))
+            .filter_map(|text| Some((name(text), snapshot.get(&name(text)).expect("memory")?)))
             .collect();
         expected.sort_by_key(|(topic, _)| topic.as_str().replace('/', "\0"));
         let direction = match ascending {
@@ -363,17 +363,17 @@ impl Run {
         };
         let mut found = Vec::new();
         let selection = Selection::Filter(filter);
-        let mut scan = view.scan(selection.clone(), direction);
+        let mut scan = snapshot.scan(selection.clone(), direction);
         while scan.next_chunk(2, 64, &mut found).expect("memory") {
             let (last, _) = found.last().expect("a chunk that is not the last has rows");
-            scan = view.resume_scan(selection.clone(), direction, last);
+            scan = snapshot.resume_scan(selection.clone(), direction, last);
         }
         assert_eq!(found, expected);
     }
 
     fn check_digests(&mut self) {
         let digests = self.states().map(|state| {
-            assert_eq!(state.view().full_digest().expect("memory"), state.digest());
+            assert_eq!(state.snapshot().full_digest().expect("memory"), state.digest());
             state.digest()
         });
         assert_eq!(digests, [digests[0]; 3]);
@@ -452,16 +452,16 @@ fn batch(id: BatchId, deadline_us: u64, commands: &[Command]) -> Bytes {
 
 /// All rows except the position indexes, which are complete only in a store.
 fn rows(state: &mut State) -> Vec<(Bytes, Bytes)> {
-    let view = state.view();
-    stored_rows(view.read_view())
+    let snapshot = state.snapshot();
+    stored_rows(snapshot.store())
         .into_iter()
         .filter(|(key, _)| !matches!(KeyKind::of_key(key), Some(KeyKind::Change | KeyKind::TombstoneAge)))
         .collect()
 }
 
 /// All rows except those of meta and origins, which are not in the store between checkpoints.
-fn stored_rows(view: &dyn ReadView) -> Vec<(Bytes, Bytes)> {
-    let rows = view.range(&[KeyKind::Topic as u8], None, Direction::Ascending);
+fn stored_rows(snapshot: &dyn StoreSnapshot) -> Vec<(Bytes, Bytes)> {
+    let rows = snapshot.range(&[KeyKind::Topic as u8], None, Direction::Ascending);
     rows.collect::<Result<_, _>>().expect("memory")
 }
 
@@ -510,7 +510,7 @@ impl Indexes {
 
 /// After a checkpoint every index has exactly the rows that follow from topics and tombstones.
 fn check_store(store: &MemoryStore) {
-    let rows = stored_rows(&*store.view());
+    let rows = stored_rows(&*store.snapshot());
     let of_kind = |kind| rows.iter().filter(move |(key, _)| KeyKind::of_key(key) == Some(kind));
     let expected = Indexes::of(&rows);
     let changes: Vec<_> = of_kind(KeyKind::Change)
@@ -541,21 +541,24 @@ fn check_indexes(state: &mut State, rows: &[(Bytes, Bytes)]) {
         })
         .collect();
     assert_eq!(expiry_rows, expiries, "index of expiries");
-    let view = state.view();
-    assert_eq!((view.topic_count, view.tombstone_count), (topic_count, tombstone_count));
+    let snapshot = state.snapshot();
+    assert_eq!(
+        (snapshot.topic_count, snapshot.tombstone_count),
+        (topic_count, tombstone_count)
+    );
     assert_eq!(
         state.next_expiry_us(u64::MAX).expect("memory"),
         expiries.first().map(|(time_us, _)| *time_us)
     );
     // Resumed at any position, the feed returns exactly the changes after it.
-    let all = view.changes_after(0, 0, usize::MAX).expect("memory");
+    let all = snapshot.changes_after(0, 0, usize::MAX).expect("memory");
     let found: Vec<_> = all
         .iter()
         .map(|change| ((change.revision, change.ordinal), stored_topic(&change.topic)))
         .collect();
     assert_eq!(found, changes, "changes");
     for (at, change) in all.iter().enumerate() {
-        let after = view
+        let after = snapshot
             .changes_after(change.revision, change.ordinal, usize::MAX)
             .expect("memory");
         assert_eq!(after, all[at + 1..]);

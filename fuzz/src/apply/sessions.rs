@@ -36,16 +36,18 @@ pub(super) type Sessions = (Vec<Arc<Session>>, Vec<(u64, u64)>, Option<u64>);
 
 /// The sessions of `state`.
 pub(super) fn of(state: &mut State) -> Sessions {
-    let sessions = state.view().sessions_after(None, usize::MAX);
+    let sessions = state.snapshot().sessions_after(None, usize::MAX);
     (sessions, state.holders(), state.next_due_us())
 }
 
 impl Run {
     /// Records the current connections, so that later commands come from them or from previous ones.
     pub(super) fn note_connections(&mut self) {
-        let view = self.plain.state.view();
+        let snapshot = self.plain.state.snapshot();
         for (fences, client) in self.fences.iter_mut().zip(CLIENTS) {
-            let connection = view.session(client.as_bytes()).and_then(|session| session.connection);
+            let connection = snapshot
+                .session(client.as_bytes())
+                .and_then(|session| session.connection);
             if let Some(connection) = connection.filter(|connection| connection.fence != fences[0]) {
                 *fences = [connection.fence, fences[0]];
             }
@@ -163,15 +165,15 @@ impl Run {
     /// A possible progress report of a node for its client, including messages that are assigned to it or queued.
     fn progress(&mut self, client: usize, choices: &mut Choices<'_>) -> Progress {
         let form = choices.u8();
-        let view = self.plain.state.view();
-        let session = view.session(CLIENTS[client].as_bytes());
+        let snapshot = self.plain.state.snapshot();
+        let session = snapshot.session(CLIENTS[client].as_bytes());
         let assigned: Vec<_> = session
             .iter()
             .flat_map(|session| session.assigned.keys())
             .map(|(position, _)| (*position, true))
             .collect();
         let cursor = session.map_or(MessagePosition::first_of(0), |session| session.cursor);
-        let waiting = view.waiting_after(cursor, 4, usize::MAX).expect("memory");
+        let waiting = snapshot.waiting_after(cursor, 4, usize::MAX).expect("memory");
         let waiting = waiting.rows.iter().map(|row| (row.change.position(), false));
         let messages: Vec<_> = assigned.into_iter().chain(waiting).collect();
         let mut sent: Vec<Sent> = Vec::new();

@@ -7,7 +7,7 @@ use std::time::Duration;
 use banyan_core::command::{ChangeSecurity, Condition, Operation, SecurityChange};
 use banyan_core::feature::HAS_SECURITY;
 use banyan_core::security::{ADMIN, Directory, Mode, User};
-use banyan_core::state::StateView;
+use banyan_core::state::StateSnapshot;
 use banyan_runtime::files::secret::{password_in, surprise_in};
 use banyan_security::{Access, hash_now};
 use banyan_service::Service;
@@ -29,7 +29,7 @@ const RETRY: Duration = Duration::from_millis(200);
 pub fn awaited_password(
     settings: &Settings,
     components: &Components,
-    view: &StateView,
+    snapshot: &StateSnapshot,
     directory: &Directory,
 ) -> Result<Option<Arc<str>>, String> {
     let (Entry::Bootstrap(_), Some(path)) = (&settings.entry, &settings.admin_password_file) else {
@@ -40,7 +40,7 @@ pub fn awaited_password(
         Ok(_) => Ok(true),
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         // Another member may have created the administrator already.
-        Err(_) if view.revision > directory.revision().min(1) => Ok(false),
+        Err(_) if snapshot.revision > directory.revision().min(1) => Ok(false),
         Err(_) => {
             disk.open(&mark, true)?.sync()?;
             disk.sync_dir(&settings.data_dir).map(|()| true)

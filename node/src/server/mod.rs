@@ -35,7 +35,7 @@ use banyan_broker::Broker;
 use banyan_consensus::Replica;
 use banyan_consensus::peer_requests::ReplicaRequests;
 use banyan_delivery::session::observer::Observer;
-use banyan_delivery::session::{Registry, TakeView, backlog, housekeeping};
+use banyan_delivery::session::{Registry, TakeSnapshot, backlog, housekeeping};
 use banyan_mqtt::reason::ReasonCode;
 use banyan_origin::Origin;
 use banyan_peer::{ClusterIdentity, Peers};
@@ -151,14 +151,14 @@ impl Opened {
         let tasks = fatal.tasks();
         broker.start_after(replica.opened_revision());
         tasks.spawn("dispatcher", Arc::clone(&broker).dispatch(Arc::clone(replica.ring())));
-        let take_view: TakeView = {
+        let take_snapshot: TakeSnapshot = {
             let replica = Arc::clone(&replica);
-            Arc::new(move || replica.view())
+            Arc::new(move || replica.snapshot())
         };
-        registry.start(origin.clone(), Arc::clone(&take_view), &tasks);
+        registry.start(origin.clone(), Arc::clone(&take_snapshot), &tasks);
         tasks.spawn(
             "lagging connections",
-            backlog::run(Arc::clone(&broker), take_view, fatal.clone()),
+            backlog::run(Arc::clone(&broker), take_snapshot, fatal.clone()),
         );
         tasks.spawn("idle cursors", housekeeping::run(Arc::clone(&broker), origin.clone()));
         let layers = Layers {
@@ -237,7 +237,7 @@ impl Replicating {
         }
         tasks.spawn_finite(founder.run_or_stop(Arc::clone(&listeners.peer_net), fatal.clone()));
         let first_password =
-            first_administrator::awaited_password(settings, components, &replica.view(), &replica.directory())
+            first_administrator::awaited_password(settings, components, &replica.snapshot(), &replica.directory())
                 .map_err(RunError::Settings)?;
         pending.start(Arc::clone(replica), peers.clone(), &components.random, tasks);
         Ok(Connected {

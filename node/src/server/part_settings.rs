@@ -34,7 +34,7 @@ pub(super) fn service_settings(
     ServiceSettings {
         read_timeout: READ_TIMEOUT,
         write_timeout: write_timeout(settings),
-        view_lease: Duration::from_secs(settings.view_lease_s),
+        snapshot_lease: Duration::from_secs(settings.view_lease_s),
         drain_rate: settings.drain_rate,
         identity: identity(settings, &listeners.addresses()),
         data_dir: settings.data_dir.clone(),

@@ -73,8 +73,8 @@ pub fn sent_messages_dropped(_: &mut State, entry: &Bytes) -> Bytes {
 
 /// Commands of a replaced connection count as those of its successor.
 pub fn replaced_connections_continue(state: &mut State, entry: &Bytes) -> Bytes {
-    let view = state.view();
-    let fence_of = |client_id: &Bytes| Some(view.session(client_id)?.connection?.fence);
+    let snapshot = state.snapshot();
+    let fence_of = |client_id: &Bytes| Some(snapshot.session(client_id)?.connection?.fence);
     with_each_command(entry, |command| {
         REPLACED.with_borrow_mut(|replaced| {
             if let Operation::Connect(connect) = &command.operation

@@ -43,7 +43,7 @@ pub(super) fn lose_last_rows(store: &dyn Store) {
 
 fn undo_rows(store: &dyn Store) -> Vec<(Bytes, Bytes)> {
     store
-        .view()
+        .snapshot()
         .range(&[UNDO], None, Direction::Ascending)
         .flatten()
         .collect()

@@ -75,9 +75,9 @@ impl StoreBug {
         if self != Self::PacketIdsLost {
             return;
         }
-        let view = store.view();
+        let snapshot = store.snapshot();
         let (lower, upper) = KeyKind::Session.range();
-        let rows = view.range(&lower, Some(&upper), Direction::Ascending).map(|row| {
+        let rows = snapshot.range(&lower, Some(&upper), Direction::Ascending).map(|row| {
             let (key, row) = row.expect("memory can be read");
             let client_id = session_of_key(&key).expect("a key of a session");
             let mut session = Session::parse(client_id, &row).expect("a session");

@@ -37,7 +37,7 @@ fn observe(node: &SimNode, at: Time) -> Option<NodeObservation> {
     let replica = server.replica();
     let ids = replica.log_ids();
     let leadership = replica.leadership();
-    let view = replica.view();
+    let snapshot = replica.snapshot();
     // A newly installed snapshot replaces the log before it, until the covered entries are purged.
     let installed = (ids.committed > ids.last).then(|| stored_id(node)).flatten();
     let last_log = ids.last.map(seen).max(installed);
@@ -54,10 +54,10 @@ fn observe(node: &SimNode, at: Time) -> Option<NodeObservation> {
         applied: ids.applied.map(seen),
         snapshot: ids.snapshot.map(seen),
         purged: ids.purged.map(seen),
-        revision: view.revision,
+        revision: snapshot.revision,
         opened_revision: replica.opened_revision(),
-        digest: view.digest.as_u128(),
-        topics_digest: Some(view.topics_digest.as_u128()),
+        digest: snapshot.digest.as_u128(),
+        topics_digest: Some(snapshot.topics_digest.as_u128()),
         membership: members::seen(&replica.raft().server_metrics().borrow_watched().membership_config),
         rules: Some(RulesSeen(replica.directory())),
         gauges: BTreeMap::from([
@@ -114,8 +114,8 @@ fn durable(node: &SimNode) -> Option<DurableLog> {
 #[must_use]
 pub fn snapshot(node: &SimNode) -> Option<SnapshotSeen> {
     let mut state = State::open(Arc::new(node.stores().contents().fork())).ok()?;
-    let view = state.view();
-    let applied = view.applied?;
+    let snapshot = state.snapshot();
+    let applied = snapshot.applied?;
     Some(SnapshotSeen {
         node: node.id(),
         id: LogIdSeen {
@@ -123,8 +123,8 @@ pub fn snapshot(node: &SimNode) -> Option<SnapshotSeen> {
             leader: applied.node_id,
             index: applied.index,
         },
-        digest: view.full_digest().ok()?.as_u128(),
-        topics_digest: view.full_topics_digest().ok()?.as_u128(),
+        digest: snapshot.full_digest().ok()?.as_u128(),
+        topics_digest: snapshot.full_topics_digest().ok()?.as_u128(),
     })
 }
 
@@ -132,14 +132,14 @@ pub fn snapshot(node: &SimNode) -> Option<SnapshotSeen> {
 #[must_use]
 pub fn final_state(node: &SimNode) -> Option<FinalState> {
     let server = node.server()?;
-    let view = server.replica().view();
+    let snapshot = server.replica().snapshot();
     let everything = Selection::Range {
         prefix: None,
         start: None,
         end: None,
     };
     let mut rows = Vec::new();
-    let mut scan = view.scan(everything, Direction::Ascending);
+    let mut scan = snapshot.scan(everything, Direction::Ascending);
     while scan.next_chunk(usize::MAX, usize::MAX, &mut rows).ok()? {}
     let topics = rows.iter().map(|(topic, record)| {
         let seen = ObservedValue {
@@ -151,10 +151,10 @@ pub fn final_state(node: &SimNode) -> Option<FinalState> {
     Some(FinalState {
         node: node.id(),
         applied: server.replica().log_ids().applied.map(seen),
-        revision: view.revision,
-        digest: view.digest.as_u128(),
-        topics_digest: Some(view.topics_digest.as_u128()),
-        scanned_digest: view.full_digest().ok().map(Digest::as_u128),
+        revision: snapshot.revision,
+        digest: snapshot.digest.as_u128(),
+        topics_digest: Some(snapshot.topics_digest.as_u128()),
+        scanned_digest: snapshot.full_digest().ok().map(Digest::as_u128),
         topics: Some(topics.collect()),
     })
 }

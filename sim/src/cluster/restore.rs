@@ -4,7 +4,7 @@ use std::error::Error;
 
 use banyan_consensus::founding::encode_members;
 use banyan_core::keyspace::meta::{MEMBERSHIP_KEY, POSITION_KEY};
-use banyan_core::state::{ImageSum, StateView, founding_id, founding_position, push_indexed};
+use banyan_core::state::{ImageSum, StateSnapshot, founding_id, founding_position, push_indexed};
 use banyan_core::store::{Store, WriteBatch};
 use bytes::Bytes;
 use rand::Rng;
@@ -14,7 +14,7 @@ use super::node::peer_address;
 
 impl Cluster {
     /// Stops the nodes of `cluster`, and replaces their data by `backup`. They keep their ids and addresses.
-    pub(crate) fn restore(&mut self, cluster: usize, backup: &StateView) {
+    pub(crate) fn restore(&mut self, cluster: usize, backup: &StateSnapshot) {
         let members = self.initial_members[cluster].clone();
         self.note(format!(
             "{members:?} are restored from a backup of revision {}",
@@ -35,7 +35,7 @@ impl Cluster {
     }
 }
 
-fn founding_rows(backup: &StateView, members: &[u64]) -> Result<WriteBatch, Box<dyn Error>> {
+fn founding_rows(backup: &StateSnapshot, members: &[u64]) -> Result<WriteBatch, Box<dyn Error>> {
     let (mut rows, mut sum) = (WriteBatch::new(), ImageSum::default());
     for (key, value) in backup.image_after(None, usize::MAX)? {
         sum.add(&key, &value)?;

@@ -10,7 +10,9 @@ use std::sync::Arc;
 
 use banyan_core::keyspace::meta::{POSITION_KEY, Position};
 use banyan_core::state::{founding_id, founding_position};
-use banyan_core::store::{Direction, MemoryStore, RangeIter, ReadView, Replacement, Store, StoreError, WriteBatch};
+use banyan_core::store::{
+    Direction, MemoryStore, RangeIter, Replacement, Store, StoreError, StoreSnapshot, WriteBatch,
+};
 use banyan_storage::{IndexStores, StoreOpenError, Stores};
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -147,10 +149,10 @@ impl SimStore {
     }
 }
 
-/// A view that claims to be larger than its cache, so that apply reads ahead.
-struct OnDisk(Arc<dyn ReadView>);
+/// A snapshot that claims to be larger than its cache, so that apply reads ahead.
+struct OnDisk(Arc<dyn StoreSnapshot>);
 
-impl ReadView for OnDisk {
+impl StoreSnapshot for OnDisk {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.0.get(key)
     }
@@ -169,8 +171,8 @@ impl Store for SimStore {
         self.store.get(key)
     }
 
-    fn view(&self) -> Arc<dyn ReadView> {
-        Arc::new(OnDisk(self.store.view()))
+    fn snapshot(&self) -> Arc<dyn StoreSnapshot> {
+        Arc::new(OnDisk(self.store.snapshot()))
     }
 
     fn write(&self, batch: WriteBatch) -> Result<(), StoreError> {

@@ -98,7 +98,7 @@ impl Episode for Damage {
 fn is_known(world: &World<'_>, id: u64) -> bool {
     let knows = |other: &u64| {
         let server = world.cluster.nodes()[other].server();
-        server.is_some_and(|server| server.replica().view().origin(id).is_some())
+        server.is_some_and(|server| server.replica().snapshot().origin(id).is_some())
     };
     let up = world.cluster.up();
     world.cluster.nodes()[&id].is_first() && !up.is_empty() && up.iter().filter(|other| **other != id).all(knows)

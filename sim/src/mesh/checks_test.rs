@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::checks;
 use super::contents::{Contents, Leaves};
 use super::ledger::Ledger;
-use super::tree::{Rev, Revision, Tree};
+use super::tree::{FullRev, Rev, Tree};
 
 const TOPIC: &str = "db/a";
 
@@ -13,8 +13,8 @@ fn rev(name: &str) -> Rev {
     Rev::parse(&name.into()).unwrap()
 }
 
-fn revision(path: &[&str], body: Value) -> Revision {
-    Revision {
+fn revision(path: &[&str], body: Value) -> FullRev {
+    FullRev {
         path: path.iter().copied().map(rev).collect(),
         body,
     }

@@ -9,7 +9,7 @@ use rand::seq::IndexedRandom;
 use serde_json::{Value, json};
 
 use super::Mesh;
-use super::tree::Revision;
+use super::tree::FullRev;
 use crate::client::Login;
 use crate::client::http::{HttpClient, elements, encoded};
 use crate::cluster::node::http_address;
@@ -109,14 +109,14 @@ impl<'a> Client<'a> {
     }
 
     /// Fetches revisions with their ancestors, and enters them in the ledger. Returns them with the ids of their documents.
-    pub(super) async fn fetch(&mut self, database: &str, wanted: Vec<Value>) -> Option<Vec<(String, Revision)>> {
+    pub(super) async fn fetch(&mut self, database: &str, wanted: Vec<Value>) -> Option<Vec<(String, FullRev)>> {
         let target = couch(database, "_bulk_get?revs=true&latest=true&attachments=true");
         let answer = self.send("POST", &target, &json!({ "docs": wanted })).await?;
         let rows = elements(&answer["results"])
             .iter()
             .flat_map(|result| elements(&result["docs"]));
         let revisions = rows.filter_map(|row| row.get("ok")).map(|document| {
-            let (id, revision) = (text(&document["_id"]), Revision::of_document(document));
+            let (id, revision) = (text(&document["_id"]), FullRev::of_document(document));
             self.record(&format!("{database}/{id}"), &revision);
             (id.to_owned(), revision)
         });
@@ -137,7 +137,7 @@ impl<'a> Client<'a> {
     }
 
     /// Enters `revision` in the ledger, and checks I-82.
-    pub(super) fn record(&self, topic: &str, revision: &Revision) {
+    pub(super) fn record(&self, topic: &str, revision: &FullRev) {
         if let Err(difference) = self.mesh.ledger.borrow_mut().of(topic).tree.add(revision) {
             self.mesh
                 .fail("I-82", format!("{topic} at node {}: {difference}", self.node));

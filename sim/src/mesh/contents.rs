@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::client::{Client, couch, text};
 use super::topics::{self, DATABASE};
-use super::tree::{Rev, Revision, Tree};
+use super::tree::{FullRev, Rev, Tree};
 use crate::client::http::{elements, encoded};
 
 /// The leaves of documents, by topic.
@@ -49,7 +49,7 @@ pub(super) async fn read(mut client: Client<'_>) -> Contents {
 }
 
 impl Contents {
-    pub(super) fn add(&mut self, topic: &str, leaf: &Revision) {
+    pub(super) fn add(&mut self, topic: &str, leaf: &FullRev) {
         self.leaves
             .entry(topic.to_owned())
             .or_default()

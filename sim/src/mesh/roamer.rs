@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::CLUSTERS;
 use super::client::{Client, couch, text};
 use super::topics::{self, Writes};
-use super::tree::{Rev, Revision, Tree};
+use super::tree::{FullRev, Rev, Tree};
 use crate::client::http::elements;
 use crate::invariants::coverage::{MESH_OFFLINE_EDITS, MESH_RESUMED_SYNCS};
 
@@ -74,7 +74,7 @@ impl<'a> Roamer<'a> {
             format!("{:032x}", rng.random::<u128>()),
         );
         mesh.ledger.borrow_mut().of(&topic).edits.push((rev.clone(), None));
-        let revision = Revision {
+        let revision = FullRev {
             path: [rev].into_iter().chain(parent.cloned()).collect(),
             body,
         };
@@ -83,7 +83,7 @@ impl<'a> Roamer<'a> {
         mesh.count(MESH_OFFLINE_EDITS, 1);
     }
 
-    fn add(&mut self, id: String, revision: &Revision) {
+    fn add(&mut self, id: String, revision: &FullRev) {
         // The ledger has the revision too, and reports contradictions.
         let _ = self.documents.entry(id.clone()).or_default().add(revision);
         self.changes.push(id);

@@ -44,14 +44,14 @@ impl fmt::Debug for Rev {
 }
 
 /// A revision as replication carries it.
-pub(super) struct Revision {
+pub(super) struct FullRev {
     /// The revision, then its ancestors.
     pub(super) path: Vec<Rev>,
     /// The members, with `_deleted` and `_attachments`.
     pub(super) body: Value,
 }
 
-impl Revision {
+impl FullRev {
     /// Reads a document that has `_revisions`.
     pub(super) fn of_document(document: &Value) -> Self {
         let history = &document["_revisions"];
@@ -90,7 +90,7 @@ pub(super) struct Tree {
 
 impl Tree {
     /// Adds `revision`. The error describes how it contradicts an earlier one.
-    pub(super) fn add(&mut self, Revision { path, body }: &Revision) -> Result<(), String> {
+    pub(super) fn add(&mut self, FullRev { path, body }: &FullRev) -> Result<(), String> {
         let known = self.bodies.entry(path[0].clone()).or_insert_with(|| body.clone());
         if known != body {
             return Err(format!("{} has the contents {known} and {body}", path[0]));
@@ -140,8 +140,8 @@ impl Tree {
         Some(without(self.bodies.get(rev)?, &["$mqtt", "_attachments"]))
     }
 
-    pub(super) fn revision(&self, leaf: &Rev) -> Revision {
-        Revision {
+    pub(super) fn revision(&self, leaf: &Rev) -> FullRev {
+        FullRev {
             path: self.path(leaf).cloned().collect(),
             body: self.bodies[leaf].clone(),
         }

@@ -1,6 +1,6 @@
 //! The clients that write at one cluster.
 
-use banyan_core::limits::HISTORY_REVISIONS;
+use banyan_core::limits::HISTORY_REVS;
 use rand::Rng;
 use rand::seq::IndexedRandom;
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::client::{Client, couch, text};
 use super::contents::payload_of;
 use super::topics::{self, DATABASE, JOURNAL, SHARED, UNLINKED, Writes};
-use super::tree::{Rev, Revision};
+use super::tree::{FullRev, Rev};
 use crate::client::http::{elements, encoded};
 use crate::components::clock::{EPOCH_US, simulated_us};
 use crate::faults::clocks::MESH_SPREAD_US;
@@ -106,7 +106,7 @@ async fn edit(client: &mut Client<'_>, id: &str) -> Option<()> {
         .edits
         .push((rev.clone(), Some(acknowledged)));
     let path = [rev].into_iter().chain(parent).collect();
-    client.record(&topic, &Revision { path, body });
+    client.record(&topic, &FullRev { path, body });
     mesh.count(MESH_EDITS, 1);
     Some(())
 }
@@ -159,11 +159,11 @@ pub(super) async fn bring_long_histories(mut client: Client<'_>) {
 /// Returns the resulting leaves. Each attempt has its own document, since an unanswered request may still arrive.
 async fn bring_long_history(client: &mut Client<'_>, database: &str) -> Option<Vec<Rev>> {
     let id = text(&client.next_body()["by"]).to_owned();
-    for length in [1, HISTORY_REVISIONS as u64 + client.rng.random_range(1..100)] {
+    for length in [1, HISTORY_REVS as u64 + client.rng.random_range(1..100)] {
         let path = (1..=length)
             .rev()
             .map(|generation| Rev(generation, format!("h{generation}")));
-        let revision = Revision {
+        let revision = FullRev {
             path: path.collect(),
             body: client.next_body(),
         };

@@ -1,7 +1,7 @@
 //! The phases of a run with several clusters. The model of the log covers one cluster without sync, so the clients do the
 //! checks ([`crate::mesh`]).
 
-use banyan_core::state::StateView;
+use banyan_core::state::StateSnapshot;
 use rand::Rng;
 
 use super::{FAULTS_US, LIVENESS_US, Run};
@@ -111,10 +111,10 @@ impl MeshRun<'_, '_> {
     }
 
     /// The states of the running nodes of `cluster`.
-    fn states(&self, cluster: usize) -> Vec<StateView> {
+    fn states(&self, cluster: usize) -> Vec<StateSnapshot> {
         let members = self.run.cluster.initial_members()[cluster].iter();
         let servers = members.filter_map(|id| self.run.cluster.nodes()[id].server());
-        servers.map(|server| server.replica().view()).collect()
+        servers.map(|server| server.replica().snapshot()).collect()
     }
 
     fn nodes_agree(&self) -> bool {

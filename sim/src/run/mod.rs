@@ -462,8 +462,12 @@ impl<'a> Run<'a> {
         let core = self.settings.core.iter().map(|id| &self.cluster.nodes()[id]);
         let mut states = core.map(|node| {
             node.server().map(|server| {
-                let view = server.replica().view();
-                (view.applied, view.digest.as_u128(), server.replica().log_ids().last)
+                let snapshot = server.replica().snapshot();
+                (
+                    snapshot.applied,
+                    snapshot.digest.as_u128(),
+                    server.replica().log_ids().last,
+                )
             })
         });
         let Some(Some(first)) = states.next() else { return false };

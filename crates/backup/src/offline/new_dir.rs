@@ -132,12 +132,12 @@ impl Drop for NewDir {
 fn read_back(directory: &Path) -> Result<Digest, OfflineError> {
     let store = LsmStore::open(&directory.join("state"), CACHE_BYTES)?;
     let mut state = State::open(Arc::new(store))?;
-    let view = state.view();
-    let found = view.full_digest()?;
-    if found == view.digest {
+    let snapshot = state.snapshot();
+    let found = snapshot.full_digest()?;
+    if found == snapshot.digest {
         return Ok(found);
     }
-    let expected = view.digest;
+    let expected = snapshot.digest;
     let text = format!("the new state is damaged: its digest after writing is {found}, not {expected}");
     Err(OfflineError::Damaged(text))
 }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use banyan_core::state::StateView;
+use banyan_core::state::StateSnapshot;
 use banyan_core::topic::TopicName;
 use banyan_settings::InitialMember;
 
@@ -12,7 +12,7 @@ use super::new_dir::{Founding, NewDir};
 use super::recover::Recovery;
 use super::restore::{Restore, Restored};
 use super::*;
-use crate::backup_test::{file_of, view_of};
+use crate::backup_test::{file_of, snapshot_of};
 
 fn members(texts: &[&str]) -> Vec<InitialMember> {
     texts.iter().map(|text| InitialMember::parse(text).unwrap()).collect()
@@ -32,9 +32,9 @@ fn restore(file: &Path, data_dir: &Path, node_id: u64, members: &[InitialMember]
     restore.run(&mut |_, _| {})
 }
 
-fn backup_in(dir: &Path, view: &StateView) -> PathBuf {
+fn backup_in(dir: &Path, snapshot: &StateSnapshot) -> PathBuf {
     let file = dir.join("backup");
-    fs::write(&file, file_of(view)).unwrap();
+    fs::write(&file, file_of(snapshot)).unwrap();
     file
 }
 
@@ -50,12 +50,12 @@ fn names(dir: &Path) -> Vec<String> {
 #[test]
 fn members_that_restore_the_same_are_one_cluster_and_nobody_else_is() {
     let dir = tempfile::tempdir().unwrap();
-    let view = view_of(50, 100);
-    let file = backup_in(dir.path(), &view);
+    let snapshot = snapshot_of(50, 100);
+    let file = backup_in(dir.path(), &snapshot);
     let two = members(&["1@a:7400", "2@b:7400"]);
     let one = restore(&file, &dir.path().join("one"), 1, &two).unwrap();
     let other = restore(&file, &dir.path().join("two"), 2, &two).unwrap();
-    assert_eq!((one.cluster_id, one.digest), (other.cluster_id, view.digest));
+    assert_eq!((one.cluster_id, one.digest), (other.cluster_id, snapshot.digest));
     assert_eq!(one.sum.topic_count, 50);
     let elsewhere = members(&["1@a:7400", "2@c:7400"]);
     let third = restore(&file, &dir.path().join("three"), 1, &elsewhere).unwrap();
@@ -65,11 +65,11 @@ fn members_that_restore_the_same_are_one_cluster_and_nobody_else_is() {
     let recovery = Recovery::open(&dir.path().join("one")).unwrap();
     let holdings = recovery.holdings();
     assert_eq!((holdings.node_id, holdings.cluster_id), (1, one.cluster_id));
-    assert_eq!((holdings.revision, holdings.topic_count), (view.revision, 50));
+    assert_eq!((holdings.revision, holdings.topic_count), (snapshot.revision, 50));
     assert_eq!(holdings.members.len(), 2);
     let address = recovery.peer_address(None).unwrap();
     let recovered = recovery.run(&address, 77_000_000, &mut |_, _| {}).unwrap();
-    assert_eq!((recovered.digest, address.as_str()), (view.digest, "a:7400"));
+    assert_eq!((recovered.digest, address.as_str()), (snapshot.digest, "a:7400"));
     assert_eq!(recovered.old_data_dir, dir.path().join("one/before-recovery-77"));
     let recovery = Recovery::open(&dir.path().join("one")).unwrap();
     assert_eq!(recovery.holdings().cluster_id, recovered.cluster_id);
@@ -84,7 +84,7 @@ fn members_that_restore_the_same_are_one_cluster_and_nobody_else_is() {
 #[test]
 fn what_is_there_is_not_touched_and_what_fails_leaves_nothing() {
     let dir = tempfile::tempdir().unwrap();
-    let file = backup_in(dir.path(), &view_of(5, 100));
+    let file = backup_in(dir.path(), &snapshot_of(5, 100));
     let one = members(&["1@a:7400"]);
     let taken = dir.path().join("taken");
     fs::create_dir(&taken).unwrap();
@@ -115,19 +115,19 @@ fn what_is_there_is_not_touched_and_what_fails_leaves_nothing() {
 #[test]
 fn rows_that_are_not_those_of_the_position_are_no_state() {
     let dir = tempfile::tempdir().unwrap();
-    let view = view_of(5, 100);
+    let snapshot = snapshot_of(5, 100);
     let founding = Founding {
         node_id: 1,
         cluster_id: 2,
         members: [(1, "a:1".to_owned())].into(),
     };
     let mut new_dir = NewDir::create(dir.path()).unwrap();
-    let mut rows = view.image_after(None, usize::MAX).unwrap();
+    let mut rows = snapshot.image_after(None, usize::MAX).unwrap();
     rows.pop();
     for (key, value) in rows {
         new_dir.push(key, value).unwrap();
     }
-    let error = new_dir.finish(view.position(), &founding).unwrap_err();
+    let error = new_dir.finish(snapshot.position(), &founding).unwrap_err();
     assert!(matches!(error, OfflineError::Damaged(_)), "{error}");
     assert!(names(dir.path()).is_empty());
 }
@@ -135,8 +135,8 @@ fn rows_that_are_not_those_of_the_position_are_no_state() {
 #[test]
 fn a_subtree_alone_and_a_rehearsal() {
     let dir = tempfile::tempdir().unwrap();
-    let view = view_of(30, 10);
-    let file = backup_in(dir.path(), &view);
+    let snapshot = snapshot_of(30, 10);
+    let file = backup_in(dir.path(), &snapshot);
     let prefix = TopicName::parse("t/7").unwrap();
     let one = members(&["1@a:7400"]);
     let mut restore = Restore {
@@ -161,6 +161,6 @@ fn a_subtree_alone_and_a_rehearsal() {
     let recovery = Recovery::open(&dir.path().join("new")).unwrap();
     assert_eq!(
         (recovery.holdings().topic_count, recovery.holdings().revision),
-        (1, view.revision)
+        (1, snapshot.revision)
     );
 }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use banyan_consensus::apply::checkpoint_mark::CheckpointMark;
 use banyan_consensus::founding::{members_of_state, row_of_entry};
 use banyan_consensus::replica::ClusterMember;
-use banyan_core::state::{AppliedId, Digest, ImageSum, State, StateView};
+use banyan_core::state::{AppliedId, Digest, ImageSum, State, StateSnapshot};
 use banyan_runtime::files::text;
 use banyan_storage::data_dir::{DataDir, DataDirError};
 use banyan_storage::disk::SystemDisk;
@@ -85,7 +85,7 @@ pub struct Recovered {
 /// An opened data directory of a stopped node. It is locked until this is dropped.
 pub struct Recovery {
     holdings: Holdings,
-    view: StateView,
+    snapshot: StateSnapshot,
     // Must be dropped last, after everything that uses the directory.
     data_dir: DataDir,
     place: Place,
@@ -134,23 +134,23 @@ impl Recovery {
             Some(row) => members_of_state(&row).map_err(|error| OfflineError::Damaged(error.to_string()))?,
             None => Vec::new(),
         };
-        let view = state.view();
+        let snapshot = state.snapshot();
         let holdings = Holdings {
             node_id,
             cluster_id,
             members,
-            revision: view.revision,
-            topic_count: view.topic_count,
-            session_count: view.session_count() as u64,
+            revision: snapshot.revision,
+            topic_count: snapshot.topic_count,
+            session_count: snapshot.session_count() as u64,
             checkpoint_index,
             committed_index: committed_index.max(checkpoint_index),
             last,
-            last_time_us: view.log_time_us,
+            last_time_us: snapshot.log_time_us,
             diverged: diverged::read(&SystemDisk, path).map_err(OfflineError::io(path))?,
         };
         Ok(Self {
             holdings,
-            view,
+            snapshot,
             data_dir,
             place,
         })
@@ -200,13 +200,13 @@ impl Recovery {
         } = self.holdings;
         let founding = Founding {
             node_id,
-            cluster_id: new_cluster_id(cluster_id, node_id, now_us, self.view.digest),
+            cluster_id: new_cluster_id(cluster_id, node_id, now_us, self.snapshot.digest),
             members: BTreeMap::from([(node_id, peer_address.to_owned())]),
         };
         let mut new_dir = NewDir::create(&path)?;
         let (mut sum, mut bytes, mut last) = (ImageSum::default(), 0, None);
         loop {
-            let rows = self.view.image_after(last.as_deref(), ROWS_BYTES)?;
+            let rows = self.snapshot.image_after(last.as_deref(), ROWS_BYTES)?;
             let Some((key, _)) = rows.last() else { break };
             last = Some(key.clone());
             for (key, value) in rows {
@@ -217,14 +217,17 @@ impl Recovery {
             }
             on_progress(&sum, bytes);
         }
-        let position = *self.view.position();
+        let position = *self.snapshot.position();
         let checked = sum.check(&position);
         checked.map_err(|error| OfflineError::Damaged(format!("the state of this node is damaged: {error}")))?;
         let digest = new_dir.finish(&sum.position_of_another_cluster(&position), &founding)?;
         let Self {
-            view, data_dir, place, ..
+            snapshot,
+            data_dir,
+            place,
+            ..
         } = self;
-        drop(view); // closes the old store
+        drop(snapshot); // closes the old store
         let step = Step::MovingOut(format!("{FORMER}{second}"));
         step.write(&path)?;
         let old_data_dir = switch::replace(&path, &step)?;

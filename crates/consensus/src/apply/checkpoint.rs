@@ -161,7 +161,7 @@ pub async fn write(shared: &Arc<SharedState>, log: &LogHandle) -> Result<Option<
         failure = write_failure(&*watched) => return Err(failure),
     };
     shared.state.lock().await.thaw();
-    let view = shared.store.view();
+    let rows = shared.store.snapshot();
     shared.layer_room.notify_one();
     banyan_runtime::blocking::run_in_background(move || drop(frozen)).await;
     let last_membership: StoredMembership = match membership {
@@ -172,7 +172,7 @@ pub async fn write(shared: &Arc<SharedState>, log: &LogHandle) -> Result<Option<
         last_log_id: Some(log_id_of(applied)),
         last_membership,
     };
-    let former = shared.snapshot.lock().replace(CurrentSnapshot { meta, view });
+    let former = shared.snapshot.lock().replace(CurrentSnapshot { meta, rows });
     let former_index = former.and_then(|former| former.meta.last_log_id).map(|id| id.index());
     assert!(
         former_index < Some(applied.index),

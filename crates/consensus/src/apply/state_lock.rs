@@ -12,14 +12,14 @@
 use std::sync::Arc;
 
 use banyan_core::keyspace::OriginRow;
-use banyan_core::state::{Databases, Jobs, Members, State, StateView};
+use banyan_core::state::{Databases, Jobs, Members, State, StateSnapshot};
 use banyan_core::store::StoreError;
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use crate::types::NodeId;
 
-/// The state, or a view of it while it is lent.
+/// The state, or a snapshot of it while it is lent.
 pub(crate) struct StateLock {
     slot: Mutex<StateSlot>,
     returned: Notify,
@@ -32,7 +32,7 @@ enum StateSlot {
 
 /// The state before the entry that is being applied.
 struct Before {
-    view: StateView,
+    snapshot: StateSnapshot,
     holders: Vec<(NodeId, u64)>,
     active_bytes: usize,
 }
@@ -89,7 +89,7 @@ impl StateLock {
         let mut slot = self.slot.lock();
         let before = match &mut *slot {
             StateSlot::Present(state) => Before {
-                view: state.view(),
+                snapshot: state.snapshot(),
                 holders: state.holders(),
                 active_bytes: state.active_bytes(),
             },
@@ -101,11 +101,11 @@ impl StateLock {
         }
     }
 
-    /// A view of the state after the last complete entry.
-    pub(crate) fn view(&self) -> StateView {
+    /// A snapshot of the state after the last complete entry.
+    pub(crate) fn snapshot(&self) -> StateSnapshot {
         match &mut *self.slot.lock() {
-            StateSlot::Present(state) => state.view(),
-            StateSlot::Lent(before) => before.view.clone(),
+            StateSlot::Present(state) => state.snapshot(),
+            StateSlot::Lent(before) => before.snapshot.clone(),
         }
     }
 
@@ -116,7 +116,7 @@ impl StateLock {
     pub(crate) fn origin(&self, node_id: NodeId) -> Result<Option<OriginRow>, StoreError> {
         match &*self.slot.lock() {
             StateSlot::Present(state) => state.origin(node_id),
-            StateSlot::Lent(before) => Ok(before.view.origin(node_id).copied()),
+            StateSlot::Lent(before) => Ok(before.snapshot.origin(node_id).copied()),
         }
     }
 
@@ -124,7 +124,7 @@ impl StateLock {
     pub(crate) fn databases(&self) -> Databases {
         match &*self.slot.lock() {
             StateSlot::Present(state) => state.databases().clone(),
-            StateSlot::Lent(before) => before.view.databases().clone(),
+            StateSlot::Lent(before) => before.snapshot.databases().clone(),
         }
     }
 
@@ -132,7 +132,7 @@ impl StateLock {
     pub(crate) fn jobs(&self) -> Jobs {
         match &*self.slot.lock() {
             StateSlot::Present(state) => state.jobs().clone(),
-            StateSlot::Lent(before) => before.view.jobs().clone(),
+            StateSlot::Lent(before) => before.snapshot.jobs().clone(),
         }
     }
 
@@ -140,7 +140,7 @@ impl StateLock {
     pub(crate) fn members(&self) -> Arc<Members> {
         match &*self.slot.lock() {
             StateSlot::Present(state) => Arc::clone(state.members()),
-            StateSlot::Lent(before) => Arc::clone(before.view.members()),
+            StateSlot::Lent(before) => Arc::clone(before.snapshot.members()),
         }
     }
 

@@ -1,7 +1,7 @@
 //! openraft's state machine on [`banyan_core::state::State`].
 //!
 //! Entries are applied one at a time under the state's lock, or outside it if they may take long
-//! (`state_lock.rs`); a view always contains complete entries. Apply writes nothing to the disk: applied
+//! (`state_lock.rs`); a snapshot always contains complete entries. Apply writes nothing to the disk: applied
 //! entries are in the log of a majority, and [`super::checkpoint`] writes them to the store in the background. It slows
 //! down only if checkpoints fall behind (`brake.rs`).
 
@@ -14,7 +14,7 @@ use banyan_core::feature::{FeatureLevel, UnknownLevel};
 use banyan_core::keyspace::catalog::Catalog;
 use banyan_core::security::Directory;
 use banyan_core::state::{
-    self, AppliedId, ApplyError, Assigned, BatchOutcome, Closed, OpenError, OriginOpened, State, StateView,
+    self, AppliedId, ApplyError, Assigned, BatchOutcome, Closed, OpenError, OriginOpened, State, StateSnapshot,
 };
 use banyan_core::store::Store;
 use banyan_peer::wire;
@@ -74,7 +74,7 @@ pub trait ApplyObserver: Send + Sync {
     /// connection.
     fn on_assigned(&self, assigned: &Assigned, log_index: u64, log_time_us: u64);
     /// The state was replaced by a snapshot: this node did not observe the changes in between.
-    fn on_installed(&self, view: &StateView);
+    fn on_installed(&self, snapshot: &StateSnapshot);
 }
 
 /// The state of a replica, shared by apply, checkpoints and readers.
@@ -124,7 +124,7 @@ pub struct SharedState {
 #[derive(Clone)]
 pub(crate) struct CurrentSnapshot {
     pub(crate) meta: SnapshotMeta,
-    pub(crate) view: Arc<dyn banyan_core::store::ReadView>,
+    pub(crate) rows: Arc<dyn banyan_core::store::StoreSnapshot>,
 }
 
 fn publish_if_replaced<T>(published: &watch::Sender<Arc<T>>, latest: &Arc<T>) {
@@ -172,10 +172,10 @@ impl SharedState {
         Arc::new(shared)
     }
 
-    /// A view of the state as applied here.
+    /// A snapshot of the state as applied here.
     #[must_use]
-    pub fn view(&self) -> StateView {
-        self.state.view()
+    pub fn snapshot(&self) -> StateSnapshot {
+        self.state.snapshot()
     }
 
     /// Subscribes to the position up to which this node has applied.
@@ -421,21 +421,21 @@ impl StateMachine {
         let brake = Brake::new(shared.checkpoint_bytes);
         let machine = Self { shared, log, brake };
         if let Some(meta) = machine.stored_meta()? {
-            let view = machine.shared.store.view();
-            *machine.shared.snapshot.lock() = Some(CurrentSnapshot { meta, view });
+            let rows = machine.shared.store.snapshot();
+            *machine.shared.snapshot.lock() = Some(CurrentSnapshot { meta, rows });
         }
         Ok(machine)
     }
 
     fn membership(&self) -> io::Result<StoredMembership> {
-        match self.shared.view().membership() {
+        match self.shared.snapshot().membership() {
             None => Ok(StoredMembership::default()),
             Some(encoded) => wire::decode(&encoded).map_err(|error| self.shared.fail(&error)),
         }
     }
 
     fn stored_meta(&self) -> io::Result<Option<SnapshotMeta>> {
-        let Some(applied) = self.shared.view().applied else {
+        let Some(applied) = self.shared.snapshot().applied else {
             return Ok(None);
         };
         Ok(Some(SnapshotMeta {
@@ -450,7 +450,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotBuilder = SnapshotBuilder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
-        let applied = self.shared.view().applied;
+        let applied = self.shared.snapshot().applied;
         Ok((applied.map(log_id_of), self.membership()?))
     }
 
@@ -509,10 +509,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 .shared
                 .fail(&"the log id of an installed snapshot differs from the announced one"));
         }
-        let view = state.view();
+        let snapshot = state.snapshot();
         *self.shared.snapshot.lock() = Some(CurrentSnapshot {
             meta: meta.clone(),
-            view: state.base().view(),
+            rows: state.base().snapshot(),
         });
         let position = applied_of(&state);
         self.shared.has_groups.store(state.has_groups(), Ordering::Relaxed);
@@ -524,7 +524,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         self.shared.layer_room.notify_one();
         self.shared.ring.skip(position.revision);
         if let Some(observer) = self.shared.observer.get() {
-            observer.on_installed(&view);
+            observer.on_installed(&snapshot);
         }
         self.shared.counts.snapshots_installed.fetch_add(1, Ordering::Relaxed);
         tracing::info!(
@@ -550,7 +550,7 @@ impl CurrentSnapshot {
     fn into_snapshot(self) -> SnapshotOf<TypeConfig, SnapshotData> {
         Snapshot {
             meta: self.meta,
-            snapshot: SnapshotData::View(self.view),
+            snapshot: SnapshotData::Stored(self.rows),
         }
     }
 }

@@ -11,7 +11,7 @@ use banyan_core::command::{
 use banyan_core::keyspace::{KeyKind, topic_key};
 use banyan_core::limits::{BATCH_COMMANDS_MAX, DELETE_FILTER_TOPICS_MAX};
 use banyan_core::metadata::Metadata;
-use banyan_core::store::{Direction, MemoryStore, RangeIter, ReadView, Replacement, StoreError, WriteBatch};
+use banyan_core::store::{Direction, MemoryStore, RangeIter, Replacement, StoreError, StoreSnapshot, WriteBatch};
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_storage::disk::MemoryDisk;
 use futures_util::FutureExt;
@@ -50,12 +50,12 @@ impl Gate {
 struct GatedStore {
     rows: MemoryStore,
     gate: Arc<Gate>,
-    /// If set, a view takes a while to look up the first topic, and needs this gate for all others.
+    /// If set, a snapshot takes a while to look up the first topic, and needs this gate for all others.
     lookup_gate: Option<Arc<Gate>>,
 }
 
-struct GatedView {
-    rows: Arc<dyn ReadView>,
+struct GatedSnapshot {
+    rows: Arc<dyn StoreSnapshot>,
     gate: Arc<Gate>,
     lookup_gate: Option<Arc<Gate>>,
 }
@@ -66,9 +66,9 @@ impl Store for GatedStore {
         self.rows.get(key)
     }
 
-    fn view(&self) -> Arc<dyn ReadView> {
-        Arc::new(GatedView {
-            rows: self.rows.view(),
+    fn snapshot(&self) -> Arc<dyn StoreSnapshot> {
+        Arc::new(GatedSnapshot {
+            rows: self.rows.snapshot(),
             gate: Arc::clone(&self.gate),
             lookup_gate: self.lookup_gate.clone(),
         })
@@ -83,7 +83,7 @@ impl Store for GatedStore {
     }
 }
 
-impl ReadView for GatedView {
+impl StoreSnapshot for GatedSnapshot {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         match &self.lookup_gate {
             Some(_) if key == topic_key(&topic(0)) => {
@@ -192,20 +192,20 @@ async fn the_topics_of_an_entry_wait_for_the_disk_together_while_reads_go_on() {
     while gate.arrivals.load(Ordering::Relaxed) < READERS_MAX && Instant::now() < deadline {
         tokio::task::yield_now().await;
     }
-    let (waiting, meanwhile) = (gate.arrivals.load(Ordering::Relaxed), shared.view());
+    let (waiting, meanwhile) = (gate.arrivals.load(Ordering::Relaxed), shared.snapshot());
     gate.set_closed(false);
     assert_eq!((waiting, meanwhile.applied), (READERS_MAX, Some(id(0))));
 
     applying.await.expect("no panic").expect("memory does not fail");
     assert_eq!(gate.arrivals.load(Ordering::Relaxed), 149, "each topic is read once");
-    assert_eq!(shared.view().digest, alone.digest());
+    assert_eq!(shared.snapshot().digest, alone.digest());
 }
 
 #[tokio::test]
 async fn reads_go_on_while_very_many_topics_are_deleted() {
     let (store, sequence) = filled(DELETE_FILTER_TOPICS_MAX);
     let shared = shared_state(&store);
-    let before = shared.view();
+    let before = shared.snapshot();
     assert_eq!(before.topic_count, u64::from(DELETE_FILTER_TOPICS_MAX));
 
     let delete = Operation::DeleteFilter(DeleteFilter {
@@ -225,7 +225,7 @@ async fn reads_go_on_while_very_many_topics_are_deleted() {
     while shared.state.try_lock().is_some() {
         tokio::task::yield_now().await;
     }
-    let reader = shared.view();
+    let reader = shared.snapshot();
     assert_eq!((reader.applied, reader.digest), (before.applied, before.digest));
     assert!(reader.get(&topic(7)).expect("memory does not fail").is_some());
     let origin = shared.state.origin(NODE).expect("rows in memory");
@@ -236,19 +236,19 @@ async fn reads_go_on_while_very_many_topics_are_deleted() {
     );
 
     store.gate.set_closed(false);
-    let (mut views, mut longest) = (0, Duration::ZERO);
+    let (mut snapshots, mut longest) = (0, Duration::ZERO);
     let after = loop {
         let asked = Instant::now();
-        let view = shared.view();
+        let snapshot = shared.snapshot();
         longest = longest.max(asked.elapsed());
-        views += 1;
-        if view.applied != before.applied {
-            break view;
+        snapshots += 1;
+        if snapshot.applied != before.applied {
+            break snapshot;
         }
-        assert_eq!(view.digest, before.digest, "a view contains half an entry");
+        assert_eq!(snapshot.digest, before.digest, "a view contains half an entry");
         tokio::task::yield_now().await;
     };
-    println!("{views} views were taken in the meantime; the longest wait for one was {longest:?}");
+    println!("{snapshots} views were taken in the meantime; the longest wait for one was {longest:?}");
     applying.await.expect("no panic").expect("memory does not fail");
 
     let mut alone = State::open(Arc::new(store)).expect("a checkpoint");

@@ -140,7 +140,7 @@ impl Machine {
 
     fn pairs(&self) -> Vec<(Bytes, Bytes)> {
         self.store
-            .view()
+            .snapshot()
             .range(&[], None, Direction::Ascending)
             .map(Result::unwrap)
             .collect()
@@ -149,7 +149,7 @@ impl Machine {
     fn snapshot(&self) -> SnapshotOf<TypeConfig, SnapshotData> {
         Snapshot {
             meta: self.shared.lock().meta.clone(),
-            snapshot: SnapshotData::View(self.store.view()),
+            snapshot: SnapshotData::Stored(self.store.snapshot()),
         }
     }
 }
@@ -822,13 +822,13 @@ async fn a_sender_goes_on_where_it_was() {
     let store = MemoryStore::new();
     let large = |key: u8| (Bytes::copy_from_slice(&[key]), Some(vec![key; 1_500_000].into()));
     store.write((0..5).map(large).collect()).unwrap();
-    let view: Arc<dyn banyan_core::store::ReadView> = store.view();
+    let rows: Arc<dyn banyan_core::store::StoreSnapshot> = store.snapshot();
     let snapshot = || Snapshot {
         meta: SnapshotMeta {
             last_log_id: Some(log_id(3)),
             ..SnapshotMeta::default()
         },
-        snapshot: SnapshotData::View(Arc::clone(&view)),
+        snapshot: SnapshotData::Stored(Arc::clone(&rows)),
     };
     let vote = Vote::new_committed(1, 1);
     let mut send = async || {

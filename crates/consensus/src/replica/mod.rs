@@ -5,7 +5,7 @@
 //! | `start` | opening log and state, starting Raft and the tasks around it |
 //! | `leadership` | the leader and the members, contact with them, and transfers of the leadership |
 //! | `progress` | progress of log, state and snapshot |
-//! | this one | the [`Replica`]: views, linearizable reads, and its end |
+//! | this one | the [`Replica`]: snapshots, linearizable reads, and its end |
 
 mod leadership;
 mod progress;
@@ -19,7 +19,7 @@ use banyan_core::feature::FeatureLevel;
 use banyan_core::keyspace::catalog::Catalog;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::security::Directory;
-use banyan_core::state::{Databases, Jobs, StateView};
+use banyan_core::state::{Databases, Jobs, StateSnapshot};
 use banyan_core::store::Store;
 use banyan_peer::{DataLossCheck, Peers};
 use banyan_runtime::tasks::Tasks;
@@ -91,8 +91,8 @@ impl Replica {
 
     /// The state as applied here.
     #[must_use]
-    pub fn view(&self) -> StateView {
-        self.shared.view()
+    pub fn snapshot(&self) -> StateSnapshot {
+        self.shared.snapshot()
     }
 
     /// The databases in that state.

@@ -58,7 +58,7 @@ impl Replica {
     /// Progress of this replica, as log ids.
     #[must_use]
     pub fn log_ids(&self) -> LogIds {
-        let applied = self.shared.view().applied.map(|applied| EntryId {
+        let applied = self.shared.snapshot().applied.map(|applied| EntryId {
             term: applied.term,
             node_id: applied.node_id,
             index: applied.index,

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use banyan_core::feature::{FeatureLevel, UnknownLevel};
-use banyan_core::state::{Retention, StateView, TombstoneBounds};
+use banyan_core::state::{Retention, StateSnapshot, TombstoneBounds};
 use banyan_peer::Peers;
 use banyan_runtime::clock::Clock;
 use banyan_storage::disk::Disk;
@@ -126,9 +126,9 @@ impl Replica {
         state.feature_level().check(settings.feature_level_max)?;
         state.set_topic_cache_bytes(settings.topic_cache_bytes);
         let tasks = fatal.tasks();
-        tasks.spawn_finite(verify_digest(state.view(), fatal.clone()));
+        tasks.spawn_finite(verify_digest(state.snapshot(), fatal.clone()));
         let opened_revision = state.revision();
-        let restored_members = restored_members(&state.view(), &log)?;
+        let restored_members = restored_members(&state.snapshot(), &log)?;
         let ring = Arc::new(ChangeRing::new(settings.change_ring_bytes));
         let shared = SharedState::new(
             state,
@@ -279,23 +279,23 @@ impl Replica {
 }
 
 /// The members of a state that was restored or recovered, if no log entry follows it yet.
-fn restored_members(view: &StateView, log: &LogHandle) -> Result<Option<Vec<ClusterMember>>, ReplicaOpenError> {
+fn restored_members(snapshot: &StateSnapshot, log: &LogHandle) -> Result<Option<Vec<ClusterMember>>, ReplicaOpenError> {
     let (purged, last) = log.ends();
-    let row = view
+    let row = snapshot
         .membership()
-        .filter(|_| view.position().is_founding() && purged == last);
+        .filter(|_| snapshot.position().is_founding() && purged == last);
     let members = row.map(|row| members_of_state(&row)).transpose();
     members.map_err(|error| ReplicaOpenError::Damaged(error.to_string()))
 }
 
 /// Recomputes the digest of the store's contents at the start, to detect rows that storage has lost or changed without
 /// an error. Runs in the background; the node stops if the digests differ.
-async fn verify_digest(view: StateView, fatal: Fatal) {
-    let verified = banyan_runtime::blocking::run_in_background(move || match view.full_digest() {
-        Ok(found) if found == view.digest => Ok(()),
+async fn verify_digest(snapshot: StateSnapshot, fatal: Fatal) {
+    let verified = banyan_runtime::blocking::run_in_background(move || match snapshot.full_digest() {
+        Ok(found) if found == snapshot.digest => Ok(()),
         Ok(found) => Err(format!(
             "the stored state has digest {found}, its last checkpoint had {}",
-            view.digest
+            snapshot.digest
         )),
         Err(error) => Err(error.to_string()),
     });

@@ -1,7 +1,7 @@
 //! Encodes the pairs of a snapshot.
 
 use banyan_core::limits::SNAPSHOT_CHUNK_BYTES;
-use banyan_core::store::{Direction, ReadView, Replacement, StoreError};
+use banyan_core::store::{Direction, Replacement, StoreError, StoreSnapshot};
 use banyan_runtime::simulation;
 use banyan_runtime::simulation::FaultPoint;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -17,8 +17,8 @@ pub(super) struct Chunk {
     pub(super) next: Option<Bytes>,
 }
 
-/// Reads the pairs of `view` from `lower` on, up to the size of a chunk but at least one.
-pub(super) fn read_chunk(view: &dyn ReadView, lower: &[u8]) -> Result<Chunk, StoreError> {
+/// Reads the pairs of `snapshot` from `lower` on, up to the size of a chunk but at least one.
+pub(super) fn read_chunk(snapshot: &dyn StoreSnapshot, lower: &[u8]) -> Result<Chunk, StoreError> {
     let mut message = BytesMut::with_capacity(SNAPSHOT_CHUNK_BYTES);
     message.put_u8(tag::CHUNK);
     let bytes_max = match simulation::is_triggered(FaultPoint::SmallChunk) {
@@ -27,7 +27,7 @@ pub(super) fn read_chunk(view: &dyn ReadView, lower: &[u8]) -> Result<Chunk, Sto
     };
     let (mut pairs, mut next) = (0, None);
     let len = |bytes: &Bytes| u32::try_from(bytes.len()).map_err(|error| StoreError(error.to_string()));
-    for pair in view.range(lower, None, Direction::Ascending) {
+    for pair in snapshot.range(lower, None, Direction::Ascending) {
         let (key, value) = pair?;
         if pairs > 0 && message.len() + 8 + key.len() + value.len() > bytes_max {
             next = Some(key);
@@ -85,9 +85,9 @@ mod tests {
     }
 
     fn chunks_of(store: &MemoryStore) -> Vec<Chunk> {
-        let (view, mut from, mut chunks) = (store.view(), Some(Bytes::new()), Vec::new());
+        let (snapshot, mut from, mut chunks) = (store.snapshot(), Some(Bytes::new()), Vec::new());
         while let Some(lower) = from {
-            let chunk = read_chunk(&*view, &lower).unwrap();
+            let chunk = read_chunk(&*snapshot, &lower).unwrap();
             from = chunk.next.clone();
             chunks.push(chunk);
         }
@@ -124,7 +124,7 @@ mod tests {
         replacement.install().unwrap();
         let pairs = |store: &MemoryStore| -> Vec<_> {
             store
-                .view()
+                .snapshot()
                 .range(&[], None, Direction::Ascending)
                 .map(Result::unwrap)
                 .collect()

@@ -1,6 +1,6 @@
 //! The transfer of snapshots between nodes.
 //!
-//! A snapshot is a frozen view of the leader's store and costs nothing to take. It is read, verified and sent in
+//! A snapshot is a frozen picture of the leader's store and costs nothing to take. It is read, verified and sent in
 //! chunks, as a [`PeerStream`]; the receiver loads it beside the current contents of its store and passes the whole to
 //! openraft.
 //!
@@ -26,7 +26,7 @@ mod outbox;
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_core::store::{ReadView, Replacement, StoreError};
+use banyan_core::store::{Replacement, StoreError, StoreSnapshot};
 use banyan_peer::wire::WireError;
 use banyan_peer::{PeerError, PeerStream};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -39,8 +39,8 @@ use crate::unfinished::Sum;
 
 /// The contents of a snapshot.
 pub enum SnapshotData {
-    /// For sending: a frozen view of this node's store.
-    View(Arc<dyn ReadView>),
+    /// For sending: a snapshot of this node's store.
+    Stored(Arc<dyn StoreSnapshot>),
     /// For installing: loaded beside the current contents.
     Received(Box<dyn Replacement>),
 }

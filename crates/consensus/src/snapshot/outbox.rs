@@ -60,11 +60,11 @@ impl<'a> SnapshotOutbox<'a> {
         vote: Vote,
         snapshot: SnapshotOf<TypeConfig, SnapshotData>,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let SnapshotData::View(view) = snapshot.snapshot else {
+        let SnapshotData::Stored(rows) = snapshot.snapshot else {
             return Err(Unreachable::from_string("a received snapshot cannot be sent").into());
         };
         let meta = snapshot.meta;
-        let sent = self.transfer(vote, &CurrentSnapshot { meta, view }).await;
+        let sent = self.transfer(vote, &CurrentSnapshot { meta, rows }).await;
         if sent.is_ok() {
             self.unfinished.remove(self.to);
         }
@@ -99,8 +99,8 @@ impl<'a> SnapshotOutbox<'a> {
             (sum, from) = (held, next);
         }
         while let Some(lower) = from {
-            let view = Arc::clone(&snapshot.view);
-            let chunk = banyan_runtime::blocking::run_in_background(move || read_chunk(&*view, &lower)).await?;
+            let rows = Arc::clone(&snapshot.rows);
+            let chunk = banyan_runtime::blocking::run_in_background(move || read_chunk(&*rows, &lower)).await?;
             self.log_hold
                 .record_sent(self.to, chunk.message.len() as u64, sum.pairs == 0);
             sum.add(chunk.pairs, &chunk.message[1..]);

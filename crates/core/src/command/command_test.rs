@@ -218,7 +218,7 @@ fn operations() -> Vec<Operation> {
 }
 
 fn sync_changes() -> impl Iterator<Item = SyncChange> {
-    let revision = Revision {
+    let revision = IncomingRev {
         rev: "2-b".parse().unwrap(),
         ancestors: vec!["a".repeat(32).parse().unwrap()],
         is_live: false,

@@ -109,7 +109,7 @@ pub use progress::{CaughtUp, Progress, Release, Sent};
 pub use security::{ChangeSecurity, SecurityChange};
 pub use sender::{Command, RequestKey, Sender};
 pub use subscribe::{ReplayFrom, SessionSubscription, StoredOptions, Subscribe, Unsubscribe};
-pub use sync::{ChangeSync, DocumentWrite, Revision, SyncChange};
+pub use sync::{ChangeSync, DocumentWrite, IncomingRev, SyncChange};
 pub use transaction::{Expectation, ListStep, Patch, Step, Test, Transaction};
 pub use will::Will;
 pub use write::{Delete, DeleteFilter, Event, Put};

@@ -98,21 +98,21 @@ pub enum SyncChange {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DocumentWrite {
     /// A new revision, whose parent must still be a leaf.
-    Edit(Revision),
+    Edit(IncomingRev),
     /// Revisions from another database, which are kept as they are.
-    Merge(Vec<Revision>),
+    Merge(Vec<IncomingRev>),
     /// Ends all branches but one, and discards the edits that lost.
     Resolve {
         /// The leaf of the remaining branch.
         keep: Rev,
         /// A child of it, with a merged content.
-        result: Option<Revision>,
+        result: Option<IncomingRev>,
     },
 }
 
 /// A revision with its history and content.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Revision {
+pub struct IncomingRev {
     /// Its name.
     pub rev: Rev,
     /// The ids of its ancestors, newest first.
@@ -123,7 +123,7 @@ pub struct Revision {
     pub content: Content,
 }
 
-impl Revision {
+impl IncomingRev {
     /// The revision and its ancestors, newest first.
     pub fn path(&self) -> impl Iterator<Item = Rev> {
         let ids = std::iter::once(&self.rev.id).chain(&self.ancestors).cloned();
@@ -162,7 +162,7 @@ impl Revision {
 impl DocumentWrite {
     /// The revisions that it contains.
     #[must_use]
-    pub fn revisions(&self) -> &[Revision] {
+    pub fn revs(&self) -> &[IncomingRev] {
         match self {
             Self::Edit(revision) => std::slice::from_ref(revision),
             Self::Merge(revisions) => revisions,
@@ -187,18 +187,18 @@ impl DocumentWrite {
             }
             Self::Resolve { keep, result } => {
                 keep.encode(out);
-                put_option(out, result.as_ref(), Revision::encode);
+                put_option(out, result.as_ref(), IncomingRev::encode);
             }
         }
     }
 
     fn decode(kind: u8, reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         Ok(match kind {
-            EDIT => Self::Edit(Revision::decode(reader)?),
-            MERGE => Self::Merge(reader.list(Revision::decode)?),
+            EDIT => Self::Edit(IncomingRev::decode(reader)?),
+            MERGE => Self::Merge(reader.list(IncomingRev::decode)?),
             _ => Self::Resolve {
                 keep: Rev::decode(reader)?,
-                result: reader.option(Revision::decode)?,
+                result: reader.option(IncomingRev::decode)?,
             },
         })
     }
@@ -213,7 +213,7 @@ impl ChangeSync {
             SyncChange::DropDatabase { .. } => 0,
             SyncChange::Job(job) => job.bytes(),
             SyncChange::Revise { topics, .. } => topics.iter().map(TopicName::len).sum(),
-            SyncChange::Write { write, .. } => write.revisions().iter().map(Revision::bytes).sum(),
+            SyncChange::Write { write, .. } => write.revs().iter().map(IncomingRev::bytes).sum(),
             SyncChange::PutPiece { bytes, .. } => bytes.len(),
             SyncChange::PutLocal { name, members, .. } => name.id.len() + members.as_ref().map_or(0, Bytes::len),
         };
@@ -231,8 +231,8 @@ impl ChangeSync {
                 ..
             } => true,
             SyncChange::Write { write, .. } => {
-                let only_ends_a_branch = |new: &Revision| new.content.bytes() == 0 && !new.ancestors.is_empty();
-                !write.revisions().iter().all(only_ends_a_branch)
+                let only_ends_a_branch = |new: &IncomingRev| new.content.bytes() == 0 && !new.ancestors.is_empty();
+                !write.revs().iter().all(only_ends_a_branch)
             }
             // A client cannot read on without its checkpoints, which are small and limited in number.
             SyncChange::PutLocal { .. } => self.bytes() > CHECKPOINT_BYTES_MAX,

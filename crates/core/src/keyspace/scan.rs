@@ -9,7 +9,7 @@ use super::KeyKind;
 use super::plan::{FilterPlan, Judgement, Next, STEPS_BEFORE_SEEK};
 use super::record::TopicRecord;
 use super::topic::{branch_end, subtree_range, topic_key, topic_of_key};
-use crate::store::{Direction, ReadView, StoreError};
+use crate::store::{Direction, StoreError, StoreSnapshot};
 use crate::topic::{TopicFilter, TopicName};
 
 /// Maximum cost of one call of [`Scan::next_chunk`], in rows read; opening a range costs as much as
@@ -114,14 +114,14 @@ fn judge_any(alternatives: &[Alternative], key: &[u8], direction: Direction, tar
     judgement
 }
 
-/// A read of the selected topics of one view, in key order or its reverse. See [`super::plan`] for how wildcards are
+/// A read of the selected topics of one snapshot, in key order or its reverse. See [`super::plan`] for how wildcards are
 /// read.
 ///
-/// A scan holds its view until it is dropped. To continue later, or on another view of the same state, keep the last
+/// A scan holds its snapshot until it is dropped. To continue later, or on another snapshot of the same state, keep the last
 /// topic and use [`Scan::resume_after`].
 #[derive(Clone)]
 pub struct Scan {
-    view: Arc<dyn ReadView>,
+    snapshot: Arc<dyn StoreSnapshot>,
     direction: Direction,
     mode: Mode,
     /// The remaining range: `lower <= key < upper`.
@@ -134,8 +134,8 @@ pub struct Scan {
 }
 
 impl Scan {
-    /// Reads the topics of `selection` from `view`, beginning with the first one in `direction`.
-    pub fn new(view: Arc<dyn ReadView>, selection: Selection, direction: Direction) -> Self {
+    /// Reads the topics of `selection` from `snapshot`, beginning with the first one in `direction`.
+    pub fn new(snapshot: Arc<dyn StoreSnapshot>, selection: Selection, direction: Direction) -> Self {
         let (mode, (lower, upper)) = match selection {
             Selection::Filter(filter) => {
                 let plan = FilterPlan::new(&filter);
@@ -154,7 +154,7 @@ impl Scan {
             }
         };
         Self {
-            view,
+            snapshot,
             direction,
             mode,
             lower,
@@ -165,10 +165,15 @@ impl Scan {
         }
     }
 
-    /// Reads the topics of `selection` from `view` that follow `last` in `direction`. `last` does not have to exist or
+    /// Reads the topics of `selection` from `snapshot` that follow `last` in `direction`. `last` does not have to exist or
     /// to be selected.
-    pub fn resume_after(view: Arc<dyn ReadView>, selection: Selection, direction: Direction, last: &TopicName) -> Self {
-        let mut scan = Self::new(view, selection, direction);
+    pub fn resume_after(
+        snapshot: Arc<dyn StoreSnapshot>,
+        selection: Selection,
+        direction: Direction,
+        last: &TopicName,
+    ) -> Self {
+        let mut scan = Self::new(snapshot, selection, direction);
         let key = topic_key(last);
         match direction {
             Direction::Ascending => scan.lower = scan.lower.max(successor(&key)),
@@ -224,7 +229,7 @@ impl Scan {
         if let Mode::Exact(key) = &self.mode {
             let key = key.clone();
             self.exhaust();
-            if let Some(value) = self.view.get(&key)? {
+            if let Some(value) = self.snapshot.get(&key)? {
                 self.rows_touched += 1;
                 out.push(row(&key, value)?);
             }
@@ -246,7 +251,7 @@ impl Scan {
     /// Whether the next chunk can block on disk reads.
     #[must_use]
     pub fn may_block(&self) -> bool {
-        self.view.may_block()
+        self.snapshot.may_block()
     }
 
     /// Number of rows read, including those that did not match.
@@ -266,8 +271,8 @@ impl Scan {
         chunk: &mut Chunk,
         out: &mut Vec<(TopicName, TopicRecord)>,
     ) -> Result<Reading, StoreError> {
-        let view = Arc::clone(&self.view);
-        let mut rows = view.range(&self.lower, Some(&self.upper), self.direction);
+        let snapshot = Arc::clone(&self.snapshot);
+        let mut rows = snapshot.range(&self.lower, Some(&self.upper), self.direction);
         self.seeks += 1;
         chunk.cost_left = chunk.cost_left.saturating_sub(STEPS_BEFORE_SEEK);
         // While this is set, `self.target` is the key to skip to.

@@ -71,7 +71,7 @@ fn read(scan: &mut Scan, rows_max: usize) -> Vec<String> {
 }
 
 fn scanned(store: &MemoryStore, selection: Selection, direction: Direction) -> Vec<String> {
-    read(&mut Scan::new(store.view(), selection, direction), usize::MAX)
+    read(&mut Scan::new(store.snapshot(), selection, direction), usize::MAX)
 }
 
 /// The `topics` for which `selected` returns true, in key order or its reverse.
@@ -121,7 +121,7 @@ proptest! {
         let store = store(topics.iter().map(String::as_str));
         let expected = naive(&topics, |topic| naive_matches(&text, topic), direction);
         prop_assert_eq!(&scanned(&store, filter(&text), direction), &expected);
-        let mut chunked = Scan::new(store.view(), filter(&text), direction);
+        let mut chunked = Scan::new(store.snapshot(), filter(&text), direction);
         prop_assert_eq!(&read(&mut chunked, rows_max), &expected);
         prop_assert!(!chunked.next_chunk(1, 1, &mut Vec::new()).unwrap(), "an exhausted scan stays exhausted");
     }
@@ -144,7 +144,7 @@ proptest! {
         };
         let bound = |text: &Option<String>| text.as_deref().map(name);
         let selection = Selection::Range { prefix: bound(&prefix), start: bound(&start), end: bound(&end) };
-        let mut scan = Scan::new(store.view(), selection, direction);
+        let mut scan = Scan::new(store.snapshot(), selection, direction);
         prop_assert_eq!(read(&mut scan, rows_max), naive(&topics, selected, direction));
     }
 
@@ -165,7 +165,7 @@ proptest! {
                 Descending => topic.split('/').lt(last.split('/')),
             };
             let expected: Vec<_> = all.iter().filter(|topic| follows(topic)).cloned().collect();
-            let mut scan = Scan::resume_after(store.view(), filter(&text), direction, &name(last));
+            let mut scan = Scan::resume_after(store.snapshot(), filter(&text), direction, &name(last));
             prop_assert_eq!(read(&mut scan, usize::MAX), expected);
         }
     }
@@ -202,7 +202,7 @@ proptest! {
             }
         }
         let present = topics.iter().filter(|(_, number)| !matches!(number, 3 | 5)).map(|(topic, _)| topic);
-        let mut scan = Scan::new(std::sync::Arc::new(layered.view()), filter(&text), direction);
+        let mut scan = Scan::new(std::sync::Arc::new(layered.snapshot()), filter(&text), direction);
         prop_assert_eq!(read(&mut scan, 7), naive(present, |topic| naive_matches(&text, topic), direction));
     }
 }
@@ -240,7 +240,7 @@ fn leading_wildcards_skip_reserved_topics() {
 #[test]
 fn an_exact_filter_is_one_read() {
     let store = store(["a/b", "a/b/c"]);
-    let mut scan = Scan::new(store.view(), filter("a/b"), Ascending);
+    let mut scan = Scan::new(store.snapshot(), filter("a/b"), Ascending);
     assert_eq!(read(&mut scan, usize::MAX), ["a/b"]);
     assert_eq!((scan.rows_touched(), scan.seeks()), (1, 0));
     assert_eq!(scanned(&store, filter("a"), Descending), [""; 0]);
@@ -252,11 +252,11 @@ fn a_chunk_ends_with_the_row_that_fills_it() {
     let row_bytes = 1 + record("a").len();
     for (bytes_max, rows_expected) in [(0, 1), (1, 1), (row_bytes, 1), (row_bytes + 1, 2), (3 * row_bytes, 3)] {
         let mut rows = Vec::new();
-        let mut scan = Scan::new(store.view(), filter("#"), Ascending);
+        let mut scan = Scan::new(store.snapshot(), filter("#"), Ascending);
         assert!(scan.next_chunk(usize::MAX, bytes_max, &mut rows).unwrap());
         assert_eq!(rows.len(), rows_expected, "{bytes_max}");
     }
-    let mut scan = Scan::new(store.view(), filter("#"), Ascending);
+    let mut scan = Scan::new(store.snapshot(), filter("#"), Ascending);
     assert!(scan.next_chunk(0, usize::MAX, &mut Vec::new()).unwrap());
     assert_eq!(scan.seeks(), 0);
 }
@@ -266,7 +266,7 @@ fn a_scan_without_matches_returns_at_its_cost_limit() {
     let topics: Vec<_> = (0..3 * CHUNK_COST_MAX).map(|number| format!("a/{number:07}")).collect();
     let store = store(topics.iter().map(String::as_str));
     for direction in [Ascending, Descending] {
-        let mut scan = Scan::new(store.view(), filter("+/+/x"), direction);
+        let mut scan = Scan::new(store.snapshot(), filter("+/+/x"), direction);
         let mut rows = Vec::new();
         let mut chunks = 0;
         while scan.next_chunk(10, usize::MAX, &mut rows).unwrap() {
@@ -283,7 +283,7 @@ fn damage_is_reported() {
     let good = store(["a", "c"]);
     good.write(vec![(topic_key(&name("b")), Some(Bytes::from_static(b"damage")))])
         .unwrap();
-    let error = Scan::new(good.view(), filter("#"), Ascending)
+    let error = Scan::new(good.snapshot(), filter("#"), Ascending)
         .next_chunk(9, 9999, &mut Vec::new())
         .unwrap_err();
     assert!(error.0.contains("\"b\""), "{error}");
@@ -293,7 +293,7 @@ fn damage_is_reported() {
     ])
     .unwrap();
     assert!(
-        Scan::new(good.view(), filter("#"), Ascending)
+        Scan::new(good.snapshot(), filter("#"), Ascending)
             .next_chunk(9, 9999, &mut Vec::new())
             .is_err()
     );
@@ -317,7 +317,7 @@ fn cost_follows_the_matches_and_not_the_topics() {
     let (small, large) = (plant(10), plant(100));
     for direction in [Ascending, Descending] {
         let cost = |store: &MemoryStore| {
-            let mut scan = Scan::new(store.view(), filter("regions/+/sites/7/devices/+"), direction);
+            let mut scan = Scan::new(store.snapshot(), filter("regions/+/sites/7/devices/+"), direction);
             assert_eq!(read(&mut scan, usize::MAX).len(), 100);
             (scan.rows_touched(), scan.seeks())
         };
@@ -337,7 +337,7 @@ fn cost_follows_the_matches_and_not_the_topics() {
 #[test]
 fn chunks_do_not_add_to_the_cost_but_their_ranges() {
     let store = plant(100);
-    let mut whole = Scan::new(store.view(), filter("regions/+/sites/7/devices/+"), Ascending);
+    let mut whole = Scan::new(store.snapshot(), filter("regions/+/sites/7/devices/+"), Ascending);
     let mut chunked = whole.clone();
     let rows = read(&mut whole, usize::MAX);
     assert_eq!(read(&mut chunked, 5), rows);
@@ -355,7 +355,7 @@ fn short_runs_are_stepped_over() {
     }
     let store = store(topics.iter().map(String::as_str));
     for direction in [Ascending, Descending] {
-        let mut scan = Scan::new(store.view(), filter("r/+/x"), direction);
+        let mut scan = Scan::new(store.snapshot(), filter("r/+/x"), direction);
         assert_eq!(read(&mut scan, usize::MAX).len(), 50);
         assert_eq!((scan.rows_touched(), scan.seeks()), (50 * 31, 1));
     }
@@ -378,7 +378,7 @@ proptest! {
             topic.strip_prefix(prefix.as_str()).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
         });
         let selected = |topic: &str| is_below(topic) && filters.iter().any(|filter| naive_matches(filter, topic));
-        let mut scan = Scan::new(store.view(), range, direction).among(&parsed);
+        let mut scan = Scan::new(store.snapshot(), range, direction).among(&parsed);
         prop_assert_eq!(read(&mut scan, rows_max), naive(&topics, selected, direction));
     }
 }

@@ -19,14 +19,14 @@ use bytes::Bytes;
 
 use super::interest::{Awaiting, BacklogSize, Contents};
 use super::waiting::damaged;
-use super::{ApplyError, OpenError, Retention, State, StateView};
+use super::{ApplyError, OpenError, Retention, State, StateSnapshot};
 use crate::feature::HAS_BACKLOGS;
 use crate::keyspace::backlog::{BACKLOG_PREFIX, BacklogEntry, BacklogName, BacklogRow, entry_range, parse_entry};
 use crate::keyspace::message::{message_key, message_of_key};
 use crate::keyspace::{FormatError, KeyKind, Message, MessageContent};
 use crate::limits::TRIM_CHUNK_BYTES_MAX;
 use crate::position::MessagePosition;
-use crate::store::{Direction, ReadView, StoreError};
+use crate::store::{Direction, StoreError, StoreSnapshot};
 use crate::topic::{SubscriptionFilter, TopicFilter};
 
 /// Opening a range takes as long as removing this many entries.
@@ -197,10 +197,10 @@ impl State {
             new.bytes -= u64::from(entry.bytes);
             new.mark = new.mark.max(Some(position));
             if let Some(next) = position.next().filter(|_| ahead.len() == 0 && new.count > 0) {
-                // Read ahead in growing pieces. While a view is open, each deletion copies a path of the layer.
+                // Read ahead in growing pieces. While a snapshot is open, each deletion copies a path of the layer.
                 let count = new.count.min(READ_AHEAD * (old.count - new.count));
-                let view = self.layer.settled_view();
-                let entries = entries_of(&view, name, next).take(count as usize);
+                let snapshot = self.layer.settled_snapshot();
+                let entries = entries_of(&snapshot, name, next).take(count as usize);
                 ahead = entries.collect::<Result<Vec<_>, _>>()?.into_iter();
             }
             new.first = ahead.next();
@@ -259,8 +259,8 @@ impl State {
         let Some(first) = self.position.trimmed_through.next() else {
             return Ok(());
         };
-        let (view, (_, upper)) = (self.layer.settled_view(), KeyKind::Message.range());
-        for row in view.range(&message_key(first), Some(&upper), Direction::Ascending) {
+        let (snapshot, (_, upper)) = (self.layer.settled_snapshot(), KeyKind::Message.range());
+        for row in snapshot.range(&message_key(first), Some(&upper), Direction::Ascending) {
             if !allowance.is_left() {
                 return Ok(());
             }
@@ -283,10 +283,10 @@ impl State {
     }
 
     /// Summarises the backlogs of a state that is being opened.
-    pub(super) fn open_backlogs(&mut self, view: &dyn ReadView) -> Result<(), OpenError> {
+    pub(super) fn open_backlogs(&mut self, snapshot: &dyn StoreSnapshot) -> Result<(), OpenError> {
         let (_, upper) = KeyKind::Group.range();
         let mut current: (BacklogName, Contents) = Default::default();
-        for row in view.range(&BACKLOG_PREFIX, Some(&upper), Direction::Ascending) {
+        for row in snapshot.range(&BACKLOG_PREFIX, Some(&upper), Direction::Ascending) {
             let (key, value) = row?;
             let (name, row) = BacklogRow::parse(&key, &value)?;
             if name != current.0 {
@@ -307,18 +307,18 @@ impl State {
 
 /// The entries of the backlog `name` from `first` on.
 pub(super) fn entries_of<'a>(
-    view: &'a dyn ReadView,
+    snapshot: &'a dyn StoreSnapshot,
     name: &BacklogName,
     first: MessagePosition,
 ) -> impl Iterator<Item = Result<(MessagePosition, BacklogEntry), StoreError>> + use<'a> {
     let (lower, upper) = entry_range(name, first);
-    view.range(&lower, Some(&upper), Direction::Ascending).map(|row| {
+    snapshot.range(&lower, Some(&upper), Direction::Ascending).map(|row| {
         let (key, value) = row?;
         parse_entry(&key, &value).map_err(damaged)
     })
 }
 
-impl StateView {
+impl StateSnapshot {
     /// The backlogs that have messages, the largest first.
     pub fn largest_backlogs(&self) -> impl ExactSizeIterator<Item = &BacklogSize> {
         self.backlogs.by_size.iter().rev()

@@ -9,13 +9,13 @@ use bytes::Bytes;
 
 use super::backlog::entries_of;
 use super::waiting::damaged;
-use super::{ChangeRow, MatchingChanges, StateView, Waiting};
+use super::{ChangeRow, MatchingChanges, StateSnapshot, Waiting};
 use crate::keyspace::message::message_key;
 use crate::keyspace::plan::FilterPlan;
 use crate::keyspace::topic::topic_of_stored;
 use crate::keyspace::{FormatError, KeyKind, Tombstone, TopicRecord};
 use crate::position::MessagePosition;
-use crate::store::{Direction, ReadView, StoreError};
+use crate::store::{Direction, StoreError, StoreSnapshot};
 use crate::topic::TopicFilter;
 
 /// The most records and tombstones that one read examines.
@@ -28,7 +28,7 @@ const FILTERS_MAX: usize = 128;
 /// Latest changes by position.
 type Changes = BTreeMap<MessagePosition, ChangeRow>;
 
-impl StateView {
+impl StateSnapshot {
     /// As [`waiting_after`](Self::waiting_after), with at least the messages that a session with these `filters` waits for. `None` if
     /// they cannot be read cheaply in this way.
     ///
@@ -53,7 +53,7 @@ impl StateView {
         for name in names.filter(|_| !self.backlogs.by_size.is_empty()) {
             // Starting at the mark skips the deleted rows before it.
             let first = self.backlogs.marks.get(&name).map_or(first, |mark| first.max(*mark));
-            for entry in entries_of(&self.view, &name, first).take(rows_max.max(1)) {
+            for entry in entries_of(&self.store, &name, first).take(rows_max.max(1)) {
                 found.push(entry?.0);
             }
         }
@@ -66,7 +66,7 @@ impl StateView {
             // The row of a deletion contains more than its tombstone.
             let row = match record {
                 Some(_) => None,
-                None => self.view.get(&message_key(position))?,
+                None => self.store.get(&message_key(position))?,
             };
             bytes += row.as_ref().or(record.map(TopicRecord::as_bytes)).map_or(0, Bytes::len);
             waiting.rows.push(match (row, latest) {
@@ -129,8 +129,8 @@ impl StateView {
                     bound[0] += kind as u8 - KeyKind::Topic as u8;
                     Bytes::from(bound)
                 });
-                let exact = plan.is_exact().then(|| self.view.get(&lower)).transpose()?.flatten();
-                let range = (!plan.is_exact()).then(|| self.view.range(&lower, Some(&upper), Direction::Ascending));
+                let exact = plan.is_exact().then(|| self.store.get(&lower)).transpose()?.flatten();
+                let range = (!plan.is_exact()).then(|| self.store.range(&lower, Some(&upper), Direction::Ascending));
                 let exact = exact.map(|value| Ok((lower.clone(), value)));
                 for row in exact.into_iter().chain(range.into_iter().flatten()) {
                     let (key, value) = row?;

@@ -4,18 +4,18 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{OpenError, Outcome, State, StateView};
+use super::{OpenError, Outcome, State, StateSnapshot};
 use crate::command::{ChangeView, ViewChange};
 use crate::keyspace::KeyKind;
 use crate::keyspace::catalog::{Catalog, DefinedView, StoredDefinition, catalog_key};
 use crate::limits::{FUNCTION_VIEWS_MAX, VIEWS_MAX};
-use crate::store::{Direction, ReadView};
+use crate::store::{Direction, StoreSnapshot};
 
 /// Reads the rows when a state is opened.
-pub(super) fn read(view: &dyn ReadView) -> Result<Arc<Catalog>, OpenError> {
+pub(super) fn read(snapshot: &dyn StoreSnapshot) -> Result<Arc<Catalog>, OpenError> {
     let (lower, upper) = KeyKind::Catalog.range();
     let mut catalog = Catalog::new();
-    for row in view.range(&lower, Some(&upper), Direction::Ascending) {
+    for row in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
         let (key, value) = row?;
         catalog.extend([DefinedView::parse(&key, &value)?]);
     }
@@ -115,7 +115,7 @@ fn changed(view: Option<DefinedView>, change: ViewChange, revision: u64) -> Opti
     }
 }
 
-impl StateView {
+impl StateSnapshot {
     /// The definitions of views.
     #[must_use]
     pub const fn catalog(&self) -> &Arc<Catalog> {

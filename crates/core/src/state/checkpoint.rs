@@ -90,19 +90,19 @@ impl State {
     /// # Errors
     /// See [`OpenError`].
     pub fn open_bounded(base: Arc<dyn Store>, tombstone_bounds: TombstoneBounds) -> Result<Self, OpenError> {
-        let view = base.view();
-        let position = match view.get(&POSITION_KEY)? {
+        let snapshot = base.snapshot();
+        let position = match snapshot.get(&POSITION_KEY)? {
             Some(row) => Position::parse(&row)?,
-            None => match view.range(&[], None, Direction::Ascending).next().transpose()? {
+            None => match snapshot.range(&[], None, Direction::Ascending).next().transpose()? {
                 Some(_) => return Err(OpenError::NoPosition),
                 None => Position::default(),
             },
         };
         position.feature_level.check(FeatureLevel::KNOWN)?;
-        let membership = view.get(&MEMBERSHIP_KEY)?;
+        let membership = snapshot.get(&MEMBERSHIP_KEY)?;
         let mut origins = BTreeMap::new();
         let (lower, upper) = KeyKind::Origin.range();
-        for row in view.range(&lower, Some(&upper), Direction::Ascending) {
+        for row in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
             let (key, value) = row?;
             origins.insert(origin_of_key(&key)?, OriginRow::parse(&value)?);
         }
@@ -116,11 +116,11 @@ impl State {
             origins: Arc::new(origins),
             members: Arc::default(),
             directory: Arc::default(),
-            defaults: super::defaults::read(&*view)?,
-            catalog: super::catalog::read(&*view)?,
-            databases: super::Databases::read(&*view)?,
-            jobs: super::sync::read_jobs(&*view)?,
-            receipts: super::receipt::read_totals(&*view)?,
+            defaults: super::defaults::read(&*snapshot)?,
+            catalog: super::catalog::read(&*snapshot)?,
+            databases: super::Databases::read(&*snapshot)?,
+            jobs: super::sync::read_jobs(&*snapshot)?,
+            receipts: super::receipt::read_totals(&*snapshot)?,
             membership,
             changed: Changed::default(),
             sessions: Sessions::default(),
@@ -137,9 +137,9 @@ impl State {
         state.set_topic_cache_bytes(TOPIC_CACHE_BYTES_DEFAULT);
         state.open_members()?;
         state.open_security()?;
-        state.open_sessions(&*view)?;
+        state.open_sessions(&*snapshot)?;
         state.open_groups()?;
-        state.open_backlogs(&*view)?;
+        state.open_backlogs(&*snapshot)?;
         Ok(state)
     }
 

@@ -4,21 +4,21 @@ use std::num::NonZeroU32;
 
 use imbl::OrdMap;
 
-use super::{OpenError, Outcome, State, StateView};
+use super::{OpenError, Outcome, State, StateSnapshot};
 use crate::command::{Defaults, SetDefaults};
 use crate::keyspace::KeyKind;
 use crate::keyspace::defaults::{defaults_key, encode_defaults, parse_defaults};
 use crate::limits::DEFAULTS_MAX;
-use crate::store::{Direction, ReadView};
+use crate::store::{Direction, StoreSnapshot};
 use crate::topic::TopicName;
 
 /// By the root of the subtree. Cheap to clone.
 pub(super) type DefaultsByTopic = OrdMap<String, Defaults>;
 
 /// Reads the rows when a state is opened.
-pub(super) fn read(view: &dyn ReadView) -> Result<DefaultsByTopic, OpenError> {
+pub(super) fn read(snapshot: &dyn StoreSnapshot) -> Result<DefaultsByTopic, OpenError> {
     let (lower, upper) = KeyKind::Defaults.range();
-    let rows = view.range(&lower, Some(&upper), Direction::Ascending);
+    let rows = snapshot.range(&lower, Some(&upper), Direction::Ascending);
     rows.map(|row| {
         let (key, value) = row?;
         let (topic, defaults) = parse_defaults(&key, &value)?;
@@ -57,7 +57,7 @@ impl State {
     }
 }
 
-impl StateView {
+impl StateSnapshot {
     /// The defaults that are set, by the root of their subtree.
     #[must_use]
     pub const fn defaults(&self) -> &OrdMap<String, Defaults> {

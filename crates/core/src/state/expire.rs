@@ -13,7 +13,7 @@ use crate::limits::{
     COMPACTION_CHUNK_TOMBSTONES_MAX, EXPIRY_CHUNK_TOPICS_MAX, TOMBSTONE_AGE_MIN_US, TOMBSTONE_REVISIONS_MIN,
 };
 use crate::metadata::Metadata;
-use crate::store::{Direction, ReadView, StoreError};
+use crate::store::{Direction, StoreError, StoreSnapshot};
 
 /// Where the indexes by expiry and by age begin. Both lose rows at their front, and the store passes over each deleted row until
 /// its own compaction. So a search from the start of an index would take longer with every chunk.
@@ -102,8 +102,8 @@ impl State {
             return Ok(Vec::new());
         }
         // Rows of this index are never in the hash table of hot rows.
-        let view = self.layer.settled_view();
-        let rows = view.range(&self.fronts.expiry, Some(&upper), Direction::Ascending);
+        let snapshot = self.layer.settled_snapshot();
+        let rows = snapshot.range(&self.fronts.expiry, Some(&upper), Direction::Ascending);
         let due = rows.take(limit as usize).map(|row| row.map(|(key, _)| key));
         let due: Vec<Bytes> = due.collect::<Result<_, _>>()?;
         self.fronts.expiry = due.first().map_or(upper, |first| Bytes::copy_from_slice(first));
@@ -197,7 +197,7 @@ impl State {
         let (lower, (_, upper)) = (tombstone_age_key(front.0, front.1), KeyKind::TombstoneAge.range());
         let stored = self
             .layer
-            .base_view()
+            .base_snapshot()
             .range(&lower, Some(&upper), Direction::Ascending)
             .map(|row| {
                 let (key, stored) = row?;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
 
-use super::StateView;
+use super::StateSnapshot;
 use crate::keyspace::group::RevisionGap;
 use crate::position::MessagePosition;
 use crate::topic::{FilterTrie, SharedFilter, TopicName};
@@ -243,7 +243,7 @@ fn update(clients: &mut OrdSet<Bytes>, client_id: &Bytes, was_in: bool, is_in: b
 #[derive(Debug, Clone, Default)]
 pub(super) struct Groups {
     by_text: OrdMap<Bytes, Arc<Group>>,
-    /// Copied on write if a view shares it when a group begins or ends.
+    /// Copied on write if a snapshot shares it when a group begins or ends.
     filters: Arc<FilterTrie<Bytes, ()>>,
 }
 
@@ -288,7 +288,7 @@ impl Groups {
     }
 }
 
-impl StateView {
+impl StateSnapshot {
     /// The groups after `after`, in the order of their texts `$share/GROUP/FILTER`.
     pub fn groups_after<'a>(&'a self, after: Option<&'a [u8]>) -> impl Iterator<Item = &'a Group> {
         let lower = after.map_or(Bound::Unbounded, Bound::Excluded);
@@ -379,13 +379,13 @@ mod tests {
             groups.open(&shared(text)).join(&client("x"), 1, Some(WINDOW), 0);
         }
         let topic = TopicName::parse("a").unwrap();
-        let view = groups.clone();
+        let snapshot = groups.clone();
         assert_eq!(
             groups.matching(&topic).into_iter().collect::<Vec<_>>(),
             ["$share/g/a", "$share/h/+"]
         );
         groups.remove(&client("$share/h/+"));
         assert_eq!(groups.matching(&topic).len(), 1);
-        assert_eq!(view.matching(&topic).len(), 2);
+        assert_eq!(snapshot.matching(&topic).len(), 2);
     }
 }

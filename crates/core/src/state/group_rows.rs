@@ -71,7 +71,7 @@ impl State {
             }
         }
         let (lower, _) = KeyKind::Group.range();
-        let base = self.layer.base_view().clone();
+        let base = self.layer.base_snapshot().clone();
         for row in base.range(&lower, Some(&BACKLOG_PREFIX), Direction::Ascending) {
             let (key, value) = row?;
             let (text, kind) = group_of_key(&key)?;

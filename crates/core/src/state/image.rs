@@ -9,13 +9,13 @@
 //! | Secret | no | a backup must not give access to other servers; the digest leaves it out |
 //! | Meta | no | the position is stored separately; the membership belongs to one cluster |
 //!
-//! Rows come in key order and from the view. Between checkpoints the current origins are only in memory, and their rows
+//! Rows come in key order and from the snapshot. Between checkpoints the current origins are only in memory, and their rows
 //! in the store are outdated.
 
 use bytes::Bytes;
 
 use super::digest::RowSum;
-use super::{Digest, StateView};
+use super::{Digest, StateSnapshot};
 use crate::keyspace::backlog::{BACKLOG_PREFIX, BacklogRow};
 use crate::keyspace::catalog::DefinedView;
 use crate::keyspace::change::change_key;
@@ -27,7 +27,7 @@ use crate::keyspace::origin::{origin_key, origin_of_key};
 use crate::keyspace::security::SecurityRow;
 use crate::keyspace::tombstone::tombstone_age_key;
 use crate::keyspace::{FormatError, KeyKind, OriginRow, Tombstone, TopicRecord};
-use crate::store::{Direction, ReadView, StoreError, WriteBatch};
+use crate::store::{Direction, StoreError, StoreSnapshot, WriteBatch};
 
 /// The part of an image to which the rows of a kind belong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -89,7 +89,7 @@ pub enum ImageError {
     },
 }
 
-impl StateView {
+impl StateSnapshot {
     /// The position of this state: its row of kind Meta.
     #[must_use]
     pub const fn position(&self) -> &Position {
@@ -123,7 +123,7 @@ impl StateView {
             let in_memory = (kind == KeyKind::Origin).then(|| self.origin_rows());
             let stored = in_memory.is_none().then(|| {
                 let lower = lower.as_slice().max(after);
-                self.view.range(lower, Some(&upper), Direction::Ascending)
+                self.store.range(lower, Some(&upper), Direction::Ascending)
             });
             let found = in_memory.into_iter().flatten().chain(stored.into_iter().flatten());
             for row in found {
@@ -223,7 +223,7 @@ impl ImageSum {
         Digest::new(self.data.wrapping_add(self.origins).wrapping_add(of_sessions))
     }
 
-    /// Digest of topics and tombstones alone; see [`StateView::data_digest`].
+    /// Digest of topics and tombstones alone; see [`StateSnapshot::data_digest`].
     #[must_use]
     pub const fn data_digest(&self) -> Digest {
         Digest::new(self.data)

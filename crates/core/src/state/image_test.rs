@@ -33,8 +33,8 @@ fn everything() -> Harness {
 #[test]
 fn an_image_is_the_whole_state() {
     let mut harness = everything();
-    let view = harness.state.view();
-    assert!(view.message_count > 0 && view.tombstone_count == 2 && view.session_count() == 1);
+    let snapshot = harness.state.snapshot();
+    assert!(snapshot.message_count > 0 && snapshot.tombstone_count == 2 && snapshot.session_count() == 1);
     for chunk_bytes in [1, 100, 1 << 20] {
         verify_image(&mut harness.state, chunk_bytes);
     }
@@ -45,9 +45,9 @@ fn an_image_is_the_whole_state() {
 /// Its `banyanctl snapshot save` refuses rows of other kinds.
 #[test]
 fn waiting_messages_have_only_kinds_that_version_0_1_knows() {
-    let view = everything().state.view();
-    assert!(view.largest_backlogs().len() > 0);
-    for (key, _) in view.image_after(None, usize::MAX).unwrap() {
+    let snapshot = everything().state.snapshot();
+    assert!(snapshot.largest_backlogs().len() > 0);
+    for (key, _) in snapshot.image_after(None, usize::MAX).unwrap() {
         assert!(matches!(key[0], 0x02 | 0x08 | 0x10 | 0x11 | 0x20..=0x24), "{key:?}");
     }
 }
@@ -55,38 +55,38 @@ fn waiting_messages_have_only_kinds_that_version_0_1_knows() {
 #[test]
 fn data_digest_ignores_origins_and_sessions() {
     let mut harness = everything();
-    let before = harness.state.view();
+    let before = harness.state.snapshot();
     harness.items(&[Item::OpenOrigin { node_id: 99, nonce: 7 }]);
     harness.connect("another", true, 60);
-    let after = harness.state.view();
+    let after = harness.state.snapshot();
     assert_eq!(after.data_digest(), before.data_digest());
     assert_ne!(after.topics_digest, before.topics_digest);
     assert_ne!(after.digest, before.digest);
     harness.run(put("a", "changed"));
-    assert_ne!(harness.state.view().data_digest(), before.data_digest());
+    assert_ne!(harness.state.snapshot().data_digest(), before.data_digest());
 }
 
 #[test]
 fn a_subtree_is_a_state_of_its_own() {
     let mut harness = everything();
-    let view = harness.state.view();
+    let snapshot = harness.state.snapshot();
     let (lower, upper) = crate::keyspace::subtree_range(&topic("a"));
     let inside = |key: &Bytes| match KeyKind::of_key(key) {
         Some(KeyKind::Topic) => key[..] >= lower[..] && key[..] < upper[..],
         _ => false,
     };
     let (mut sum, mut batch) = (ImageSum::default(), Vec::new());
-    for (key, value) in view.image_after(None, usize::MAX).unwrap() {
+    for (key, value) in snapshot.image_after(None, usize::MAX).unwrap() {
         if inside(&key) {
             sum.add(&key, &value).unwrap();
             push_indexed(key, value, &mut batch).unwrap();
         }
     }
-    let position = sum.position_of_data(view.position());
+    let position = sum.position_of_data(snapshot.position());
     let mut state = founded(batch, position);
     assert_eq!((state.topic_count(), state.revision()), (3, harness.state.revision()));
-    let read = state.view();
-    assert_eq!(read.get(&topic("a")).unwrap(), view.get(&topic("a")).unwrap());
+    let read = state.snapshot();
+    assert_eq!(read.get(&topic("a")).unwrap(), snapshot.get(&topic("a")).unwrap());
     assert_eq!((read.get(&topic("b")).unwrap(), read.session_count()), (None, 0));
     // The restored state continues like any other.
     let connect = Connect {
@@ -108,17 +108,17 @@ fn a_subtree_is_a_state_of_its_own() {
     let item = Item::Batch(batch);
     state.apply(next_id(&state), &entry(START_US, &[item])).unwrap();
     verify(&mut state);
-    assert_eq!(state.view().session_count(), 1);
+    assert_eq!(state.snapshot().session_count(), 1);
 }
 
 #[test]
 fn invalid_images_are_refused() {
-    let view = everything().state.view();
-    let rows = view.image_after(None, usize::MAX).unwrap();
+    let snapshot = everything().state.snapshot();
+    let rows = snapshot.image_after(None, usize::MAX).unwrap();
     let sum_of = |rows: &[(Bytes, Bytes)]| {
         let mut sum = ImageSum::default();
         rows.iter().try_for_each(|(key, value)| sum.add(key, value))?;
-        sum.check(view.position())
+        sum.check(snapshot.position())
     };
     assert_eq!(sum_of(&rows), Ok(()));
     for missing in 0..rows.len() {

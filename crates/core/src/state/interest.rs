@@ -115,7 +115,7 @@ pub struct BacklogSize {
     pub count: u64,
 }
 
-/// The indexes of backlogs that views share.
+/// The indexes of backlogs that snapshots share.
 #[derive(Debug, Clone, Default)]
 pub(super) struct BacklogIndex {
     /// Those that have messages.

@@ -10,13 +10,13 @@ use bytes::Bytes;
 use super::rows::{Current, PossibleRows, TopicKey, for_each_key};
 use super::{AppliedId, ApplyError, State};
 use crate::command::{Batch, Entry, Item};
-use crate::store::{LayeredView, ReadView};
+use crate::store::{LayeredSnapshot, StoreSnapshot};
 
 /// Topics to be read for the next entry. Keeps no values, so its memory does not depend on their size.
 pub struct Lookups {
-    view: LayeredView,
+    snapshot: LayeredSnapshot,
     possible: PossibleRows,
-    /// The last entry in `view`.
+    /// The last entry in `snapshot`.
     applied: Option<AppliedId>,
     /// In the order of the entry, in which neighbours often share a block of the store.
     pending: std::vec::IntoIter<TopicKey>,
@@ -37,7 +37,7 @@ impl Lookups {
     /// The store cannot be read, or is damaged. This is as final as an error of [`State::apply`].
     pub fn read_next(&mut self) -> Result<(), ApplyError> {
         if let Some(key) = self.pending.next() {
-            let current = self.possible.read(&key, |key| self.view.get(key))?;
+            let current = self.possible.read(&key, |key| self.snapshot.get(key))?;
             self.found.push((key.bytes.slice(1..), current));
         }
         Ok(())
@@ -48,7 +48,7 @@ impl Lookups {
     pub fn split_off(&mut self, count: usize) -> Self {
         let pending: Vec<_> = self.pending.by_ref().take(count).collect();
         Self {
-            view: self.view.clone(),
+            snapshot: self.snapshot.clone(),
             found: Vec::with_capacity(pending.len()),
             pending: pending.into_iter(),
             ..*self
@@ -60,7 +60,7 @@ impl State {
     /// Whether reading a topic can wait for a disk.
     #[must_use]
     pub fn store_may_block(&self) -> bool {
-        self.layer.base_view().may_block()
+        self.layer.base_snapshot().may_block()
     }
 
     /// The topics that the puts and deletes of `entry` would have to read, each once; `None` if there are none.
@@ -85,7 +85,7 @@ impl State {
             });
         }
         (!pending.is_empty()).then(|| Lookups {
-            view: self.layer.settled_view(),
+            snapshot: self.layer.settled_snapshot(),
             possible,
             applied: self.position.applied,
             pending: pending.into_iter(),

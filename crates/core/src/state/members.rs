@@ -308,7 +308,11 @@ impl State {
     pub(super) fn open_members(&mut self) -> Result<(), OpenError> {
         let (lower, upper) = KeyKind::Member.range();
         let mut members = Members::default();
-        for row in self.layer.base_view().range(&lower, Some(&upper), Direction::Ascending) {
+        for row in self
+            .layer
+            .base_snapshot()
+            .range(&lower, Some(&upper), Direction::Ascending)
+        {
             let (key, value) = row?;
             match member_of_key(&key)? {
                 MemberKey::Member(node_id) => drop(members.rows.insert(node_id, MemberRow::parse(&value)?)),

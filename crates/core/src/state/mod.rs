@@ -40,7 +40,7 @@
 //! | `origin` | incarnations and sequences of origins |
 //! | `digest` | the order-independent digest |
 //! | `checkpoint` | open, freeze, thaw |
-//! | `view` | queries on a frozen state |
+//! | `snapshot` | queries on a frozen state |
 //! | `image` | a frozen state as rows, without derived ones: backups |
 //! | `founding` | starting a cluster with the state of another one |
 //! | `alter` | planted bugs in entries |
@@ -112,11 +112,11 @@ mod rows;
 mod security;
 mod session;
 mod shared;
+mod snapshot;
 mod sync;
 mod topic_cache;
 mod transaction;
 mod trim;
-mod view;
 mod waiting;
 mod winner;
 mod write;
@@ -160,11 +160,11 @@ pub use self::outcome::{
 };
 pub use self::receiver::Receiver;
 pub use self::security::SecurityRefusal;
+pub use self::snapshot::{ChangeRow, StateSnapshot};
 pub use self::sync::{Databases, Jobs, SyncRefusal};
 pub use self::topic_cache::CacheLoad;
 pub use self::transaction::{PatchError, StepResult, Transacted};
 pub use self::trim::Retention;
-pub use self::view::{ChangeRow, StateView};
 pub use self::waiting::{MatchingChanges, Waiting, WaitingRow};
 use crate::feature::FeatureLevel;
 use crate::keyspace::OriginRow;
@@ -178,7 +178,7 @@ use crate::store::Layered;
 
 /// The replicated state of one node: a store, the changes since its last checkpoint, and the positions of both.
 ///
-/// One thread applies entries; any number of threads read [views](State::view).
+/// One thread applies entries; any number of threads read [snapshots](State::snapshot).
 pub struct State {
     layer: Layered<rows::StoredRecord>,
     /// The topics that were read for the next entry, by their stored form.
@@ -186,9 +186,9 @@ pub struct State {
     recent: recent::RecentPositions,
     /// Kept in memory; only [`State::freeze`] writes it into the layer.
     position: Position,
-    /// Written like `position`. Shared with views.
+    /// Written like `position`. Shared with snapshots.
     origins: Arc<BTreeMap<u64, OriginRow>>,
-    /// Written into the layer with each change. Shared with views.
+    /// Written into the layer with each change. Shared with snapshots.
     members: Arc<members::Members>,
     /// Written like `members`.
     directory: Arc<Directory>,
@@ -214,7 +214,7 @@ pub struct State {
     fronts: expire::Fronts,
     /// See [`State::trim_was_full`].
     trim_was_full: bool,
-    /// By the text of the subscription. Shared with views.
+    /// By the text of the subscription. Shared with snapshots.
     groups: group::Groups,
     group_marks: shared::GroupMarks,
     /// The last log entry that the store holds.

@@ -77,7 +77,7 @@ impl State {
     }
 
     fn set_origin(&mut self, node_id: u64, row: OriginRow) {
-        // Copies the map only while a view shares it; it has one entry per node.
+        // Copies the map only while a snapshot shares it; it has one entry per node.
         let origins: &mut BTreeMap<_, _> = Arc::make_mut(&mut self.origins);
         let old = origins.insert(node_id, row).map(OriginRow::to_bytes);
         let key = origin_key_bytes(node_id);

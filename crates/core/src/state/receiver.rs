@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::{Group, Session, StateView};
+use super::{Group, Session, StateSnapshot};
 use crate::topic::TopicName;
 
 /// The connection that sends a QoS 0 message to its client.
@@ -20,7 +20,7 @@ pub struct Receiver {
     pub retain_as_published: bool,
 }
 
-impl StateView {
+impl StateSnapshot {
     /// Selects the receivers of a QoS 0 message of `topic` that is not in the log: one connected member of each group.
     /// `latest` contains the last receiver by group. The caller keeps it, so each node has its own round-robin order.
     #[must_use]

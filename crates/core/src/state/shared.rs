@@ -403,7 +403,7 @@ impl State {
         read: impl FnOnce(&PositionReader<'_>) -> Result<R, StoreError>,
     ) -> Result<R, StoreError> {
         read(&PositionReader {
-            view: &self.layer.settled_view(),
+            snapshot: &self.layer.settled_snapshot(),
             recent: &self.recent.changes(),
             get: &|key| self.layer.get(key),
             compacted_revision: self.position.compacted_revision,

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use super::rows::{StoredRecord, TopicKey};
 use super::{ApplyError, State};
 use crate::keyspace::{KeyKind, TopicRecord};
-use crate::store::{Direction, ReadView};
+use crate::store::{Direction, StoreSnapshot};
 
 /// Limits the time for which a chunk occupies the state.
 const CHUNK_TOPICS: usize = 1024;
@@ -20,7 +20,7 @@ const CHUNK_BYTES: usize = 4 * 1024 * 1024;
 
 /// The next chunk of topics for the cache. It is [read](Self::read) on any thread, then passed to [`State::continue_cache_load`].
 pub struct CacheLoad {
-    base: Arc<dyn ReadView>,
+    base: Arc<dyn StoreSnapshot>,
     /// The smallest key of the chunk.
     from: Bytes,
     topics: Vec<(TopicKey, StoredRecord)>,
@@ -87,7 +87,7 @@ impl State {
     #[must_use]
     pub fn continue_cache_load(&mut self, load: CacheLoad) -> Option<CacheLoad> {
         // After a checkpoint, the layers no longer show all that has changed.
-        if !Arc::ptr_eq(&load.base, self.layer.base_view()) {
+        if !Arc::ptr_eq(&load.base, self.layer.base_snapshot()) {
             return self.cache_load_from(load.from, load.keys);
         }
         let (last, _) = load.topics.last()?;
@@ -105,7 +105,7 @@ impl State {
 
     fn cache_load_from(&self, from: Bytes, keys: KeysRead) -> Option<CacheLoad> {
         self.possible_rows().record.then(|| CacheLoad {
-            base: Arc::clone(self.layer.base_view()),
+            base: Arc::clone(self.layer.base_snapshot()),
             from,
             topics: Vec::new(),
             keys,

@@ -13,7 +13,7 @@ use crate::limits::{
     DELETE_FILTER_TOPICS_MAX, ENTRY_READ_BYTES_MAX, TRANSACTION_EXAMINED_BYTES_MAX, TRANSACTION_READ_BYTES_MAX,
     TRANSACTION_SCAN_BYTES,
 };
-use crate::store::LayeredView;
+use crate::store::LayeredSnapshot;
 use crate::topic::TopicName;
 
 /// The outcome of a transaction that has run one of its branches.
@@ -85,11 +85,11 @@ impl Patch {
 }
 
 impl ListStep {
-    /// The scan of its topics in `view`.
+    /// The scan of its topics in `snapshot`.
     #[must_use]
-    pub fn scan(&self, view: LayeredView) -> Scan {
-        let (view, all) = (
-            Arc::new(view),
+    pub fn scan(&self, snapshot: LayeredSnapshot) -> Scan {
+        let (snapshot, all) = (
+            Arc::new(snapshot),
             Selection::Range {
                 prefix: None,
                 start: None,
@@ -97,8 +97,8 @@ impl ListStep {
             },
         );
         let scan = match &self.after {
-            Some(after) => Scan::resume_after(view, all, self.direction, after),
-            None => Scan::new(view, all, self.direction),
+            Some(after) => Scan::resume_after(snapshot, all, self.direction, after),
+            None => Scan::new(snapshot, all, self.direction),
         };
         scan.among(&self.filters)
     }
@@ -248,7 +248,7 @@ impl State {
 
     fn list(&mut self, list: &ListStep, budget: &mut ReadBudget) -> Result<StepResult, ApplyError> {
         let limit = list.limit as usize;
-        let mut scan = list.scan(self.layer.sorted_view());
+        let mut scan = list.scan(self.layer.sorted_snapshot());
         let (mut found, mut bytes, mut rows_left) = (Vec::new(), 0, true);
         while rows_left && found.len() < limit && bytes < budget.0 {
             let count = found.len();

@@ -17,7 +17,7 @@ use crate::keyspace::message::{message_key, message_of_key};
 use crate::keyspace::{KeyKind, Message};
 use crate::limits::{TRIM_CHUNK_BYTES_MAX, TRIM_CHUNK_MESSAGES_MAX};
 use crate::position::MessagePosition;
-use crate::store::{Direction, ReadView, StoreError};
+use crate::store::{Direction, StoreError, StoreSnapshot};
 
 /// Rows that [`State::trim_due`] examines: more than one, because a recently superseded old record is stored as a young
 /// row before older ones.
@@ -113,8 +113,8 @@ impl State {
         };
         let (_, upper) = KeyKind::Message.range();
         // Rows of this kind are never in the hash table of hot rows.
-        let view = self.layer.settled_view();
-        let range = view.range(&message_key(first), Some(&upper), Direction::Ascending);
+        let snapshot = self.layer.settled_snapshot();
+        let range = snapshot.range(&message_key(first), Some(&upper), Direction::Ascending);
         let mut looked_bytes = 0;
         for row in range.take(limit as usize) {
             let (key, row) = row?;

@@ -13,7 +13,7 @@
 use bytes::Bytes;
 
 use super::recent::RecentRows;
-use super::{Change, ChangeKind, ChangeRow, DeleteCause, Deletion, StateView};
+use super::{Change, ChangeKind, ChangeRow, DeleteCause, Deletion, StateSnapshot};
 use crate::command::Event;
 use crate::keyspace::change::{change_key, change_of_key, position_bytes};
 use crate::keyspace::message::{message_key, message_of_key};
@@ -23,7 +23,7 @@ use crate::keyspace::topic::{stored_topic, topic_of_stored};
 use crate::keyspace::{KeyKind, Message, MessageContent, Tombstone, TopicRecord, topic_key};
 use crate::metadata::Metadata;
 use crate::position::MessagePosition;
-use crate::store::{Direction, LayeredView, RangeIter, ReadView, StoreError};
+use crate::store::{Direction, LayeredSnapshot, RangeIter, StoreError, StoreSnapshot};
 use crate::topic::{TopicFilter, TopicName};
 
 /// A chunk of waiting messages.
@@ -62,11 +62,11 @@ const EXAMINED_POSITIONS_MAX: usize = 8_192;
 /// Returns the current value of a key.
 type Get<'a> = &'a dyn Fn(&[u8]) -> Result<Option<Bytes>, StoreError>;
 
-/// The parts of a state or view that reading by position needs.
+/// The parts of a state or snapshot that reading by position needs.
 pub(super) struct PositionReader<'a> {
     /// For rows of the kinds Change and Message, which are never hot.
-    pub(super) view: &'a LayeredView,
-    /// Positions of changes that are not in `view`.
+    pub(super) snapshot: &'a LayeredSnapshot,
+    /// Positions of changes that are not in `snapshot`.
     pub(super) recent: &'a RecentRows,
     /// Reads topics and tombstones.
     pub(super) get: Get<'a>,
@@ -197,16 +197,16 @@ impl PositionReader<'_> {
     fn rows_between(&self, kind: KeyKind, first: MessagePosition, last: MessagePosition) -> RangeIter<'_> {
         let [lower, upper] =
             [first, last.next().unwrap_or(last)].map(|at| position_bytes(kind, at.revision, at.ordinal));
-        self.view.range(&lower, Some(&upper), Direction::Ascending)
+        self.snapshot.range(&lower, Some(&upper), Direction::Ascending)
     }
 
     /// The message at `position`, if it is stored.
     pub(super) fn message_at(&self, position: MessagePosition) -> Result<Option<Change>, StoreError> {
-        if let Some(row) = self.view.get(&message_key(position))? {
+        if let Some(row) = self.snapshot.get(&message_key(position))? {
             return change_of_message(position, &row).map(Some).map_err(damaged);
         }
         let MessagePosition { revision, ordinal } = position;
-        let stored = match self.view.get(&change_key(revision, ordinal))? {
+        let stored = match self.snapshot.get(&change_key(revision, ordinal))? {
             Some(stored) => Some(stored),
             None => self.recent.at((revision, ordinal)),
         };
@@ -387,7 +387,7 @@ impl From<ChangeRow> for WaitingRow {
     }
 }
 
-impl StateView {
+impl StateSnapshot {
     /// As [`changes_after`](Self::changes_after), for the topics of `filter`, with bounded effort. The records of other topics are not
     /// read, and a small subtree is read by topic instead of behind many changes of others.
     ///
@@ -460,9 +460,9 @@ impl StateView {
 
     pub(super) fn positions<R>(&self, read: impl FnOnce(&PositionReader<'_>) -> R) -> R {
         read(&PositionReader {
-            view: &self.view,
+            snapshot: &self.store,
             recent: &self.recent_changes,
-            get: &|key| self.view.get(key),
+            get: &|key| self.store.get(key),
             compacted_revision: self.compacted_revision,
         })
     }

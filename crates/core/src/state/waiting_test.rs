@@ -118,9 +118,9 @@ const fn is_event(change: &Change) -> bool {
 }
 
 impl Model {
-    fn is_latest(&self, view: &StateView, change: &Change) -> bool {
+    fn is_latest(&self, snapshot: &StateSnapshot, change: &Change) -> bool {
         let topic = &change.topic;
-        let is_forgotten = view.get(topic).unwrap().is_none() && view.tombstone(topic).unwrap().is_none();
+        let is_forgotten = snapshot.get(topic).unwrap().is_none() && snapshot.tombstone(topic).unwrap().is_none();
         is_event(change)
             || (is_forgotten && matches!(change.kind, ChangeKind::Delete(_)))
             || !self
@@ -130,14 +130,14 @@ impl Model {
     }
 
     /// Messages of QoS 1 and 2 that the session waits for, up to `through`.
-    fn expected(&self, view: &StateView, session: &Session, through: MessagePosition) -> Vec<Change> {
+    fn expected(&self, snapshot: &StateSnapshot, session: &Session, through: MessagePosition) -> Vec<Change> {
         self.history
             .range(session.cursor.next().unwrap()..)
             .take_while(|(position, _)| **position <= through)
             .map(|(_, change)| change)
             .filter(|change| session.filter.matches(&change.topic) && change.qos() > 0)
-            .filter(|change| session.wants == Wants::Every || self.is_latest(view, change))
-            .filter(|change| expires_at_us(change).is_none_or(|time| time > view.log_time_us))
+            .filter(|change| session.wants == Wants::Every || self.is_latest(snapshot, change))
+            .filter(|change| expires_at_us(change).is_none_or(|time| time > snapshot.log_time_us))
             .cloned()
             .collect()
     }
@@ -173,23 +173,25 @@ impl World {
 
     /// A session reads a chunk, by topic too where that is possible.
     fn read(&mut self, at: usize, rows_max: usize, bytes_max: usize, holds: usize) {
-        let view = self.h.state.view();
+        let snapshot = self.h.state.snapshot();
         let Session { filter, cursor, .. } = &self.model.sessions[at];
-        let by_topic = view
+        let by_topic = snapshot
             .waiting_by_topic(std::slice::from_ref(filter), *cursor, rows_max, bytes_max)
             .unwrap();
         if let Some(waiting) = by_topic {
-            self.check(&view, at, waiting, rows_max);
+            self.check(&snapshot, at, waiting, rows_max);
             let all = |read: Option<MatchingChanges>| read.unwrap().rows;
             assert_eq!(
-                all(view
+                all(snapshot
                     .changes_by_topic(std::slice::from_ref(filter), *cursor, rows_max.max(1), bytes_max.max(1))
                     .unwrap()),
-                all(view.changes_of(filter, *cursor, rows_max.max(1), bytes_max.max(1)).ok())
+                all(snapshot
+                    .changes_of(filter, *cursor, rows_max.max(1), bytes_max.max(1))
+                    .ok())
             );
         }
-        let waiting = view.waiting_after(*cursor, rows_max, bytes_max).unwrap();
-        let (found, through) = self.check(&view, at, waiting, rows_max);
+        let waiting = snapshot.waiting_after(*cursor, rows_max, bytes_max).unwrap();
+        let (found, through) = self.check(&snapshot, at, waiting, rows_max);
         self.model.held.extend(found.get(holds).map(Change::position));
         if let Some(change) = found.get(holds) {
             self.h.state.hold(change.position());
@@ -199,13 +201,19 @@ impl World {
 
     /// A chunk must contain exactly the next messages of a session, in order, except those that its gap names. Returns them, and the end
     /// of the chunk.
-    fn check(&self, view: &StateView, at: usize, waiting: Waiting, rows_max: usize) -> (Vec<Change>, MessagePosition) {
+    fn check(
+        &self,
+        snapshot: &StateSnapshot,
+        at: usize,
+        waiting: Waiting,
+        rows_max: usize,
+    ) -> (Vec<Change>, MessagePosition) {
         let session = &self.model.sessions[at];
-        let through = waiting.next.unwrap_or(MessagePosition::end_of(view.revision));
+        let through = waiting.next.unwrap_or(MessagePosition::end_of(snapshot.revision));
         assert!(through > session.cursor || waiting.next.is_none());
         assert!(waiting.rows.len() <= rows_max.max(1));
         for row in &waiting.rows {
-            assert_eq!(row.is_latest, self.model.is_latest(view, &row.change), "{row:?}");
+            assert_eq!(row.is_latest, self.model.is_latest(snapshot, &row.change), "{row:?}");
         }
         let found: Vec<Change> = waiting
             .rows
@@ -213,10 +221,10 @@ impl World {
             .filter(|row| session.filter.matches(&row.change.topic) && row.change.qos() > 0)
             .filter(|row| session.wants == Wants::Every || row.is_latest)
             .map(|row| row.change)
-            .filter(|change| expires_at_us(change).is_none_or(|time| time > view.log_time_us))
+            .filter(|change| expires_at_us(change).is_none_or(|time| time > snapshot.log_time_us))
             .collect();
-        let expected = self.model.expected(view, session, through);
-        let dropped = view.dropped_through(&session.filter);
+        let expected = self.model.expected(snapshot, session, through);
+        let dropped = snapshot.dropped_through(&session.filter);
         let kept = |changes: &[Change]| -> Vec<Change> {
             changes
                 .iter()
@@ -342,13 +350,13 @@ impl World {
                     keep_us: keep_us.unwrap_or(u64::MAX),
                 };
                 let due = self.h.state.trim_due(retention).unwrap();
-                let before = self.h.state.view();
+                let before = self.h.state.snapshot();
                 self.h.state.trim(limit, retention).unwrap();
                 assert!(due || self.h.state.position == before.position || limit > 16);
                 if keep_bytes.or(keep_us).is_none() {
-                    let view = self.h.state.view();
+                    let snapshot = self.h.state.snapshot();
                     for filter in FILTERS.map(|text| TopicFilter::parse(text).unwrap()) {
-                        assert!(view.dropped_through(&filter) <= before.dropped_through(&filter));
+                        assert!(snapshot.dropped_through(&filter) <= before.dropped_through(&filter));
                     }
                 }
             }
@@ -357,10 +365,10 @@ impl World {
             Step::RaiseLevel => drop(self.h.items(&[Item::RaiseLevel(FeatureLevel::KNOWN)])),
         }
         verify(&mut self.h.state);
-        let view = self.h.state.view();
+        let snapshot = self.h.state.snapshot();
         for position in &self.model.held {
             assert_eq!(
-                view.message_at(*position).unwrap().as_ref(),
+                snapshot.message_at(*position).unwrap().as_ref(),
                 self.model.history.get(position)
             );
         }

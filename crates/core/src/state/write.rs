@@ -199,9 +199,9 @@ impl State {
         changes: &mut Vec<Change>,
     ) -> Result<Outcome, ApplyError> {
         let limit = delete.limit.min(DELETE_FILTER_TOPICS_MAX);
-        // The scan reads a view from before the command, so deletions do not affect it.
-        let view = Arc::new(self.layer.sorted_view());
-        let mut scan = Scan::new(view, Selection::Filter(delete.filter), Direction::Ascending);
+        // The scan reads a snapshot from before the command, so deletions do not affect it.
+        let snapshot = Arc::new(self.layer.sorted_snapshot());
+        let mut scan = Scan::new(snapshot, Selection::Filter(delete.filter), Direction::Ascending);
         let (mut count, mut kept) = (0, 0);
         let mut more = false;
         let mut chunk = Vec::new();

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The count of one map and all its views.
+/// The count of one map and all its snapshots.
 #[derive(Debug, Clone, Default)]
 pub(super) struct ReadCount(Arc<AtomicU64>);
 

@@ -16,13 +16,13 @@
 //! 2. The caller writes [`FrozenLayer::changes`] to the store, on any thread.
 //! 3. [`Layered::thaw`]: the store now contains the frozen changes, so their layers are dropped.
 //!
-//! Between 2 and 3 both contain the same values, so a view is correct no matter which of them it reads.
+//! Between 2 and 3 both contain the same values, so a snapshot is correct no matter which of them it reads.
 //!
-//! A view copies the root of the ordered rows, and a later change copies only the nodes on one path. All keys share one map; the kind in
+//! A snapshot copies the root of the ordered rows, and a later change copies only the nodes on one path. All keys share one map; the kind in
 //! their first byte separates them.
 //!
 //! Rows that are written individually far more often than they are read in order go to a hash table ([`Layered::put_hot`]), so the writer
-//! does not pay for their order. A view moves a few of them to the ordered rows. Many are *sealed* as they are instead, and the first
+//! does not pay for their order. A snapshot moves a few of them to the ordered rows. Many are *sealed* as they are instead, and the first
 //! reader that needs their order sorts them on its own thread. Each such row has a note with the data that the writer needs, so it does
 //! not have to fetch the value ([`Layered::cache_notes`]).
 //!
@@ -39,7 +39,7 @@ use super::layer::{Layer, LayerEntry, OrderedRows};
 use super::layer_key::LayerKey;
 use super::merge::{LayerRows, Merge};
 use super::notes::Notes;
-use super::{Direction, RangeIter, ReadView, Store, StoreError, WriteBatch, preloaded};
+use super::{Direction, RangeIter, Store, StoreError, StoreSnapshot, WriteBatch, preloaded};
 
 /// Memory of a layer entry in addition to its key and value, bytes: two handles, its share of a node that is three
 /// quarters full on average, and the allocator's overhead for two allocations.
@@ -51,7 +51,7 @@ const SEALED_LAYERS_MANY: usize = 16;
 /// Numbers of hot rows.
 #[derive(Debug, Clone, Copy)]
 struct HotLimits {
-    /// The most that a view moves to the ordered rows, or whose notes it moves to the cache. Limits the time that creating a view can take to some milliseconds.
+    /// The most that a snapshot moves to the ordered rows, or whose notes it moves to the cache. Limits the time that creating a snapshot can take to some milliseconds.
     folded: usize,
     /// The most in one table. Limits the time that sorting it can take to some tens of milliseconds.
     rows: usize,
@@ -64,7 +64,7 @@ const HOT_LIMITS: HotLimits = HotLimits {
 
 /// An ordered map whose changes stay in memory until they are written to the [`Store`] below as one checkpoint.
 ///
-/// One thread changes it; any number of threads read views. Until it is dropped, only the changes of a
+/// One thread changes it; any number of threads read snapshots. Until it is dropped, only the changes of a
 /// [`FrozenLayer`] may be written to the store.
 pub struct Layered<N = ()> {
     hot: HotRows,
@@ -83,16 +83,16 @@ pub struct Layered<N = ()> {
     /// Memory of all changes that are not frozen.
     active_bytes: usize,
     base: Arc<dyn Store>,
-    /// A view of the base, created when it was opened or last thawed: creating one can cost more than the rest of a
-    /// view.
-    base_view: Arc<dyn ReadView>,
+    /// A snapshot of the base, created when it was opened or last thawed: creating one can cost more than the rest of a
+    /// snapshot.
+    base_snapshot: Arc<dyn StoreSnapshot>,
     read_count: ReadCount,
 }
 
 impl<N> Layered<N> {
     /// Creates a map without changes above `base`.
     pub fn new(base: Arc<dyn Store>) -> Self {
-        let base_view = base.view();
+        let base_snapshot = base.snapshot();
         Self {
             hot: HotRows::default(),
             limits: HOT_LIMITS,
@@ -104,7 +104,7 @@ impl<N> Layered<N> {
             frozen_count: None,
             active_bytes: 0,
             base,
-            base_view,
+            base_snapshot,
             read_count: ReadCount::default(),
         }
     }
@@ -146,7 +146,7 @@ impl<N> Layered<N> {
             .or_else(|| self.below.iter().find_map(|layer| layer.get(key, hash)))
     }
 
-    /// Caches `note` for the value that `key` has in the [`base_view`](Self::base_view), unless the row has changed since.
+    /// Caches `note` for the value that `key` has in the [`base_snapshot`](Self::base_snapshot), unless the row has changed since.
     pub fn note_base_row(&mut self, key: &[u8], hash: u64, note: N) {
         if self.change(key, hash).is_none() {
             self.notes.set(key, hash, Some(note));
@@ -161,7 +161,7 @@ impl<N> Layered<N> {
         }
     }
 
-    /// Whether the row with `key` is hot or has a note. Otherwise a [`settled_view`](Self::settled_view) shows its current value.
+    /// Whether the row with `key` is hot or has a note. Otherwise a [`settled_snapshot`](Self::settled_snapshot) shows its current value.
     pub fn is_hot_or_noted(&self, key: &[u8], hash: u64) -> bool {
         self.hot.find(key, hash).is_some() || self.notes.get(key, hash).is_some()
     }
@@ -319,31 +319,31 @@ impl<N> Layered<N> {
         self.below = layers.collect();
     }
 
-    /// A view of the current state; later changes do not affect it. Takes time for the hot rows since the last view,
+    /// A snapshot of the current state; later changes do not affect it. Takes time for the hot rows since the last snapshot,
     /// but only for a limited number of them.
-    pub fn view(&mut self) -> LayeredView {
+    pub fn snapshot(&mut self) -> LayeredSnapshot {
         match self.hot.rows().len() <= self.limits.folded {
             true => self.fold(),
             false => self.seal(),
         }
-        self.settled_view()
+        self.settled_snapshot()
     }
 
-    /// As [`view`](Self::view), for the writer's own ranges: it sorts what is sealed itself, because a reader that has begun to do so
+    /// As [`snapshot`](Self::snapshot), for the writer's own ranges: it sorts what is sealed itself, because a reader that has begun to do so
     /// may have a low priority.
-    pub fn sorted_view(&mut self) -> LayeredView {
-        let view = self.view();
-        sort_aside(&view.below);
-        view
+    pub fn sorted_snapshot(&mut self) -> LayeredSnapshot {
+        let snapshot = self.snapshot();
+        sort_aside(&snapshot.below);
+        snapshot
     }
 
-    /// As [`view`](Self::view), except that rows written by [`put_hot`](Self::put_hot) may be outdated or missing.
+    /// As [`snapshot`](Self::snapshot), except that rows written by [`put_hot`](Self::put_hot) may be outdated or missing.
     /// O(1).
-    pub fn settled_view(&self) -> LayeredView {
-        LayeredView {
+    pub fn settled_snapshot(&self) -> LayeredSnapshot {
+        LayeredSnapshot {
             ordered: Layer::Ordered(self.ordered.clone()),
             below: Arc::clone(&self.below),
-            base: Arc::clone(&self.base_view),
+            base: Arc::clone(&self.base_snapshot),
             read_count: self.read_count.clone(),
         }
     }
@@ -382,7 +382,7 @@ impl<N> Layered<N> {
 
     /// Drops the frozen layer. Call it after its changes are durably written to the store.
     ///
-    /// Dropping the last [`FrozenLayer`] or view of the layer frees its memory, which takes time: keep the one from
+    /// Dropping the last [`FrozenLayer`] or snapshot of the layer frees its memory, which takes time: keep the one from
     /// [`Layered::freeze`] until after this call, and drop it on a thread that may block.
     ///
     /// # Panics
@@ -390,12 +390,12 @@ impl<N> Layered<N> {
     pub fn thaw(&mut self) {
         let frozen_count = self.frozen_count.take().expect("a layer is frozen");
         self.below = self.below[..self.below.len() - frozen_count].into();
-        self.base_view = self.base.view();
+        self.base_snapshot = self.base.snapshot();
     }
 
-    /// The view of the store below the layers that views of this map use.
-    pub fn base_view(&self) -> &Arc<dyn ReadView> {
-        &self.base_view
+    /// The snapshot of the store below the layers that snapshots of this map use.
+    pub fn base_snapshot(&self) -> &Arc<dyn StoreSnapshot> {
+        &self.base_snapshot
     }
 
     /// The store below the layers.
@@ -443,15 +443,15 @@ impl FrozenLayer {
 
 /// A snapshot of a [`Layered`]. Cheap to clone.
 #[derive(Clone)]
-pub struct LayeredView {
+pub struct LayeredSnapshot {
     ordered: Layer,
     below: Arc<[Layer]>,
-    base: Arc<dyn ReadView>,
+    base: Arc<dyn StoreSnapshot>,
     read_count: ReadCount,
 }
 
-impl LayeredView {
-    /// Lookups, and rows of ranges that have ended, in the map and all its views.
+impl LayeredSnapshot {
+    /// Lookups, and rows of ranges that have ended, in the map and all its snapshots.
     pub fn rows_read(&self) -> u64 {
         self.read_count.get()
     }
@@ -462,7 +462,7 @@ impl LayeredView {
     }
 }
 
-impl ReadView for LayeredView {
+impl StoreSnapshot for LayeredSnapshot {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.read_count.add(1);
         let hash = hash_of_key(key);

@@ -1,4 +1,4 @@
-//! The layered map compared with an ordinary map: every operation, both directions, and unchanged views.
+//! The layered map compared with an ordinary map: every operation, both directions, and unchanged snapshots.
 
 use std::collections::BTreeMap;
 
@@ -22,8 +22,8 @@ fn value(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())
 }
 
-fn rows(view: &dyn ReadView, lower: &[u8], upper: Option<&[u8]>, direction: Direction) -> Vec<(Bytes, Bytes)> {
-    view.range(lower, upper, direction).map(Result::unwrap).collect()
+fn rows(snapshot: &dyn StoreSnapshot, lower: &[u8], upper: Option<&[u8]>, direction: Direction) -> Vec<(Bytes, Bytes)> {
+    snapshot.range(lower, upper, direction).map(Result::unwrap).collect()
 }
 
 fn expected(model: &Model, lower: &[u8], upper: Option<&[u8]>, direction: Direction) -> Vec<(Bytes, Bytes)> {
@@ -91,26 +91,26 @@ fn the_uppermost_layer_decides() {
         (key(3), value("frozen")),
         (key(6), value("active")),
     ];
-    assert_eq!(rows(&layered.view(), &[], None, Direction::Ascending), expected);
+    assert_eq!(rows(&layered.snapshot(), &[], None, Direction::Ascending), expected);
     assert_eq!(layered.get(&key(9)).unwrap(), None);
     assert_eq!(layered.get(&key(6)).unwrap(), Some(value("active")));
 }
 
 #[test]
-fn hot_rows_are_above_the_ordered_ones_until_a_view_folds_them() {
+fn hot_rows_are_above_the_ordered_ones_until_a_snapshot_folds_them() {
     let mut layered = layered();
     layered.put(key(0), value("ordered"));
     put_hot(&mut layered, key(0), value("hot"));
     put_hot(&mut layered, key(3), value("hot"));
     assert_eq!(layered.get(&key(0)).unwrap(), Some(value("hot")));
     assert_eq!(note(&layered, &key(0)), Some(value("hot")));
-    let settled = layered.settled_view();
+    let settled = layered.settled_snapshot();
     assert_eq!(
         rows(&settled, &[], None, Direction::Ascending),
         [(key(0), value("ordered"))]
     );
     let expected = [(key(0), value("hot")), (key(3), value("hot"))];
-    assert_eq!(rows(&layered.view(), &[], None, Direction::Ascending), expected);
+    assert_eq!(rows(&layered.snapshot(), &[], None, Direction::Ascending), expected);
     assert!(layered.hot.rows().is_empty());
     put_hot(&mut layered, key(0), value("hotter"));
     layered.put(key(0), value("put"));
@@ -118,13 +118,13 @@ fn hot_rows_are_above_the_ordered_ones_until_a_view_folds_them() {
     put_hot(&mut layered, key(3), value("hotter"));
     layered.delete(key(3));
     assert_eq!(
-        rows(&layered.view(), &[], None, Direction::Ascending),
+        rows(&layered.snapshot(), &[], None, Direction::Ascending),
         [(key(0), value("put"))]
     );
 }
 
 #[test]
-fn a_note_outlasts_views_and_checkpoints_but_not_its_value() {
+fn a_note_outlasts_snapshots_and_checkpoints_but_not_its_value() {
     let mut layered = layered();
     for number in 0..4 {
         put_hot(&mut layered, key(number), value("old"));
@@ -139,7 +139,7 @@ fn a_note_outlasts_views_and_checkpoints_but_not_its_value() {
     layered.delete(key(3));
     let expected = [Some(value("old")), None, Some(value("new")), None];
     assert_eq!([0, 1, 2, 3].map(|number| note(&layered, &key(number))), expected);
-    layered.view();
+    layered.snapshot();
     assert_eq!([0, 1, 2, 3].map(|number| note(&layered, &key(number))), expected);
 }
 
@@ -159,16 +159,16 @@ fn many_hot_rows_are_sorted_only_by_a_range_that_may_contain_them() {
     for number in (0..count).rev() {
         put_hot(&mut layered, key(number), value("x"));
     }
-    let (view, other) = (layered.view(), layered.view());
-    assert_eq!(view.get(&key(7)).unwrap(), Some(value("x")));
-    assert_eq!(rows(&view, &[4], Some(&key(0)), Direction::Ascending), []);
-    assert_eq!(rows(&view, &key(count), None, Direction::Ascending), []);
-    assert!(view.may_block(), "nothing is sorted yet");
-    let keys = rows(&view, &[5], None, Direction::Ascending).into_iter();
+    let (snapshot, other) = (layered.snapshot(), layered.snapshot());
+    assert_eq!(snapshot.get(&key(7)).unwrap(), Some(value("x")));
+    assert_eq!(rows(&snapshot, &[4], Some(&key(0)), Direction::Ascending), []);
+    assert_eq!(rows(&snapshot, &key(count), None, Direction::Ascending), []);
+    assert!(snapshot.may_block(), "nothing is sorted yet");
+    let keys = rows(&snapshot, &[5], None, Direction::Ascending).into_iter();
     assert!(keys.map(|(key, _)| key).eq((0..count).map(key)));
     assert!(!other.may_block(), "all views share the order");
     (0..count).for_each(|number| drop(put_hot(&mut layered, key(number), value("y"))));
-    assert!(!layered.sorted_view().may_block());
+    assert!(!layered.sorted_snapshot().may_block());
 }
 
 #[test]
@@ -178,7 +178,7 @@ fn many_sealed_layers_call_for_a_checkpoint() {
     for _ in 0..SEALED_LAYERS_MANY {
         assert!(!layered.has_many_layers());
         put_hot(&mut layered, key(0), value("x"));
-        layered.view();
+        layered.snapshot();
     }
     assert!(layered.has_many_layers());
     layered.freeze();
@@ -239,7 +239,7 @@ fn only_one_layer_is_frozen() {
 #[test]
 fn nothing_follows_an_error_of_the_base() {
     struct Failing;
-    impl ReadView for Failing {
+    impl StoreSnapshot for Failing {
         fn get(&self, _: &[u8]) -> Result<Option<Bytes>, StoreError> {
             Err(StoreError(String::from("lost")))
         }
@@ -252,11 +252,11 @@ fn nothing_follows_an_error_of_the_base() {
     for number in [0, 6, 9] {
         layered.put(key(number), Bytes::new());
     }
-    let view = LayeredView {
+    let snapshot = LayeredSnapshot {
         base: Arc::new(Failing),
-        ..layered.view()
+        ..layered.snapshot()
     };
-    let keys: Vec<_> = view
+    let keys: Vec<_> = snapshot
         .range(&[], None, Direction::Ascending)
         .map(|row| row.map(|(key, _)| key))
         .collect();
@@ -274,7 +274,7 @@ enum Step {
     Freeze,
     Write,
     Thaw,
-    View,
+    Snapshot,
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
@@ -286,7 +286,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         1 => Just(Step::Freeze),
         1 => Just(Step::Write),
         1 => Just(Step::Thaw),
-        2 => Just(Step::View),
+        2 => Just(Step::Snapshot),
     ];
     prop::collection::vec(step, 0..120)
 }
@@ -306,7 +306,7 @@ proptest! {
         let mut model = Model::new();
         let mut frozen: Option<(FrozenLayer, Model)> = None;
         let mut written = false;
-        let mut views = vec![(layered.view(), model.clone())];
+        let mut snapshots = vec![(layered.snapshot(), model.clone())];
         for step in steps {
             match step {
                 Step::Put(number, content) => {
@@ -334,7 +334,7 @@ proptest! {
                     written = true;
                     // The checkpoint alone contains the state at the moment of the freeze.
                     prop_assert_eq!(
-                        rows(&*store.view(), &[], None, Direction::Ascending),
+                        rows(&*store.snapshot(), &[], None, Direction::Ascending),
                         expected(at, &[], None, Direction::Ascending)
                     );
                 },
@@ -343,7 +343,7 @@ proptest! {
                     frozen = None;
                     written = false;
                 }
-                Step::View => views.push((layered.view(), model.clone())),
+                Step::Snapshot => snapshots.push((layered.snapshot(), model.clone())),
                 _ => {}
             }
             prop_assert_eq!(layered.is_frozen(), frozen.is_some());
@@ -356,20 +356,20 @@ proptest! {
                 prop_assert!(noted.is_none() || noted.as_ref() == model.get(&key(number)));
             }
         }
-        views.push((layered.view(), model.clone()));
-        for (view, model) in &views {
+        snapshots.push((layered.snapshot(), model.clone()));
+        for (snapshot, model) in &snapshots {
             for number in 0..44 {
-                prop_assert_eq!(view.get(&key(number)).unwrap(), model.get(&key(number)).cloned());
+                prop_assert_eq!(snapshot.get(&key(number)).unwrap(), model.get(&key(number)).cloned());
             }
             for direction in [Direction::Ascending, Direction::Descending] {
                 for (lower, upper) in &bounds {
                     let (lower, upper) = (key(*lower), upper.map(key));
                     prop_assert_eq!(
-                        rows(view, &lower, upper.as_deref(), direction),
+                        rows(snapshot, &lower, upper.as_deref(), direction),
                         expected(model, &lower, upper.as_deref(), direction)
                     );
                 }
-                prop_assert_eq!(rows(view, &[], None, direction), expected(model, &[], None, direction));
+                prop_assert_eq!(rows(snapshot, &[], None, direction), expected(model, &[], None, direction));
             }
         }
     }
@@ -379,14 +379,14 @@ proptest! {
 fn lookups_and_the_rows_taken_from_ranges_are_counted() {
     let mut layered = layered();
     (0..9).for_each(|number| layered.put(key(number), value("x")));
-    let in_layer = layered.view();
+    let in_layer = layered.snapshot();
     let batch = layered.freeze().to_batch();
     layered.base().write(batch).unwrap();
     layered.thaw();
-    for view in [in_layer, layered.view()] {
-        let before = view.rows_read();
-        assert_eq!(view.get(&key(0)), layered.get(&key(0)));
-        assert_eq!(view.range(&[], None, Direction::Ascending).take(5).count(), 5);
-        assert_eq!(view.rows_read() - before, 7);
+    for snapshot in [in_layer, layered.snapshot()] {
+        let before = snapshot.rows_read();
+        assert_eq!(snapshot.get(&key(0)), layered.get(&key(0)));
+        assert_eq!(snapshot.range(&[], None, Direction::Ascending).take(5).count(), 5);
+        assert_eq!(snapshot.rows_read() - before, 7);
     }
 }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use bytes::Bytes;
 use imbl::OrdMap;
 
-use super::{Direction, RangeIter, ReadView, Replacement, Store, StoreError, WriteBatch};
+use super::{Direction, RangeIter, Replacement, Store, StoreError, StoreSnapshot, WriteBatch};
 
 type Contents = OrdMap<Bytes, Bytes>;
 
@@ -30,13 +30,13 @@ impl MemoryStore {
     #[must_use]
     pub fn fork(&self) -> Self {
         Self {
-            contents: Arc::new(Mutex::new(self.snapshot())),
+            contents: Arc::new(Mutex::new(self.contents())),
         }
     }
 
     /// The number of keys.
     pub fn len(&self) -> usize {
-        self.snapshot().len()
+        self.contents().len()
     }
 
     /// Whether there is no key.
@@ -44,7 +44,7 @@ impl MemoryStore {
         self.len() == 0
     }
 
-    fn snapshot(&self) -> Contents {
+    fn contents(&self) -> Contents {
         self.with(|contents| contents.clone())
     }
 
@@ -59,8 +59,8 @@ impl Store for MemoryStore {
         Ok(self.with(|contents| contents.get(key).cloned()))
     }
 
-    fn view(&self) -> Arc<dyn ReadView> {
-        Arc::new(MemoryView(self.snapshot()))
+    fn snapshot(&self) -> Arc<dyn StoreSnapshot> {
+        Arc::new(MemorySnapshot(self.contents()))
     }
 
     fn write(&self, batch: WriteBatch) -> Result<(), StoreError> {
@@ -86,9 +86,9 @@ impl Store for MemoryStore {
 }
 
 /// A frozen state of a [`MemoryStore`].
-struct MemoryView(Contents);
+struct MemorySnapshot(Contents);
 
-impl ReadView for MemoryView {
+impl StoreSnapshot for MemorySnapshot {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         Ok(self.0.get(key).cloned())
     }
@@ -142,40 +142,41 @@ mod tests {
         store
     }
 
-    fn keys(view: &dyn ReadView, lower: &str, upper: Option<&str>, direction: Direction) -> Vec<Bytes> {
-        view.range(lower.as_bytes(), upper.map(str::as_bytes), direction)
+    fn keys(snapshot: &dyn StoreSnapshot, lower: &str, upper: Option<&str>, direction: Direction) -> Vec<Bytes> {
+        snapshot
+            .range(lower.as_bytes(), upper.map(str::as_bytes), direction)
             .map(|row| row.unwrap().0)
             .collect()
     }
 
     #[test]
     fn ranges_include_lower_and_exclude_upper() {
-        let view = filled(&["a", "b", "c"]).view();
-        assert_eq!(keys(&*view, "a", Some("c"), Direction::Ascending), ["a", "b"]);
-        assert_eq!(keys(&*view, "a", Some("c"), Direction::Descending), ["b", "a"]);
-        assert_eq!(keys(&*view, "b", None, Direction::Descending), ["c", "b"]);
-        assert_eq!(keys(&*view, "", Some(""), Direction::Ascending), [""; 0]);
+        let snapshot = filled(&["a", "b", "c"]).snapshot();
+        assert_eq!(keys(&*snapshot, "a", Some("c"), Direction::Ascending), ["a", "b"]);
+        assert_eq!(keys(&*snapshot, "a", Some("c"), Direction::Descending), ["b", "a"]);
+        assert_eq!(keys(&*snapshot, "b", None, Direction::Descending), ["c", "b"]);
+        assert_eq!(keys(&*snapshot, "", Some(""), Direction::Ascending), [""; 0]);
     }
 
     #[test]
     fn an_inverted_range_is_empty() {
-        let view = filled(&["a", "b", "c"]).view();
+        let snapshot = filled(&["a", "b", "c"]).snapshot();
         for direction in [Direction::Ascending, Direction::Descending] {
-            assert_eq!(keys(&*view, "c", Some("a"), direction), [""; 0]);
-            assert_eq!(keys(&*view, "bb", Some("b"), direction), [""; 0]);
+            assert_eq!(keys(&*snapshot, "c", Some("a"), direction), [""; 0]);
+            assert_eq!(keys(&*snapshot, "bb", Some("b"), direction), [""; 0]);
         }
     }
 
     #[test]
-    fn views_stay_as_they_were() {
+    fn snapshots_stay_as_they_were() {
         let store = filled(&["a", "b"]);
-        let view = store.view();
+        let snapshot = store.snapshot();
         store
             .write(vec![(key("a"), None), (key("c"), Some(key("new")))])
             .unwrap();
-        assert_eq!(keys(&*view, "", None, Direction::Ascending), ["a", "b"]);
-        assert_eq!(keys(&*store.view(), "", None, Direction::Ascending), ["b", "c"]);
-        assert_eq!(view.get(b"a").unwrap(), Some(key("value")));
+        assert_eq!(keys(&*snapshot, "", None, Direction::Ascending), ["a", "b"]);
+        assert_eq!(keys(&*store.snapshot(), "", None, Direction::Ascending), ["b", "c"]);
+        assert_eq!(snapshot.get(b"a").unwrap(), Some(key("value")));
         assert_eq!(store.get(b"a").unwrap(), None);
     }
 
@@ -191,7 +192,7 @@ mod tests {
     #[test]
     fn a_replacement_takes_place_at_once_or_not_at_all() {
         let store = filled(&["a", "b"]);
-        let old = store.view();
+        let old = store.snapshot();
         let mut abandoned = store.begin_replacement().unwrap();
         abandoned.push(key("x"), key("1")).unwrap();
         drop(abandoned);
@@ -199,9 +200,9 @@ mod tests {
         replacement.push(key("b"), key("1")).unwrap();
         replacement.push(key("c"), key("2")).unwrap();
         assert!(replacement.push(key("c"), key("3")).is_err());
-        assert_eq!(keys(&*store.view(), "", None, Direction::Ascending), ["a", "b"]);
+        assert_eq!(keys(&*store.snapshot(), "", None, Direction::Ascending), ["a", "b"]);
         replacement.install().unwrap();
-        assert_eq!(keys(&*store.view(), "", None, Direction::Ascending), ["b", "c"]);
+        assert_eq!(keys(&*store.snapshot(), "", None, Direction::Ascending), ["b", "c"]);
         assert_eq!(keys(&*old, "", None, Direction::Ascending), ["a", "b"]);
     }
 }

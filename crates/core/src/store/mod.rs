@@ -19,7 +19,7 @@ mod sorted;
 use bytes::Bytes;
 
 pub use self::hot::{hash_of_key, seed_key_hashes};
-pub use self::layered::{FrozenLayer, Layered, LayeredView};
+pub use self::layered::{FrozenLayer, Layered, LayeredSnapshot};
 pub use self::memory::MemoryStore;
 pub use self::sorted::{SortedBatch, SortedChanges, TakeRow};
 pub(crate) use self::sorted::{batch_of, preloaded};
@@ -45,7 +45,7 @@ pub enum Direction {
 }
 
 /// A snapshot of an ordered map; later writes do not affect it.
-pub trait ReadView: Send + Sync {
+pub trait StoreSnapshot: Send + Sync {
     /// The value of `key`.
     ///
     /// # Errors
@@ -70,8 +70,8 @@ pub trait Store: Send + Sync {
     /// The store cannot be read.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
 
-    /// A view of the current state. Cheap; until it is dropped, the data it shows cannot be reclaimed.
-    fn view(&self) -> std::sync::Arc<dyn ReadView>;
+    /// A snapshot of the current state. Cheap; until it is dropped, the data it shows cannot be reclaimed.
+    fn snapshot(&self) -> std::sync::Arc<dyn StoreSnapshot>;
 
     /// Writes `batch` atomically and durably: after this returns, the whole batch survives a power loss.
     ///
@@ -108,7 +108,7 @@ pub trait Replacement: Send {
     /// The store cannot be written, or the keys do not increase.
     fn push(&mut self, key: Bytes, value: Bytes) -> Result<(), StoreError>;
 
-    /// Makes the new contents durable, then activates them in one synced step. Existing views keep showing the old
+    /// Makes the new contents durable, then activates them in one synced step. Existing snapshots keep showing the old
     /// contents.
     ///
     /// # Errors

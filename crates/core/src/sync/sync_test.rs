@@ -4,7 +4,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::*;
-use crate::limits::{ENDED_BRANCHES_MAX, HISTORY_REVISIONS, LIVE_BRANCHES_MAX, TREE_REVISIONS_MAX};
+use crate::limits::{ENDED_BRANCHES_MAX, HISTORY_REVS, LIVE_BRANCHES_MAX, TREE_REVS_MAX};
 use crate::wire::FieldReader;
 
 fn rev(text: &str) -> Rev {
@@ -77,10 +77,7 @@ fn long_history_connects_before_it_is_cut() {
     add_branch(&mut tree, "a", 2, true);
     let leaf = add_branch(&mut tree, "a", 1_500, true);
     tree.cut();
-    assert_eq!(
-        (tree.leaves().count(), tree.path(&leaf).count()),
-        (1, HISTORY_REVISIONS)
-    );
+    assert_eq!((tree.leaves().count(), tree.path(&leaf).count()), (1, HISTORY_REVS));
     assert_eq!(tree.revs().next(), Some(&rev("501-a")));
     assert_eq!(stored(&tree), tree);
 }
@@ -97,13 +94,13 @@ fn ended_branches_neither_shorten_the_live_one_nor_displace_its_deletion() {
     for branch in 0..ENDED_BRANCHES_MAX {
         add_branch(&mut tree, &branch.to_string(), 25, false);
     }
-    add_branch(&mut tree, "live", HISTORY_REVISIONS, true);
+    add_branch(&mut tree, "live", HISTORY_REVS, true);
     let live = tree.add_value(1_000, &Content::default());
     tree.cut();
     assert_eq!(tree.leaves().count(), ENDED_BRANCHES_MAX + 1);
     assert!(!tree.contains(&values[0]), "old values go first");
-    assert_eq!(tree.path(&live).count(), HISTORY_REVISIONS);
-    assert!(tree.revs().len() <= TREE_REVISIONS_MAX);
+    assert_eq!(tree.path(&live).count(), HISTORY_REVS);
+    assert!(tree.revs().len() <= TREE_REVS_MAX);
 
     tree.add_deletion(1_001);
     tree.cut();

@@ -10,7 +10,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::{Rev, RevId};
-use crate::limits::{ENDED_BRANCHES_MAX, HISTORY_REVISIONS, LIVE_BRANCHES_MAX, TREE_REVISIONS_MAX};
+use crate::limits::{ENDED_BRANCHES_MAX, HISTORY_REVS, LIVE_BRANCHES_MAX, TREE_REVS_MAX};
 use crate::wire::{DecodeError, FieldReader};
 
 const LIVE: u8 = 1;
@@ -125,16 +125,16 @@ impl RevTree {
 
     /// Removes the history and the ended branches that exceed the limits.
     pub fn cut(&mut self) {
-        if self.drop_ended_branches() || self.parents.len() > HISTORY_REVISIONS {
-            self.keep_history(|_| HISTORY_REVISIONS);
+        if self.drop_ended_branches() || self.parents.len() > HISTORY_REVS {
+            self.keep_history(|_| HISTORY_REVS);
         }
-        if self.parents.len() > TREE_REVISIONS_MAX {
+        if self.parents.len() > TREE_REVS_MAX {
             // Clients continue the live branches, or else the deletion that wins.
             let open_count = self.live().count().max(1);
             let ended_count = self.leaves.len() - open_count;
             self.keep_history(|rank| {
                 let count = if rank < open_count { open_count } else { ended_count };
-                (TREE_REVISIONS_MAX / 2 / count).clamp(1, HISTORY_REVISIONS)
+                (TREE_REVS_MAX / 2 / count).clamp(1, HISTORY_REVS)
             });
         }
     }

@@ -15,4 +15,4 @@ pub mod housekeeping;
 pub mod observer;
 pub mod registry;
 
-pub use registry::{Connecting, LOST, Registry, TakeView};
+pub use registry::{Connecting, LOST, Registry, TakeSnapshot};

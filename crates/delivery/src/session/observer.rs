@@ -1,7 +1,7 @@
 //! Effects of applied entries on this node: outcomes for its origin, closed connections, and shared messages.
 
 use banyan_consensus::ApplyObserver;
-use banyan_core::state::{Assigned, BatchOutcome, Closed, OriginOpened, StateView};
+use banyan_core::state::{Assigned, BatchOutcome, Closed, OriginOpened, StateSnapshot};
 use banyan_origin::Origin;
 
 use super::Registry;
@@ -31,8 +31,8 @@ impl ApplyObserver for Observer {
         self.registry.on_assigned(assigned, log_index, log_time_us);
     }
 
-    fn on_installed(&self, view: &StateView) {
-        self.origin.on_installed(view);
-        self.registry.on_installed(view);
+    fn on_installed(&self, snapshot: &StateSnapshot) {
+        self.origin.on_installed(snapshot);
+        self.registry.on_installed(snapshot);
     }
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use banyan_broker::{Broker, Delivery, Message, Outbox};
 use banyan_core::command::{Command, Disconnect, Operation, Sender};
-use banyan_core::state::{Assigned, CloseReason, Closed, StateView};
+use banyan_core::state::{Assigned, CloseReason, Closed, StateSnapshot};
 use banyan_mqtt::reason::ReasonCode;
 use banyan_origin::{Answers, Completion, Origin, RequestId};
 use banyan_runtime::tasks::Tasks;
@@ -30,8 +30,8 @@ pub const LOST: Disconnect = Disconnect {
     publishes_will: true,
 };
 
-/// Returns a view of the state that this node has applied.
-pub type TakeView = Arc<dyn Fn() -> StateView + Send + Sync>;
+/// Returns a snapshot of the state that this node has applied.
+pub type TakeSnapshot = Arc<dyn Fn() -> StateSnapshot + Send + Sync>;
 
 /// The connections of this node; cheap to clone.
 #[derive(Clone)]
@@ -110,17 +110,17 @@ impl Registry {
     }
 
     /// Starts proposing disconnects.
-    pub fn start(&self, origin: Origin, take_view: TakeView, tasks: &Tasks) {
-        tasks.spawn("disconnects", self.clone().run(origin, take_view));
+    pub fn start(&self, origin: Origin, take_snapshot: TakeSnapshot, tasks: &Tasks) {
+        tasks.spawn("disconnects", self.clone().run(origin, take_snapshot));
     }
 
     /// Registers a connection that the state has accepted, so that every entry that ends it closes its outbox. An entry
-    /// applied before the registration is found in the returned view, which must therefore be taken afterwards.
-    pub fn register(&self, outbox: &Arc<Outbox>, take_view: impl FnOnce() -> StateView) -> StateView {
+    /// applied before the registration is found in the returned snapshot, which must therefore be taken afterwards.
+    pub fn register(&self, outbox: &Arc<Outbox>, take_snapshot: impl FnOnce() -> StateSnapshot) -> StateSnapshot {
         self.0.broker.register(outbox);
-        let view = take_view();
-        close_unless_live(outbox, &view);
-        view
+        let snapshot = take_snapshot();
+        close_unless_live(outbox, &snapshot);
+        snapshot
     }
 
     /// Removes a connection that has ended, and reports it to the state.
@@ -190,9 +190,9 @@ impl Registry {
 
     /// The state was replaced by a snapshot: finds connections that ended in between, and lets the others read the shared
     /// messages that were assigned to them.
-    pub fn on_installed(&self, view: &StateView) {
+    pub fn on_installed(&self, snapshot: &StateSnapshot) {
         for outbox in self.0.broker.connections() {
-            close_unless_live(&outbox, view);
+            close_unless_live(&outbox, snapshot);
             outbox.miss_assigned();
         }
     }
@@ -205,7 +205,7 @@ impl Registry {
         self.0.arrived.notify_one();
     }
 
-    async fn run(self, origin: Origin, take_view: TakeView) {
+    async fn run(self, origin: Origin, take_snapshot: TakeSnapshot) {
         let answers = Arc::new(Answers::default());
         let mut retry = tokio::time::interval(RETRY_DELAY);
         retry.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -225,7 +225,7 @@ impl Registry {
                 }
                 _ = retry.tick() => {
                     self.0.departures.lock().waiting.append(&mut failed);
-                    self.find_strays(&take_view);
+                    self.find_strays(&take_snapshot);
                 }
             }
             self.propose(&origin, &answers);
@@ -253,7 +253,7 @@ impl Registry {
     }
 
     /// Ends the connections that abandoned `Connect`s have created.
-    fn find_strays(&self, take_view: &TakeView) {
+    fn find_strays(&self, take_snapshot: &TakeSnapshot) {
         let mut departures = self.0.departures.lock();
         let Departures {
             waiting,
@@ -264,26 +264,26 @@ impl Registry {
         if strays.is_empty() {
             return;
         }
-        let view = take_view();
+        let snapshot = take_snapshot();
         strays.retain(|client_id, applied_before_us| {
             if connecting.contains_key(client_id) {
                 // The same client is connecting again, and the outcome is not known yet.
                 return true;
             }
-            let session = view.session(client_id);
+            let session = snapshot.session(client_id);
             let connection = session.and_then(|session| session.connection);
             let stray = connection.filter(|connection| {
                 connection.node_id == self.0.node_id && self.0.broker.connection(connection.fence).is_none()
             });
             waiting.extend(stray.map(|connection| (connection.fence, LOST)));
-            stray.is_none() && view.log_time_us <= *applied_before_us
+            stray.is_none() && snapshot.log_time_us <= *applied_before_us
         });
     }
 }
 
 /// Closes a connection that the state has ended.
-fn close_unless_live(outbox: &Outbox, view: &StateView) {
-    let session = view.session(outbox.client_id());
+fn close_unless_live(outbox: &Outbox, snapshot: &StateSnapshot) {
+    let session = snapshot.session(outbox.client_id());
     let live = session.and_then(|session| session.connection.map(|connection| connection.fence));
     if live != Some(outbox.id()) {
         outbox.close(match live {

@@ -15,7 +15,7 @@ use super::{Change, CopyState, FeedCursor, FeedItem, FollowError, Ranges};
 use crate::format;
 use crate::query::{Content, Query, Subject};
 use crate::range::KeyRange;
-use crate::snapshot::Snapshot;
+use crate::snapshot::IndexSnapshot;
 use crate::summary::{Summary, Totals};
 
 /// Most groups of one follower, which keeps them in memory.
@@ -83,7 +83,7 @@ impl GroupFollower {
 
     pub(super) fn read(
         &mut self,
-        snapshot: &Snapshot,
+        snapshot: &IndexSnapshot,
         cursor: &mut FeedCursor,
         out: &mut Vec<FeedItem>,
     ) -> Result<(), FollowError> {
@@ -128,7 +128,7 @@ impl GroupFollower {
     /// Returns the present groups, and those that differ from the `known` ones.
     fn update(
         &self,
-        snapshot: &Snapshot,
+        snapshot: &IndexSnapshot,
         mut known: KnownGroups,
         touched: Option<Groups>,
     ) -> Result<(KnownGroups, Groups), FollowError> {
@@ -151,7 +151,7 @@ impl GroupFollower {
     /// Returns the present groups, and those that may differ in the copy that `cursor` describes.
     fn resume(
         &self,
-        snapshot: &Snapshot,
+        snapshot: &IndexSnapshot,
         cursor: &FeedCursor,
         touched: Option<Groups>,
     ) -> Result<(KnownGroups, Groups), FollowError> {
@@ -167,7 +167,7 @@ impl GroupFollower {
     }
 
     /// The groups with a row that has changed since `cursor`, if the history shows them.
-    fn touched(&self, snapshot: &Snapshot, cursor: &FeedCursor) -> Result<Option<Groups>, StoreError> {
+    fn touched(&self, snapshot: &IndexSnapshot, cursor: &FeedCursor) -> Result<Option<Groups>, StoreError> {
         let is_exact = cursor.is_exact() || *cursor == FeedCursor::after(cursor.revision);
         let differences = snapshot.history.after(MessagePosition::end_of(cursor.revision));
         let Some(differences) = differences.filter(|_| is_exact && snapshot.history.has_stopped_at(cursor.revision))
@@ -186,7 +186,7 @@ impl GroupFollower {
         groups.collect::<Result<_, _>>().map(Some)
     }
 
-    fn all(&self, snapshot: &Snapshot) -> Result<KnownGroups, FollowError> {
+    fn all(&self, snapshot: &IndexSnapshot) -> Result<KnownGroups, FollowError> {
         let mut query = Query::new(Subject::Groups(self.level), self.ranges.0.clone(), Direction::Ascending);
         let (mut all, mut spread, mut more) = (KnownGroups::default(), BTreeSet::new(), true);
         while more {
@@ -209,7 +209,7 @@ impl GroupFollower {
         Ok(all)
     }
 
-    fn totals(&self, snapshot: &Snapshot, prefix: &Bytes) -> Result<Totals, StoreError> {
+    fn totals(&self, snapshot: &IndexSnapshot, prefix: &Bytes) -> Result<Totals, StoreError> {
         let group = KeyRange::beginning_with(prefix.clone());
         let mut summary = Summary::default();
         for range in self

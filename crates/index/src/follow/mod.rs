@@ -20,7 +20,7 @@ use self::groups::GroupFollower;
 use self::rows::RowFollower;
 use crate::format::Emitted;
 use crate::range::KeyRange;
-use crate::snapshot::Snapshot;
+use crate::snapshot::IndexSnapshot;
 use crate::summary::Totals;
 
 /// The part of a view that a reader follows.
@@ -69,7 +69,7 @@ impl FeedCursor {
 
     /// The cursor of a reader that wants only the differences from `snapshot`.
     #[must_use]
-    pub const fn at(snapshot: &Snapshot) -> Self {
+    pub const fn at(snapshot: &IndexSnapshot) -> Self {
         Self {
             revision: snapshot.revision(),
             copy: CopyState::Exact,
@@ -156,7 +156,7 @@ impl Follower {
     }
 
     /// Advances to `snapshot` if no row of the view has changed, which reads nothing. Returns whether it has.
-    pub fn skip_to(&mut self, snapshot: &Snapshot) -> bool {
+    pub fn skip_to(&mut self, snapshot: &IndexSnapshot) -> bool {
         let is_unchanged = self.cursor.is_exact() && snapshot.is_unchanged_since(self.cursor.revision);
         // A follower of groups must first learn which ones its reader has.
         let skips = is_unchanged && !matches!(&self.kind, Kind::Groups(groups) if !groups.has_begun());
@@ -176,7 +176,7 @@ impl Follower {
     /// If `snapshot` is older than the cursor.
     pub fn read(
         &mut self,
-        snapshot: &Snapshot,
+        snapshot: &IndexSnapshot,
         visible: &dyn Fn(&TopicName) -> bool,
         topics_max: usize,
         out: &mut Vec<FeedItem>,

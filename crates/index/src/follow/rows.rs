@@ -15,7 +15,7 @@ use bytes::Bytes;
 use super::{Change, CopyState, FeedCursor, FeedItem, FollowError, Ranges};
 use crate::format::{self, Emitted, Kind};
 use crate::history::Difference;
-use crate::snapshot::Snapshot;
+use crate::snapshot::IndexSnapshot;
 
 /// One call returns no further topic once it has read this many bytes.
 const READ_BYTES_MAX: usize = 1024 * 1024;
@@ -31,7 +31,7 @@ pub(super) struct RowFollower {
 
 /// The arguments and the remaining budget of one call.
 pub(super) struct Reading<'a> {
-    snapshot: &'a Snapshot,
+    snapshot: &'a IndexSnapshot,
     visible: &'a dyn Fn(&TopicName) -> bool,
     topics_left: usize,
     bytes: usize,
@@ -41,7 +41,7 @@ pub(super) struct Reading<'a> {
 
 impl<'a> Reading<'a> {
     pub(super) fn new(
-        snapshot: &'a Snapshot,
+        snapshot: &'a IndexSnapshot,
         visible: &'a dyn Fn(&TopicName) -> bool,
         topics_left: usize,
         cursor: &'a mut FeedCursor,
@@ -193,7 +193,7 @@ impl RowFollower {
 
     fn read_state(&mut self, reading: &mut Reading<'_>, after: MessagePosition) -> Result<(), StoreError> {
         self.is_in_history = false;
-        let (Snapshot { state, filter, .. }, visible) = (reading.snapshot, reading.visible);
+        let (IndexSnapshot { state, filter, .. }, visible) = (reading.snapshot, reading.visible);
         let changes = state.changes_of(filter, after, reading.topics_left.saturating_add(1), READ_BYTES_MAX)?;
         for change in changes.rows.into_iter().filter(|change| visible(&change.topic)) {
             if reading.is_full() {

@@ -8,7 +8,9 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use banyan_core::store::{Direction, MemoryStore};
-use banyan_index::{Change, Content, FeedCursor, FollowError, Followed, Follower, KeyRange, Query, Snapshot, Subject};
+use banyan_index::{
+    Change, Content, FeedCursor, FollowError, Followed, Follower, IndexSnapshot, KeyRange, Query, Subject,
+};
 use rand::prelude::*;
 use serde_json::{Value, json};
 
@@ -52,7 +54,7 @@ impl Selection {
         groups.collect()
     }
 
-    fn query(&self, snapshot: &Snapshot, direction: Direction, page_items: usize) -> Vec<Value> {
+    fn query(&self, snapshot: &IndexSnapshot, direction: Direction, page_items: usize) -> Vec<Value> {
         let mut query = Query::new(self.1.map_or(Subject::Rows, Subject::Groups), self.ranges(), direction);
         let (mut items, mut more) = (Vec::new(), true);
         while more {
@@ -83,7 +85,7 @@ struct Reader {
 
 impl Reader {
     /// Reads some changes. Returns whether the copy was complete, and was compared.
-    fn read(&mut self, random: &mut StdRng, (snapshot, documents): &(Snapshot, Documents)) -> bool {
+    fn read(&mut self, random: &mut StdRng, (snapshot, documents): &(IndexSnapshot, Documents)) -> bool {
         let followed = Followed {
             ranges: self.selection.ranges(),
             group_level: self.selection.1,

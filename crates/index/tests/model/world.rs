@@ -9,7 +9,7 @@ use banyan_core::state::{AppliedId, State, TombstoneBounds};
 use banyan_core::store::MemoryStore;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_function::{Engine, EngineError, Function, InPlace, Input, Output, Purpose};
-use banyan_index::{Definition, Indexer, Mapper, Snapshot};
+use banyan_index::{Definition, IndexSnapshot, Indexer, Mapper};
 use bytes::Bytes;
 use serde_json::json;
 
@@ -126,7 +126,7 @@ pub struct Member {
     pub indexer: Indexer,
     /// The documents at the revision to which the indexer steps.
     target: Option<Documents>,
-    pub latest: Option<(Snapshot, Documents)>,
+    pub latest: Option<(IndexSnapshot, Documents)>,
 }
 
 impl Member {
@@ -153,10 +153,10 @@ impl Member {
     /// Makes one call of the indexer.
     pub fn work(&mut self, world: &mut World) {
         if !self.indexer.is_scanned() {
-            return self.indexer.scan(&world.state.view()).unwrap();
+            return self.indexer.scan(&world.state.snapshot()).unwrap();
         }
         if self.target.is_none() {
-            self.indexer.begin_step(world.state.view());
+            self.indexer.begin_step(world.state.snapshot());
             self.target = Some(world.documents.clone());
         }
         if let Some(snapshot) = self.indexer.continue_step().unwrap() {

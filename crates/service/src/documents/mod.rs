@@ -12,7 +12,7 @@ use std::time::Duration;
 use banyan_broker::{Broker, ChangeWatch};
 use banyan_consensus::Replica;
 use banyan_core::keyspace::sync::Database;
-use banyan_core::state::{Databases, StateView};
+use banyan_core::state::{Databases, StateSnapshot};
 use banyan_core::store::Direction;
 use banyan_core::topic::{TopicFilter, TopicName};
 use parking_lot::Mutex;
@@ -86,7 +86,7 @@ impl Documents {
         }
     }
 
-    /// The databases that this node has applied. Cheaper than a view.
+    /// The databases that this node has applied. Cheaper than a snapshot.
     #[must_use]
     pub fn databases(&self) -> Databases {
         self.replica.databases()
@@ -128,9 +128,9 @@ impl Documents {
                 subtrees.opened.notified().await;
             }
             if !self.replica.databases().is_clone_of(&former) {
-                let view = self.replica.view();
-                subtrees.wake(&former, &view);
-                former = view.databases().clone();
+                let snapshot = self.replica.snapshot();
+                subtrees.wake(&former, &snapshot);
+                former = snapshot.databases().clone();
             }
             if let Ok(Err(_)) = tokio::time::timeout_at(close_at, applied.changed()).await {
                 return;
@@ -140,10 +140,10 @@ impl Documents {
 }
 
 impl OpenSubtrees {
-    fn wake(&self, former: &Databases, view: &StateView) {
-        for name in former.differing(view.databases()) {
-            let pair = former.get(name).zip(view.databases().get(name));
-            let changed = pair.and_then(|(old, new)| changed_documents(old, new, view));
+    fn wake(&self, former: &Databases, snapshot: &StateSnapshot) {
+        for name in former.differing(snapshot.databases()) {
+            let pair = former.get(name).zip(snapshot.databases().get(name));
+            let changed = pair.and_then(|(old, new)| changed_documents(old, new, snapshot));
             let by_root = self.by_root.lock();
             let wake = |(subtree, _): &(Arc<OpenSubtree>, _)| subtree.documents.send_replace(());
             match changed {
@@ -163,8 +163,8 @@ impl OpenSubtrees {
 }
 
 /// The topics whose documents have changed; `None` if all may have.
-fn changed_documents(old: &Database, new: &Database, view: &StateView) -> Option<Vec<TopicName>> {
-    let changes = view.document_changes(&new.name, (old.last, new.last), Direction::Ascending);
+fn changed_documents(old: &Database, new: &Database, snapshot: &StateSnapshot) -> Option<Vec<TopicName>> {
+    let changes = snapshot.document_changes(&new.name, (old.last, new.last), Direction::Ascending);
     let topics: Vec<_> = changes
         .take(MATCHED_CHANGES_MAX)
         .map(|change| Some(change.ok()?.1))

@@ -7,7 +7,7 @@ use banyan_core::command::{ChangeSync, SyncChange};
 use banyan_core::keyspace::KeyKind;
 use banyan_core::keyspace::sync::Database;
 use banyan_core::position::MessagePosition;
-use banyan_core::state::{Outcome, StateView};
+use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_core::store::StoreError;
 use banyan_core::topic::TopicName;
 use banyan_origin::ProposeError;
@@ -50,30 +50,30 @@ struct Round {
 
 #[derive(Clone)]
 enum Source {
-    /// The changes after a position, in the view of the goal: in later views, busy topics have moved beyond it.
-    Changes(Box<StateView>, MessagePosition),
+    /// The changes after a position, in the snapshot of the goal: in later snapshots, busy topics have moved beyond it.
+    Changes(Box<StateSnapshot>, MessagePosition),
     /// The records and then the tombstones, after a topic.
     Rows(KeyKind, TopicName),
 }
 
 impl Documents {
-    /// Revises those of `topics` that are behind in `view`, and returns a view that contains the result. While disks are low, they stay behind.
+    /// Revises those of `topics` that are behind in `snapshot`, and returns a snapshot that contains the result. While disks are low, they stay behind.
     ///
     /// # Errors
     /// See [`ReviseError`].
-    pub async fn revise(&self, view: StateView, topics: &[TopicName]) -> Result<StateView, ReviseError> {
+    pub async fn revise(&self, snapshot: StateSnapshot, topics: &[TopicName]) -> Result<StateSnapshot, ReviseError> {
         let mut has_changed = false;
         for chunk in topics.chunks(STEP_TOPICS) {
-            let behind = behind(&view, chunk)?;
+            let behind = behind(&snapshot, chunk)?;
             match behind.first().cloned() {
-                Some(first) => match self.propose_revisions(first, behind, None).await {
+                Some(first) => match self.propose_revs(first, behind, None).await {
                     Err(ReviseError::DisksLow) => break,
                     proposed => has_changed |= proposed?,
                 },
                 None => tokio::task::yield_now().await,
             }
         }
-        Ok(if has_changed { self.replica.view() } else { view })
+        Ok(if has_changed { self.replica.snapshot() } else { snapshot })
     }
 
     /// Takes one step towards `revision`, which this node has applied. Returns whether the reader need not take another.
@@ -85,20 +85,20 @@ impl Documents {
         if progress.through >= revision {
             return Ok(true);
         }
-        let view = self.replica.view();
-        let Some(database) = view.databases().enclosing(&subtree.root) else {
+        let snapshot = self.replica.snapshot();
+        let Some(database) = snapshot.databases().enclosing(&subtree.root) else {
             return Ok(true);
         };
         let running = progress.round.clone().filter(|round| round.goal >= database.revision);
         let is_long = running.is_some();
         let Round { goal, source } =
-            running.map_or_else(|| subtree.begin_round(&view, database, progress.through), Ok)?;
-        let (topics, rest) = subtree.read(source, &view)?;
-        let (behind, through) = (behind(&view, &topics)?, rest.is_none().then_some(goal));
+            running.map_or_else(|| subtree.begin_round(&snapshot, database, progress.through), Ok)?;
+        let (topics, rest) = subtree.read(source, &snapshot)?;
+        let (behind, through) = (behind(&snapshot, &topics)?, rest.is_none().then_some(goal));
         // The end of a long round is stored, so that other nodes need not repeat it.
         if behind.is_empty() && through.filter(|_| is_long).is_none() {
             tokio::task::yield_now().await;
-        } else if !self.propose_revisions(subtree.root.clone(), behind, through).await? {
+        } else if !self.propose_revs(subtree.root.clone(), behind, through).await? {
             return Ok(true);
         }
         progress.round = rest.map(|source| Round { goal, source });
@@ -107,7 +107,7 @@ impl Documents {
     }
 
     /// Returns `false` if the database is gone.
-    async fn propose_revisions(
+    async fn propose_revs(
         &self,
         subtree: TopicName,
         mut topics: Vec<TopicName>,
@@ -135,42 +135,47 @@ impl Documents {
 }
 
 impl OpenSubtree {
-    fn begin_round(&self, view: &StateView, database: &Database, own_through: u64) -> Result<Round, StoreError> {
-        let totals = view.subtree(database, &self.root)?;
-        let of_database = view.subtree(database, &database.name)?.revised_through;
+    fn begin_round(
+        &self,
+        snapshot: &StateSnapshot,
+        database: &Database,
+        own_through: u64,
+    ) -> Result<Round, StoreError> {
+        let totals = snapshot.subtree(database, &self.root)?;
+        let of_database = snapshot.subtree(database, &database.name)?.revised_through;
         let through = own_through.max(totals.revised_through).max(of_database);
         let position = MessagePosition::end_of(through);
-        let has_few_changes = view.revision.saturating_sub(through) <= totals.live_count + totals.deleted_count;
+        let has_few_changes = snapshot.revision.saturating_sub(through) <= totals.live_count + totals.deleted_count;
         let source = match through >= database.revision && (has_few_changes || self.topics.after(position).is_some()) {
-            true => Source::Changes(Box::new(view.clone()), position),
+            true => Source::Changes(Box::new(snapshot.clone()), position),
             false => Source::Rows(KeyKind::Topic, self.root.clone()),
         };
         Ok(Round {
-            goal: view.revision,
+            goal: snapshot.revision,
             source,
         })
     }
 
     /// The next topics of `source`, and its rest.
-    fn read(&self, source: Source, view: &StateView) -> Result<(Vec<TopicName>, Option<Source>), StoreError> {
+    fn read(&self, source: Source, snapshot: &StateSnapshot) -> Result<(Vec<TopicName>, Option<Source>), StoreError> {
         match source {
-            Source::Changes(view, after) => {
+            Source::Changes(snapshot, after) => {
                 let after = self
                     .topics
                     .after(after)
                     .map_or(after, |next| next.skip_through.max(after));
-                let changes = view.changes_of(&self.filter, after, STEP_TOPICS, STEP_BYTES)?;
+                let changes = snapshot.changes_of(&self.filter, after, STEP_TOPICS, STEP_BYTES)?;
                 let topics = changes.rows.into_iter().map(|row| row.topic).collect();
-                Ok((topics, changes.next.map(|next| Source::Changes(view, next))))
+                Ok((topics, changes.next.map(|next| Source::Changes(snapshot, next))))
             }
             Source::Rows(kind, after) => {
-                let topics = view.topics_beneath(kind, &self.root, &after).take(STEP_TOPICS);
+                let topics = snapshot.topics_beneath(kind, &self.root, &after).take(STEP_TOPICS);
                 let mut topics: Vec<_> = topics.collect::<Result<_, _>>()?;
                 let rest = topics.get(STEP_TOPICS - 1).map(|last| Source::Rows(kind, last.clone()));
                 if rest.is_some() || kind == KeyKind::Tombstone {
                     return Ok((topics, rest));
                 }
-                let (deleted, rest) = self.read(Source::Rows(KeyKind::Tombstone, self.root.clone()), view)?;
+                let (deleted, rest) = self.read(Source::Rows(KeyKind::Tombstone, self.root.clone()), snapshot)?;
                 topics.extend(deleted);
                 Ok((topics, rest))
             }
@@ -178,7 +183,7 @@ impl OpenSubtree {
     }
 }
 
-fn behind(view: &StateView, topics: &[TopicName]) -> Result<Vec<TopicName>, StoreError> {
-    let if_behind = |topic: &TopicName| view.needs_revising(topic).map(|needs| needs.then(|| topic.clone()));
+fn behind(snapshot: &StateSnapshot, topics: &[TopicName]) -> Result<Vec<TopicName>, StoreError> {
+    let if_behind = |topic: &TopicName| snapshot.needs_revising(topic).map(|needs| needs.then(|| topic.clone()));
     topics.iter().filter_map(|topic| if_behind(topic).transpose()).collect()
 }

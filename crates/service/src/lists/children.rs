@@ -121,7 +121,7 @@ impl List {
         }
     }
 
-    /// Returns a cursor after `last`, a child of `parent`, and keeps the view for it.
+    /// Returns a cursor after `last`, a child of `parent`, and keeps the snapshot for it.
     #[must_use]
     pub fn cursor_after_child(&self, last: &Child, parent: Option<&TopicName>) -> String {
         self.cursor(&last.first, levels_below(parent))

@@ -1,7 +1,7 @@
 //! Cursors of lists: opaque strings with everything needed to continue, so that a page can be requested repeatedly.
 //!
-//! A cursor contains the revision it reads and the node that keeps a view of it. The state at a revision is the same on
-//! every node and after every restart, so the revision alone identifies a view.
+//! A cursor contains the revision it reads and the node that keeps a snapshot of it. The state at a revision is the same on
+//! every node and after every restart, so the revision alone identifies a snapshot.
 //!
 //! ```text
 //! cursor   base64url( version=1 u8 | shard=0 u32 | node_id u64 | position | search | crc32c u32 of all before it )
@@ -13,7 +13,7 @@
 //! ```
 
 use banyan_core::keyspace::{Scan, Selection};
-use banyan_core::state::StateView;
+use banyan_core::state::StateSnapshot;
 use banyan_core::store::Direction;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_document::Condition;
@@ -76,7 +76,7 @@ pub(super) struct ListPosition {
     pub(super) branch_levels: u16,
 }
 
-/// A position, and the node that keeps its view.
+/// A position, and the node that keeps its snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cursor {
     /// The node.
@@ -147,12 +147,12 @@ impl Cursor {
 }
 
 impl ListPosition {
-    /// Continues the list in `view`, a view of its revision.
-    pub(super) fn scan(&self, view: &StateView) -> Scan {
+    /// Continues the list in `snapshot`, a snapshot of its revision.
+    pub(super) fn scan(&self, snapshot: &StateSnapshot) -> Scan {
         let Listing {
             selection, direction, ..
         } = &self.listing;
-        self.skip_branch(view.resume_scan(selection.clone(), *direction, &self.after))
+        self.skip_branch(snapshot.resume_scan(selection.clone(), *direction, &self.after))
     }
 
     /// `scan` without the branch after which the list continues.

@@ -1,7 +1,7 @@
-//! Lists of topics, read page by page: the views that cursors read, and their pages on this node and on others.
+//! Lists of topics, read page by page: the snapshots that cursors read, and their pages on this node and on others.
 //!
 //! A list reads one moment of the state to its end, however long that takes. Its cursors name that moment by its
-//! revision, and the node that keeps a view of it. Any node continues the list: from its own view of that revision, or
+//! revision, and the node that keeps a snapshot of it. Any node continues the list: from its own snapshot of that revision, or
 //! with pages that it requests from the named node.
 //!
 //! | module | responsibility |
@@ -33,7 +33,7 @@ use std::time::Duration;
 use banyan_broker::Broker;
 use banyan_budget::{Busy, ConditionError, Reservation};
 use banyan_consensus::Replica;
-use banyan_core::state::StateView;
+use banyan_core::state::StateSnapshot;
 use banyan_core::store::StoreError;
 use banyan_core::topic::TopicName;
 use banyan_peer::Peers;
@@ -51,11 +51,11 @@ use self::remote::RemotePages;
 pub use self::search::{Found, Search};
 use crate::layers::Layers;
 
-/// The views that cursors read, by revision.
-type ListViews = Leases<u64, StateView>;
+/// The snapshots that cursors read, by revision.
+type ListSnapshots = Leases<u64, StateSnapshot>;
 
-/// Largest number of views that cursors hold at a time.
-const LIST_VIEWS_MAX: usize = 64;
+/// Largest number of snapshots that cursors hold at a time.
+const LIST_SNAPSHOTS_MAX: usize = 64;
 /// Rows read at a time to count them.
 const COUNT_CHUNK_ROWS: usize = 1_000;
 
@@ -65,13 +65,13 @@ pub enum ListError {
     /// The text is not a cursor, or was changed.
     #[error("invalid cursor")]
     InvalidCursor,
-    /// The view of the cursor no longer exists, or its node is unreachable.
+    /// The snapshot of the cursor no longer exists, or its node is unreachable.
     #[error("the cursor has expired")]
     Expired,
-    /// The node that holds the view cannot read its storage.
+    /// The node that holds the snapshot cannot read its storage.
     #[error("the node that holds the view cannot read its storage")]
     HolderFailed,
-    /// The node that holds the view returned an invalid answer.
+    /// The node that holds the snapshot returned an invalid answer.
     #[error("the node that holds the view returned an invalid answer")]
     InvalidAnswer,
     /// The client may not read all of it any more.
@@ -92,10 +92,10 @@ pub struct List {
     readable: Readable,
     rules: u64,
     revision: u64,
-    /// The node that holds the view.
+    /// The node that holds the snapshot.
     node_id: u64,
-    /// The view, if this node has it. It is kept once a cursor refers to it.
-    view: Option<StateView>,
+    /// The snapshot, if this node has it. It is kept once a cursor refers to it.
+    snapshot: Option<StateSnapshot>,
     pages: Pages,
     /// The position of its cursor, or the last one that a stream has [confirmed](Self::confirm).
     confirmed: Option<ListPosition>,
@@ -128,7 +128,7 @@ pub struct Lists {
     clock: Arc<dyn Clock>,
     /// Time limit for a page from another node.
     read_timeout: Duration,
-    leases: ListViews,
+    leases: ListSnapshots,
 }
 
 impl Lists {
@@ -139,15 +139,15 @@ impl Lists {
             broker: Arc::clone(&layers.broker),
             clock: Arc::clone(&layers.components.clock),
             read_timeout,
-            leases: ListViews::new(lease, LIST_VIEWS_MAX),
+            leases: ListSnapshots::new(lease, LIST_SNAPSHOTS_MAX),
         }
     }
 
-    /// Starts a list of the topics in `view` that a client with `access` may read.
+    /// Starts a list of the topics in `snapshot` that a client with `access` may read.
     #[must_use]
-    pub fn start(self: &Arc<Self>, access: &Arc<Access>, view: StateView, listing: Listing) -> List {
+    pub fn start(self: &Arc<Self>, access: &Arc<Access>, snapshot: StateSnapshot, listing: Listing) -> List {
         let (rules, readable) = (access.revision(), listing.readable(access));
-        let scan = readable.narrow(view.scan(listing.selection.clone(), listing.direction));
+        let scan = readable.narrow(snapshot.scan(listing.selection.clone(), listing.direction));
         List {
             lists: Arc::clone(self),
             listing,
@@ -155,9 +155,9 @@ impl Lists {
             readable,
             rules,
             search: Search::default(),
-            revision: view.revision,
+            revision: snapshot.revision,
             node_id: self.replica.node_id(),
-            view: Some(view),
+            snapshot: Some(snapshot),
             confirmed: None,
             pages: Pages::Local(LocalPages::new(scan)),
         }
@@ -178,9 +178,9 @@ impl Lists {
             readable,
             rules,
             search: Search::default(),
-            revision: self.replica.view().revision,
+            revision: self.replica.snapshot().revision,
             node_id: self.replica.node_id(),
-            view: None,
+            snapshot: None,
             confirmed: None,
             pages: Pages::Local(LocalPages::new(scan)),
         })
@@ -206,7 +206,7 @@ impl Lists {
     /// Continues a list from `cursor`. The rules of the moment apply, since cursors can be forged.
     ///
     /// # Errors
-    /// [`ListError::Expired`] if this node should have the view but does not; [`ListError::Storage`].
+    /// [`ListError::Expired`] if this node should have the snapshot but does not; [`ListError::Storage`].
     pub fn resume(self: &Arc<Self>, access: &Arc<Access>, cursor: Cursor) -> Result<List, ListError> {
         let Cursor {
             node_id,
@@ -216,8 +216,8 @@ impl Lists {
         let (rules, readable) = (access.revision(), position.listing.readable(access));
         let is_own = node_id == self.replica.node_id();
         let (listing, revision) = (position.listing.clone(), position.revision);
-        // Views of the same revision are identical on all nodes.
-        let view = self.leases.get(revision);
+        // Snapshots of the same revision are identical on all nodes.
+        let snapshot = self.leases.get(revision);
         if is_own && listing.selects_node_topics() {
             let scan = self.scan_node_topics(&listing, Some(&position.after))?;
             let scan = readable.narrow(position.skip_branch(scan));
@@ -230,16 +230,16 @@ impl Lists {
                 search,
                 revision,
                 node_id,
-                view: None,
+                snapshot: None,
                 confirmed: Some(position),
                 pages: Pages::Local(LocalPages::new(scan)),
             });
         }
         let confirmed = Some(position.clone());
-        let (node_id, pages) = match &view {
-            Some(view) => (
+        let (node_id, pages) = match &snapshot {
+            Some(snapshot) => (
                 self.replica.node_id(),
-                Pages::Local(LocalPages::new(readable.narrow(position.scan(view)))),
+                Pages::Local(LocalPages::new(readable.narrow(position.scan(snapshot)))),
             ),
             None if is_own => return Err(ListError::Expired),
             None => (node_id, Pages::Remote(RemotePages { node_id, position })),
@@ -253,13 +253,13 @@ impl Lists {
             search,
             revision,
             node_id,
-            view,
+            snapshot,
             pages,
             confirmed,
         })
     }
 
-    /// Number of views that are kept for cursors.
+    /// Number of snapshots that are kept for cursors.
     #[must_use]
     pub fn lease_count(&self) -> usize {
         self.leases.count()
@@ -334,13 +334,13 @@ impl List {
     /// # Errors
     /// [`ListError::Storage`].
     pub fn rewind(&mut self) -> Result<(), ListError> {
-        let scan = match (&mut self.pages, &self.view, &self.confirmed) {
+        let scan = match (&mut self.pages, &self.snapshot, &self.confirmed) {
             (Pages::Remote(pages), _, Some(position)) => {
                 pages.position = position.clone();
                 return Ok(());
             }
-            (_, Some(view), Some(position)) => position.scan(view),
-            (_, Some(view), None) => view.scan(self.listing.selection.clone(), self.listing.direction),
+            (_, Some(snapshot), Some(position)) => position.scan(snapshot),
+            (_, Some(snapshot), None) => snapshot.scan(self.listing.selection.clone(), self.listing.direction),
             (_, None, position) => {
                 let after = position.as_ref().map(|position| &position.after);
                 self.lists.scan_node_topics(&self.listing, after)?
@@ -379,15 +379,15 @@ impl List {
         }
     }
 
-    /// Returns a cursor after `last`, and keeps the view for it.
+    /// Returns a cursor after `last`, and keeps the snapshot for it.
     #[must_use]
     pub fn cursor_after(&self, last: &Row) -> String {
         self.cursor(&last.0, 0)
     }
 
     fn cursor(&self, after: &TopicName, branch_levels: u16) -> String {
-        if let Some(view) = &self.view {
-            self.lists.leases.keep(view.revision, view.clone());
+        if let Some(snapshot) = &self.snapshot {
+            self.lists.leases.keep(snapshot.revision, snapshot.clone());
         }
         let position = ListPosition {
             revision: self.revision,

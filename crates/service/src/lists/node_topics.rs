@@ -41,10 +41,10 @@ impl Lists {
             .map(|(topic, payload)| (topic_key(topic), Some(record(now_us, payload).as_bytes().clone())));
         let store = MemoryStore::new();
         store.write(rows.collect())?;
-        let (view, selection, direction) = (store.view(), listing.selection.clone(), listing.direction);
+        let (snapshot, selection, direction) = (store.snapshot(), listing.selection.clone(), listing.direction);
         Ok(match after {
-            None => Scan::new(view, selection, direction),
-            Some(after) => Scan::resume_after(view, selection, direction, after),
+            None => Scan::new(snapshot, selection, direction),
+            Some(after) => Scan::resume_after(snapshot, selection, direction, after),
         })
     }
 }

@@ -79,7 +79,7 @@ impl LocalPages {
         let mut rows: Vec<Row> = self.ahead.take().into_iter().collect();
         let mut bytes: usize = rows.iter().map(row_bytes).sum();
         // The row after the page comes with the same chunk: each chunk opens a range of the store, which takes milliseconds if a
-        // checkpoint has added many rows since the view.
+        // checkpoint has added many rows since the snapshot.
         let is_full = |rows: &[Row], bytes| rows.len() > rows_max || (bytes >= bytes_max && rows.len() > 1);
         let mut rows_left = true;
         let examined_max = self.scan.lock().rows_touched() + EXAMINED_ROWS_MAX;
@@ -149,7 +149,7 @@ mod tests {
         });
         store.write(rows.collect()).unwrap();
         let filter = Selection::Filter(TopicFilter::parse("+/lamp").unwrap());
-        let mut pages = LocalPages::new(Scan::new(store.view(), filter, Direction::Ascending));
+        let mut pages = LocalPages::new(Scan::new(store.snapshot(), filter, Direction::Ascending));
         let mut seen = Vec::new();
         while seen.last().is_none_or(|(_, more)| *more) {
             let page = pages.next(10, PAGE_BYTES_MAX).await.unwrap();

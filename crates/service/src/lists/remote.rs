@@ -1,4 +1,4 @@
-//! Pages of views on other nodes: a node that receives a cursor requests its pages from the node that holds the view.
+//! Pages of snapshots on other nodes: a node that receives a cursor requests its pages from the node that holds the snapshot.
 //!
 //! ```text
 //! request  version u8 | rows_max u32 | bytes_max u32 | filters in version 2 | position (see `cursor`)
@@ -15,7 +15,7 @@ use bytes::Bytes;
 
 use super::cursor::{CursorReader, ListPosition, put_text};
 use super::page::{LocalPages, PAGE_BYTES_MAX, Page};
-use super::{ListError, ListViews, Lists};
+use super::{ListError, ListSnapshots, Lists};
 
 pub(crate) const PAGE: Request<Bytes, Bytes> = Request::new(kinds::PAGE, Codec::RAW, Codec::RAW);
 
@@ -29,9 +29,9 @@ const STATUS_PAGE: u8 = 0;
 const STATUS_EXPIRED: u8 = 1;
 const STATUS_FAILED: u8 = 2;
 
-/// Requests the pages of a view on another node.
+/// Requests the pages of a snapshot on another node.
 pub(super) struct RemotePages {
-    /// The node that holds the view.
+    /// The node that holds the snapshot.
     pub(super) node_id: u64,
     /// The position to continue from.
     pub(super) position: ListPosition,
@@ -52,7 +52,7 @@ impl RemotePages {
             .await
         {
             Ok(answer) => answer,
-            // For the client the view is lost with its node.
+            // For the client the snapshot is lost with its node.
             Err(error) => {
                 tracing::debug!(node_id = self.node_id, %error, "list cursor expired: its node is unreachable");
                 return Err(ListError::Expired);
@@ -75,15 +75,15 @@ impl Lists {
     }
 }
 
-async fn answer(views: &ListViews, request: &Bytes) -> Bytes {
+async fn answer(snapshots: &ListSnapshots, request: &Bytes) -> Bytes {
     let Some((rows_max, bytes_max, among, position)) = decode_request(request) else {
         return status(STATUS_EXPIRED);
     };
-    let Some(view) = views.get(position.revision) else {
+    let Some(snapshot) = snapshots.get(position.revision) else {
         return status(STATUS_EXPIRED);
     };
     let (rows_max, bytes_max) = (rows_max.min(REMOTE_ROWS_MAX), bytes_max.min(PAGE_BYTES_MAX));
-    let scan = position.scan(&view);
+    let scan = position.scan(&snapshot);
     let scan = match &among {
         Some(filters) => scan.among(filters),
         None => scan,
@@ -230,19 +230,19 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn requests_without_a_view_are_answered_as_expired() {
-        let views = ListViews::new(Duration::from_secs(3600), 1);
-        let view = State::open(std::sync::Arc::new(MemoryStore::new())).unwrap().view();
+    async fn requests_without_a_snapshot_are_answered_as_expired() {
+        let snapshots = ListSnapshots::new(Duration::from_secs(3600), 1);
+        let snapshot = State::open(std::sync::Arc::new(MemoryStore::new())).unwrap().snapshot();
         let mut kept = position();
-        kept.revision = view.revision;
-        views.keep(view.revision, view);
+        kept.revision = snapshot.revision;
+        snapshots.keep(snapshot.revision, snapshot);
         for (request, is_expired) in [
             (encode_request(1, 1, None, &kept), false),
             (encode_request(1, 1, None, &position()), true),
             (Bytes::from_static(b"\x02"), true),
             (Bytes::new(), true),
         ] {
-            let answered = decode_answer(&answer(&views, &request).await);
+            let answered = decode_answer(&answer(&snapshots, &request).await);
             assert_eq!(matches!(answered, Err(ListError::Expired)), is_expired, "{answered:?}");
         }
     }

@@ -253,8 +253,8 @@ impl Status {
     #[must_use]
     pub fn of_node(&self) -> NodeStatus {
         let progress = self.replica.progress();
-        // Read index, revision and digest from one view, so that they belong together.
-        let view = self.replica.view();
+        // Read index, revision and digest from one snapshot, so that they belong together.
+        let snapshot = self.replica.snapshot();
         let counters = self.replica.log().counters();
         NodeStatus {
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -267,16 +267,16 @@ impl Status {
             term: self.replica.leadership().term,
             last_log_index: progress.last_log_index,
             committed_index: progress.committed_index,
-            applied_index: view.applied.map_or(0, |applied| applied.index),
+            applied_index: snapshot.applied.map_or(0, |applied| applied.index),
             purged_index: progress.purged_index,
             snapshot_index: progress.snapshot_index,
-            revision: view.revision,
-            digest: view.digest.to_string(),
-            topic_count: view.topic_count,
+            revision: snapshot.revision,
+            digest: snapshot.digest.to_string(),
+            topic_count: snapshot.topic_count,
             client_count: self.broker.client_count() as u64,
-            session_count: view.session_count() as u64,
-            message_count: view.message_count,
-            message_bytes: view.message_bytes,
+            session_count: snapshot.session_count() as u64,
+            message_count: snapshot.message_count,
+            message_bytes: snapshot.message_bytes,
             delivered_count: self.broker.delivered_count(),
             dropped_count: self.broker.dropped_count(),
             fallen_behind_count: self.broker.fallen_behind_count(),

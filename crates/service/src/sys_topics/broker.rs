@@ -67,12 +67,12 @@ impl<'a> Status<'a> {
     fn publish_all(&mut self) {
         let counts = self.service.clients().traffic().counts();
         let dropped = self.service.clients().dropped_count();
-        let view = self.service.reader().local();
+        let snapshot = self.service.reader().local();
         let (connected, subscriptions) = self.service.clients().counts();
         self.clients_maximum = self.clients_maximum.max(connected);
         let memory = memory_bytes().unwrap_or_default();
         self.memory_maximum = self.memory_maximum.max(memory);
-        let disconnected = view.session_count().saturating_sub(view.connection_count);
+        let disconnected = snapshot.session_count().saturating_sub(snapshot.connection_count);
         if self.is_first {
             publish(
                 self.service,
@@ -95,10 +95,10 @@ impl<'a> Status<'a> {
             ("heap/current", memory),
             ("heap/maximum", self.memory_maximum),
             ("subscriptions/count", subscriptions as u64),
-            ("retained messages/count", view.topic_count),
-            ("store/messages/count", view.message_count),
-            ("store/messages/bytes", view.message_bytes),
-            ("messages/stored", view.message_count),
+            ("retained messages/count", snapshot.topic_count),
+            ("store/messages/count", snapshot.message_count),
+            ("store/messages/bytes", snapshot.message_bytes),
+            ("messages/stored", snapshot.message_count),
             ("messages/received", counts.packets_received),
             ("messages/sent", counts.packets_sent),
             ("publish/messages/received", counts.publishes_received),

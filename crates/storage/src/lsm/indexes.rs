@@ -7,7 +7,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
-use banyan_core::store::{Direction, RangeIter, ReadView, Replacement, SortedBatch, Store, StoreError, WriteBatch};
+use banyan_core::store::{
+    Direction, RangeIter, Replacement, SortedBatch, Store, StoreError, StoreSnapshot, WriteBatch,
+};
 use bytes::Bytes;
 use fjall::config::PinningPolicy;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions};
@@ -15,7 +17,7 @@ use lsm_tree::AbstractTree;
 use parking_lot::{Mutex, RwLock};
 
 use super::error::{opening_error, store_error};
-use super::view::LsmView;
+use super::snapshot::LsmSnapshot;
 use super::{ingest, open_database};
 use crate::{IndexStores, StoreOpenError};
 
@@ -37,7 +39,7 @@ pub struct LsmIndexStores {
 
 struct OpenIndex {
     /// Renewed by each write.
-    view: RwLock<Arc<LsmView>>,
+    snapshot: RwLock<Arc<LsmSnapshot>>,
     lsm: Keyspace,
     database: Database,
 }
@@ -53,21 +55,21 @@ impl OpenIndex {
         };
         let lsm = database.keyspace("index", options)?;
         Ok(Self {
-            view: RwLock::new(view_of(&database, &lsm)),
+            snapshot: RwLock::new(snapshot_of(&database, &lsm)),
             lsm,
             database,
         })
     }
 
-    /// Without its journal, fjall numbers writes from 0 again: the stored rows seem to be newer than every view, and appear later.
+    /// Without its journal, fjall numbers writes from 0 again: the stored rows seem to be newer than every snapshot, and appear later.
     fn has_invisible_rows(&self) -> bool {
         self.lsm.tree.get_highest_persisted_seqno() >= Some(self.database.visible_seqno())
     }
 }
 
 /// Every read may block: nothing loads an index into its cache.
-fn view_of(database: &Database, lsm: &Keyspace) -> Arc<LsmView> {
-    Arc::new(LsmView::new(database, lsm, 0))
+fn snapshot_of(database: &Database, lsm: &Keyspace) -> Arc<LsmSnapshot> {
+    Arc::new(LsmSnapshot::new(database, lsm, 0))
 }
 
 impl IndexStores for LsmIndexStores {
@@ -102,7 +104,7 @@ impl IndexStores for LsmIndexStores {
         self.open
             .lock()
             .get(directory)
-            .map_or(0, |index| index.view.read().table_bytes())
+            .map_or(0, |index| index.snapshot.read().table_bytes())
     }
 
     fn remove(&self, directory: &Path) -> io::Result<()> {
@@ -123,12 +125,12 @@ struct IndexStore(Arc<OpenIndex>);
 
 impl Store for IndexStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.view().get(key)
+        self.snapshot().get(key)
     }
 
-    fn view(&self) -> Arc<dyn ReadView> {
-        Arc::new(IndexView {
-            view: Arc::clone(&self.0.view.read()),
+    fn snapshot(&self) -> Arc<dyn StoreSnapshot> {
+        Arc::new(PinnedSnapshot {
+            snapshot: Arc::clone(&self.0.snapshot.read()),
             _files: Arc::clone(&self.0),
         })
     }
@@ -139,8 +141,8 @@ impl Store for IndexStore {
             lsm.major_compact().map_err(store_error)?;
         }
         ingest::write(lsm, &SortedBatch::from(batch))?;
-        let written = view_of(&self.0.database, lsm);
-        let _former = std::mem::replace(&mut *self.0.view.write(), written);
+        let written = snapshot_of(&self.0.database, lsm);
+        let _former = std::mem::replace(&mut *self.0.snapshot.write(), written);
         Ok(())
     }
 
@@ -149,30 +151,30 @@ impl Store for IndexStore {
     }
 }
 
-/// A view that keeps its index from being removed.
-struct IndexView {
-    view: Arc<LsmView>,
+/// A snapshot that keeps its index from being removed.
+struct PinnedSnapshot {
+    snapshot: Arc<LsmSnapshot>,
     _files: Arc<OpenIndex>,
 }
 
-impl ReadView for IndexView {
+impl StoreSnapshot for PinnedSnapshot {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.view.get(key)
+        self.snapshot.get(key)
     }
 
     fn range<'a>(&'a self, lower: &[u8], upper: Option<&[u8]>, direction: Direction) -> RangeIter<'a> {
-        self.view.range(lower, upper, direction)
+        self.snapshot.range(lower, upper, direction)
     }
 
     fn may_block(&self) -> bool {
-        self.view.may_block()
+        self.snapshot.may_block()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::lsm::view::view_test::read_during_compaction;
+    use crate::lsm::snapshot::snapshot_test::read_during_compaction;
 
     #[test]
     fn neither_rows_nor_size_wait_for_a_compaction() {

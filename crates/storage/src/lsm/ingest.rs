@@ -79,7 +79,7 @@ mod tests {
     use std::path::Path;
     use std::sync::{Arc, OnceLock};
 
-    use banyan_core::store::{Direction, ReadView, SortedBatch, Store, WriteBatch};
+    use banyan_core::store::{Direction, SortedBatch, Store, StoreSnapshot, WriteBatch};
     use bytes::Bytes;
     use fjall::KeyspaceCreateOptions;
     use fjall::compaction::Leveled;
@@ -87,7 +87,7 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::lsm::{LsmStore, LsmView, state_name};
+    use crate::lsm::{LsmSnapshot, LsmStore, state_name};
 
     fn open(directory: &Path) -> LsmStore {
         LsmStore::open(directory, 1 << 20).expect("opens")
@@ -117,10 +117,12 @@ mod tests {
     }
 
     /// The rows of [`batch`], which ranges and lookups must agree on.
-    fn rows(view: &dyn ReadView) -> WriteBatch {
-        let in_order = view.range(b"", Some(b"~"), Direction::Ascending).map(Result::unwrap);
+    fn rows(snapshot: &dyn StoreSnapshot) -> WriteBatch {
+        let in_order = snapshot
+            .range(b"", Some(b"~"), Direction::Ascending)
+            .map(Result::unwrap);
         let in_order: WriteBatch = in_order.map(|(key, value)| (key, Some(value))).collect();
-        let by_key = (b'a'..=b'z').map(|key| (Bytes::from(vec![key]), view.get(&[key]).unwrap()));
+        let by_key = (b'a'..=b'z').map(|key| (Bytes::from(vec![key]), snapshot.get(&[key]).unwrap()));
         assert_eq!(
             by_key.filter(|(_, value)| value.is_some()).collect::<Vec<_>>(),
             in_order
@@ -139,19 +141,19 @@ mod tests {
             ("c- d4", BATCH_BYTES_MIN, "a2 b3 d4"),
             ("a- d5", BATCH_BYTES_MIN, "b3 d5"),
         ] {
-            let before = store.view();
+            let before = store.snapshot();
             let rows_before = rows(&*before);
             store.write(padded(batch(written), padding)).expect("writes");
-            assert_eq!(rows(&*store.view()), batch(expected), "after {written}");
+            assert_eq!(rows(&*store.snapshot()), batch(expected), "after {written}");
             assert_eq!(rows(&*before), rows_before, "an earlier view");
             drop((before, store));
             store = open(directory.path());
-            assert_eq!(rows(&*store.view()), batch(expected), "reopened after {written}");
+            assert_eq!(rows(&*store.snapshot()), batch(expected), "reopened after {written}");
         }
         // Compaction drops the removals, while the journal still contains the rows that they removed.
         store.lsm().major_compact().expect("compacts");
         drop(store);
-        assert_eq!(rows(&*open(directory.path()).view()), batch("b3 d5"));
+        assert_eq!(rows(&*open(directory.path()).snapshot()), batch("b3 d5"));
     }
 
     #[test]
@@ -180,10 +182,10 @@ mod tests {
         }
         let error = store.write(padded(batch("a2 b2"), BATCH_BYTES_MIN)).expect_err("fails");
         assert!(error.0.contains("No space left"), "{error}");
-        assert_eq!(rows(&*store.view()), batch("a1"));
-        assert_eq!(rows(&LsmView::new(&store.database, &store.lsm(), 0)), batch("a1"));
+        assert_eq!(rows(&*store.snapshot()), batch("a1"));
+        assert_eq!(rows(&LsmSnapshot::new(&store.database, &store.lsm(), 0)), batch("a1"));
         drop(store);
-        assert_eq!(rows(&*open(directory.path()).view()), batch("a1"));
+        assert_eq!(rows(&*open(directory.path()).snapshot()), batch("a1"));
     }
 
     #[test]
@@ -205,7 +207,7 @@ mod tests {
         let store = open(directory.path());
         store.write(padded(batch("a2"), BATCH_BYTES_MIN)).expect("writes");
         assert_eq!(store.lsm().l0_table_count(), UNCOMPACTED_TABLES_MAX);
-        assert_eq!(rows(&*store.view()), batch("a2 z1"));
+        assert_eq!(rows(&*store.snapshot()), batch("a2 z1"));
     }
 
     /// Holds compactions at their first row until it is set.

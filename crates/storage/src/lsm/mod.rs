@@ -6,7 +6,7 @@
 //!
 //! The contents are in the fjall keyspace (here: *lsm*) `state-N`. The lsm `store` contains the current N under the key
 //! `current`. A replacement (an installed snapshot) is loaded into `state-N+1` and becomes current by one synced write
-//! of `current`. The former contents are removed when their last view is dropped, or by the first write after a
+//! of `current`. The former contents are removed when their last snapshot is dropped, or by the first write after a
 //! restart.
 
 mod cache;
@@ -15,14 +15,14 @@ mod error;
 mod indexes;
 mod ingest;
 mod journals;
+mod snapshot;
 mod torn;
-mod view;
 mod workers;
 
 use std::path::Path;
 use std::sync::Arc;
 
-use banyan_core::store::{ReadView, Replacement, SortedBatch, SortedChanges, Store, StoreError, WriteBatch};
+use banyan_core::store::{Replacement, SortedBatch, SortedChanges, Store, StoreError, StoreSnapshot, WriteBatch};
 use banyan_runtime::blocking;
 use bytes::Bytes;
 use fjall::compaction::Leveled;
@@ -33,7 +33,7 @@ use rustix::process::{Resource, getrlimit};
 use self::error::{opening_error, store_error};
 pub use self::indexes::LsmIndexStores;
 pub use self::journals::rewrite_journals;
-use self::view::LsmView;
+use self::snapshot::LsmSnapshot;
 use crate::{StoreOpenError, Stores};
 
 const CURRENT_KEY: &[u8] = b"current";
@@ -61,14 +61,18 @@ struct Current {
     generation: u64,
     lsm: Keyspace,
     /// Renewed by each write.
-    view: Arc<LsmView>,
+    snapshot: Arc<LsmSnapshot>,
 }
 
 impl Current {
     fn new(database: &Database, generation: u64, lsm: Keyspace) -> Self {
         // Tables that fit are cached soon after the start, when all rows are read to check their digest.
-        let view = Arc::new(LsmView::new(database, &lsm, database.cache_capacity()));
-        Self { generation, lsm, view }
+        let snapshot = Arc::new(LsmSnapshot::new(database, &lsm, database.cache_capacity()));
+        Self {
+            generation,
+            lsm,
+            snapshot,
+        }
     }
 }
 
@@ -184,11 +188,11 @@ fn state_name(generation: u64) -> String {
 
 impl Store for LsmStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.view().get(key)
+        self.snapshot().get(key)
     }
 
-    fn view(&self) -> Arc<dyn ReadView> {
-        self.current.read().view.clone()
+    fn snapshot(&self) -> Arc<dyn StoreSnapshot> {
+        self.current.read().snapshot.clone()
     }
 
     fn write(&self, batch: WriteBatch) -> Result<(), StoreError> {
@@ -308,7 +312,7 @@ impl Replacement for LsmReplacement {
             );
             std::mem::replace(&mut *current, next)
         };
-        // The files are deleted when the last view of them is dropped.
+        // The files are deleted when the last snapshot of them is dropped.
         self.database.delete_keyspace(former.lsm).map_err(store_error)
     }
 }
@@ -319,8 +323,9 @@ mod tests {
 
     use super::*;
 
-    fn pairs(view: &dyn ReadView, direction: Direction) -> Vec<(Bytes, Bytes)> {
-        view.range(b"", None, direction)
+    fn pairs(snapshot: &dyn StoreSnapshot, direction: Direction) -> Vec<(Bytes, Bytes)> {
+        snapshot
+            .range(b"", None, direction)
             .collect::<Result<_, _>>()
             .expect("readable")
     }
@@ -343,18 +348,18 @@ mod tests {
     }
 
     #[test]
-    fn a_view_does_not_see_later_writes_and_reads_both_ways() {
+    fn a_snapshot_does_not_see_later_writes_and_reads_both_ways() {
         let directory = tempfile::tempdir().expect("a directory");
         let store = LsmStore::open(directory.path(), 1 << 20).expect("opens");
         store.write(vec![put("a", "1"), put("b", "2")]).expect("writes");
-        let view = store.view();
+        let snapshot = store.snapshot();
         store.write(vec![put("a", "9"), put("c", "3")]).expect("writes");
-        let ascending = pairs(view.as_ref(), Direction::Ascending);
+        let ascending = pairs(snapshot.as_ref(), Direction::Ascending);
         assert_eq!(ascending, vec![("a".into(), "1".into()), ("b".into(), "2".into())]);
-        let mut descending = pairs(view.as_ref(), Direction::Descending);
+        let mut descending = pairs(snapshot.as_ref(), Direction::Descending);
         descending.reverse();
         assert_eq!(ascending, descending);
-        assert_eq!(view.range(b"b", Some(b"a"), Direction::Ascending).count(), 0);
+        assert_eq!(snapshot.range(b"b", Some(b"a"), Direction::Ascending).count(), 0);
     }
 
     #[test]
@@ -363,7 +368,7 @@ mod tests {
         {
             let store = LsmStore::open(directory.path(), 1 << 20).expect("opens");
             store.write(vec![put("old", "1")]).expect("writes");
-            let before = store.view();
+            let before = store.snapshot();
 
             let mut dropped = store.begin_replacement().expect("begins");
             dropped.push(Bytes::from("never"), Bytes::from("x")).expect("pushes");
@@ -378,7 +383,7 @@ mod tests {
             store.write(vec![put("later", "3")]).expect("writes");
         }
         let store = LsmStore::open(directory.path(), 1 << 20).expect("opens again");
-        let all = pairs(store.view().as_ref(), Direction::Ascending);
+        let all = pairs(store.snapshot().as_ref(), Direction::Ascending);
         assert_eq!(all, vec![("later".into(), "3".into()), ("new".into(), "2".into())]);
     }
 
@@ -395,16 +400,22 @@ mod tests {
                 replacement.push(key(n), value.clone()).expect("pushes");
             }
             replacement.install().expect("installs");
-            assert_eq!(pairs(store.view().as_ref(), Direction::Ascending).len(), count as usize);
+            assert_eq!(
+                pairs(store.snapshot().as_ref(), Direction::Ascending).len(),
+                count as usize
+            );
         }
         let store = LsmStore::open(directory.path(), 1 << 20).expect("opens again");
-        assert_eq!(pairs(store.view().as_ref(), Direction::Ascending).len(), count as usize);
+        assert_eq!(
+            pairs(store.snapshot().as_ref(), Direction::Ascending).len(),
+            count as usize
+        );
         store
             .write(vec![(key(0), None), (key(1), Some(Bytes::from("new")))])
             .expect("writes");
         drop(store);
         let store = LsmStore::open(directory.path(), 1 << 20).expect("opens once more");
-        let all = pairs(store.view().as_ref(), Direction::Ascending);
+        let all = pairs(store.snapshot().as_ref(), Direction::Ascending);
         assert_eq!(all.len(), count as usize - 1);
         assert_eq!(all[0], (key(1), Bytes::from("new")));
     }

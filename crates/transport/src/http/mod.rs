@@ -76,9 +76,9 @@ pub struct HttpSettings {
     pub stall_timeout: Duration,
     /// Heartbeat interval of a feed without changes.
     pub heartbeat: Duration,
-    /// Largest number of lists streamed at a time, and of long responses with documents. Each holds a view of the state.
+    /// Largest number of lists streamed at a time, and of long responses with documents. Each holds a snapshot of the state.
     pub list_streams_max: usize,
-    /// Largest number of backups streamed at a time. Each holds a view of the state.
+    /// Largest number of backups streamed at a time. Each holds a snapshot of the state.
     pub snapshots_max: usize,
     /// Largest number of open change feeds.
     pub feeds_max: usize,

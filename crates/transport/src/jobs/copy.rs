@@ -153,7 +153,7 @@ fn locate(scanner: &mut Scanner<impl BufRead>, wanted: &BTreeMap<String, Lacking
             scanner.members(|scanner, name| match name {
                 "id" => parsed(scanner).map(|text| id = text),
                 "docs" => scanner.elements(|scanner| {
-                    let place = locate_revision(scanner, &mut count)?;
+                    let place = locate_rev(scanner, &mut count)?;
                     is_complete &= place.is_some();
                     places.extend(place);
                     Ok(())
@@ -180,7 +180,7 @@ fn locate(scanner: &mut Scanner<impl BufRead>, wanted: &BTreeMap<String, Lacking
 }
 
 /// `None` if the source has not found the revision.
-fn locate_revision(scanner: &mut Scanner<impl BufRead>, count: &mut usize) -> io::Result<Option<Range<u64>>> {
+fn locate_rev(scanner: &mut Scanner<impl BufRead>, count: &mut usize) -> io::Result<Option<Range<u64>>> {
     let mut found = None;
     scanner.members(|scanner, name| {
         *count += 1;

@@ -175,22 +175,22 @@ impl Runner {
     }
 
     async fn connect(&self) -> Result<Side> {
-        let view = self.service().reader().local();
+        let snapshot = self.service().reader().local();
         // The secret of newer settings may be for another server.
-        if view
+        if snapshot
             .jobs()
             .get(&self.name)
             .is_none_or(|job| job.revision != self.job.revision)
         {
             return Err(JobError::new("the job has changed"));
         }
-        if view.databases().get(&self.job.database).is_none() {
+        if snapshot.databases().get(&self.job.database).is_none() {
             return Err(JobError::new(
                 "this cluster: the database was dropped; create it again, or remove the job",
             ));
         }
-        let secret = view.job_secret(&self.name).map_err(JobError::new)?;
-        drop(view);
+        let secret = snapshot.job_secret(&self.name).map_err(JobError::new)?;
+        drop(snapshot);
         let url = RemoteUrl::parse(&self.settings.remote).map_err(JobError::new)?;
         Side::other(&self.parts, url, secret.as_deref()).await
     }

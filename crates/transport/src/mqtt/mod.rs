@@ -121,7 +121,7 @@ impl MqttSettings {
                 outbox_bytes_max: settings.outbound_bytes_max,
                 queued: Budget::new(settings.outbound_bytes_max.saturating_mul(4).max(QUEUED_BYTES_MIN)),
                 replay_rate_max: settings.replay_rate_max,
-                view_lease: Duration::from_secs(settings.view_lease_s),
+                snapshot_lease: Duration::from_secs(settings.view_lease_s),
             },
         }
     }

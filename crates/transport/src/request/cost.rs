@@ -8,7 +8,7 @@ use banyan_core::command::{DeleteFilter, Operation, Step};
 use banyan_core::keyspace::Selection;
 use banyan_core::limits::{DELETE_FILTER_TOPICS_MAX, TRANSACTION_READ_BYTES_MAX};
 use banyan_core::security::meet;
-use banyan_core::state::StateView;
+use banyan_core::state::StateSnapshot;
 use banyan_core::store::Direction;
 
 use super::failure::Failure;
@@ -20,14 +20,14 @@ const EXAMINED_TOPICS_MAX: usize = 50_000;
 const CHUNK_TOPICS: usize = 1_024;
 
 /// Tries the lists and deletes by filter of a branch of a transaction.
-pub(super) fn check_branch(branch: &[Step], view: &StateView) -> Result<(), Failure> {
+pub(super) fn check_branch(branch: &[Step], snapshot: &StateSnapshot) -> Result<(), Failure> {
     let (mut examined, mut deleted, mut single_count) = (0, 0, 0);
     let mut by_filter = Vec::new();
     for step in branch {
         let (mut scan, limit, filter) = match step {
-            Step::List(list) => (list.scan(view.read_view().clone()), list.limit as usize, None),
+            Step::List(list) => (list.scan(snapshot.store().clone()), list.limit as usize, None),
             Step::Write(Operation::DeleteFilter(DeleteFilter { filter, limit, .. })) => (
-                view.scan(Selection::Filter(filter.clone()), Direction::Ascending),
+                snapshot.scan(Selection::Filter(filter.clone()), Direction::Ascending),
                 *limit as usize,
                 Some(filter),
             ),
@@ -64,8 +64,8 @@ pub(super) fn check_branch(branch: &[Step], view: &StateView) -> Result<(), Fail
 }
 
 /// Tries a delete that keeps the topics written after `since`. Those do not count towards its limit.
-pub(crate) fn check_kept(delete: &DeleteFilter, since: u64, view: &StateView) -> Result<(), Failure> {
-    let mut scan = view.scan(Selection::Filter(delete.filter.clone()), Direction::Ascending);
+pub(crate) fn check_kept(delete: &DeleteFilter, since: u64, snapshot: &StateSnapshot) -> Result<(), Failure> {
+    let mut scan = snapshot.scan(Selection::Filter(delete.filter.clone()), Direction::Ascending);
     let (mut kept, mut deleted, mut rows, mut rows_left) = (0, 0, Vec::new(), true);
     while rows_left && deleted <= delete.limit {
         rows_left = scan.next_chunk(CHUNK_TOPICS, TRANSACTION_READ_BYTES_MAX, &mut rows)?;

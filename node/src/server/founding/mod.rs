@@ -338,7 +338,10 @@ fn parse_members(members: &[ClusterMember]) -> Result<Vec<InitialMember>, RunErr
 }
 
 fn incarnation(replica: &Replica, node_id: u64) -> u64 {
-    replica.view().origin(node_id).map_or(0, |origin| origin.incarnation)
+    replica
+        .snapshot()
+        .origin(node_id)
+        .map_or(0, |origin| origin.incarnation)
 }
 
 fn permits_downgrade(replica: &Replica) -> bool {

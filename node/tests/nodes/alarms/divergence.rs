@@ -28,8 +28,8 @@ fn plant(cluster: &Cluster, index: usize, topic: &str) {
     *row.last_mut().expect("a payload") ^= 1;
     store.write(vec![(key, Some(Bytes::from(row)))]).expect("written");
     let digest = {
-        let view = State::open(store.clone()).expect("a state").view();
-        view.full_topics_digest().expect("readable rows").as_u128()
+        let snapshot = State::open(store.clone()).expect("a state").snapshot();
+        snapshot.full_topics_digest().expect("readable rows").as_u128()
     };
     let position = store.get(&POSITION_KEY).expect("a store").expect("a position");
     let position = Position {

@@ -103,7 +103,7 @@ fn interval_gives_batches_with_each_topic_once() {
     let node = Node::start();
     let mut feed = feed(&node, "interval_ms=300");
     let begun = Instant::now();
-    // Read meanwhile: a batch that waits for its client continues from a fresh view.
+    // Read meanwhile: a batch that waits for its client continues from a fresh snapshot.
     let reading = std::thread::spawn(move || {
         let lines: Vec<_> = feed.by_ref().take_while(|line| line["payload"] != "last").collect();
         assert_eq!(feed.next().unwrap()["progress"], true);

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use banyan_core::keyspace::KeyKind;
-use banyan_core::store::{Direction, RangeIter, ReadView, Replacement, Store, StoreError, WriteBatch};
+use banyan_core::store::{Direction, RangeIter, Replacement, Store, StoreError, StoreSnapshot, WriteBatch};
 use banyan_service::components::Components;
 use banyan_storage::lsm::LsmStores;
 use banyan_storage::{StoreOpenError, Stores};
@@ -82,9 +82,9 @@ impl Store for SlowStore {
         self.store.get(key)
     }
 
-    fn view(&self) -> Arc<dyn ReadView> {
+    fn snapshot(&self) -> Arc<dyn StoreSnapshot> {
         Arc::new(SlowView {
-            view: self.store.view(),
+            snapshot: self.store.snapshot(),
             gate: Arc::clone(&self.gate),
         })
     }
@@ -99,20 +99,20 @@ impl Store for SlowStore {
 }
 
 struct SlowView {
-    view: Arc<dyn ReadView>,
+    snapshot: Arc<dyn StoreSnapshot>,
     gate: Arc<Gate>,
 }
 
-impl ReadView for SlowView {
+impl StoreSnapshot for SlowView {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.view.get(key)
+        self.snapshot.get(key)
     }
 
     fn range<'a>(&'a self, lower: &[u8], upper: Option<&[u8]>, direction: Direction) -> RangeIter<'a> {
         if KeyKind::of_key(lower) == Some(KeyKind::Topic) {
             self.gate.pass();
         }
-        self.view.range(lower, upper, direction)
+        self.snapshot.range(lower, upper, direction)
     }
 
     fn may_block(&self) -> bool {

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use banyan_broker::{Broker, Turns};
 use banyan_consensus::changes::{ChangeBatch, ChangeRing};
 use banyan_core::command::{BatchBuilder, BatchId, Command, Connect, EntryBuilder, Event, Item};
-use banyan_core::state::{AppliedId, Disposition, Outcome, Session, State, StateView};
+use banyan_core::state::{AppliedId, Disposition, Outcome, Session, State, StateSnapshot};
 use banyan_core::store::MemoryStore;
 use banyan_delivery::session::Registry;
 use banyan_delivery::{AppliedState, Context};
@@ -44,8 +44,8 @@ impl Applied {
 }
 
 impl AppliedState for Applied {
-    fn view(&self) -> StateView {
-        self.lock().view()
+    fn snapshot(&self) -> StateSnapshot {
+        self.lock().snapshot()
     }
 
     fn log_time_us(&self) -> u64 {
@@ -98,8 +98,8 @@ impl Node {
         }
     }
 
-    pub fn view(&self) -> StateView {
-        self.state.view()
+    pub fn snapshot(&self) -> StateSnapshot {
+        self.state.snapshot()
     }
 
     pub fn propose(&mut self, question: Option<Question>, command: Command) {
@@ -218,7 +218,7 @@ impl Cluster {
     pub fn feed(&mut self, node: usize) {
         let node = &mut self.nodes[node];
         let state = &node.state;
-        let more = node.broker.feed_lagging(&mut node.turns, || state.view());
+        let more = node.broker.feed_lagging(&mut node.turns, || state.snapshot());
         more.unwrap();
     }
 
@@ -241,7 +241,7 @@ impl Cluster {
 
     pub fn session(&self, client_id: &str) -> Arc<Session> {
         self.nodes[0]
-            .view()
+            .snapshot()
             .session(client_id.as_bytes())
             .expect("it never expires")
     }

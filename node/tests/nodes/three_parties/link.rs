@@ -245,7 +245,7 @@ impl Link {
             outbox_bytes_max: OUTBOX_BYTES_MAX,
             queued: banyan_budget::Budget::new(1 << 30),
             replay_rate_max: 0,
-            view_lease: std::time::Duration::MAX,
+            snapshot_lease: std::time::Duration::MAX,
         };
         let attached = attach(
             &node.context,

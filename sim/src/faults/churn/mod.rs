@@ -158,7 +158,7 @@ impl Churn {
             let Some(server) = world.cluster.nodes()[id].server() else {
                 continue;
             };
-            let applied = server.replica().view().applied.map_or(0, |applied| applied.index);
+            let applied = server.replica().snapshot().applied.map_or(0, |applied| applied.index);
             if applied > self.goals.0 {
                 self.goals = (applied, server.replica().member_goals());
             }

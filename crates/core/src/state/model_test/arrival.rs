@@ -45,9 +45,9 @@ fn result_of(arrivals: &[&Arrival]) -> (Arrival, u128) {
         &operations,
     )));
     state.apply(next_id(&state), &entry(START_US, &items)).unwrap();
-    let view = state.view();
+    let snapshot = state.snapshot();
     let mut sum = 0;
-    let winner = if let Some(record) = view.get(&topic("t")).unwrap() {
+    let winner = if let Some(record) = snapshot.get(&topic("t")).unwrap() {
         let (timestamp_us, metadata, payload) = (record.timestamp_us(), record.metadata(), record.payload());
         let expires_at_us = record.expires_at_us();
         let fields = RecordFields {
@@ -64,7 +64,7 @@ fn result_of(arrivals: &[&Arrival]) -> (Arrival, u128) {
         sum.replace_row(b"value", None, Some(fields.encode().as_bytes()));
         (timestamp_us, Some((payload, metadata)))
     } else {
-        let tombstone = view
+        let tombstone = snapshot
             .tombstone(&topic("t"))
             .unwrap()
             .expect("there is at least one arrival");
@@ -76,7 +76,7 @@ fn result_of(arrivals: &[&Arrival]) -> (Arrival, u128) {
         sum.replace_row(b"tombstone", None, Some(&timeless.encode()));
         (tombstone.timestamp_us, None)
     };
-    assert_eq!(view.topic_count + view.tombstone_count, 1);
+    assert_eq!(snapshot.topic_count + snapshot.tombstone_count, 1);
     (winner, sum)
 }
 

@@ -351,9 +351,9 @@ proptest! {
             verify(&mut one.state);
             model.assert_same(&mut one.state);
             if at == restores_at {
-                let view = one.state.view();
-                let (sum, batch) = image(&view, 200);
-                let position = sum.position_of_another_cluster(view.position());
+                let snapshot = one.state.snapshot();
+                let (sum, batch) = image(&snapshot, 200);
+                let position = sum.position_of_another_cluster(snapshot.position());
                 one = Checkpointed::new(founding_store(batch, &position));
                 model.restore();
             }

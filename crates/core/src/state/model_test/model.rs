@@ -253,11 +253,14 @@ impl Model {
 
     pub(super) fn assert_same(&self, state: &mut State) {
         assert_eq!((self.revision, self.now_us), (state.revision(), state.log_time_us()));
-        let view = state.view();
-        assert_eq!(self.topics.len() as u64, view.topic_count + view.tombstone_count);
+        let snapshot = state.snapshot();
+        assert_eq!(
+            self.topics.len() as u64,
+            snapshot.topic_count + snapshot.tombstone_count
+        );
         for (key, state) in &self.topics {
             let topic = topic(&key.replace('\0', "/"));
-            let found = if let Some(record) = view.get(&topic).unwrap() {
+            let found = if let Some(record) = snapshot.get(&topic).unwrap() {
                 let content = (record.payload(), record.metadata().as_bytes().clone());
                 TopicState::Value {
                     revision: record.revision(),
@@ -272,7 +275,7 @@ impl Model {
                     timestamp_us,
                     deleted_at_us,
                     ..
-                } = view.tombstone(&topic).unwrap().unwrap();
+                } = snapshot.tombstone(&topic).unwrap().unwrap();
                 TopicState::Tombstone {
                     revision,
                     ordinal,

@@ -17,15 +17,15 @@ use crate::keyspace::receipt::{
 use crate::limits::{
     ENTRY_READ_BYTES_MAX, RECEIPT_AGE_US, RECEIPT_BYTES_MAX, RECEIPT_CHUNK_MAX, RECEIPTS_MAX, TRIM_CHUNK_BYTES_MAX,
 };
-use crate::store::{Direction, ReadView};
+use crate::store::{Direction, StoreSnapshot};
 use crate::wire::FieldReader;
 
 /// Only receipts of transactions are larger, bytes.
 const LARGE_BYTES: usize = 256;
 
 /// Reads the totals when a state is opened.
-pub(super) fn read_totals(view: &dyn ReadView) -> Result<ReceiptTotals, OpenError> {
-    let row = view.get(&TOTALS_KEY)?;
+pub(super) fn read_totals(snapshot: &dyn StoreSnapshot) -> Result<ReceiptTotals, OpenError> {
+    let row = snapshot.get(&TOTALS_KEY)?;
     Ok(row.as_ref().map(ReceiptTotals::parse).transpose()?.unwrap_or_default())
 }
 
@@ -86,8 +86,8 @@ impl State {
     pub(super) fn drop_receipts(&mut self, limit: u32) -> Result<(), ApplyError> {
         let (old, mut left) = (self.receipts, self.receipts);
         let (lower, (_, upper)) = (receipt_age_key(old.oldest_us, 0), KeyKind::Receipt.range());
-        let view = self.layer.settled_view();
-        for row in view.range(&lower, Some(&upper), Direction::Ascending) {
+        let snapshot = self.layer.settled_snapshot();
+        for row in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
             let (age_key, empty) = row?;
             let (stored_at_us, id) = receipt_age_of_key(&age_key)?;
             left.oldest_us = stored_at_us;
@@ -98,7 +98,7 @@ impl State {
                 break;
             }
             let key = receipt_key(id);
-            let receipt = view.get(&key)?.ok_or(MALFORMED)?;
+            let receipt = snapshot.get(&key)?.ok_or(MALFORMED)?;
             left.count -= 1;
             left.bytes -= receipt.len() as u64;
             self.replace_row(key, Some(receipt), None);

@@ -145,7 +145,11 @@ impl State {
     pub(super) fn open_security(&mut self) -> Result<(), OpenError> {
         let (lower, upper) = KeyKind::Security.range();
         let mut directory = Directory::default();
-        for row in self.layer.base_view().range(&lower, Some(&upper), Direction::Ascending) {
+        for row in self
+            .layer
+            .base_snapshot()
+            .range(&lower, Some(&upper), Direction::Ascending)
+        {
             let (key, value) = row?;
             directory.set_row(&SecurityRow::parse(&key, &value)?);
         }

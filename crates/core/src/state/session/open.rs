@@ -9,14 +9,14 @@ use crate::keyspace::session::session_of_key;
 use crate::keyspace::subscription::subscription_of_key;
 use crate::keyspace::{FormatError, KeyKind};
 use crate::state::{OpenError, State};
-use crate::store::{Direction, ReadView};
+use crate::store::{Direction, StoreSnapshot};
 
 impl State {
-    /// Creates the sessions from the rows in `view`, one after another: both kinds of rows are in the order of their clients.
-    pub(in crate::state) fn open_sessions(&mut self, view: &dyn ReadView) -> Result<(), OpenError> {
+    /// Creates the sessions from the rows in `snapshot`, one after another: both kinds of rows are in the order of their clients.
+    pub(in crate::state) fn open_sessions(&mut self, snapshot: &dyn StoreSnapshot) -> Result<(), OpenError> {
         let rows_of = |kind: KeyKind| {
             let (lower, upper) = kind.range();
-            view.range(&lower, Some(&upper), Direction::Ascending)
+            snapshot.range(&lower, Some(&upper), Direction::Ascending)
         };
         // A slice would keep a whole block of the store in memory.
         let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);

@@ -13,7 +13,7 @@ use crate::keyspace::Session;
 /// The sessions in memory. All indexes are derived from the sessions.
 #[derive(Debug, Default)]
 pub(in crate::state) struct Sessions {
-    /// By client identifier. Shared with views.
+    /// By client identifier. Shared with snapshots.
     by_client: OrdMap<Bytes, Kept>,
     /// Fences of current connections, with their clients: looked up for every message.
     by_fence: HashTable<(u64, Bytes)>,

@@ -182,7 +182,7 @@ impl Run {
 
     /// Messages that a node would send to the client at this moment: first shared ones, then other waiting ones.
     fn on_their_way(&mut self, client: usize, count: usize, settles: bool) -> Progress {
-        let view = self.plain.view();
+        let snapshot = self.plain.snapshot();
         let mut progress = Progress {
             window: None,
             noticed: None,
@@ -196,7 +196,7 @@ impl Run {
             reads: None,
             credential: None,
         };
-        let Some(session) = view.session(CLIENTS[client].as_bytes()) else {
+        let Some(session) = snapshot.session(CLIENTS[client].as_bytes()) else {
             return progress;
         };
         let used: BTreeSet<u16> = session.in_flight.iter().map(|message| message.packet_id).collect();
@@ -212,7 +212,7 @@ impl Run {
                 None => progress.settled.push(*position),
             }
         }
-        let waiting = view.waiting_after(session.cursor, 20, usize::MAX).unwrap();
+        let waiting = snapshot.waiting_after(session.cursor, 20, usize::MAX).unwrap();
         let mine = waiting
             .rows
             .iter()
@@ -276,8 +276,8 @@ impl Run {
             assert_eq!(state.sessions.contents(), self.plain.sessions.contents());
             assert_eq!(format!("{:?}", state.interest), format!("{:?}", self.plain.interest));
         }
-        let view = self.plain.view();
-        self.model.check(&view);
+        let snapshot = self.plain.snapshot();
+        self.model.check(&snapshot);
     }
 }
 
@@ -321,7 +321,7 @@ proptest! {
             run.step(time_us, &Step::LoseNode { node, fences_back: 0, limit });
         }
         run.step(time_us + 10_000_000, &Step::Housekeeping(Item::EndDue { limit: NO_LIMIT }));
-        let sessions = run.plain.view().sessions_after(None, usize::MAX);
+        let sessions = run.plain.snapshot().sessions_after(None, usize::MAX);
         prop_assert!(sessions.iter().all(|session| !session.has_will && session.expiry_s == NEVER_EXPIRES));
     }
 }

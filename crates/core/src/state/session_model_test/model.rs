@@ -181,8 +181,8 @@ impl Model {
         }
     }
 
-    pub(super) fn check(&mut self, view: &StateView) {
-        let sessions = view.sessions_after(None, usize::MAX);
+    pub(super) fn check(&mut self, snapshot: &StateSnapshot) {
+        let sessions = snapshot.sessions_after(None, usize::MAX);
         let in_force = sessions.iter().filter_map(|session| {
             let LiveConnection { fence, node_id, .. } = session.connection?;
             Some((session.client_id.clone(), (fence, node_id)))
@@ -193,7 +193,7 @@ impl Model {
         for story in self.wills.values() {
             assert!(!(story.published && story.withdrawn), "{story:?}");
             let is_latest = self.fences[story.client].last() == Some(&story.fence);
-            let session = view.session(CLIENTS[story.client].as_bytes());
+            let session = snapshot.session(CLIENTS[story.client].as_bytes());
             let waits = is_latest && session.is_some_and(|session| session.has_will);
             assert!(!waits || !(story.published || story.withdrawn), "{story:?}");
             let is_forgotten = !story.published && !story.withdrawn && !waits;
@@ -212,7 +212,7 @@ impl Model {
             let ids: BTreeSet<u16> = session.in_flight.iter().map(|message| message.packet_id).collect();
             assert_eq!(ids.len(), session.in_flight.len());
             for message in session.in_flight.iter().filter(|message| !message.received) {
-                if view.message_at(message.position).unwrap().is_some() {
+                if snapshot.message_at(message.position).unwrap().is_some() {
                     readable.insert((session.client_id.clone(), message.packet_id, message.position));
                 }
             }

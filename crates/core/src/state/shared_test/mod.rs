@@ -72,7 +72,7 @@ impl World {
         let (mut outcomes, applied) = self.h.commands(&[command.into()]);
         let outcome = outcomes.remove(0);
         if let Outcome::Connected { fence, .. } = outcome {
-            let sessions = self.h.state.view().sessions_after(None, usize::MAX);
+            let sessions = self.h.state.snapshot().sessions_after(None, usize::MAX);
             let session = sessions.iter().find(|session| {
                 let connection = session.connection;
                 connection.is_some_and(|connection| connection.fence == fence)
@@ -240,14 +240,14 @@ impl World {
     /// Checks that the state rebuilt from sessions and rows is the same.
     fn check(&mut self) {
         verify(&mut self.h.state);
-        let view = self.h.state.view();
+        let snapshot = self.h.state.snapshot();
         verify_interest(&mut self.h.state);
-        for session in view.sessions_after(None, usize::MAX) {
+        for session in snapshot.sessions_after(None, usize::MAX) {
             let in_flight = session.in_flight.iter().filter(|message| !message.received);
             let positions = in_flight.map(|message| message.position);
             for position in positions.chain(session.assigned.keys().map(|(position, _)| *position)) {
                 assert!(
-                    view.message_at(position).unwrap().is_some(),
+                    snapshot.message_at(position).unwrap().is_some(),
                     "message {position:?} is missing"
                 );
             }
@@ -504,7 +504,7 @@ fn a_lost_members_messages_go_to_another_but_not_qos_2_in_flight() {
     assert_eq!(w.told(), []);
     assert!(
         w.h.state
-            .view()
+            .snapshot()
             .message_at(MessagePosition::first_of(5))
             .unwrap()
             .is_some()
@@ -558,16 +558,16 @@ fn qos_0_outside_the_log_is_assigned_round_robin() {
     w.join("c", "$share/h/x", 1);
     w.join("d", "$share/g/#", 1);
     w.disconnect("d");
-    let view = w.h.state.view();
+    let snapshot = w.h.state.snapshot();
     let mut latest = BTreeMap::new();
     let mut fences = |topic: &str| -> Vec<u64> {
-        let receivers = view.shared_receivers(&topic_of(topic), &mut latest);
+        let receivers = snapshot.shared_receivers(&topic_of(topic), &mut latest);
         receivers.iter().map(|receiver| receiver.fence).collect()
     };
     assert_eq!(fences("x"), [1, 3]);
     assert_eq!(fences("y"), [2]);
     assert_eq!(fences("x"), [1, 3]);
-    assert_eq!(view.group("$share/g/#").unwrap().len(), 3);
+    assert_eq!(snapshot.group("$share/g/#").unwrap().len(), 3);
 }
 
 /// A node stores the last receiver of a group for as long as the group exists.
@@ -578,10 +578,10 @@ fn turns_of_ended_groups_are_removed() {
         w.join(client, filter, 0);
     }
     let mut latest = BTreeMap::new();
-    let receivers = w.h.state.view().shared_receivers(&topic_of("x"), &mut latest);
+    let receivers = w.h.state.snapshot().shared_receivers(&topic_of("x"), &mut latest);
     assert_eq!((receivers.len(), latest.len()), (2, 2));
     w.unsubscribe("a", "$share/g/#");
-    w.h.state.view().remove_ended_groups(&mut latest);
+    w.h.state.snapshot().remove_ended_groups(&mut latest);
     assert_eq!(latest.into_keys().collect::<Vec<_>>(), ["$share/h/#"]);
 }
 

@@ -45,7 +45,7 @@ fn trim(h: &mut Harness, limit: u32, keep_bytes: u64) {
 fn backlogs(h: &mut Harness) -> String {
     let text = |size: &BacklogSize| format!("{} {}", size.name.as_ref().map_or("*", TopicFilter::as_str), size.count);
     h.state
-        .view()
+        .snapshot()
         .largest_backlogs()
         .map(text)
         .collect::<Vec<_>>()
@@ -53,13 +53,13 @@ fn backlogs(h: &mut Harness) -> String {
 }
 
 fn has_gap(h: &mut Harness, text: &str) -> bool {
-    h.state.view().dropped_through(&filter(text)) > MessagePosition::default()
+    h.state.snapshot().dropped_through(&filter(text)) > MessagePosition::default()
 }
 
 /// The revisions of the messages of a filter, if they can be read by topic.
 fn by_topic(h: &mut Harness, text: &str) -> Option<Vec<u64>> {
-    let view = h.state.view();
-    let waiting = view.waiting_by_topic(&[filter(text)], MessagePosition::default(), usize::MAX, usize::MAX);
+    let snapshot = h.state.snapshot();
+    let waiting = snapshot.waiting_by_topic(&[filter(text)], MessagePosition::default(), usize::MAX, usize::MAX);
     Some(waiting.unwrap()?.rows.iter().map(|row| row.change.revision).collect())
 }
 
@@ -76,8 +76,8 @@ fn messages_that_their_subscribers_have_received_are_not_stored_for_others() {
 }
 
 #[test]
-fn long_backlog_is_trimmed_around_the_messages_of_others_whenever_views_are_taken() {
-    let digests = [false, true].map(|takes_views| {
+fn long_backlog_is_trimmed_around_the_messages_of_others_whenever_snapshots_are_taken() {
+    let digests = [false, true].map(|takes_snapshots| {
         let mut h = Harness::new();
         h.verifies = false;
         session(&mut h, "device", &["cmd/1", "data/2"]);
@@ -85,8 +85,8 @@ fn long_backlog_is_trimmed_around_the_messages_of_others_whenever_views_are_take
         for round in 0..100 {
             publish(&mut h, "data/1", 200);
             h.batch(&[event("cmd/1"), event("data/2")]);
-            if takes_views {
-                drop(h.state.view());
+            if takes_snapshots {
+                drop(h.state.snapshot());
             } else if round == 10 {
                 h.checkpoint();
             }
@@ -229,7 +229,7 @@ fn small_subtree_is_read_without_the_changes_of_others() {
     assert_eq!(by_topic(&mut h, "other/#"), None, "it has too many topics");
     let changes = h
         .state
-        .view()
+        .snapshot()
         .changes_of(&filter("own/+"), MessagePosition::default(), 10, usize::MAX)
         .unwrap();
     assert_eq!((changes.rows.len(), changes.next), (2, None));

@@ -44,10 +44,10 @@ fn the_topic_cache_saves_reads_and_changes_no_result() {
         node.state.set_topic_cache_bytes(bytes);
         node.batch(&[put("a", "1").into(), put("a/b", "1").into()]);
         node.checkpoint();
-        let view = node.state.layer.settled_view();
-        let before = view.rows_read();
+        let snapshot = node.state.layer.settled_snapshot();
+        let before = snapshot.rows_read();
         node.batch(&[put("a", "2").into(), delete("a/b").into()]);
-        (node, view.rows_read() - before)
+        (node, snapshot.rows_read() - before)
     });
     assert_eq!(reads_with + 2, reads_without);
     assert_same(&mut without.state, with.state);

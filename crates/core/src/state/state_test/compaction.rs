@@ -16,16 +16,16 @@ fn a_chunk_does_not_read_the_tombstones_of_earlier_ones_again() {
     node.checkpoint();
     let rows_read: Vec<u64> = (0..20)
         .map(|_| {
-            let before = node.state.layer.settled_view().rows_read();
+            let before = node.state.layer.settled_snapshot().rows_read();
             // Not through the harness, whose checks read all rows.
             node.state.compact(10).unwrap();
             assert!(node.state.compaction_was_full());
-            node.state.layer.settled_view().rows_read() - before
+            node.state.layer.settled_snapshot().rows_read() - before
         })
         .collect();
     assert!(rows_read[19] <= rows_read[1], "{rows_read:?}");
     node.items(&[Item::Compact { limit: 10 }]);
-    assert!(!node.state.compaction_was_full() && node.state.view().tombstone_count == 0);
+    assert!(!node.state.compaction_was_full() && node.state.snapshot().tombstone_count == 0);
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn a_tombstone_goes_when_both_bounds_are_passed() {
         node.tombstone("a").is_none() && node.tombstone("b").is_some(),
         "tombstone b has not passed the bound of revisions"
     );
-    assert_eq!(node.state.view().compacted_revision, 2);
+    assert_eq!(node.state.snapshot().compacted_revision, 2);
     // After compaction, an older write creates the topic again.
     assert!(matches!(
         node.run(put_at("a", "old", 5)),
@@ -76,7 +76,7 @@ fn a_tombstone_goes_when_both_bounds_are_passed() {
     assert!(node.tombstone("b").is_some());
     node.items(&[Item::Compact { limit: 1 }]);
     assert!(node.tombstone("b").is_none());
-    assert_eq!(node.state.view().tombstone_count, 0);
+    assert_eq!(node.state.snapshot().tombstone_count, 0);
 }
 
 /// A restored cluster skips more revisions than the retention bound of tombstones; the skipped ones do not count.
@@ -104,13 +104,13 @@ fn the_revisions_that_a_restore_skips_do_not_age_tombstones() {
     node.items(&[Item::Compact { limit: 1 }]);
     assert!(node.tombstone("a").is_none() && node.tombstone("b").is_some());
     assert_eq!(
-        node.state.view().compacted_revision,
+        node.state.snapshot().compacted_revision,
         first,
         "the compacted revision never decreases"
     );
     node.items(&[Item::Compact { limit: 10 }]);
     assert!(node.tombstone("b").is_none() && node.tombstone("c").is_some());
-    assert_eq!(node.state.view().compacted_revision, first);
+    assert_eq!(node.state.snapshot().compacted_revision, first);
 }
 
 #[test]

@@ -47,7 +47,7 @@ fn subscribers_receive_it_and_nothing_is_stored() {
         // A disconnected session receives the message when it reconnects, as it was published.
         let waiting = node
             .state
-            .view()
+            .snapshot()
             .waiting_after(MessagePosition::default(), 9, usize::MAX);
         let waiting: Vec<_> = waiting.unwrap().rows.into_iter().map(|row| row.change).collect();
         let kept = if qos > 0 { &applied.changes[..] } else { &[] };

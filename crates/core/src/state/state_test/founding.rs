@@ -10,23 +10,29 @@ fn the_first_entry_moves_the_revision_past_the_former_clusters() {
     node.run(put("a", "1"));
     node.run(put("b", "1"));
     node.restore();
-    let view = node.state.view();
-    assert!(view.position().is_founding());
-    assert_eq!((view.revision, view.compacted_revision), (2, Position::FOUNDING));
+    let snapshot = node.state.snapshot();
+    assert!(snapshot.position().is_founding());
+    assert_eq!(
+        (snapshot.revision, snapshot.compacted_revision),
+        (2, Position::FOUNDING)
+    );
     // A new leader's first entry and membership changes contain no time. A node may stop after them.
     node.state.apply_blank(next_id(&node.state));
     node.state
         .set_membership(next_id(&node.state), Bytes::from_static(b"members"));
     node.checkpoint();
     node.state = open(&node.store);
-    assert!(node.state.view().position().is_founding());
+    assert!(node.state.snapshot().position().is_founding());
 
     node.now_us += 5;
     let applied = node.items(&[]);
     assert_eq!(applied, Applied::default(), "no topic changes");
-    let view = node.state.view();
-    assert!(!view.position().is_founding());
-    assert_eq!((view.revision, view.compacted_revision), (START_US + 5, START_US + 5));
+    let snapshot = node.state.snapshot();
+    assert!(!snapshot.position().is_founding());
+    assert_eq!(
+        (snapshot.revision, snapshot.compacted_revision),
+        (START_US + 5, START_US + 5)
+    );
     assert_eq!(node.get("a").unwrap().revision(), 1, "topics keep their revisions");
     node.now_us += 1_000;
     assert!(matches!(node.run(put("a", "2")), Outcome::Applied { revision, .. } if revision == START_US + 6));
@@ -44,7 +50,7 @@ fn the_revision_grows_though_log_time_is_behind_it() {
     node.restore();
     node.items(&[]);
     assert_eq!((first, node.state.revision()), (START_US, START_US + 2));
-    assert_eq!(node.state.view().compacted_revision, START_US + 2);
+    assert_eq!(node.state.snapshot().compacted_revision, START_US + 2);
 }
 
 #[test]

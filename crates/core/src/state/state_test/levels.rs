@@ -10,7 +10,7 @@ fn raise(level: FeatureLevel) -> Item {
 
 /// The format version of the position in the store.
 fn stored_version(store: &MemoryStore) -> u8 {
-    store.view().get(&POSITION_KEY).unwrap().unwrap()[0]
+    store.snapshot().get(&POSITION_KEY).unwrap().unwrap()[0]
 }
 
 #[test]
@@ -36,7 +36,7 @@ fn a_level_that_is_not_known_stops_the_node() {
 
     let mut h = Harness::at(FeatureLevel::KNOWN);
     h.checkpoint();
-    let row = h.store.view().get(&POSITION_KEY).unwrap().unwrap();
+    let row = h.store.snapshot().get(&POSITION_KEY).unwrap().unwrap();
     let position = Position {
         feature_level: next,
         ..Position::parse(&row).unwrap()

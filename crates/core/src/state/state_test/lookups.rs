@@ -46,10 +46,10 @@ fn reads_saved(entry: &Bytes) -> u64 {
         prepared.accept_lookups(part);
     }
     let [without, with] = [&mut plain, &mut prepared].map(|state| {
-        let view = state.layer.settled_view();
-        let before = view.rows_read();
+        let snapshot = state.layer.settled_snapshot();
+        let before = snapshot.rows_read();
         let applied = state.apply(next_id(state), entry).unwrap();
-        (applied, view.rows_read() - before)
+        (applied, snapshot.rows_read() - before)
     });
     assert_eq!(with.0, without.0);
     assert_eq!(prepared.position, plain.position);

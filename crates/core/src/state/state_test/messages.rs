@@ -33,7 +33,7 @@ fn without_backlogs() -> Harness {
 }
 
 fn dropped_through(state: &mut State) -> MessagePosition {
-    state.view().dropped_through(&filter("#"))
+    state.snapshot().dropped_through(&filter("#"))
 }
 
 /// Moves the only session, which has the filter `#`.
@@ -63,7 +63,7 @@ fn kept(h: &mut Harness) -> Vec<u64> {
 fn waiting(h: &mut Harness, revision: u64) -> Vec<(u64, String, u8, bool)> {
     let waiting = h
         .state
-        .view()
+        .snapshot()
         .waiting_after(MessagePosition::end_of(revision), usize::MAX, usize::MAX)
         .unwrap();
     assert_eq!(waiting.next, None);
@@ -153,14 +153,16 @@ fn a_stored_message_is_complete() {
     changes.extend(h.run_changes(removal).1);
     changes.extend(h.run_changes(event).1);
     h.checkpoint();
-    let view = h.state.view();
-    let waiting = view.waiting_after(MessagePosition::default(), 10, 1_000_000).unwrap();
+    let snapshot = h.state.snapshot();
+    let waiting = snapshot
+        .waiting_after(MessagePosition::default(), 10, 1_000_000)
+        .unwrap();
     let found: Vec<_> = waiting.rows.iter().map(|row| row.change.clone()).collect();
     assert_eq!(found, changes);
     for change in changes {
-        assert_eq!(view.message_at(change.position()).unwrap(), Some(change));
+        assert_eq!(snapshot.message_at(change.position()).unwrap(), Some(change));
     }
-    assert_eq!(view.message_at(at(4)).unwrap(), None);
+    assert_eq!(snapshot.message_at(at(4)).unwrap(), None);
 }
 
 #[test]
@@ -171,7 +173,7 @@ fn topics_of_one_revision_differ_by_ordinal() {
         h.run(put(text, "x"));
     }
     h.run(delete_filter("a/#", 10));
-    let waiting = h.state.view().waiting_after(at(4), 10, 1_000_000).unwrap();
+    let waiting = h.state.snapshot().waiting_after(at(4), 10, 1_000_000).unwrap();
     let positions: Vec<_> = waiting.rows.iter().map(|row| row.change.position()).collect();
     assert_eq!(
         positions,
@@ -239,7 +241,7 @@ fn expired_records_are_moved_only_if_held() {
     h.items(&[Item::Expire { limit: 10 }]);
     assert_eq!(kept(&mut h), [2, 3, 3]);
     assert!(matches!(
-        h.state.view().message_at(at(3)).unwrap().unwrap().kind,
+        h.state.snapshot().message_at(at(3)).unwrap().unwrap().kind,
         ChangeKind::Delete(deletion) if deletion.cause == DeleteCause::Expired
     ));
 }
@@ -265,8 +267,8 @@ fn reading_is_bounded_and_goes_on_where_it_stopped() {
     ] {
         let (mut found, mut position, mut reads) = (Vec::new(), MessagePosition::default(), 0);
         loop {
-            let view = h.state.view();
-            let waiting = view.waiting_after(position, rows_max, bytes_max).unwrap();
+            let snapshot = h.state.snapshot();
+            let waiting = snapshot.waiting_after(position, rows_max, bytes_max).unwrap();
             assert!(waiting.rows.len() <= rows_max.max(1));
             found.extend(waiting.rows.iter().map(said));
             reads += 1;
@@ -289,12 +291,16 @@ fn stale_rows_of_the_index_count_as_effort() {
     for payload in ["1", "2", "3", "4"] {
         h.run(put("a", payload));
     }
-    let read = |view: &StateView| view.waiting_after(MessagePosition::default(), 3, usize::MAX).unwrap();
-    let waiting = read(&h.state.view());
+    let read = |snapshot: &StateSnapshot| {
+        snapshot
+            .waiting_after(MessagePosition::default(), 3, usize::MAX)
+            .unwrap()
+    };
+    let waiting = read(&h.state.snapshot());
     assert_eq!((waiting.rows.len(), waiting.next), (0, Some(at(3))));
     // The next checkpoint removes them.
     h.checkpoint();
-    let waiting = read(&h.state.view());
+    let waiting = read(&h.state.snapshot());
     assert_eq!((waiting.rows.len(), waiting.next), (1, None));
 }
 
@@ -307,7 +313,7 @@ fn a_record_that_moves_between_two_reads_is_read_once() {
     }
     let first = h
         .state
-        .view()
+        .snapshot()
         .waiting_after(MessagePosition::default(), 2, usize::MAX)
         .unwrap();
     assert_eq!(first.next, Some(at(2)));
@@ -315,7 +321,7 @@ fn a_record_that_moves_between_two_reads_is_read_once() {
         h.run(put(text, "2"));
     }
     assert_eq!(kept(&mut h), [1, 2, 3]);
-    let rest = h.state.view().waiting_after(at(2), 10, usize::MAX).unwrap();
+    let rest = h.state.snapshot().waiting_after(at(2), 10, usize::MAX).unwrap();
     let revisions: Vec<_> = rest.rows.iter().map(|row| row.change.revision).collect();
     assert_eq!(revisions, [3, 4, 5, 6]);
 }
@@ -482,6 +488,6 @@ fn counts_and_bounds_survive_a_restart() {
         assert_eq!(reopened.message_bytes(), h.state.message_bytes());
         assert_eq!(dropped_through(&mut reopened), at(2));
         assert_eq!(reopened.digest(), h.state.digest());
-        assert_eq!(reopened.view().full_digest().unwrap(), h.state.digest());
+        assert_eq!(reopened.snapshot().full_digest().unwrap(), h.state.digest());
     }
 }

@@ -38,10 +38,10 @@ mod sessions_connect;
 mod sessions_late;
 mod sessions_messages;
 mod sessions_wills;
+mod snapshots;
 mod timestamps;
 mod topic_cache;
 mod transactions;
-mod views;
 mod writes;
 
 fn put_at(text: &str, payload: &str, timestamp_us: u64) -> Put {

@@ -148,8 +148,8 @@ fn connections_of_a_lost_node_end_up_to_a_fence() {
     assert_eq!(closed(node.items(&[lose(2)])), fences[..2]);
     assert_eq!(closed(node.items(&[lose(2)])), fences[2..3]);
     assert_eq!(closed(node.items(&[lose(2)])), []);
-    assert_eq!(node.state.view().connection_count, 1);
-    assert_eq!(node.state.view().session_count(), 4);
+    assert_eq!(node.state.snapshot().connection_count, 1);
+    assert_eq!(node.state.snapshot().session_count(), 4);
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn expired_sessions_end_earliest_first() {
         node.leave(connection);
     }
     let left = |node: &mut Harness| -> String {
-        let sessions = node.state.view().sessions_after(None, 9);
+        let sessions = node.state.snapshot().sessions_after(None, 9);
         let names = sessions.iter().map(|session| session.client_id.clone());
         String::from_utf8(names.collect::<Vec<_>>().concat()).unwrap()
     };

@@ -40,10 +40,10 @@ fn a_loaded_cache_saves_reads_and_changes_no_result() {
         delete("t/2099").into(),
     ];
     let [without, with] = [restarted(0), loaded(1 << 20)].map(|mut node| {
-        let view = node.state.layer.settled_view();
-        let before = view.rows_read();
+        let snapshot = node.state.layer.settled_snapshot();
+        let before = snapshot.rows_read();
         let (_, applied) = node.batch(&operations);
-        (view.rows_read() - before, applied, node.state.position)
+        (snapshot.rows_read() - before, applied, node.state.position)
     });
     assert_eq!((with.0 + 3, with.1, with.2), without);
 }

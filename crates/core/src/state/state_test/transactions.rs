@@ -32,7 +32,7 @@ fn all_changes_share_a_revision_and_wait_for_an_absent_session() {
     harness.checkpoint();
     let waiting = harness
         .state
-        .view()
+        .snapshot()
         .waiting_after(MessagePosition::end_of(1), 100, usize::MAX)
         .unwrap();
     assert_eq!(

@@ -8,7 +8,7 @@ use crate::keyspace::sync::{Database, Phase, Row, Table};
 use crate::limits::DATABASES_MAX;
 use crate::position::MessagePosition;
 use crate::state::{Applied, ApplyError, OpenError, Outcome, State};
-use crate::store::{Direction, ReadView};
+use crate::store::{Direction, StoreSnapshot};
 use crate::sync::DatabaseSettings;
 use crate::topic::TopicName;
 
@@ -18,10 +18,10 @@ pub struct Databases(pub(super) OrdMap<TopicName, Database>);
 
 impl Databases {
     /// Reads the rows when a state is opened.
-    pub(in crate::state) fn read(view: &dyn ReadView) -> Result<Self, OpenError> {
+    pub(in crate::state) fn read(snapshot: &dyn StoreSnapshot) -> Result<Self, OpenError> {
         let (lower, upper) = Table::Database.range();
         let mut databases = OrdMap::new();
-        for row in view.range(&lower, Some(&upper), Direction::Ascending) {
+        for row in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
             let database = Database::from_row(&row?.1)?;
             databases.insert(database.name.clone(), database);
         }

@@ -8,7 +8,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::keyspace::sync::{Database, Document, LostEdit, Subtree, Table, change_key, content_key, due_key};
 use crate::keyspace::topic::stored_topic;
-use crate::limits::{DOCUMENT_COST_BYTES, LOST_EDITS_MAX, REVISION_COST_BYTES};
+use crate::limits::{DOCUMENT_COST_BYTES, LOST_EDITS_MAX, REV_COST_BYTES};
 use crate::position::MessagePosition;
 use crate::state::{ApplyError, State};
 use crate::sync::{Content, Rev};
@@ -56,7 +56,7 @@ impl State {
         let stored: Option<Document> = self.load(&Table::Document.key_of(&topic))?;
         let document = stored.clone().unwrap_or_default();
         self.entry_read_bytes += DOCUMENT_COST_BYTES * database.subtrees_of(&topic).count();
-        self.entry_read_bytes += REVISION_COST_BYTES * document.tree.revs().len();
+        self.entry_read_bytes += REV_COST_BYTES * document.tree.revs().len();
         Ok(Draft {
             database,
             topic,

@@ -7,18 +7,18 @@ use super::SyncRefusal;
 use crate::command::{ChangeJob, JobChange};
 use crate::keyspace::sync::{Job, Row, Table, secret_key};
 use crate::limits::JOBS_MAX;
-use crate::state::{OpenError, Outcome, State, StateView};
-use crate::store::{Direction, ReadView, StoreError};
+use crate::state::{OpenError, Outcome, State, StateSnapshot};
+use crate::store::{Direction, StoreError, StoreSnapshot};
 use crate::topic::TopicName;
 
 /// All jobs, by name. Cheap to clone.
 pub type Jobs = OrdMap<String, Job>;
 
 /// Reads the rows when a state is opened.
-pub(in crate::state) fn read_jobs(view: &dyn ReadView) -> Result<Jobs, OpenError> {
+pub(in crate::state) fn read_jobs(snapshot: &dyn StoreSnapshot) -> Result<Jobs, OpenError> {
     let (lower, upper) = Table::Job.range();
     let mut jobs = Jobs::new();
-    for row in view.range(&lower, Some(&upper), Direction::Ascending) {
+    for row in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
         let (key, value) = row?;
         jobs.insert(
             String::from_utf8_lossy(&key[lower.len()..]).into_owned(),
@@ -108,7 +108,7 @@ impl State {
     }
 }
 
-impl StateView {
+impl StateSnapshot {
     /// The jobs.
     #[must_use]
     pub const fn jobs(&self) -> &Jobs {
@@ -120,6 +120,6 @@ impl StateView {
     /// # Errors
     /// The store cannot be read.
     pub fn job_secret(&self, name: &str) -> Result<Option<Bytes>, StoreError> {
-        self.view.get(&secret_key(name))
+        self.store.get(&secret_key(name))
     }
 }

@@ -12,7 +12,7 @@
 //! | `blobs`, `locals` | bytes of attachments; `_local` documents |
 //! | `jobs` | links with other servers |
 //! | `tend` | the leader's housekeeping |
-//! | `queries` | reading from a view |
+//! | `queries` | reading from a snapshot |
 
 mod blobs;
 mod databases;
@@ -33,7 +33,7 @@ use super::{Applied, ApplyError, Outcome, State};
 use crate::command::{ChangeSync, SyncChange};
 use crate::keyspace::sync::Row;
 use crate::limits::{DATABASES_MAX, DOCUMENT_COST_BYTES, ENTRY_READ_BYTES_MAX, JOBS_MAX};
-use crate::store::{Direction, ReadView, StoreError};
+use crate::store::{Direction, StoreError, StoreSnapshot};
 
 /// Why a [`ChangeSync`] is not possible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -139,8 +139,11 @@ impl State {
 
     /// The first row with `lower <= key < upper`.
     fn first_row(&self, lower: &[u8], upper: &[u8]) -> Result<Option<(Bytes, Bytes)>, StoreError> {
-        let view = self.layer.settled_view();
-        view.range(lower, Some(upper), Direction::Ascending).next().transpose()
+        let snapshot = self.layer.settled_snapshot();
+        snapshot
+            .range(lower, Some(upper), Direction::Ascending)
+            .next()
+            .transpose()
     }
 
     /// Calls `visit` for the rows with `lower <= key < upper`, as they are now, until the entry is exhausted. Returns the key of the
@@ -150,8 +153,8 @@ impl State {
         (lower, upper): (Bytes, Bytes),
         mut visit: impl FnMut(&mut Self, Bytes, Bytes) -> Result<(), ApplyError>,
     ) -> Result<Option<Bytes>, ApplyError> {
-        let view = self.layer.settled_view();
-        for row in view.range(&lower, Some(&upper), Direction::Ascending) {
+        let snapshot = self.layer.settled_snapshot();
+        for row in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
             let (key, value) = row?;
             if self.is_entry_exhausted() {
                 return Ok(Some(key));

@@ -1,4 +1,4 @@
-//! Reads databases and documents from a view. Every error means that the store cannot be read or is damaged.
+//! Reads databases and documents from a snapshot. Every error means that the store cannot be read or is damaged.
 
 use bytes::Bytes;
 
@@ -9,15 +9,15 @@ use crate::keyspace::sync::{
 use crate::keyspace::topic::{STORED_SEPARATOR, STORED_SUBTREE_END, stored_topic, topic_of_stored};
 use crate::keyspace::{FormatError, KeyKind};
 use crate::position::MessagePosition;
-use crate::state::StateView;
+use crate::state::StateSnapshot;
 use crate::state::waiting::damaged;
-use crate::store::{Direction, RangeIter, ReadView, StoreError};
+use crate::store::{Direction, RangeIter, StoreError, StoreSnapshot};
 use crate::sync::{BlobId, Content, LocalName, Rev};
 use crate::topic::TopicName;
 
 type Result<T> = std::result::Result<T, StoreError>;
 
-impl StateView {
+impl StateSnapshot {
     /// The databases.
     #[must_use]
     pub const fn databases(&self) -> &Databases {
@@ -39,7 +39,7 @@ impl StateView {
 
     /// A piece of an attachment.
     pub fn piece(&self, blob: &BlobId, index: u32) -> Result<Option<Bytes>> {
-        self.view.get(&piece_key(blob, index))
+        self.store.get(&piece_key(blob, index))
     }
 
     /// A `_local` document of `subtree`.
@@ -116,13 +116,13 @@ impl StateView {
 
     fn rows_between(&self, lower: &[u8], upper: &[u8], direction: Direction) -> RangeIter<'_> {
         match lower < upper {
-            true => self.view.range(lower, Some(upper), direction),
+            true => self.store.range(lower, Some(upper), direction),
             false => Box::new(std::iter::empty()),
         }
     }
 
     fn sync_row<T: Row>(&self, key: &[u8]) -> Result<Option<T>> {
-        self.view
+        self.store
             .get(key)?
             .as_ref()
             .map(T::from_row)

@@ -1,7 +1,7 @@
 //! Gives a document a revision for the current value of its topic. Topics do not change.
 
 use super::draft::Draft;
-use crate::command::Revision;
+use crate::command::IncomingRev;
 use crate::keyspace::TopicRecord;
 use crate::keyspace::sync::{Subtree, Table};
 use crate::keyspace::topic::topic_of_stored;
@@ -87,12 +87,15 @@ impl State {
     }
 
     /// Gives a value that repeats the winner a revision after all, if `merged` brings an older value, which would otherwise replace it.
-    pub(super) fn revise_repeated(&mut self, draft: &mut Draft, merged: &[Revision]) -> Result<(), ApplyError> {
+    pub(super) fn revise_repeated(&mut self, draft: &mut Draft, merged: &[IncomingRev]) -> Result<(), ApplyError> {
         let Some(winner) = draft.live_winner().filter(|_| draft.document.is_repeated) else {
             return Ok(());
         };
         let (tree, repeated_us) = (&draft.document.tree, draft.document.timestamp_us);
-        let unknown = merged.iter().flat_map(Revision::path).filter(|rev| !tree.contains(rev));
+        let unknown = merged
+            .iter()
+            .flat_map(IncomingRev::path)
+            .filter(|rev| !tree.contains(rev));
         let newest_us = unknown.filter_map(|rev| rev.value_time_us()).max();
         if newest_us.is_some_and(|time_us| time_us < repeated_us) {
             let (content, now_us) = (self.content(draft, &winner)?, self.log_time_us());

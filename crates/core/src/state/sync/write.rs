@@ -5,9 +5,9 @@ use bytes::Bytes;
 use super::SyncRefusal;
 use super::draft::Draft;
 use super::revise::Urgency;
-use crate::command::{DocumentWrite, Revision};
+use crate::command::{DocumentWrite, IncomingRev};
 use crate::keyspace::{RecordFields, TopicRecord};
-use crate::limits::{HISTORY_REVISIONS, REVISION_COST_BYTES};
+use crate::limits::{HISTORY_REVS, REV_COST_BYTES};
 use crate::metadata::Metadata;
 use crate::planted::{Bug, planted};
 use crate::state::rows::{Current, TopicKey};
@@ -39,10 +39,7 @@ impl State {
         }
         let former = draft.live_winner();
         let is_resolution = matches!(write, DocumentWrite::Resolve { .. });
-        let last = write
-            .revisions()
-            .last()
-            .filter(|last| planted(Bug::P41) && last.is_live);
+        let last = write.revs().last().filter(|last| planted(Bug::P41) && last.is_live);
         let planted_winner = last.map(|last| last.rev.clone());
         draft.add(write, self.log_time_us());
         let planted_winner = planted_winner.filter(|rev| draft.document.tree.leaf(rev).is_some());
@@ -62,8 +59,8 @@ impl State {
             return Ok(Some(SyncRefusal::Conflict.into()));
         }
         let mut has_effect = !matches!(write, DocumentWrite::Merge(_));
-        for revision in write.revisions().iter().filter(|new| !tree.contains(&new.rev)) {
-            self.entry_read_bytes += REVISION_COST_BYTES * (1 + revision.ancestors.len());
+        for revision in write.revs().iter().filter(|new| !tree.contains(&new.rev)) {
+            self.entry_read_bytes += REV_COST_BYTES * (1 + revision.ancestors.len());
             let newest_us = revision.path().filter_map(|rev| rev.value_time_us()).max();
             if let Some(refusal) = newest_us.and_then(|time_us| self.timestamp_ahead(time_us)) {
                 return Ok(Some(refusal));
@@ -172,7 +169,7 @@ fn is_current(tree: &RevTree, write: &DocumentWrite) -> bool {
 
 impl Draft {
     fn add(&mut self, write: DocumentWrite, now_us: u64) {
-        let revisions: Vec<Revision> = match write {
+        let revisions: Vec<IncomingRev> = match write {
             DocumentWrite::Edit(edit) => vec![edit],
             DocumentWrite::Merge(revisions) => revisions,
             DocumentWrite::Resolve { keep, result } => {
@@ -190,7 +187,7 @@ impl Draft {
                 continue;
             }
             if planted(Bug::P47) {
-                new.ancestors.truncate(HISTORY_REVISIONS - 1);
+                new.ancestors.truncate(HISTORY_REVS - 1);
             }
             tree.add(&new.rev, &new.ancestors, new.is_live);
             live.extend(new.is_live.then(|| new.rev.clone()));

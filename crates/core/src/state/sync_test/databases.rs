@@ -4,7 +4,7 @@ use super::*;
 use crate::keyspace::KeyKind;
 use crate::keyspace::sync::{Database, Subtree};
 use crate::state::SyncRefusal;
-use crate::store::{Direction, ReadView};
+use crate::store::{Direction, StoreSnapshot};
 use crate::sync::{Attachment, LocalName};
 use crate::topic::TopicFilter;
 
@@ -16,14 +16,14 @@ impl Harness {
     }
 
     fn totals(&mut self, subtree: &str) -> Subtree {
-        self.state.view().subtree(&self.home(), &topic(subtree)).unwrap()
+        self.state.snapshot().subtree(&self.home(), &topic(subtree)).unwrap()
     }
 
     fn sync_row_count(&mut self) -> usize {
         let (lower, upper) = KeyKind::Sync.range();
         self.state
-            .view()
-            .read_view()
+            .snapshot()
+            .store()
             .range(&lower, Some(&upper), Direction::Ascending)
             .count()
     }
@@ -130,7 +130,7 @@ fn attachment_is_stored_until_an_hour_after_its_last_revision() {
     cluster.offer("replaces the document");
     for (seconds, is_stored) in [(3599, true), (1, false)] {
         cluster.pass(seconds);
-        assert_eq!(cluster.state.view().piece(&BLOB, 0).unwrap().is_some(), is_stored);
+        assert_eq!(cluster.state.snapshot().piece(&BLOB, 0).unwrap().is_some(), is_stored);
     }
 }
 

@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 
 use super::testing::*;
 use super::{Change, Outcome};
-use crate::command::{ChangeSync, Condition, DocumentWrite, Item, Revision, SyncChange};
+use crate::command::{ChangeSync, Condition, DocumentWrite, IncomingRev, Item, SyncChange};
 use crate::keyspace::sync::Document;
-use crate::limits::HISTORY_REVISIONS;
+use crate::limits::HISTORY_REVS;
 use crate::sync::{Content, DatabaseSettings, Rev, RevTree};
 
 const LAMP: &str = "home/kitchen/lamp";
@@ -23,7 +23,7 @@ trait Side {
     /// The revisions that it offers.
     fn tree(&mut self) -> RevTree;
     fn content(&mut self, rev: &Rev) -> Content;
-    fn receive(&mut self, revisions: Vec<Revision>);
+    fn receive(&mut self, revisions: Vec<IncomingRev>);
 }
 
 /// Sends the leaves that `target` lacks, and returns their number.
@@ -32,11 +32,11 @@ fn replicate(source: &mut dyn Side, target: &mut dyn Side, known: &RevTree) -> u
     let missing = tree
         .leaves()
         .filter(|leaf| !known.contains(leaf.rev))
-        .map(|leaf| Revision {
+        .map(|leaf| IncomingRev {
             rev: leaf.rev.clone(),
             ancestors: tree
                 .path(leaf.rev)
-                .take(HISTORY_REVISIONS)
+                .take(HISTORY_REVS)
                 .skip(1)
                 .map(|rev| rev.id.clone())
                 .collect(),
@@ -79,7 +79,7 @@ impl Side for Page {
         self.contents[rev].clone()
     }
 
-    fn receive(&mut self, revisions: Vec<Revision>) {
+    fn receive(&mut self, revisions: Vec<IncomingRev>) {
         for new in revisions {
             self.tree.add(&new.rev, &new.ancestors, new.is_live);
             self.contents.insert(new.rev, new.content);
@@ -94,10 +94,10 @@ impl Side for Harness {
     }
 
     fn content(&mut self, rev: &Rev) -> Content {
-        self.state.view().content(&topic(LAMP), rev).unwrap()
+        self.state.snapshot().content(&topic(LAMP), rev).unwrap()
     }
 
-    fn receive(&mut self, revisions: Vec<Revision>) {
+    fn receive(&mut self, revisions: Vec<IncomingRev>) {
         let (outcome, _) = self.write_lamp(DocumentWrite::Merge(revisions));
         assert!(
             matches!(outcome, Outcome::Synced | Outcome::TimestampAhead { .. }),
@@ -106,8 +106,8 @@ impl Side for Harness {
     }
 }
 
-fn edit(parent: Option<&Rev>, payload: &str) -> Revision {
-    Revision {
+fn edit(parent: Option<&Rev>, payload: &str) -> IncomingRev {
+    IncomingRev {
         rev: Rev::of_edit(parent, payload.is_empty(), payload.as_bytes()),
         ancestors: parent.iter().map(|parent| parent.id.clone()).collect(),
         is_live: !payload.is_empty(),
@@ -169,7 +169,11 @@ impl Harness {
     }
 
     fn document(&mut self) -> Document {
-        self.state.view().document(&topic(LAMP)).unwrap().unwrap_or_default()
+        self.state
+            .snapshot()
+            .document(&topic(LAMP))
+            .unwrap()
+            .unwrap_or_default()
     }
 
     /// The payload of the lamp; empty if it has none.

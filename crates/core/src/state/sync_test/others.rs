@@ -77,7 +77,7 @@ fn run(setup: Setup, steps: &[Step]) -> (Digest, Vec<(Bytes, Bytes)>) {
     }
     // The row of an origin counts its batches, and the reader adds some.
     others.retain(|(key, _)| KeyKind::of_key(key) != Some(KeyKind::Origin));
-    (cluster.state.view().data_digest(), others)
+    (cluster.state.snapshot().data_digest(), others)
 }
 
 proptest! {

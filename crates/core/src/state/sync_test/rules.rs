@@ -72,7 +72,7 @@ fn edit_stays_when_the_value_that_it_has_seen_leaves_its_history() {
     other.pass(3);
     parent = other.offer("newest");
     one.pull(&mut other);
-    for number in 0..HISTORY_REVISIONS + 2 {
+    for number in 0..HISTORY_REVS + 2 {
         let revision = edit(Some(&parent), &number.to_string());
         parent = revision.rev.clone();
         one.receive(vec![revision]);
@@ -236,7 +236,7 @@ fn restless(seconds: u64, pace_s: u32) -> (u64, [usize; 2]) {
         }
     }
     let made = cluster.document().tree.winner().unwrap().rev.generation - 1;
-    assert!(cluster.document().tree.revs().len() <= HISTORY_REVISIONS);
+    assert!(cluster.document().tree.revs().len() <= HISTORY_REVS);
     cluster.pass(pace_s.into());
     let winner = cluster.document().tree.winner().unwrap().rev.clone();
     assert_eq!(

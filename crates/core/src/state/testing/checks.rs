@@ -7,15 +7,15 @@ use crate::keyspace::security::SecurityRow;
 /// All rows except those of origins and meta, with the indexes as they would be stored.
 pub(in crate::state) fn rows(state: &mut State) -> Vec<(Bytes, Bytes)> {
     let ages = tombstone_ages(state);
-    let view = state.view();
-    let changes = view.changes_after(0, 0, usize::MAX).unwrap();
+    let snapshot = state.snapshot();
+    let changes = snapshot.changes_after(0, 0, usize::MAX).unwrap();
     let changes = changes
         .iter()
         .map(|change| (change_key(change.revision, change.ordinal), stored_topic(&change.topic)));
     let ages = ages
         .into_iter()
         .map(|((revision, ordinal), stored)| (tombstone_age_key(revision, ordinal), stored));
-    let mut rows: Vec<_> = stored_rows(view.read_view())
+    let mut rows: Vec<_> = stored_rows(snapshot.store())
         .into_iter()
         .filter(|(key, _)| !matches!(KeyKind::of_key(key), Some(KeyKind::Change | KeyKind::TombstoneAge)))
         .chain(changes)
@@ -25,8 +25,9 @@ pub(in crate::state) fn rows(state: &mut State) -> Vec<(Bytes, Bytes)> {
     rows
 }
 
-fn stored_rows(view: &dyn ReadView) -> Vec<(Bytes, Bytes)> {
-    view.range(&[KeyKind::Topic as u8], None, Direction::Ascending)
+fn stored_rows(snapshot: &dyn StoreSnapshot) -> Vec<(Bytes, Bytes)> {
+    snapshot
+        .range(&[KeyKind::Topic as u8], None, Direction::Ascending)
         .collect::<Result<_, _>>()
         .unwrap()
 }
@@ -49,19 +50,22 @@ fn tombstone_ages(state: &mut State) -> Vec<((u64, u32), Bytes)> {
 pub(in crate::state) fn verify(state: &mut State) {
     let revision = state.revision();
     let (topic_count, tombstone_count) = verify_rows(&rows(state), revision);
-    let view = state.view();
-    assert_eq!((view.topic_count, view.tombstone_count), (topic_count, tombstone_count));
-    verify_notes(state, &view);
-    verify_messages(state, &view);
-    verify_sessions(state, &view);
-    assert_eq!(view.full_digest().unwrap(), state.digest());
+    let snapshot = state.snapshot();
+    assert_eq!(
+        (snapshot.topic_count, snapshot.tombstone_count),
+        (topic_count, tombstone_count)
+    );
+    verify_notes(state, &snapshot);
+    verify_messages(state, &snapshot);
+    verify_sessions(state, &snapshot);
+    assert_eq!(snapshot.full_digest().unwrap(), state.digest());
 }
 
 /// Checks that every note belongs to a current record.
-fn verify_notes(state: &State, view: &StateView) {
+fn verify_notes(state: &State, snapshot: &StateSnapshot) {
     let mut count = 0;
     let (lower, upper) = KeyKind::Topic.range();
-    for row in view.read_view().range(&lower, Some(&upper), Direction::Ascending) {
+    for row in snapshot.store().range(&lower, Some(&upper), Direction::Ascending) {
         let (key, value) = row.unwrap();
         if let Some(note) = state.layer.note(&key, crate::store::hash_of_key(&key)) {
             assert_eq!(note.head, TopicRecord::parse(value).unwrap().head());
@@ -73,14 +77,14 @@ fn verify_notes(state: &State, view: &StateView) {
 
 /// Checks that sessions in memory match the rows, that each session has been connected, and that wills exist exactly
 /// for the sessions that have one.
-fn verify_sessions(state: &State, view: &StateView) {
-    let rows = view.read_view();
+fn verify_sessions(state: &State, snapshot: &StateSnapshot) {
+    let rows = snapshot.store();
     let opened = opened_sessions(rows);
     assert_eq!(state.sessions.contents(), opened.sessions.contents());
     let (lower, upper) = KeyKind::Will.range();
     let wills = rows.range(&lower, Some(&upper), Direction::Ascending);
     let wills: Vec<Bytes> = wills.map(|row| row.unwrap().0.slice(1..)).collect();
-    let sessions = view.sessions_after(None, usize::MAX);
+    let sessions = snapshot.sessions_after(None, usize::MAX);
     let with_will = sessions.iter().filter(|session| session.has_will);
     assert_eq!(
         wills,
@@ -98,7 +102,7 @@ fn verify_sessions(state: &State, view: &StateView) {
 }
 
 /// A state that contains only the sessions in `rows`.
-fn opened_sessions(rows: &dyn ReadView) -> State {
+fn opened_sessions(rows: &dyn StoreSnapshot) -> State {
     let mut state = open(&MemoryStore::new());
     state.open_sessions(rows).unwrap();
     state
@@ -107,8 +111,8 @@ fn opened_sessions(rows: &dyn ReadView) -> State {
 /// Checks that the summary of interest matches the sessions.
 pub(in crate::state) fn verify_interest(state: &mut State) {
     let store = MemoryStore::new();
-    let view = state.view();
-    let rows = view.read_view().range(&[], None, Direction::Ascending);
+    let snapshot = state.snapshot();
+    let rows = snapshot.store().range(&[], None, Direction::Ascending);
     let rows = rows.map(|row| row.map(|(key, value)| (key, Some(value))).unwrap());
     let position = (Bytes::from_static(&POSITION_KEY), Some(state.position.encode()));
     let without_meta = rows.filter(|(key, _)| KeyKind::of_key(key) != Some(KeyKind::Meta));
@@ -119,11 +123,11 @@ pub(in crate::state) fn verify_interest(state: &mut State) {
 }
 
 /// Checks the counts of stored messages, and that up to the trimmed position only held ones and those in backlogs are left.
-fn verify_messages(state: &State, view: &StateView) {
-    let mut entries = verify_backlogs(state, view);
+fn verify_messages(state: &State, snapshot: &StateSnapshot) {
+    let mut entries = verify_backlogs(state, snapshot);
     let (lower, upper) = KeyKind::Message.range();
     let (mut count, mut bytes, mut held_bytes) = (0, 0, 0);
-    for row in view.read_view().range(&lower, Some(&upper), Direction::Ascending) {
+    for row in snapshot.store().range(&lower, Some(&upper), Direction::Ascending) {
         let (key, row) = row.unwrap();
         let position = message_of_key(&key).unwrap();
         count += 1;
@@ -145,19 +149,22 @@ fn verify_messages(state: &State, view: &StateView) {
     } = state.position;
     assert_eq!((message_count, message_bytes), (count, bytes));
     assert_eq!(state.position.held_bytes, held_bytes);
-    assert_eq!((view.message_count, view.message_bytes), (count, bytes));
+    assert_eq!((snapshot.message_count, snapshot.message_bytes), (count, bytes));
     assert!(entries.is_empty(), "entries without a message: {entries:?}");
 }
 
 /// Checks the summaries of backlogs against their rows. Returns the sizes in the entries of each message.
-fn verify_backlogs(state: &State, view: &StateView) -> std::collections::BTreeMap<MessagePosition, Vec<u32>> {
+fn verify_backlogs(state: &State, snapshot: &StateSnapshot) -> std::collections::BTreeMap<MessagePosition, Vec<u32>> {
     let mut opened = open(&MemoryStore::new());
-    opened.open_backlogs(view.read_view()).unwrap();
-    assert_eq!(format!("{:?}", opened.interest.index), format!("{:?}", view.backlogs));
+    opened.open_backlogs(snapshot.store()).unwrap();
+    assert_eq!(
+        format!("{:?}", opened.interest.index),
+        format!("{:?}", snapshot.backlogs)
+    );
     assert_eq!(opened.interest.oldest(), state.interest.oldest());
     let (lower, upper) = (BACKLOG_PREFIX, KeyKind::Group.range().1);
     let mut entries = std::collections::BTreeMap::<_, Vec<_>>::new();
-    for row in view.read_view().range(&lower, Some(&upper), Direction::Ascending) {
+    for row in snapshot.store().range(&lower, Some(&upper), Direction::Ascending) {
         let (key, value) = row.unwrap();
         let (name, row) = BacklogRow::parse(&key, &value).unwrap();
         let contents = |state: &State| state.interest.backlog(&name).unwrap().contents();
@@ -171,7 +178,7 @@ fn verify_backlogs(state: &State, view: &StateView) -> std::collections::BTreeMa
 
 /// Checks a store after a checkpoint: no index has missing or extra rows.
 pub(in crate::state) fn verify_store(store: &MemoryStore) {
-    verify_rows(&stored_rows(&*store.view()), u64::MAX);
+    verify_rows(&stored_rows(&*store.snapshot()), u64::MAX);
 }
 
 /// Checks that the indexes match the topics and tombstones; returns the number of topics and tombstones.
@@ -245,22 +252,25 @@ fn verify_rows(rows: &[(Bytes, Bytes)], revision_max: u64) -> (u64, u64) {
 /// Checks that the image of a state is complete: a state created from those rows is the same, founded at another log
 /// entry.
 pub(in crate::state) fn verify_image(state: &mut State, chunk_bytes: usize) {
-    let view = state.view();
-    let (sum, batch) = image(&view, chunk_bytes);
-    sum.check(view.position()).unwrap();
-    assert_eq!((sum.digest(), sum.data_digest()), (view.digest, view.data_digest()));
-    assert_eq!(sum.session_count, view.session_count() as u64);
-    let mut founded = founded(batch, *view.position());
-    assert_eq!(founded.view().full_digest().unwrap(), view.digest);
+    let snapshot = state.snapshot();
+    let (sum, batch) = image(&snapshot, chunk_bytes);
+    sum.check(snapshot.position()).unwrap();
+    assert_eq!(
+        (sum.digest(), sum.data_digest()),
+        (snapshot.digest, snapshot.data_digest())
+    );
+    assert_eq!(sum.session_count, snapshot.session_count() as u64);
+    let mut founded = founded(batch, *snapshot.position());
+    assert_eq!(founded.snapshot().full_digest().unwrap(), snapshot.digest);
     assert_eq!(founded.origins, state.origins);
     assert_eq!(rows(&mut founded), rows(state));
 }
 
 /// The rows of the image with their indexes, read in chunks, and their counts and digests.
-pub(in crate::state) fn image(view: &StateView, chunk_bytes: usize) -> (ImageSum, WriteBatch) {
+pub(in crate::state) fn image(snapshot: &StateSnapshot, chunk_bytes: usize) -> (ImageSum, WriteBatch) {
     let (mut sum, mut batch, mut last) = (ImageSum::default(), WriteBatch::new(), None::<Bytes>);
     loop {
-        let chunk = view.image_after(last.as_deref(), chunk_bytes).unwrap();
+        let chunk = snapshot.image_after(last.as_deref(), chunk_bytes).unwrap();
         let bytes: usize = chunk.iter().map(|(key, value)| key.len() + value.len()).sum();
         assert!(bytes <= chunk_bytes || chunk.len() == 1);
         let Some((key, _)) = chunk.last() else {

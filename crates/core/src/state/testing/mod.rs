@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::interest::Wants;
 use super::{
-    Applied, AppliedId, BatchOutcome, Disposition, ImageSum, Outcome, Session, State, StateView, TombstoneBounds,
+    Applied, AppliedId, BatchOutcome, Disposition, ImageSum, Outcome, Session, State, StateSnapshot, TombstoneBounds,
     founding_id, founding_position, push_indexed,
 };
 use crate::command::{
@@ -25,7 +25,7 @@ use crate::keyspace::topic::stored_topic;
 use crate::keyspace::{GroupRow, KeyKind, Message, MessageContent, Tombstone, TopicRecord};
 use crate::metadata::Metadata;
 use crate::position::MessagePosition;
-use crate::store::{Direction, MemoryStore, ReadView, Store, WriteBatch};
+use crate::store::{Direction, MemoryStore, Store, StoreSnapshot, WriteBatch};
 use crate::topic::{SubscriptionFilter, TopicFilter, TopicName};
 
 mod checks;
@@ -318,11 +318,11 @@ impl Harness {
     }
 
     pub(super) fn get(&mut self, text: &str) -> Option<TopicRecord> {
-        self.state.view().get(&topic(text)).unwrap()
+        self.state.snapshot().get(&topic(text)).unwrap()
     }
 
     pub(super) fn tombstone(&mut self, text: &str) -> Option<Tombstone> {
-        self.state.view().tombstone(&topic(text)).unwrap()
+        self.state.snapshot().tombstone(&topic(text)).unwrap()
     }
 
     pub(super) fn checkpoint(&mut self) {
@@ -331,9 +331,9 @@ impl Harness {
 
     /// Continues as a new cluster restored from a backup of this moment, before its first entry.
     pub(super) fn restore(&mut self) {
-        let view = self.state.view();
-        let (sum, batch) = image(&view, usize::MAX);
-        let position = sum.position_of_another_cluster(view.position());
+        let snapshot = self.state.snapshot();
+        let (sum, batch) = image(&snapshot, usize::MAX);
+        let position = sum.position_of_another_cluster(snapshot.position());
         self.store = founding_store(batch, &position);
         let tombstone_bounds = self.state.tombstone_bounds;
         self.state = State::open_bounded(Arc::new(self.store.clone()), tombstone_bounds).unwrap();

@@ -1,6 +1,6 @@
-//! `GET /v1/cluster/snapshot`: a backup of the state at one revision, streamed from a frozen view in constant memory.
+//! `GET /v1/cluster/snapshot`: a backup of the state at one revision, streamed from a snapshot in constant memory.
 //!
-//! The view has no lease: it exists as long as the client keeps reading. The rate is limited, so that the backup hardly
+//! The snapshot has no lease: it exists as long as the client keeps reading. The rate is limited, so that the backup hardly
 //! affects writes. A backup that cannot be completed is aborted, and has no trailer.
 
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::response::Response;
 use banyan_api::problem::ProblemKind;
 use banyan_core::security::ClusterRight;
-use banyan_core::state::StateView;
+use banyan_core::state::StateSnapshot;
 use banyan_runtime::tasks;
 use banyan_security::Access;
 use tokio::time::{Duration, Instant};
@@ -45,10 +45,11 @@ pub(crate) async fn get(http: Caller, RawQuery(query): RawQuery) -> Answer {
     };
     let read = consistency::read(&http, &query).await?;
     let mut headers = HeaderMap::new();
-    describe(&read.view, &mut headers);
+    describe(&read.snapshot, &mut headers);
     read.annotate(&mut headers);
     let service = &http.service;
-    let backup = banyan_backup::BackupWriter::new(read.view, service.cluster_id(), service.node_id(), service.now_us());
+    let backup =
+        banyan_backup::BackupWriter::new(read.snapshot, service.cluster_id(), service.node_id(), service.now_us());
     let (writer, body) = stream::body(&http);
     let shutdown = http.shutdown.clone();
     let access = Arc::clone(&http.access);
@@ -68,15 +69,15 @@ pub(crate) async fn get(http: Caller, RawQuery(query): RawQuery) -> Answer {
     Ok(response)
 }
 
-fn describe(view: &StateView, headers: &mut HeaderMap) {
+fn describe(snapshot: &StateSnapshot, headers: &mut HeaderMap) {
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(banyan_backup::MEDIA_TYPE));
-    headers.insert(BANYAN_REVISION, view.revision.into());
+    headers.insert(BANYAN_REVISION, snapshot.revision.into());
     let texts = [
-        (BANYAN_DIGEST, view.digest.to_string()),
-        (BANYAN_DATA_DIGEST, view.data_digest().to_string()),
+        (BANYAN_DIGEST, snapshot.digest.to_string()),
+        (BANYAN_DATA_DIGEST, snapshot.data_digest().to_string()),
         (
             CONTENT_DISPOSITION,
-            format!("attachment; filename=\"banyan-{}.snapshot\"", view.revision),
+            format!("attachment; filename=\"banyan-{}.snapshot\"", snapshot.revision),
         ),
     ];
     for (name, text) in texts {

@@ -11,7 +11,7 @@ use super::error::{Answer, CouchError, Result};
 use super::lines;
 use super::list_options::ListOptions;
 use super::output::{self, JSON, Output};
-use super::scope::{Found, Scope, ScopeView};
+use super::scope::{Found, Scope, ScopeSnapshot};
 
 #[derive(Deserialize)]
 struct Queries {
@@ -19,24 +19,29 @@ struct Queries {
 }
 
 struct List<'a> {
-    view: &'a ScopeView,
+    snapshot: &'a ScopeSnapshot,
     options: ListOptions,
 }
 
 pub(super) async fn get(scope: Scope, call: Call) -> Answer {
     let (body, memory) = call.json(&scope).await?;
     let options = ListOptions::of(body, &call)?;
-    let view = scope.complete_view().await?;
+    let snapshot = scope.complete_snapshot().await?;
     let response = output::respond(scope.http.shared(), JSON, async move |mut out| {
         out.parameters = Some(memory);
-        List { view: &view, options }.write(&mut out).await?;
+        List {
+            snapshot: &snapshot,
+            options,
+        }
+        .write(&mut out)
+        .await?;
         out.text("\n");
         Ok(out)
     });
     response.await
 }
 
-/// Several lists of one view. The URL has their defaults.
+/// Several lists of one snapshot. The URL has their defaults.
 pub(super) async fn queries(scope: Scope, call: Call) -> Answer {
     let (Queries { queries }, memory) = call.json(&scope).await?;
     let defaults = ListOptions::of(Value::Object(Vec::new()), &call)?;
@@ -45,7 +50,7 @@ pub(super) async fn queries(scope: Scope, call: Call) -> Answer {
         defaults.clone().with(query.clone())?;
         tokio::task::consume_budget().await;
     }
-    let view = scope.complete_view().await?;
+    let snapshot = scope.complete_snapshot().await?;
     let response = output::respond(scope.http.shared(), JSON, async move |mut out| {
         out.parameters = Some(memory);
         let mut line = lines();
@@ -53,7 +58,12 @@ pub(super) async fn queries(scope: Scope, call: Call) -> Answer {
         for query in queries {
             out.write(line()).await?;
             let options = defaults.clone().with(query)?;
-            List { view: &view, options }.write(&mut out).await?;
+            List {
+                snapshot: &snapshot,
+                options,
+            }
+            .write(&mut out)
+            .await?;
         }
         out.text("\n]}\n");
         Ok(out)
@@ -61,7 +71,7 @@ pub(super) async fn queries(scope: Scope, call: Call) -> Answer {
     response.await
 }
 
-impl Keys for ScopeView {
+impl Keys for ScopeSnapshot {
     type Error = StoreError;
 
     fn read(
@@ -80,15 +90,15 @@ impl Keys for ScopeView {
 
 impl List<'_> {
     async fn write(mut self, out: &mut Output) -> Result<()> {
-        let (view, keys) = (self.view, self.options.keys.take());
-        let count = view.state.subtree(&view.database, &view.root)?.live_count;
+        let (snapshot, keys) = (self.snapshot, self.options.keys.take());
+        let count = snapshot.state.subtree(&snapshot.database, &snapshot.root)?.live_count;
         out.text(format!(
             r#"{{"total_rows":{},"offset":{},"#,
-            json!(view.shows_all().then_some(count)),
+            json!(snapshot.shows_all().then_some(count)),
             json!(keys.is_none().then_some(self.options.skip))
         ));
         if self.options.shows_update_seq {
-            out.text(format!(r#""update_seq":"{}","#, view.last_seq()));
+            out.text(format!(r#""update_seq":"{}","#, snapshot.last_seq()));
         }
         out.text(r#""rows":["#);
         match keys {
@@ -107,7 +117,7 @@ impl List<'_> {
         for key in keys.into_iter().skip(self.options.skip).take(self.options.limit) {
             out.text(line());
             let id = if let Value::String(id) = &key { id } else { "" };
-            match self.view.find(id)? {
+            match self.snapshot.find(id)? {
                 Some(found) => out.parts(self.row(&found)?).await?,
                 None => out.write(format!(r#"{{"key":{key},"error":"not_found"}}"#)).await?,
             }
@@ -119,10 +129,10 @@ impl List<'_> {
         let (mut line, mut order) = (lines(), self.options.order());
         let (mut count, end) = (0, self.options.skip.saturating_add(self.options.limit));
         while count < end
-            && let Some(ids) = order.step(self.view)?
+            && let Some(ids) = order.step(self.snapshot)?
         {
             for id in ids {
-                let found = if count < end { self.view.find(&id)? } else { None };
+                let found = if count < end { self.snapshot.find(&id)? } else { None };
                 let Some(found) = found.filter(|found| found.tree.live().next().is_some()) else {
                     continue;
                 };
@@ -148,7 +158,9 @@ impl List<'_> {
         if self.options.includes_documents {
             row.text(r#","doc":"#);
             match winner.is_live {
-                true => self.view.render(found, winner, &self.options.shown, None, &mut row)?,
+                true => self
+                    .snapshot
+                    .render(found, winner, &self.options.shown, None, &mut row)?,
                 false => row.text("null"),
             }
         }

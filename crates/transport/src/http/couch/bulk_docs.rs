@@ -9,7 +9,7 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use banyan_api::problem::ProblemKind;
-use banyan_core::command::Revision;
+use banyan_core::command::IncomingRev;
 use banyan_core::limits::{BATCH_COMMANDS_MAX, ENDED_BRANCHES_MAX, LIVE_BRANCHES_MAX};
 use banyan_core::topic::TopicName;
 use banyan_couch::Incoming;
@@ -22,14 +22,14 @@ use super::call::Call;
 use super::error::{Answer, CouchError, Result};
 use super::local;
 use super::output::JSON;
-use super::revision::DocumentWriter;
 use super::scope::Scope;
+use super::writer::DocumentWriter;
 use crate::spool::Spool;
 
 /// A chunk takes no further document once it has this many bytes, and no further revision of its last one at twice as many.
 const CHUNK_BYTES_TARGET: usize = 1024 * 1024;
 /// Most revisions of a chunk: all branches of its last document fit.
-const CHUNK_REVISIONS_MAX: usize = BATCH_COMMANDS_MAX + LIVE_BRANCHES_MAX + ENDED_BRANCHES_MAX;
+const CHUNK_REVS_MAX: usize = BATCH_COMMANDS_MAX + LIVE_BRANCHES_MAX + ENDED_BRANCHES_MAX;
 
 /// Documents that are committed at the same time.
 #[derive(Default)]
@@ -42,7 +42,7 @@ struct Chunk {
 }
 
 /// The indexes of the rows of a command, and their revisions.
-type Members = (Vec<usize>, Vec<Revision>);
+type Members = (Vec<usize>, Vec<IncomingRev>);
 
 struct Row {
     id: String,
@@ -134,7 +134,7 @@ fn outline(body: &Spool) -> io::Result<Outline> {
 impl Chunk {
     fn is_full_for(&self, id: &str) -> bool {
         match self.rows.last().is_some_and(|last| last.id == id) {
-            true => self.rows.len() >= CHUNK_REVISIONS_MAX || self.bytes >= 2 * CHUNK_BYTES_TARGET,
+            true => self.rows.len() >= CHUNK_REVS_MAX || self.bytes >= 2 * CHUNK_BYTES_TARGET,
             false => self.rows.len() >= BATCH_COMMANDS_MAX || self.bytes >= CHUNK_BYTES_TARGET,
         }
     }
@@ -144,11 +144,11 @@ impl Chunk {
         self.bytes += id.len() + sent.as_ref().map_or(0, String::len);
         let result = match id.starts_with(LOCAL) {
             true => local::write(writer.scope, &id, document).await,
-            false => writer.prepare(&id, document).await.map(|(topic, revision)| {
-                let rev = revision.rev.to_string();
-                self.bytes += revision.bytes();
+            false => writer.prepare(&id, document).await.map(|(topic, incoming)| {
+                let rev = incoming.rev.to_string();
+                self.bytes += incoming.bytes();
                 let command = self.commands.entry((topic, writer.makes_edits.then_some(index)));
-                command.or_default().extend([(index, revision)]);
+                command.or_default().extend([(index, incoming)]);
                 rev
             }),
         };
@@ -163,9 +163,9 @@ impl Chunk {
     /// Commits the documents, and appends their rows to `answer`.
     async fn commit(mut self, writer: &DocumentWriter<'_>, answer: &mut Spool) -> Result<()> {
         let (mut members, mut commits) = (Vec::new(), Vec::new());
-        for ((topic, _), (indexes, revisions)) in self.commands {
+        for ((topic, _), (indexes, revs)) in self.commands {
             members.push(indexes);
-            commits.push(writer.commit(topic, revisions));
+            commits.push(writer.commit(topic, revs));
         }
         let results = join_all(commits).await;
         for (indexes, result) in members.into_iter().zip(results) {

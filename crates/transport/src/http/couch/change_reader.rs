@@ -1,4 +1,4 @@
-//! Reads the rows of `_changes` from a position, chunk by chunk. It holds no view in between.
+//! Reads the rows of `_changes` from a position, chunk by chunk. It holds no snapshot in between.
 
 use banyan_api::problem::ProblemKind;
 use banyan_core::position::MessagePosition;
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::error::{CouchError, Result};
 use super::filter::Filter;
-use super::scope::ScopeView;
+use super::scope::ScopeSnapshot;
 use crate::http::respond::problem::Failure;
 use crate::http::respond::stream::{CHUNK_BYTES, CHUNK_ROWS};
 
@@ -30,8 +30,8 @@ pub(super) struct ChangeReader {
 }
 
 /// Where a reader with the parameter `since` begins.
-pub(super) fn start(view: &ScopeView, since: Option<&str>, direction: Direction) -> Result<Seq> {
-    let last = view.last_seq();
+pub(super) fn start(snapshot: &ScopeSnapshot, since: Option<&str>, direction: Direction) -> Result<Seq> {
+    let last = snapshot.last_seq();
     let from_beginning = |is_new_reader| Seq {
         position: MessagePosition::default(),
         first_pass: FirstPass {
@@ -57,8 +57,11 @@ pub(super) fn start(view: &ScopeView, since: Option<&str>, direction: Direction)
 
 impl ChangeReader {
     /// Refuses a reader that has missed a deletion for good.
-    pub(super) fn check_age(&self, view: &ScopeView) -> Result<()> {
-        let dropped = view.state.subtree(&view.database, &view.root)?.dropped_through;
+    pub(super) fn check_age(&self, snapshot: &ScopeSnapshot) -> Result<()> {
+        let dropped = snapshot
+            .state
+            .subtree(&snapshot.database, &snapshot.root)?
+            .dropped_through;
         if !self.seq.needs_deletions_through(dropped) {
             return Ok(());
         }
@@ -67,14 +70,14 @@ impl ChangeReader {
     }
 
     /// The number of unread changes that the client may read, among the next `examined_max`.
-    pub(super) fn pending(&self, view: &ScopeView, examined_max: usize) -> Result<usize> {
-        let mut unread = self.unread(view).take(examined_max);
-        unread.try_fold(0, |count, change| Ok(count + usize::from(view.shows(&change?.1))))
+    pub(super) fn pending(&self, snapshot: &ScopeSnapshot, examined_max: usize) -> Result<usize> {
+        let mut unread = self.unread(snapshot).take(examined_max);
+        unread.try_fold(0, |count, change| Ok(count + usize::from(snapshot.shows(&change?.1))))
     }
 
-    /// The next rows, and whether more may follow in `view`.
-    pub(super) fn read(&mut self, view: &ScopeView) -> Result<(Vec<(Seq, Parts)>, bool)> {
-        self.check_age(view)?;
+    /// The next rows, and whether more may follow in `snapshot`.
+    pub(super) fn read(&mut self, snapshot: &ScopeSnapshot) -> Result<(Vec<(Seq, Parts)>, bool)> {
+        self.check_age(snapshot)?;
         let (mut rows, mut bytes) = (Vec::new(), 0);
         // A selector can take long for each branch that it tests.
         let examined_max = match (&self.filter, self.shows_all_leaves) {
@@ -82,38 +85,40 @@ impl ChangeReader {
             (Filter::Selector(..), false) => 16,
             _ => CHUNK_ROWS,
         };
-        for (examined, change) in self.unread(view).enumerate() {
+        for (examined, change) in self.unread(snapshot).enumerate() {
             if self.remaining == 0 || examined == examined_max || bytes >= CHUNK_BYTES {
                 return Ok((rows, true));
             }
             let (position, topic) = change?;
             self.seq.position = position;
-            if let Some(row) = self.row(view, topic)? {
+            if let Some(row) = self.row(snapshot, topic)? {
                 bytes += row.text_bytes();
                 self.remaining -= 1;
                 rows.push((self.seq, row));
             }
         }
         if self.direction == Direction::Ascending {
-            self.seq.position = view.database.last;
+            self.seq.position = snapshot.database.last;
         }
         Ok((rows, false))
     }
 
     fn unread<'a>(
         &self,
-        view: &'a ScopeView,
+        snapshot: &'a ScopeSnapshot,
     ) -> impl Iterator<Item = std::result::Result<(MessagePosition, TopicName), StoreError>> + use<'a> {
         let positions = match self.direction {
-            Direction::Ascending => (self.seq.position, view.database.last),
+            Direction::Ascending => (self.seq.position, snapshot.database.last),
             Direction::Descending => (MessagePosition::default(), self.seq.position.previous()),
         };
-        view.state.document_changes(&view.root, positions, self.direction)
+        snapshot
+            .state
+            .document_changes(&snapshot.root, positions, self.direction)
     }
 
-    fn row(&self, view: &ScopeView, topic: TopicName) -> Result<Option<Parts>> {
-        let is_wanted = view.shows(&topic) && self.filter.admits(&topic);
-        let found = if is_wanted { view.find_topic(topic)? } else { None };
+    fn row(&self, snapshot: &ScopeSnapshot, topic: TopicName) -> Result<Option<Parts>> {
+        let is_wanted = snapshot.shows(&topic) && self.filter.admits(&topic);
+        let found = if is_wanted { snapshot.find_topic(topic)? } else { None };
         let Some((found, winner)) = found.as_ref().and_then(|found| Some((found, found.tree.winner()?))) else {
             return Ok(None);
         };
@@ -128,7 +133,7 @@ impl ChangeReader {
             .tree
             .leaves()
             .filter(|leaf| self.shows_all_leaves || *leaf == winner);
-        let leaves = self.filter.passing(view, found, leaves.collect())?;
+        let leaves = self.filter.passing(snapshot, found, leaves.collect())?;
         if leaves.is_empty() {
             return Ok(None);
         }
@@ -143,7 +148,7 @@ impl ChangeReader {
             row.text(r#","deleted":true"#);
         }
         if let Some(shown) = &self.shown {
-            self.filter.render(view, found, winner, shown, &mut row)?;
+            self.filter.render(snapshot, found, winner, shown, &mut row)?;
         }
         row.text("}");
         Ok(Some(row))

@@ -20,7 +20,7 @@ use super::change_reader::{self, ChangeReader};
 use super::error::{Answer, CouchError, Result};
 use super::filter::Filter;
 use super::output::{self, JSON, Output};
-use super::scope::{Scope, ScopeView};
+use super::scope::{Scope, ScopeSnapshot};
 use crate::http::respond::problem::Failure;
 use crate::http::respond::stream::CHUNK_ROWS;
 
@@ -153,8 +153,8 @@ impl Feed {
             }
         }
         let pending = self
-            .view()
-            .map_or(Ok(1), |view| self.reader.pending(&view, PENDING_MAX))?;
+            .snapshot()
+            .map_or(Ok(1), |snapshot| self.reader.pending(&snapshot, PENDING_MAX))?;
         // Values that are not revised yet cannot be counted.
         let pending = pending.max((self.revised != Revised::All).into());
         let disks = if self.revised == Revised::DisksLow {
@@ -172,11 +172,11 @@ impl Feed {
     }
 
     /// `None` if the database is gone or the rights have changed. The client's next request reports that, or starts again.
-    fn view(&self) -> Option<ScopeView> {
+    fn snapshot(&self) -> Option<ScopeSnapshot> {
         self.scope
-            .view()
+            .snapshot()
             .ok()
-            .filter(|view| view.last_seq().feed == self.reader.seq.feed)
+            .filter(|snapshot| snapshot.last_seq().feed == self.reader.seq.feed)
     }
 
     /// Writes all that this node has applied, and returns its revision; `None` if the feed must end.
@@ -185,12 +185,14 @@ impl Feed {
         self.revised = Revised::Some;
         loop {
             self.changed.mark_unchanged();
-            let Some(view) = self.view() else { return Ok(None) };
-            let revision = *goal.get_or_insert(view.state.revision);
+            let Some(snapshot) = self.snapshot() else {
+                return Ok(None);
+            };
+            let revision = *goal.get_or_insert(snapshot.state.revision);
             let has_ended = self.revised != Revised::Some;
-            if has_ended || self.has_enough_rows(&view)? {
-                let (rows, has_more) = self.reader.read(&view)?;
-                drop(view);
+            if has_ended || self.has_enough_rows(&snapshot)? {
+                let (rows, has_more) = self.reader.read(&snapshot)?;
+                drop(snapshot);
                 self.write(rows, out).await?;
                 match (self.reader.remaining, has_ended && !has_more) {
                     (0, _) => return Ok(None),
@@ -198,7 +200,7 @@ impl Feed {
                     _ => tokio::task::yield_now().await,
                 }
             } else {
-                drop(view);
+                drop(snapshot);
                 self.revised = match self
                     .scope
                     .http
@@ -218,14 +220,14 @@ impl Feed {
     }
 
     /// Whether revised documents fill the response, or the next chunk of a stream.
-    fn has_enough_rows(&self, view: &ScopeView) -> Result<bool> {
+    fn has_enough_rows(&self, snapshot: &ScopeSnapshot) -> Result<bool> {
         let wanted = match self.reader.remaining {
             // The client requests only `pending`.
             0 => PENDING_MAX,
             remaining if self.kind.is_stream() => remaining.min(CHUNK_ROWS),
             remaining => remaining,
         };
-        Ok(wanted <= PENDING_MAX && self.reader.pending(view, wanted)? == wanted)
+        Ok(wanted <= PENDING_MAX && self.reader.pending(snapshot, wanted)? == wanted)
     }
 
     async fn write(&mut self, rows: Vec<(Seq, Parts)>, out: &mut Output) -> Result<()> {
@@ -302,12 +304,12 @@ async fn reader_of(scope: &Scope, call: &Call) -> Result<ChangeReader> {
     } else {
         Direction::Ascending
     };
-    let view = match since == Some("now") || direction == Direction::Descending {
-        true => scope.complete_view().await?,
-        false => scope.view()?,
+    let snapshot = match since == Some("now") || direction == Direction::Descending {
+        true => scope.complete_snapshot().await?,
+        false => scope.snapshot()?,
     };
     let reader = ChangeReader {
-        seq: change_reader::start(&view, since, direction)?,
+        seq: change_reader::start(&snapshot, since, direction)?,
         direction,
         remaining: call.query.number("limit")?.unwrap_or(usize::MAX),
         filter,
@@ -319,5 +321,5 @@ async fn reader_of(scope: &Scope, call: &Call) -> Result<ChangeReader> {
         skips_old_deletions: call.flag("active_only")?,
         shown: call.flag("include_docs")?.then_some(call.shown()?),
     };
-    reader.check_age(&view).map(|()| reader)
+    reader.check_age(&snapshot).map(|()| reader)
 }

@@ -39,12 +39,12 @@ pub(super) fn welcome(http: &Caller) -> Response {
 
 /// The databases of which the client may read something.
 pub(super) async fn list(http: &Caller) -> Answer {
-    let view = http.service.reader().read(Consistency::Linearizable).await?;
+    let snapshot = http.service.reader().read(Consistency::Linearizable).await?;
     http.require_some(None)?;
     let is_readable = |name: &&str| {
         parse_name(name).is_ok_and(|(_, filter)| http.access.among(&filter).is_none_or(|parts| !parts.is_empty()))
     };
-    let names = view.databases().iter().map(|database| database.name.as_str());
+    let names = snapshot.databases().iter().map(|database| database.name.as_str());
     Ok(Json(names.filter(is_readable).collect::<Vec<_>>()).into_response())
 }
 
@@ -55,22 +55,25 @@ pub(super) async fn show(scope: Scope, call: Call) -> Answer {
         (_, true) => scope.revise_all(COUNT_PATIENCE).await?,
         _ => false,
     };
-    let (view, has_digest) = (scope.view()?, wants_digest && is_revised);
+    let (snapshot, has_digest) = (scope.snapshot()?, wants_digest && is_revised);
     let mut members = vec![
         ("db_name", json!(scope.root.as_str())),
-        ("banyan_database", json!(view.database.name.as_str())),
-        ("update_seq", json!(view.last_seq().to_string())),
-        ("instance_start_time", json!(view.database.started_at_us.to_string())),
+        ("banyan_database", json!(snapshot.database.name.as_str())),
+        ("update_seq", json!(snapshot.last_seq().to_string())),
+        (
+            "instance_start_time",
+            json!(snapshot.database.started_at_us.to_string()),
+        ),
     ];
-    if view.shows_all() {
-        let totals = view.state.subtree(&view.database, &scope.root)?;
+    if snapshot.shows_all() {
+        let totals = snapshot.state.subtree(&snapshot.database, &scope.root)?;
         members.extend([
             ("doc_count", json!(totals.live_count)),
             ("doc_del_count", json!(totals.deleted_count)),
             ("sizes", json!({"active": totals.bytes, "external": totals.bytes})),
         ]);
-        let is_paced = scope.root == view.database.name && view.database.waiting_count > 0;
-        members.extend(is_paced.then(|| ("banyan_paced_s", json!(view.database.settings.pace_s))));
+        let is_paced = scope.root == snapshot.database.name && snapshot.database.waiting_count > 0;
+        members.extend(is_paced.then(|| ("banyan_paced_s", json!(snapshot.database.settings.pace_s))));
         members.extend(has_digest.then(|| ("digest", json!(format!("{:032x}", totals.digest)))));
     }
     Ok(Json(serde_json::Value::from_iter(members)).into_response())

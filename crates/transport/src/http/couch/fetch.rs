@@ -11,7 +11,7 @@ use super::call::Call;
 use super::error::{Answer, CouchError, Result};
 use super::lines;
 use super::output::{self, JSON, Output, commas};
-use super::scope::{Scope, ScopeView};
+use super::scope::{Scope, ScopeSnapshot};
 
 /// Most revisions in `atts_since` that are considered.
 const ATTS_SINCE_MAX: usize = 100;
@@ -38,13 +38,13 @@ struct Wanted {
 
 pub(super) async fn revs_diff(scope: Scope, call: Call) -> Answer {
     let (offered, memory) = call.json::<BTreeMap<String, Vec<String>>>(&scope).await?;
-    let view = scope.view()?;
+    let snapshot = scope.snapshot()?;
     let response = output::respond(scope.http.shared(), JSON, async move |mut out| {
         out.parameters = Some(memory);
         let mut comma = commas();
         out.text("{");
         for (id, revs) in offered {
-            let tree = view.find(&id)?.map(|found| found.tree).unwrap_or_default();
+            let tree = snapshot.find(&id)?.map(|found| found.tree).unwrap_or_default();
             let member = difference(&tree, revs).map(|lacking| format!("{}{}:{}", comma(), json!(id), json!(lacking)));
             out.write(member.unwrap_or_default()).await?;
         }
@@ -81,14 +81,14 @@ pub(super) async fn bulk_get(scope: Scope, call: Call) -> Answer {
         .filter(|wanted| wanted.rev.is_none())
         .map(|wanted| wanted.id.as_str())
         .collect();
-    let view = scope.revised_view(&current).await?;
+    let snapshot = scope.revised_snapshot(&current).await?;
     let response = output::respond(scope.http.shared(), JSON, async move |mut out| {
         out.parameters = Some(memory);
         let mut line = lines();
         out.text(r#"{"results":["#);
         for wanted in docs {
             out.text(format!(r#"{}{{"id":{},"docs":["#, line(), json!(wanted.id)));
-            match wanted.write(&view, shown.clone(), latest, &mut out).await {
+            match wanted.write(&snapshot, shown.clone(), latest, &mut out).await {
                 Err(error) if error.is_about_document() => {
                     let (id, rev) = (wanted.id, wanted.rev.as_deref().unwrap_or("undefined"));
                     let error = json!({"id": id, "rev": rev, "error": error.name, "reason": error.reason()});
@@ -105,7 +105,7 @@ pub(super) async fn bulk_get(scope: Scope, call: Call) -> Answer {
 }
 
 impl Wanted {
-    async fn write(&self, view: &ScopeView, mut shown: Shown, latest: bool, out: &mut Output) -> Result<()> {
+    async fn write(&self, snapshot: &ScopeSnapshot, mut shown: Shown, latest: bool, out: &mut Output) -> Result<()> {
         let rev = self.rev.as_deref().map(str::parse).transpose()?;
         if let Some(known) = &self.atts_since {
             shown.atts_since = known
@@ -114,7 +114,7 @@ impl Wanted {
                 .filter_map(|rev| rev.parse().ok())
                 .collect();
         }
-        let found = view.find(&self.id)?.ok_or_else(CouchError::missing)?;
+        let found = snapshot.find(&self.id)?.ok_or_else(CouchError::missing)?;
         let (mut leaves, mut comma) = (found.leaves(rev.as_ref(), latest), commas());
         if leaves.is_empty() {
             return Err(CouchError::missing());
@@ -128,7 +128,8 @@ impl Wanted {
         }
         for leaf in leaves {
             out.text(comma());
-            out.parts(view.json(&found, leaf, &shown, [r#"{"ok":"#, "}"])?).await?;
+            out.parts(snapshot.json(&found, leaf, &shown, [r#"{"ok":"#, "}"])?)
+                .await?;
         }
         Ok(())
     }

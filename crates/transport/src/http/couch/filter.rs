@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::call::{Call, VALUE_BYTES};
 use super::error::{CouchError, Result};
-use super::scope::{Found, Scope, ScopeView};
+use super::scope::{Found, Scope, ScopeSnapshot};
 use crate::http::respond::problem::Failure;
 
 /// The design document in which CouchDB's replicator looks up the filter `banyan/topic`.
@@ -96,7 +96,12 @@ impl Filter {
 
     /// Those `leaves` of an admitted document, from the winner down, that pass. Deletions do, since the client may have an earlier
     /// revision; but ended branches alone do not list a live document.
-    pub(super) fn passing<'a>(&self, view: &ScopeView, found: &Found, leaves: Vec<Leaf<'a>>) -> Result<Vec<Leaf<'a>>> {
+    pub(super) fn passing<'a>(
+        &self,
+        snapshot: &ScopeSnapshot,
+        found: &Found,
+        leaves: Vec<Leaf<'a>>,
+    ) -> Result<Vec<Leaf<'a>>> {
         let Self::Selector(selector, _) = self else {
             return Ok(leaves);
         };
@@ -107,7 +112,7 @@ impl Filter {
         let mut passing = Vec::new();
         for (rank, leaf) in leaves.into_iter().enumerate() {
             let passes = match leaf.is_live {
-                true => rank >= TESTED_BRANCHES_MAX || selector.matches(&text_of(view, found, leaf, &shown)?),
+                true => rank >= TESTED_BRANCHES_MAX || selector.matches(&text_of(snapshot, found, leaf, &shown)?),
                 false => rank == 0 || !passing.is_empty(),
             };
             passing.extend(passes.then_some(leaf));
@@ -118,7 +123,7 @@ impl Filter {
     /// Appends the member `doc` of a row.
     pub(super) fn render(
         &self,
-        view: &ScopeView,
+        snapshot: &ScopeSnapshot,
         found: &Found,
         winner: Leaf<'_>,
         shown: &Shown,
@@ -126,20 +131,20 @@ impl Filter {
     ) -> Result<()> {
         row.text(r#","doc":"#);
         let Self::Selector(_, Some(fields)) = self else {
-            return view.render(found, winner, shown, None, row);
+            return snapshot.render(found, winner, shown, None, row);
         };
         let with_stubs = Shown {
             attachments: false,
             ..shown.clone()
         };
-        row.text(fields.extract(&text_of(view, found, winner, &with_stubs)?));
+        row.text(fields.extract(&text_of(snapshot, found, winner, &with_stubs)?));
         Ok(())
     }
 }
 
 /// Without the data of attachments, a document is one part.
-fn text_of(view: &ScopeView, found: &Found, leaf: Leaf<'_>, shown: &Shown) -> Result<String> {
-    match view.json(found, leaf, shown, ["", ""])?.into_iter().next() {
+fn text_of(snapshot: &ScopeSnapshot, found: &Found, leaf: Leaf<'_>, shown: &Shown) -> Result<String> {
+    match snapshot.json(found, leaf, shown, ["", ""])?.into_iter().next() {
         Some(Part::Text(document)) => Ok(document),
         _ => Err(CouchError::missing()),
     }

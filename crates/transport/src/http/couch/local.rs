@@ -18,8 +18,10 @@ use super::scope::Scope;
 const BYTES_MAX: usize = 64 * 1024;
 
 pub(super) fn get(scope: &Scope, id: &str) -> Answer {
-    let view = scope.view()?;
-    let local = view.state.local(&view.database, &scope.root, &name_of(scope, id)?)?;
+    let snapshot = scope.snapshot()?;
+    let local = snapshot
+        .state
+        .local(&snapshot.database, &scope.root, &name_of(scope, id)?)?;
     let local = local.ok_or_else(CouchError::missing)?;
     let comma = if local.members == "{}" { "" } else { "," };
     let head = format!(r#"{{"_id":{},"_rev":"0-{}"{comma}"#, json!(id), local.version);

@@ -9,7 +9,7 @@
 //! | `read`, `fetch` | one document; the revisions that a replicator lacks |
 //! | `all_docs`, `list_options` | lists |
 //! | `changes`, `change_reader`, `filter` | the feed |
-//! | `write`, `bulk_docs`, `revision` | one document; many; from a document to its command |
+//! | `write`, `bulk_docs`, `writer` | one document; many; from a document to its command |
 //! | `local` | `_local` documents |
 //!
 //! Handlers parse large documents and read from disk between their awaits, so they run [aside](blocking::spawn_aside).
@@ -27,9 +27,9 @@ mod list_options;
 mod local;
 mod output;
 mod read;
-mod revision;
 mod scope;
 mod write;
+mod writer;
 
 use axum::Json;
 use axum::extract::Request;

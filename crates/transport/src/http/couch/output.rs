@@ -28,7 +28,7 @@ pub(super) struct Output {
     writer: Writer,
     /// Its first message decides the response: the whole body, or `None` for a stream. Taken when the stream begins.
     head: Option<mpsc::Sender<Result<Option<Vec<u8>>>>>,
-    /// Limits the number of streams, which may hold a view of the state. A feed brings its own.
+    /// Limits the number of streams, which may hold a snapshot of the state. A feed brings its own.
     pub(super) slot: Option<OwnedSemaphorePermit>,
     /// The memory of the request's body, if the response is produced from it.
     pub(super) parameters: Option<Reservation>,
@@ -125,7 +125,7 @@ impl Output {
         self.write(encode_base64(&bytes)).await
     }
 
-    /// Pieces never change and outlive their last revision by an hour, so any view will do.
+    /// Pieces never change and outlive their last revision by an hour, so any snapshot will do.
     fn piece(&self, attachment: &Attachment, index: u32) -> Result<Bytes> {
         let piece = self.http.service.reader().local().piece(&attachment.blob, index)?;
         Ok(piece.ok_or_else(|| Failure::unavailable("The attachment was removed meanwhile. Try again."))?)

@@ -14,15 +14,15 @@ use super::call::Call;
 use super::error::{Answer, CouchError, Result};
 use super::filter;
 use super::output::{self, JSON, commas};
-use super::scope::{Found, Scope, ScopeView};
+use super::scope::{Found, Scope, ScopeSnapshot};
 
 pub(super) async fn document(scope: Scope, id: String, call: Call) -> Answer {
     if call.query.get("open_revs").is_some() {
         return open_revs(scope, &id, &call).await;
     }
     let (rev, shown) = (call.rev()?, call.shown()?);
-    let (view, found) = match find(&scope, &id, rev.is_none()).await? {
-        (view, Some(found)) => (view, found),
+    let (snapshot, found) = match find(&scope, &id, rev.is_none()).await? {
+        (snapshot, Some(found)) => (snapshot, found),
         _ if id == filter::DESIGN_ID => return Ok(Json(filter::design_document()).into_response()),
         _ => return Err(CouchError::missing()),
     };
@@ -32,7 +32,7 @@ pub(super) async fn document(scope: Scope, id: String, call: Call) -> Answer {
     if call.header(IF_NONE_MATCH) == Some(&tag) && !shown.conflicts && !shown.deleted_conflicts {
         return Ok((StatusCode::NOT_MODIFIED, [(ETAG, tag)]).into_response());
     }
-    let parts = view.json(&found, leaf, &shown, ["", "\n"])?;
+    let parts = snapshot.json(&found, leaf, &shown, ["", "\n"])?;
     let response = output::respond(scope.http.shared(), JSON, async move |mut out| {
         out.parts(parts).await.map(|()| out)
     });
@@ -41,7 +41,7 @@ pub(super) async fn document(scope: Scope, id: String, call: Call) -> Answer {
 
 pub(super) async fn attachment(scope: Scope, id: &str, name: &str, call: Call) -> Answer {
     let rev = call.rev()?;
-    let (view, found) = find(&scope, id, rev.is_none()).await?;
+    let (snapshot, found) = find(&scope, id, rev.is_none()).await?;
     let found = found.ok_or_else(CouchError::missing)?;
     // A replicator requests attachments after their revision, which may have been replaced meanwhile.
     let leaf = select(&found, rev.as_ref(), true)?;
@@ -49,7 +49,7 @@ pub(super) async fn attachment(scope: Scope, id: &str, name: &str, call: Call) -
         .as_ref()
         .filter(|rev| *rev != leaf.rev)
         .map_or(u64::MAX, |rev| rev.generation);
-    let mut all = view.state.content(&found.topic, leaf.rev)?.attachments.into_iter();
+    let mut all = snapshot.state.content(&found.topic, leaf.rev)?.attachments.into_iter();
     let attachment = all.find(|attachment| attachment.name == name && attachment.revpos <= generation);
     let attachment = attachment.ok_or_else(|| CouchError::not_found("Document is missing attachment"))?;
     let tag = format!("\"{}\"", digest_of(&attachment).trim_start_matches("md5-"));
@@ -77,7 +77,7 @@ async fn open_revs(scope: Scope, id: &str, call: &Call) -> Answer {
     } else {
         call.revs("open_revs")?.into_iter().flatten().map(Some).collect()
     };
-    let (view, found) = find(&scope, id, is_all).await?;
+    let (snapshot, found) = find(&scope, id, is_all).await?;
     if is_all && found.is_none() {
         return Err(CouchError::missing());
     }
@@ -120,7 +120,7 @@ async fn open_revs(scope: Scope, id: &str, call: &Call) -> Answer {
                 } else {
                     format!(r#"{}{{"ok":"#, comma())
                 });
-                view.render(found, leaf, &shown, is_multipart.then_some(&inner), &mut parts)?;
+                snapshot.render(found, leaf, &shown, is_multipart.then_some(&inner), &mut parts)?;
                 parts.text(if is_multipart {
                     format!("\r\n--{outer}")
                 } else {
@@ -136,10 +136,10 @@ async fn open_revs(scope: Scope, id: &str, call: &Call) -> Answer {
 }
 
 /// A request for the current state of a document revises it; one for a known revision does not.
-async fn find(scope: &Scope, id: &str, wants_current: bool) -> Result<(ScopeView, Option<Found>)> {
-    let view = scope.revised_view(wants_current.then_some(id).as_slice()).await?;
-    let found = view.find(id)?;
-    Ok((view, found))
+async fn find(scope: &Scope, id: &str, wants_current: bool) -> Result<(ScopeSnapshot, Option<Found>)> {
+    let snapshot = scope.revised_snapshot(wants_current.then_some(id).as_slice()).await?;
+    let found = snapshot.find(id)?;
+    Ok((snapshot, found))
 }
 
 /// The leaf `rev`, or else the winner if that is live.

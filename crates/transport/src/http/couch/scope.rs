@@ -5,7 +5,7 @@ use std::time::Duration;
 use banyan_core::command::{ChangeSync, SyncChange};
 use banyan_core::keyspace::sync::{Database, Document};
 use banyan_core::planted::{Bug, planted};
-use banyan_core::state::{Outcome, StateView, SyncRefusal};
+use banyan_core::state::{Outcome, StateSnapshot, SyncRefusal};
 use banyan_core::sync::{Leaf, Rev, RevTree};
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_couch::{FirstPass, Outgoing, Parts, Seq, Shown, id};
@@ -31,9 +31,9 @@ pub(super) struct Scope {
     pub(super) database: Database,
 }
 
-/// A scope in one view of the state, with rights that are at least as new.
-pub(super) struct ScopeView {
-    pub(super) state: StateView,
+/// A scope in one snapshot of the state, with rights that are at least as new.
+pub(super) struct ScopeSnapshot {
+    pub(super) state: StateSnapshot,
     pub(super) database: Database,
     pub(super) root: TopicName,
     readable: Readable,
@@ -59,10 +59,10 @@ impl Scope {
     /// Waits until this node has all acknowledged writes. A client that may read nothing there does not learn whether `name` exists.
     pub(super) async fn open(http: Caller, name: &str) -> Result<Self> {
         let (root, filter) = parse_name(name)?;
-        let view = http.service.reader().read(Consistency::Linearizable).await?;
+        let snapshot = http.service.reader().read(Consistency::Linearizable).await?;
         let authorized = http.access.require_part_of(&filter);
         authorized.map_err(|refused| Failure::refused(&http.access, &refused))?;
-        let database = view
+        let database = snapshot
             .databases()
             .enclosing(&root)
             .ok_or(SyncRefusal::NoDatabase)?
@@ -76,25 +76,25 @@ impl Scope {
     }
 
     /// The state that this node has applied.
-    pub(super) fn view(&self) -> Result<ScopeView> {
+    pub(super) fn snapshot(&self) -> Result<ScopeSnapshot> {
         self.within(self.http.service.reader().local())
     }
 
-    /// As [`view`](Self::view), after the documents with `ids` were revised.
-    pub(super) async fn revised_view(&self, ids: &[&str]) -> Result<ScopeView> {
-        let mut view = self.view()?;
+    /// As [`snapshot`](Self::snapshot), after the documents with `ids` were revised.
+    pub(super) async fn revised_snapshot(&self, ids: &[&str]) -> Result<ScopeSnapshot> {
+        let mut snapshot = self.snapshot()?;
         for ids in ids.chunks(REVISED_AT_ONCE) {
-            let topics: Vec<_> = ids.iter().filter_map(|id| view.topic_of(id)).collect();
-            view = self.within(self.http.service.documents().revise(view.state, &topics).await?)?;
+            let topics: Vec<_> = ids.iter().filter_map(|id| snapshot.topic_of(id)).collect();
+            snapshot = self.within(self.http.service.documents().revise(snapshot.state, &topics).await?)?;
             tokio::task::consume_budget().await;
         }
-        Ok(view)
+        Ok(snapshot)
     }
 
-    /// As [`view`](Self::view), after all documents were revised, as far as the disks have room.
-    pub(super) async fn complete_view(&self) -> Result<ScopeView> {
+    /// As [`snapshot`](Self::snapshot), after all documents were revised, as far as the disks have room.
+    pub(super) async fn complete_snapshot(&self) -> Result<ScopeSnapshot> {
         self.revise_all(Duration::MAX).await?;
-        self.view()
+        self.snapshot()
     }
 
     /// Revises documents until `patience` has passed or disks are low. Returns whether all are revised.
@@ -111,7 +111,7 @@ impl Scope {
         }
     }
 
-    fn within(&self, state: StateView) -> Result<ScopeView> {
+    fn within(&self, state: StateSnapshot) -> Result<ScopeSnapshot> {
         let access = &self.http.access;
         let readable = access.readable(Some(&self.filter));
         if let Permissions::Ended(ended) = access.permissions() {
@@ -119,7 +119,7 @@ impl Scope {
         }
         let database = state.databases().get(&self.database.name);
         let database = database.filter(|database| database.instance == self.database.instance);
-        Ok(ScopeView {
+        Ok(ScopeSnapshot {
             database: database.ok_or(SyncRefusal::NoDatabase)?.clone(),
             state,
             root: self.root.clone(),
@@ -147,7 +147,7 @@ impl Scope {
     }
 }
 
-impl ScopeView {
+impl ScopeSnapshot {
     /// Whether `topic`, which lies in the scope, is a document that the client may read.
     pub(super) fn shows(&self, topic: &TopicName) -> bool {
         (self.shows_all() || self.readable.contains(topic) || planted(Bug::P49)) && self.database.holds(topic)

@@ -15,8 +15,8 @@ use serde_json::json;
 use super::call::Call;
 use super::error::{Answer, CouchError, Result};
 use super::local;
-use super::revision::DocumentWriter;
 use super::scope::Scope;
+use super::writer::DocumentWriter;
 
 /// Writes the document in the body. Without an `id` in the path, the body names it.
 pub(super) async fn put(scope: Scope, id: Option<String>, call: Call) -> Answer {
@@ -42,10 +42,10 @@ pub(super) async fn delete(scope: Scope, id: String, call: Call) -> Answer {
     (document.rev, document.is_live) = (rev_of(&call, None)?, false);
     if !id.starts_with(LOCAL) {
         scope.http.require(Action::Delete, &id::topic_of(&scope.root, &id)?)?;
-        let view = scope
-            .revised_view(document.rev.is_none().then_some(id.as_str()).as_slice())
+        let snapshot = scope
+            .revised_snapshot(document.rev.is_none().then_some(id.as_str()).as_slice())
             .await?;
-        if view
+        if snapshot
             .find(&id)?
             .ok_or_else(CouchError::missing)?
             .tree
@@ -120,9 +120,11 @@ fn content_of_parent(scope: &Scope, id: &str, document: &Incoming) -> Result<Con
     let Some((rev, _)) = document.path()? else {
         return Ok(Content::default());
     };
-    let view = scope.view()?;
-    let found = view.find(id)?.filter(|found| found.tree.leaf(&rev).is_some());
-    Ok(view.state.content(&found.ok_or(SyncRefusal::Conflict)?.topic, &rev)?)
+    let snapshot = scope.snapshot()?;
+    let found = snapshot.find(id)?.filter(|found| found.tree.leaf(&rev).is_some());
+    Ok(snapshot
+        .state
+        .content(&found.ok_or(SyncRefusal::Conflict)?.topic, &rev)?)
 }
 
 /// The document, and with a `boundary` the places of the attachments that follow it.
@@ -162,9 +164,9 @@ async fn store(writer: &DocumentWriter<'_>, id: &str, document: Incoming, status
     let rev = if id.starts_with(LOCAL) {
         local::write(writer.scope, id, document).await?
     } else {
-        let (topic, revision) = writer.prepare(id, document).await?;
-        let rev = revision.rev.to_string();
-        writer.commit(topic, vec![revision]).await.map(|()| rev)?
+        let (topic, incoming) = writer.prepare(id, document).await?;
+        let rev = incoming.rev.to_string();
+        writer.commit(topic, vec![incoming]).await.map(|()| rev)?
     };
     Ok((
         status,

@@ -19,7 +19,7 @@ const TAG_FORM: &str = "write * or an entity tag exactly as in the ETag header, 
 
 /// The representations of a record. Each has its own entity tag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum View {
+pub(crate) enum Form {
     /// The raw payload.
     Payload,
     /// All fields as JSON.
@@ -27,16 +27,16 @@ pub(crate) enum View {
 }
 
 /// The entity tag of a record at `revision`.
-pub(crate) fn entity_tag(revision: u64, view: View) -> HeaderValue {
-    HeaderValue::from_str(&format!("\"{}\"", opaque_tag(revision, view)))
+pub(crate) fn entity_tag(revision: u64, form: Form) -> HeaderValue {
+    HeaderValue::from_str(&format!("\"{}\"", opaque_tag(revision, form)))
         .unwrap_or_else(|_| HeaderValue::from_static("\"\""))
 }
 
 /// The text between the quotes of the entity tag.
-fn opaque_tag(revision: u64, view: View) -> String {
-    match view {
-        View::Payload => revision.to_string(),
-        View::Record => format!("{revision}.record"),
+fn opaque_tag(revision: u64, form: Form) -> String {
+    match form {
+        Form::Payload => revision.to_string(),
+        Form::Record => format!("{revision}.record"),
     }
 }
 
@@ -110,12 +110,12 @@ pub(crate) enum Verdict {
     NotModified,
 }
 
-/// Evaluates the conditions of a GET or HEAD of the record at `revision` in this view, in the order of §13.2.2.
+/// Evaluates the conditions of a GET or HEAD of the record at `revision` in this form, in the order of §13.2.2.
 ///
 /// # Errors
 /// `If-Match` does not match, or a header is invalid.
-pub(crate) fn judge_read(headers: &HeaderMap, revision: u64, view: View) -> Result<Verdict, Failure> {
-    let current = opaque_tag(revision, view);
+pub(crate) fn judge_read(headers: &HeaderMap, revision: u64, form: Form) -> Result<Verdict, Failure> {
+    let current = opaque_tag(revision, form);
     // §13.1.1: the strong comparison.
     if let Some(tags) = EntityTags::of(headers, &IF_MATCH)?
         && !tags.contains(|tag| !tag.is_weak && tag.opaque == current)
@@ -281,29 +281,29 @@ mod tests {
 
     #[test]
     fn reads_compare_the_tag_of_their_view() {
-        let judge = |name, text: &str, view| judge_read(&with(name, text), 7, view).ok();
-        for (tags, view, verdict) in [
-            ("\"6\", W/\"7\"", View::Payload, Verdict::NotModified),
-            ("\"7\",", View::Payload, Verdict::NotModified),
-            ("\"7\"", View::Record, Verdict::Send),
-            ("\"7.record\"", View::Record, Verdict::NotModified),
-            ("*", View::Payload, Verdict::NotModified),
+        let judge = |name, text: &str, form| judge_read(&with(name, text), 7, form).ok();
+        for (tags, form, verdict) in [
+            ("\"6\", W/\"7\"", Form::Payload, Verdict::NotModified),
+            ("\"7\",", Form::Payload, Verdict::NotModified),
+            ("\"7\"", Form::Record, Verdict::Send),
+            ("\"7.record\"", Form::Record, Verdict::NotModified),
+            ("*", Form::Payload, Verdict::NotModified),
         ] {
-            assert_eq!(judge(IF_NONE_MATCH, tags, view), Some(verdict), "{tags}");
+            assert_eq!(judge(IF_NONE_MATCH, tags, form), Some(verdict), "{tags}");
         }
-        for (tags, view, verdict) in [
-            ("\"6\", \"7\"", View::Payload, Some(Verdict::Send)),
-            ("*", View::Payload, Some(Verdict::Send)),
-            ("\"7.record\"", View::Record, Some(Verdict::Send)),
-            ("\"6\"", View::Payload, None),
-            ("W/\"7\"", View::Payload, None),
-            ("\"7\"", View::Record, None),
+        for (tags, form, verdict) in [
+            ("\"6\", \"7\"", Form::Payload, Some(Verdict::Send)),
+            ("*", Form::Payload, Some(Verdict::Send)),
+            ("\"7.record\"", Form::Record, Some(Verdict::Send)),
+            ("\"6\"", Form::Payload, None),
+            ("W/\"7\"", Form::Payload, None),
+            ("\"7\"", Form::Record, None),
         ] {
-            assert_eq!(judge(IF_MATCH, tags, view), verdict, "{tags}");
+            assert_eq!(judge(IF_MATCH, tags, form), verdict, "{tags}");
         }
         let mut both = with(IF_MATCH, "\"7\"");
         both.insert(IF_NONE_MATCH, HeaderValue::from_static("\"7\""));
-        assert_eq!(judge_read(&both, 7, View::Payload).unwrap(), Verdict::NotModified);
-        assert_eq!(judge_read(&HeaderMap::new(), 7, View::Payload).unwrap(), Verdict::Send);
+        assert_eq!(judge_read(&both, 7, Form::Payload).unwrap(), Verdict::NotModified);
+        assert_eq!(judge_read(&HeaderMap::new(), 7, Form::Payload).unwrap(), Verdict::Send);
     }
 }

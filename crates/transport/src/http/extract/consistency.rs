@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
-use banyan_core::state::StateView;
+use banyan_core::state::StateSnapshot;
 use banyan_service::Consistency;
 
 use super::query::Query;
@@ -13,13 +13,13 @@ use crate::http::respond::problem::Failure;
 /// The age of a local read, seconds.
 pub(crate) const BANYAN_STALENESS: HeaderName = HeaderName::from_static("banyan-staleness");
 
-/// A view of the state for a read, with its age if the read is local.
+/// A snapshot of the state for a read, with its age if the read is local.
 pub(crate) struct Read {
-    /// The view.
-    pub(crate) view: StateView,
+    /// The snapshot.
+    pub(crate) snapshot: StateSnapshot,
     /// With `consistency=local`: time since the node was last known to be up to date.
     pub(crate) staleness: Option<Duration>,
-    /// The view includes every write acknowledged before the request, so a greater revision belongs to another cluster.
+    /// The snapshot includes every write acknowledged before the request, so a greater revision belongs to another cluster.
     pub(crate) is_linearizable: bool,
     /// The oldest revision that has the requested consistency, for indexes, which follow the state with a delay.
     pub(crate) revision_min: u64,
@@ -56,21 +56,21 @@ pub(crate) fn parse(query: &Query) -> Result<Consistency, Failure> {
     }
 }
 
-/// Returns a view with the consistency that the query requests.
+/// Returns a snapshot with the consistency that the query requests.
 pub(crate) async fn read(http: &Http, query: &Query) -> Result<Read, Failure> {
     let consistency = parse(query)?;
     let staleness = matches!(consistency, Consistency::Local)
         .then(|| http.service.readiness().staleness())
         .flatten();
-    let view = http.service.reader().read(consistency).await?;
+    let snapshot = http.service.reader().read(consistency).await?;
     http.service.budgets().space_out_read().await;
     Ok(Read {
         revision_min: match consistency {
-            Consistency::Linearizable => view.revision,
+            Consistency::Linearizable => snapshot.revision,
             Consistency::AtLeast(revision) => revision,
             Consistency::Local => 0,
         },
-        view,
+        snapshot,
         staleness,
         is_linearizable: consistency == Consistency::Linearizable,
     })

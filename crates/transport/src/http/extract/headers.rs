@@ -14,7 +14,7 @@ use banyan_core::timestamp::parse_timestamp_us;
 use banyan_core::topic::TopicName;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::conditions::{self, View, entity_tag};
+use super::conditions::{self, Form, entity_tag};
 use crate::http::access::Caller;
 use crate::http::respond::problem::Failure;
 use crate::request::{message, write_id};
@@ -208,10 +208,10 @@ fn media_type(text: &str) -> &str {
 }
 
 /// Adds the headers that describe a record. Values that are not valid in a header (line ends in a user property) are
-/// omitted; the record view contains everything.
-pub(crate) fn describe(record: &TopicRecord, view: View, headers: &mut HeaderMap) {
+/// omitted; the record form contains everything.
+pub(crate) fn describe(record: &TopicRecord, form: Form, headers: &mut HeaderMap) {
     let number = |number: u64| HeaderValue::from(number);
-    headers.insert(ETAG, entity_tag(record.revision(), view));
+    headers.insert(ETAG, entity_tag(record.revision(), form));
     headers.insert(VARY, HeaderValue::from_static("Accept"));
     headers.insert(BANYAN_REVISION, number(record.revision()));
     headers.insert(BANYAN_CREATED_REVISION, number(record.created_revision()));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use banyan_api::changes::ChangeItem;
 use banyan_api::record::Record;
 use banyan_core::position::MessagePosition;
-use banyan_core::state::{ChangeRow, StateView};
+use banyan_core::state::{ChangeRow, StateSnapshot};
 use banyan_core::store::StoreError;
 use banyan_core::topic::TopicFilter;
 use banyan_document::Condition;
@@ -86,25 +86,25 @@ impl ChangeReader {
         service.feeds().wait_for_change(watch, position).await;
     }
 
-    /// Whether `view` still contains all changes that the reader needs, including deletions.
-    pub(crate) fn can_continue_in(&mut self, view: &StateView) -> bool {
-        self.skip_unmatched(view);
-        self.position.is_complete_in(view)
+    /// Whether `snapshot` still contains all changes that the reader needs, including deletions.
+    pub(crate) fn can_continue_in(&mut self, snapshot: &StateSnapshot) -> bool {
+        self.skip_unmatched(snapshot);
+        self.position.is_complete_in(snapshot)
     }
 
-    /// Advances over the changes in `view` that the watch excludes. Returns the number of rows to read next.
-    fn skip_unmatched(&mut self, view: &StateView) -> usize {
+    /// Advances over the changes in `snapshot` that the watch excludes. Returns the number of rows to read next.
+    fn skip_unmatched(&mut self, snapshot: &StateSnapshot) -> usize {
         let position = self.message_position();
         let Some(upcoming) = self.watch.as_ref().and_then(|watch| watch.after(position)) else {
             return CHUNK_ROWS;
         };
-        let through = upcoming.skip_through.min(MessagePosition::end_of(view.revision));
+        let through = upcoming.skip_through.min(MessagePosition::end_of(snapshot.revision));
         if through > position {
             self.position.revision = through.revision;
             self.position.ordinal = through.ordinal;
         }
         match upcoming.count {
-            // The view may be ahead of the watch.
+            // The snapshot may be ahead of the watch.
             0 => CHUNK_ROWS,
             count => count.min(CHUNK_ROWS),
         }
@@ -129,11 +129,11 @@ impl ChangeReader {
         Arc::clone(&self.access).expired()
     }
 
-    /// Appends the next matching changes in `view` to `out`, within `bounds`. Returns their size, and whether there may be
-    /// more; if not, the position is after everything in `view`.
+    /// Appends the next matching changes in `snapshot` to `out`, within `bounds`. Returns their size, and whether there may be
+    /// more; if not, the position is after everything in `snapshot`.
     pub(crate) async fn read(
         &mut self,
-        view: &StateView,
+        snapshot: &StateSnapshot,
         bounds: Bounds,
         out: &mut Vec<ChangeItem>,
     ) -> Result<(usize, bool), StoreError> {
@@ -150,15 +150,15 @@ impl ChangeReader {
         }
         let mut unyielded_rows = 0;
         loop {
-            let chunk_rows = self.skip_unmatched(view);
-            if self.message_position() >= MessagePosition::end_of(view.revision) {
+            let chunk_rows = self.skip_unmatched(snapshot);
+            if self.message_position() >= MessagePosition::end_of(snapshot.revision) {
                 break;
             }
             if examined >= bounds.examined {
                 return Ok((bytes, true));
             }
-            let (rows, may_be_more) = blocking::read(view.may_block() || self.condition.is_some(), || {
-                let (rows, may_be_more) = self.read_chunk(view, chunk_rows)?;
+            let (rows, may_be_more) = blocking::read(snapshot.may_block() || self.condition.is_some(), || {
+                let (rows, may_be_more) = self.read_chunk(snapshot, chunk_rows)?;
                 let rows = Vec::from_iter(rows.into_iter().map(|row| (self.selects(&row), row)));
                 Ok::<_, StoreError>((rows, may_be_more))
             })?;
@@ -184,10 +184,10 @@ impl ChangeReader {
                 tokio::task::yield_now().await;
             }
         }
-        if view.revision >= self.position.revision {
+        if snapshot.revision >= self.position.revision {
             self.position = Position {
                 rules: self.position.rules,
-                ..Position::behind(view.revision)
+                ..Position::behind(snapshot.revision)
             };
         }
         Ok((bytes, false))
@@ -195,9 +195,9 @@ impl ChangeReader {
 
     /// The next changes, which include those of its topics, and whether more may follow. Far behind, a reader of a few topics reads
     /// only these, so that the traffic of others costs it nothing.
-    fn read_chunk(&mut self, view: &StateView, rows_max: usize) -> Result<(Vec<ChangeRow>, bool), StoreError> {
+    fn read_chunk(&mut self, snapshot: &StateSnapshot, rows_max: usize) -> Result<(Vec<ChangeRow>, bool), StoreError> {
         let after = self.message_position();
-        let is_far_behind = view.revision.saturating_sub(after.revision) > NEAR_REVISIONS;
+        let is_far_behind = snapshot.revision.saturating_sub(after.revision) > NEAR_REVISIONS;
         // A watch that has the positions of the next changes is cheaper still.
         let is_watched = self.watch.as_ref().is_some_and(|watch| watch.after(after).is_some());
         if let Some(filters) = self
@@ -205,12 +205,12 @@ impl ChangeReader {
             .filters()
             .filter(|_| is_far_behind && !is_watched && !self.is_wide)
         {
-            match view.changes_by_topic(filters, after, rows_max, CHUNK_BYTES)? {
+            match snapshot.changes_by_topic(filters, after, rows_max, CHUNK_BYTES)? {
                 Some(changes) => return Ok((changes.rows, changes.next.is_some())),
                 None => self.is_wide = true,
             }
         }
-        view.changes_within(after, rows_max, CHUNK_BYTES)
+        snapshot.changes_within(after, rows_max, CHUNK_BYTES)
     }
 
     fn selects(&self, row: &ChangeRow) -> bool {

@@ -17,7 +17,7 @@ use banyan_api::changes::ChangesPage;
 use banyan_api::list::{LIMIT_DEFAULT, LIMIT_MAX};
 use banyan_api::problem::ProblemKind;
 use banyan_core::position::MessagePosition;
-use banyan_core::state::StateView;
+use banyan_core::state::StateSnapshot;
 use banyan_service::lists::PAGE_BYTES_MAX;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
@@ -80,12 +80,12 @@ pub(crate) struct Position {
 }
 
 impl Position {
-    /// Before everything in `view`: the position of a reader without data.
-    pub(crate) const fn start(view: &StateView) -> Self {
+    /// Before everything in `snapshot`: the position of a reader without data.
+    pub(crate) const fn start(snapshot: &StateSnapshot) -> Self {
         Self {
             revision: 0,
             ordinal: u32::MAX,
-            base: view.compacted_revision,
+            base: snapshot.compacted_revision,
             rules: 0,
         }
     }
@@ -101,9 +101,9 @@ impl Position {
     }
 
     /// Parses `since`: a cursor, a plain revision, `0` for everything, or `now`.
-    pub(crate) fn parse(text: &str, view: &StateView) -> Result<Self, Failure> {
+    pub(crate) fn parse(text: &str, snapshot: &StateSnapshot) -> Result<Self, Failure> {
         if text == "now" {
-            return Ok(Self::behind(view.revision));
+            return Ok(Self::behind(snapshot.revision));
         }
         let (text, rules) = match text.split_once('~') {
             Some((text, rules)) => (text, u32::from_str_radix(rules, 16).map_err(|_| invalid_since())?),
@@ -124,7 +124,7 @@ impl Position {
             return Err(invalid_since());
         }
         match fields {
-            [Some(0), None, ..] => Ok(Self::start(view)),
+            [Some(0), None, ..] => Ok(Self::start(snapshot)),
             [Some(revision), None, ..] => Ok(Self::behind(revision)),
             [Some(0), Some(revision), ordinal, base] => {
                 let ordinal = u32::try_from(ordinal.unwrap_or(u64::from(u32::MAX))).map_err(|_| invalid_since())?;
@@ -139,10 +139,10 @@ impl Position {
         }
     }
 
-    /// Whether `view` still contains all changes after this position, including deletions.
-    pub(crate) fn is_complete_in(&self, view: &StateView) -> bool {
+    /// Whether `snapshot` still contains all changes after this position, including deletions.
+    pub(crate) fn is_complete_in(&self, snapshot: &StateSnapshot) -> bool {
         let Self { revision, ordinal, .. } = *self;
-        self.base >= view.compacted_revision || view.has_deletions_after(MessagePosition { revision, ordinal })
+        self.base >= snapshot.compacted_revision || snapshot.has_deletions_after(MessagePosition { revision, ordinal })
     }
 
     /// Whether a reader who now has the mark `rules` could read as much before this position. Otherwise it begins again.
@@ -150,9 +150,9 @@ impl Position {
         self.rules == 0 || self.rules == rules
     }
 
-    /// Whether the position is after the latest revision of `view`.
-    fn is_ahead_of(&self, view: &StateView) -> bool {
-        self.revision.max(self.base) > view.revision
+    /// Whether the position is after the latest revision of `snapshot`.
+    fn is_ahead_of(&self, snapshot: &StateSnapshot) -> bool {
+        self.revision.max(self.base) > snapshot.revision
     }
 }
 
@@ -238,9 +238,9 @@ async fn respond(http: &Caller, query: &Query, headers: &HeaderMap, kind: Kind, 
         Some(id) => resume(id, query, &read, rules),
         None => {
             let since = query.get("since").unwrap_or("0");
-            let position = Position::parse(since, &read.view)?;
+            let position = Position::parse(since, &read.snapshot)?;
             if !can_resume(&position, &read) {
-                return Err(cannot_resume(&position, &read.view));
+                return Err(cannot_resume(&position, &read.snapshot));
             }
             // A plain revision, such as that of a list, does not contain the rights with which it was read.
             let is_plain = since.parse::<u64>().is_ok();
@@ -248,7 +248,7 @@ async fn respond(http: &Caller, query: &Query, headers: &HeaderMap, kind: Kind, 
                 && !(is_plain && http.access.has_other_rights_than_at(position.revision, &filters))
             {
                 true => (position, None),
-                false => (Position::start(&read.view), None),
+                false => (Position::start(&read.snapshot), None),
             }
         }
     };
@@ -260,7 +260,7 @@ async fn respond(http: &Caller, query: &Query, headers: &HeaderMap, kind: Kind, 
         Kind::Normal => normal(http, &read, reader, limit).await?,
         Kind::LongPoll(timeout) => {
             let _slot = slot(http)?;
-            long_poll(http, reader, limit, timeout, read.view.clone()).await?
+            long_poll(http, reader, limit, timeout, read.snapshot.clone()).await?
         }
         Kind::Stream(format) => {
             let feed = Feed {
@@ -309,12 +309,12 @@ fn kind(query: &Query) -> Result<Kind, Failure> {
 /// start, announced by a `reset` with an empty id. After an empty id the browser repeats its original request. If that
 /// contains `since`, the id of the `reset` is that of the start instead.
 fn resume(id: &HeaderValue, query: &Query, read: &Read, rules: u32) -> (Position, Option<Reset>) {
-    let view = &read.view;
-    let known = id.to_str().ok().and_then(|id| Position::parse(id, view).ok());
+    let snapshot = &read.snapshot;
+    let known = id.to_str().ok().and_then(|id| Position::parse(id, snapshot).ok());
     if let Some(position) = known.filter(|position| can_resume(position, read) && position.is_of(rules)) {
         return (position, None);
     }
-    let start = Position::start(view);
+    let start = Position::start(snapshot);
     let id = query.get("since").map(|_| start.to_string()).unwrap_or_default();
     (start, Some(Reset { id }))
 }
@@ -336,33 +336,33 @@ pub(crate) fn slot(http: &Http) -> Result<OwnedSemaphorePermit, Failure> {
 /// Whether a reader can continue from `position`: all later deletions are still stored, and this state has reached the
 /// position. After a restore to an earlier state, positions of the old cluster are ahead of it.
 fn can_resume(position: &Position, read: &Read) -> bool {
-    position.is_complete_in(&read.view) && !(read.is_linearizable && position.is_ahead_of(&read.view))
+    position.is_complete_in(&read.snapshot) && !(read.is_linearizable && position.is_ahead_of(&read.snapshot))
 }
 
 /// The error for a `position` at which a feed cannot begin.
-fn cannot_resume(position: &Position, view: &StateView) -> Failure {
-    if !position.is_ahead_of(view) {
-        return too_old(view);
+fn cannot_resume(position: &Position, snapshot: &StateSnapshot) -> Failure {
+    if !position.is_ahead_of(snapshot) {
+        return too_old(snapshot);
     }
-    let oldest = Position::behind(view.compacted_revision).to_string();
-    Failure::since_in_future(position.revision.max(position.base), view.revision, oldest)
+    let oldest = Position::behind(snapshot.compacted_revision).to_string();
+    Failure::since_in_future(position.revision.max(position.base), snapshot.revision, oldest)
 }
 
 /// The error after which the reader must start again.
-fn too_old(view: &StateView) -> Failure {
-    Failure::since_too_old(Position::behind(view.compacted_revision).to_string())
+fn too_old(snapshot: &StateSnapshot) -> Failure {
+    Failure::since_too_old(Position::behind(snapshot.compacted_revision).to_string())
 }
 
 /// Returns one page of the existing changes.
 async fn normal(http: &Http, read: &Read, mut reader: ChangeReader, limit: Option<usize>) -> Result<Response, Failure> {
     let _turn = http.service.budgets().pages.take_soon().await?;
-    let (page, weight) = page_of(&read.view, &mut reader, limit).await?;
+    let (page, weight) = page_of(&read.snapshot, &mut reader, limit).await?;
     render::respond(weight, move || page).await
 }
 
 /// Also returns the [weight](render::weight) of the page.
 async fn page_of(
-    view: &StateView,
+    snapshot: &StateSnapshot,
     reader: &mut ChangeReader,
     limit: Option<usize>,
 ) -> Result<(ChangesPage, usize), Failure> {
@@ -372,10 +372,10 @@ async fn page_of(
         bytes: PAGE_BYTES_MAX,
         examined: PAGE_EXAMINED_MAX,
     };
-    let (bytes, more) = reader.read(view, bounds, &mut items).await?;
+    let (bytes, more) = reader.read(snapshot, bounds, &mut items).await?;
     let weight = render::weight(items.len(), bytes);
     let page = ChangesPage {
-        revision: view.revision,
+        revision: snapshot.revision,
         items,
         next: reader.position.to_string(),
         more,
@@ -389,13 +389,13 @@ async fn long_poll(
     mut reader: ChangeReader,
     limit: Option<usize>,
     timeout: Duration,
-    mut view: StateView,
+    mut snapshot: StateSnapshot,
 ) -> Result<Response, Failure> {
     let deadline = Instant::now() + timeout;
     let mut is_last = false;
     loop {
         let turn = http.service.budgets().feeds.take().await;
-        let (page, weight) = page_of(&view, &mut reader, limit).await?;
+        let (page, weight) = page_of(&snapshot, &mut reader, limit).await?;
         if is_last || !page.items.is_empty() || reader.has_ended() {
             return render::respond(weight, move || page).await;
         }
@@ -404,7 +404,7 @@ async fn long_poll(
             is_last = Instant::now() >= deadline;
             continue;
         }
-        drop(view);
+        drop(snapshot);
         // An empty page is read again too, so that its cursor is current.
         is_last = tokio::select! {
             biased;
@@ -415,9 +415,9 @@ async fn long_poll(
             () = reader.wait(&http.service) => false,
         };
         http.service.feeds().wait_for_turn().await;
-        view = http.service.reader().local();
-        if !reader.can_continue_in(&view) {
-            return Err(too_old(&view));
+        snapshot = http.service.reader().local();
+        if !reader.can_continue_in(&snapshot) {
+            return Err(too_old(&snapshot));
         }
     }
 }
@@ -467,7 +467,7 @@ mod tests {
 
     #[test]
     fn position_within_the_compacted_revision_has_missed_deletions() {
-        let is_complete = |text| parse(text).unwrap().is_complete_in(&view());
+        let is_complete = |text| parse(text).unwrap().is_complete_in(&snapshot());
         assert_eq!(
             ["0.5.2", "0.5", "0.6.0", "0.5.2.5"].map(is_complete),
             [false, true, true, true]
@@ -475,13 +475,13 @@ mod tests {
     }
 
     fn parse(text: &str) -> Result<Position, Failure> {
-        Position::parse(text, &view())
+        Position::parse(text, &snapshot())
     }
 
-    fn view() -> StateView {
+    fn snapshot() -> StateSnapshot {
         let store = std::sync::Arc::new(banyan_core::store::MemoryStore::new());
-        let mut view = banyan_core::state::State::open(store).unwrap().view();
-        view.compacted_revision = 5;
-        view
+        let mut snapshot = banyan_core::state::State::open(store).unwrap().snapshot();
+        snapshot.compacted_revision = 5;
+        snapshot
     }
 }

@@ -1,11 +1,11 @@
 //! The change feed as a stream: one JSON object per line (`feed=continuous`) or server-sent events
 //! (`feed=eventsource`).
 //!
-//! The stream holds no view: it reads a chunk from a fresh one, writes it, and continues from the position it reached.
+//! The stream holds no snapshot: it reads a chunk from a fresh one, writes it, and continues from the position it reached.
 //! When it has caught up, and periodically after that, it writes [`Progress`], so that a reader gets a current cursor
 //! even if its filter matches nothing.
 //!
-//! With an interval, the chunks of a batch are read from one view, so that the batch contains each topic once.
+//! With an interval, the chunks of a batch are read from one snapshot, so that the batch contains each topic once.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::Response;
 use banyan_api::changes::Progress;
 use banyan_api::{EVENT_STREAM, NDJSON};
-use banyan_core::state::StateView;
+use banyan_core::state::StateSnapshot;
 use banyan_runtime::tasks;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
@@ -27,8 +27,8 @@ use crate::http::access::Caller;
 use crate::http::respond::stream::{CHUNK_BYTES, CHUNK_ROWS, Closed, Writer};
 use crate::http::respond::{render, stream};
 
-/// Longest time for which a batch keeps its view. A slower client gets the remainder from fresh views.
-const BATCH_VIEW_TIME_MAX: Duration = Duration::from_secs(2);
+/// Longest time for which a batch keeps its snapshot. A slower client gets the remainder from fresh snapshots.
+const BATCH_SNAPSHOT_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// Number of examined changes after which other feeds have their turn.
 const TURN_EXAMINED_MAX: usize = 4_096;
@@ -173,14 +173,14 @@ impl Feed {
     /// Writes the changes that this node has applied. Returns whether there were any.
     async fn catch_up(&mut self, http: &Http, writer: &Writer) -> Result<bool, Ended> {
         let remaining_before = self.remaining;
-        let keep_until = Instant::now() + BATCH_VIEW_TIME_MAX;
+        let keep_until = Instant::now() + BATCH_SNAPSHOT_TIME_MAX;
         let (mut kept, mut room) = (None, None);
         loop {
             let turn = http.service.budgets().feeds.take().await;
             let before = (self.reader.position, self.remaining);
-            let view = kept.take().unwrap_or_else(|| http.service.reader().local());
-            let (chunk, more) = self.next_chunk(&view).await?;
-            kept = (more && self.interval.is_some() && Instant::now() < keep_until).then_some(view);
+            let snapshot = kept.take().unwrap_or_else(|| http.service.reader().local());
+            let (chunk, more) = self.next_chunk(&snapshot).await?;
+            kept = (more && self.interval.is_some() && Instant::now() < keep_until).then_some(snapshot);
             drop(turn);
             let mut writing = std::pin::pin!(writer.offer(chunk, &mut room));
             let is_written = match tokio::time::timeout_at(keep_until, &mut writing).await {
@@ -205,12 +205,12 @@ impl Feed {
         }
     }
 
-    /// Reads and encodes the next changes in `view`. Also returns whether more follow.
-    async fn next_chunk(&mut self, view: &StateView) -> Result<(Vec<u8>, bool), Ended> {
+    /// Reads and encodes the next changes in `snapshot`. Also returns whether more follow.
+    async fn next_chunk(&mut self, snapshot: &StateSnapshot) -> Result<(Vec<u8>, bool), Ended> {
         if self.reader.has_ended() {
             return Err(Ended::Done);
         }
-        if !self.reader.can_continue_in(view) {
+        if !self.reader.can_continue_in(snapshot) {
             return Err(Ended::Broken(
                 "the reader fell behind: deletions after its cursor are no longer kept",
             ));
@@ -221,7 +221,7 @@ impl Feed {
             bytes: CHUNK_BYTES,
             examined: TURN_EXAMINED_MAX,
         };
-        let read = self.reader.read(view, bounds, &mut items).await;
+        let read = self.reader.read(snapshot, bounds, &mut items).await;
         let (bytes, more) = read.map_err(|_| Ended::Broken("the node cannot read its storage"))?;
         self.remaining -= items.len();
         let format = self.format;

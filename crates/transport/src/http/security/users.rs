@@ -88,10 +88,10 @@ pub(in crate::http) async fn delete(caller: Caller, uri: Uri, headers: HeaderMap
 /// Ends the sessions of the deleted user, or issuer, that was created at this revision. Those that are left, because this node
 /// stops, expire.
 pub(super) async fn end_sessions(service: Service, created: u64) {
-    let view = service.reader().local();
+    let snapshot = service.reader().local();
     let mut after: Option<bytes::Bytes> = None;
     loop {
-        let sessions = view.sessions_after(after.as_deref(), SESSIONS_CHUNK);
+        let sessions = snapshot.sessions_after(after.as_deref(), SESSIONS_CHUNK);
         let is_former = |owner: &Credential| owner.created == created;
         for session in sessions
             .iter()

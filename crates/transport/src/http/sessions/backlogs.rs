@@ -20,15 +20,15 @@ pub(crate) async fn list(http: Caller, uri: Uri) -> Answer {
     let query = Query::parse(uri.query(), &["limit", "consistency", "at_least"])?;
     let limit = query.number_up_to("limit", LIMIT_MAX)?.unwrap_or(LIMIT_DEFAULT);
     let read = consistency::read(&http, &query).await?;
-    let items = read.view.largest_backlogs().take(limit).map(|size| Backlog {
+    let items = read.snapshot.largest_backlogs().take(limit).map(|size| Backlog {
         filter: size.name.as_ref().map(|filter| filter.as_str().to_owned()),
         messages: size.count,
         bytes: size.bytes,
     });
     let backlogs = Backlogs {
-        revision: read.view.revision,
-        bytes: read.view.message_bytes,
-        filter_count: read.view.largest_backlogs().len(),
+        revision: read.snapshot.revision,
+        bytes: read.snapshot.message_bytes,
+        filter_count: read.snapshot.largest_backlogs().len(),
         items: items.collect(),
     };
     let mut answer = Json(backlogs).into_response();

@@ -10,7 +10,7 @@ use banyan_api::problem::ProblemKind;
 use banyan_api::record::{decode_base64url, encode_base64url};
 use banyan_api::session::{Kicked, Session, Sessions, Subscription};
 use banyan_core::command::Kick;
-use banyan_core::state::{self, Outcome, StateView};
+use banyan_core::state::{self, Outcome, StateSnapshot};
 use banyan_core::topic::ViewFilter;
 use banyan_service::sessions::{Lag, lags};
 use bytes::Bytes;
@@ -42,26 +42,26 @@ pub(crate) async fn list(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
         Some(_) => return Err(Failure::parameter("order", "write client_id or lag.")),
     };
     let read = consistency::read(&http, &query).await?;
-    let page = http.service.inspector().run(&read.view, move |view| {
-        let sessions = sessions_after(view, after.as_deref()).filter(|session| needle.is_in(&session.client_id));
-        page(view, sessions, limit, is_by_lag).map(|page| Json(page).into_response())
+    let page = http.service.inspector().run(&read.snapshot, move |snapshot| {
+        let sessions = sessions_after(snapshot, after.as_deref()).filter(|session| needle.is_in(&session.client_id));
+        page(snapshot, sessions, limit, is_by_lag).map(|page| Json(page).into_response())
     });
     let mut answer = page.await?;
     read.annotate(answer.headers_mut());
     Ok(gzip::if_accepted(&headers, answer))
 }
 
-fn sessions_after(view: &StateView, after: Option<&[u8]>) -> impl Iterator<Item = Arc<state::Session>> {
-    let first = view.sessions_after(after, LIMIT);
+fn sessions_after(snapshot: &StateSnapshot, after: Option<&[u8]>) -> impl Iterator<Item = Arc<state::Session>> {
+    let first = snapshot.sessions_after(after, LIMIT);
     std::iter::successors(Some(first), |chunk| {
-        Some(view.sessions_after(Some(&chunk.last()?.client_id), LIMIT))
+        Some(snapshot.sessions_after(Some(&chunk.last()?.client_id), LIMIT))
     })
     .flatten()
 }
 
 /// The first `limit` of `sessions`. Lags change all the time, so their order has no further pages.
 fn page(
-    view: &StateView,
+    snapshot: &StateSnapshot,
     mut sessions: impl Iterator<Item = Arc<state::Session>>,
     limit: usize,
     is_by_lag: bool,
@@ -69,13 +69,13 @@ fn page(
     let count = if is_by_lag { usize::MAX } else { limit };
     let examined: Vec<_> = sessions.by_ref().take(count).collect();
     let last = examined.last().filter(|_| sessions.next().is_some());
-    let mut rows: Vec<_> = examined.iter().zip(lags(view, &examined)?).collect();
+    let mut rows: Vec<_> = examined.iter().zip(lags(snapshot, &examined)?).collect();
     if is_by_lag {
         rows.sort_by_key(|(_, lag)| Reverse((lag.messages, lag.oldest_us)));
         rows.truncate(limit);
     }
     Ok(Sessions {
-        revision: view.revision,
+        revision: snapshot.revision,
         items: rows.into_iter().map(|(session, lag)| render(session, lag)).collect(),
         next: last.map(|last| encode_base64url(&last.client_id)),
     })
@@ -91,12 +91,15 @@ pub(crate) async fn show(http: Caller, uri: Uri) -> Answer {
     let query = Query::parse(uri.query(), &["consistency", "at_least"])?;
     let client_id = client_id_of_path(&uri)?;
     let read = consistency::read(&http, &query).await?;
-    let session = read.view.session(&client_id).ok_or_else(problem::session_not_found)?;
+    let session = read
+        .snapshot
+        .session(&client_id)
+        .ok_or_else(problem::session_not_found)?;
     let sessions = [Arc::clone(&session)];
     let lags = http
         .service
         .inspector()
-        .run(&read.view, move |view| lags(view, &sessions));
+        .run(&read.snapshot, move |snapshot| lags(snapshot, &sessions));
     let lag = lags.await?.pop();
     let mut rendered = render(&session, lag.unwrap_or_default());
     rendered.subscriptions = subscriptions(&session);

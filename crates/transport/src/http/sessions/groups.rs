@@ -5,7 +5,7 @@ use axum::http::{HeaderMap, Uri};
 use axum::response::IntoResponse;
 use banyan_api::group::{Group, GroupMember, Groups, MEMBERS_LISTED_MAX};
 use banyan_api::record::encode_base64url;
-use banyan_core::state::{self, StateView};
+use banyan_core::state::{self, StateSnapshot};
 use banyan_service::sessions::{Lag, group_lags};
 
 use super::clients;
@@ -25,17 +25,17 @@ pub(crate) async fn list(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
     let needle = query.needle("contains")?;
     let after = query.get("cursor").map(clients::cursor).transpose()?;
     let read = consistency::read(&http, &query).await?;
-    let page = http.service.inspector().run(&read.view, move |view| -> Answer {
-        let mut groups = view.groups_after(after.as_deref()).filter(|group| {
+    let page = http.service.inspector().run(&read.snapshot, move |snapshot| -> Answer {
+        let mut groups = snapshot.groups_after(after.as_deref()).filter(|group| {
             let shared = group.filter();
             needle.is_in(shared.group().as_bytes()) || needle.is_in(shared.filter().as_str().as_bytes())
         });
         let listed: Vec<_> = groups.by_ref().take(limit).collect();
         let last = listed.last().filter(|_| groups.next().is_some());
-        let rows = listed.iter().zip(group_lags(view, &listed)?);
+        let rows = listed.iter().zip(group_lags(snapshot, &listed)?);
         let page = Groups {
-            revision: view.revision,
-            items: rows.map(|(group, lag)| render(view, group, lag)).collect(),
+            revision: snapshot.revision,
+            items: rows.map(|(group, lag)| render(snapshot, group, lag)).collect(),
             next: last.map(|last| encode_base64url(last.filter().as_bytes())),
         };
         Ok(Json(page).into_response())
@@ -45,10 +45,10 @@ pub(crate) async fn list(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
     Ok(gzip::if_accepted(&headers, answer))
 }
 
-fn render(view: &StateView, group: &state::Group, lag: Lag) -> Group {
+fn render(snapshot: &StateSnapshot, group: &state::Group, lag: Lag) -> Group {
     let members = group.client_ids().map(|client_id| GroupMember {
         client_id: String::from_utf8_lossy(client_id).into_owned(),
-        node: view
+        node: snapshot
             .session(client_id)
             .and_then(|session| Some(session.connection?.node_id)),
         qos: group.qos_of(client_id).unwrap_or(0),

@@ -7,10 +7,10 @@ use axum::response::IntoResponse;
 use banyan_api::problem::ProblemKind;
 use banyan_api::record::Record;
 use banyan_api::sync::{Branch, BranchState, Conflict, ConflictPage, MadeBy, Resolution, Resolved};
-use banyan_core::command::{ChangeSync, DocumentWrite, Revision, SyncChange};
+use banyan_core::command::{ChangeSync, DocumentWrite, IncomingRev, SyncChange};
 use banyan_core::keyspace::sync::Document;
 use banyan_core::security::Action;
-use banyan_core::state::{Outcome, StateView, SyncRefusal};
+use banyan_core::state::{Outcome, StateSnapshot, SyncRefusal};
 use banyan_core::store::StoreError;
 use banyan_core::sync::Rev;
 use banyan_core::topic::TopicName;
@@ -52,22 +52,22 @@ pub async fn list(http: Caller, uri: Uri) -> Answer {
     http.require_some(filter.as_ref())?;
     let read = consistency::read(&http, &query).await?;
     let readable = http.access.readable(filter.as_ref());
-    let (topics, next) = find(&http, &read.view, &readable, after, limit).await?;
-    let view = match read.is_linearizable {
-        true => http.service.documents().revise(read.view, &topics).await?,
-        false => read.view,
+    let (topics, next) = find(&http, &read.snapshot, &readable, after, limit).await?;
+    let snapshot = match read.is_linearizable {
+        true => http.service.documents().revise(read.snapshot, &topics).await?,
+        false => read.snapshot,
     };
     let readable = http.access.readable(filter.as_ref());
     let _turn = http.service.budgets().pages.take_soon().await?;
     blocking::read(true, || {
-        Ok(Json(page(&view, &readable, &topics, next.as_ref(), shown)?).into_response())
+        Ok(Json(page(&snapshot, &readable, &topics, next.as_ref(), shown)?).into_response())
     })
 }
 
 /// Returns up to `limit` topics in conflict that are `wanted`, and the topic after which the next page begins.
 async fn find(
     http: &Caller,
-    view: &StateView,
+    snapshot: &StateSnapshot,
     wanted: &Readable,
     mut after: Option<TopicName>,
     limit: usize,
@@ -75,7 +75,7 @@ async fn find(
     let (readable, mut topics, mut examined) = (http.access.readable(None), Vec::new(), 0);
     loop {
         let _turn = http.service.budgets().pages.take_soon().await?;
-        let read = || view.conflicts(after.as_ref()).take(CHUNK_TOPICS).collect();
+        let read = || snapshot.conflicts(after.as_ref()).take(CHUNK_TOPICS).collect();
         let chunk: Result<Vec<_>, StoreError> = blocking::read(true, read);
         let chunk = chunk?;
         examined += chunk.len();
@@ -97,7 +97,7 @@ async fn find(
 }
 
 fn page(
-    view: &StateView,
+    snapshot: &StateSnapshot,
     readable: &Readable,
     topics: &[TopicName],
     next: Option<&TopicName>,
@@ -105,12 +105,12 @@ fn page(
 ) -> Result<ConflictPage, StoreError> {
     let (mut items, mut bytes, mut last) = (Vec::new(), 0, next);
     for topic in topics.iter().filter(|topic| readable.contains(topic)) {
-        let Some(document) = view.document(topic)?.filter(Document::is_in_conflict) else {
+        let Some(document) = snapshot.document(topic)?.filter(Document::is_in_conflict) else {
             continue;
         };
         let mut branches = Vec::new();
         for (rev, state) in sides(&document) {
-            let content = view.content(topic, rev)?;
+            let content = snapshot.content(topic, rev)?;
             shown.preview = (bytes >= PAGE_BYTES).then_some(PREVIEW_BYTES);
             bytes += content.bytes() + size_of::<Branch>();
             let content_type = content.metadata.content_type();
@@ -133,7 +133,7 @@ fn page(
             break;
         }
     }
-    let (revision, next) = (view.revision, last.map(TopicName::to_string));
+    let (revision, next) = (snapshot.revision, last.map(TopicName::to_string));
     Ok(ConflictPage { revision, items, next })
 }
 
@@ -151,8 +151,8 @@ fn sides(document: &Document) -> impl Iterator<Item = (&Rev, BranchState)> {
 }
 
 /// Adds the revisions of its document to `record`. It has no `rev` while its value waits for the pace.
-pub fn annotate(record: &mut Record, view: &StateView, topic: &TopicName) -> Result<(), StoreError> {
-    if let Some(document) = view.document(topic)? {
+pub fn annotate(record: &mut Record, snapshot: &StateSnapshot, topic: &TopicName) -> Result<(), StoreError> {
+    if let Some(document) = snapshot.document(topic)? {
         let mut revs = sides(&document).map(|(rev, _)| rev.to_string());
         record.rev = revs.next().filter(|_| document.stands_for == record.revision);
         record.conflicts = Some(revs.collect());
@@ -174,10 +174,10 @@ pub async fn resolve(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> 
         ));
     }
     for _ in 0..ATTEMPTS_MAX {
-        let view = http.service.reader().read(Consistency::Linearizable).await?;
+        let snapshot = http.service.reader().read(Consistency::Linearizable).await?;
         http.require(Action::Read, &topic)?;
         let turn = http.service.budgets().pages.take_soon().await?;
-        let (keep, result) = blocking::read(true, || plan(&http, &view, &topic, &request.keep, merged.clone()))?;
+        let (keep, result) = blocking::read(true, || plan(&http, &snapshot, &topic, &request.keep, merged.clone()))?;
         drop(turn);
         let rev = result.as_ref().map_or(&keep, |result| &result.rev).to_string();
         let (publisher, write) = (http.publisher(), DocumentWrite::Resolve { keep, result });
@@ -208,32 +208,32 @@ pub async fn resolve(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> 
 /// The leaf that remains, and its new child: a merged payload, or the content of an edit whose own branch is closed.
 fn plan(
     http: &Caller,
-    view: &StateView,
+    snapshot: &StateSnapshot,
     topic: &TopicName,
     keep: &str,
     merged: Option<Bytes>,
-) -> Result<(Rev, Option<Revision>), Failure> {
+) -> Result<(Rev, Option<IncomingRev>), Failure> {
     let no_document = || {
         Failure::new(
             ProblemKind::TopicNotFound,
             "The topic has no revisions, and so no conflict.",
         )
     };
-    let document = view.document(topic)?.ok_or_else(no_document)?;
+    let document = snapshot.document(topic)?.ok_or_else(no_document)?;
     let (chosen, state) = choose(&document, keep)?;
     let parent = match (state, document.tree.winner()) {
         (BranchState::Lost, Some(winner)) => winner.rev,
         _ if merged.is_none() => return Ok((chosen.clone(), None)),
         _ => chosen,
     };
-    let mut content = view.content(topic, chosen)?;
+    let mut content = snapshot.content(topic, chosen)?;
     (content.payload, content.expires_at_us) = (merged.unwrap_or(content.payload), None);
     refuse_too_large(&http.requester(), topic, &content.metadata, &content.payload)?;
     for attachment in content.attachments.iter_mut().filter(|_| parent != chosen) {
         attachment.revpos = parent.generation + 1;
     }
     let rev = edit_rev(Some(parent), true, &mapping::members_of(&content), &content.attachments);
-    let result = Revision {
+    let result = IncomingRev {
         rev: rev.map_err(|invalid| Failure::body(invalid.to_string()))?,
         ancestors: vec![parent.id.clone()],
         is_live: true,

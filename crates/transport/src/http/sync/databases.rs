@@ -9,7 +9,7 @@ use banyan_api::sync::{self as api, DatabaseList};
 use banyan_core::command::{ChangeSync, Condition, SyncChange};
 use banyan_core::keyspace::sync::Database;
 use banyan_core::security::meet;
-use banyan_core::state::{Outcome, StateView};
+use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_core::sync::DatabaseSettings;
 use banyan_core::topic::{TopicFilter, TopicName};
 
@@ -30,15 +30,15 @@ const NAME_LEVELS_MAX: usize = 16;
 const SKIP_FILTERS_MAX: usize = 32;
 
 pub async fn list(http: Caller, uri: Uri) -> Answer {
-    let view = read(&http, &uri).await?;
-    let items = view.databases().iter().map(|database| render(&view, database));
-    let (revision, items) = (view.revision, items.collect::<Result<_, _>>()?);
+    let snapshot = read(&http, &uri).await?;
+    let items = snapshot.databases().iter().map(|database| render(&snapshot, database));
+    let (revision, items) = (snapshot.revision, items.collect::<Result<_, _>>()?);
     Ok(Json(DatabaseList { revision, items }).into_response())
 }
 
 pub async fn get(http: Caller, uri: Uri) -> Answer {
-    let view = read(&http, &uri).await?;
-    Ok(Json(render(&view, find(&view, &topic_of_path(&uri, PATH_PREFIX)?)?)?).into_response())
+    let snapshot = read(&http, &uri).await?;
+    Ok(Json(render(&snapshot, find(&snapshot, &topic_of_path(&uri, PATH_PREFIX)?)?)?).into_response())
 }
 
 pub async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
@@ -61,17 +61,17 @@ pub async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answ
             other => return Err(Failure::of_outcome(&other)),
         }
     };
-    let view = http.service.reader().local();
-    Ok((status, Json(render(&view, find(&view, &name)?)?)).into_response())
+    let snapshot = http.service.reader().local();
+    Ok((status, Json(render(&snapshot, find(&snapshot, &name)?)?)).into_response())
 }
 
 /// Answers with the database as it was.
 pub async fn delete(http: Caller, uri: Uri) -> Answer {
     Query::parse(uri.query(), &[])?;
-    let view = read(&http, &uri).await?;
-    let database = find(&view, &topic_of_path(&uri, PATH_PREFIX)?)?.clone();
-    let former = render(&view, &database)?;
-    drop(view);
+    let snapshot = read(&http, &uri).await?;
+    let database = find(&snapshot, &topic_of_path(&uri, PATH_PREFIX)?)?.clone();
+    let former = render(&snapshot, &database)?;
+    drop(snapshot);
     remove(&http, &database, false).await?;
     Ok(Json(former).into_response())
 }
@@ -143,8 +143,8 @@ fn updated(
 }
 
 /// The created database `name`.
-pub fn find<'a>(view: &'a StateView, name: &TopicName) -> Result<&'a Database, Failure> {
-    let detail = match view.databases().enclosing(name) {
+pub fn find<'a>(snapshot: &'a StateSnapshot, name: &TopicName) -> Result<&'a Database, Failure> {
+    let detail = match snapshot.databases().enclosing(name) {
         Some(database) if database.name == *name => return Ok(database),
         Some(database) => format!("{name} is a part of the database {}.", database.name),
         None => format!("No database has the name {name}. `banyanctl sync create` makes one."),
@@ -152,8 +152,8 @@ pub fn find<'a>(view: &'a StateView, name: &TopicName) -> Result<&'a Database, F
     Err(Failure::new(ProblemKind::DatabaseNotFound, detail))
 }
 
-fn render(view: &StateView, database: &Database) -> Result<api::Database, Failure> {
-    let totals = view.subtree(database, &database.name)?;
+fn render(snapshot: &StateSnapshot, database: &Database) -> Result<api::Database, Failure> {
+    let totals = snapshot.subtree(database, &database.name)?;
     Ok(api::Database {
         name: database.name.to_string(),
         skip: database.settings.skip.iter().map(TopicFilter::to_string).collect(),

@@ -27,8 +27,8 @@ use crate::http::respond::problem::{Answer, Failure};
 const SETTINGS_BYTES_MAX: usize = 16 * 1024;
 
 pub async fn list(http: Caller, uri: Uri) -> Answer {
-    let view = read(&http, &uri).await?;
-    let items = view.jobs().iter().map(|(name, job)| describe(name, job)).collect();
+    let snapshot = read(&http, &uri).await?;
+    let items = snapshot.jobs().iter().map(|(name, job)| describe(name, job)).collect();
     Ok(Json(JobList {
         now: http.service.log_time_us(),
         items,
@@ -44,12 +44,12 @@ pub async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answ
     Query::parse(uri.query(), &[])?;
     let name = name_of(&uri)?;
     let (settings, secret) = parse(&body::read(&http, &headers, body).await?)?;
-    let (topic, view) = (TopicName::parse(&settings.database)?, read(&http, &uri).await?);
-    if !settings.paused || !view.jobs().contains_key(name) {
-        databases::find(&view, &topic)?;
+    let (topic, snapshot) = (TopicName::parse(&settings.database)?, read(&http, &uri).await?);
+    if !settings.paused || !snapshot.jobs().contains_key(name) {
+        databases::find(&snapshot, &topic)?;
     }
-    let revision = view.jobs().get(name).map_or(0, |job| job.revision);
-    let former = view
+    let revision = snapshot.jobs().get(name).map_or(0, |job| job.revision);
+    let former = snapshot
         .jobs()
         .get(name)
         .map(|job| describe(name, job).settings)

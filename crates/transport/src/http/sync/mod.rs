@@ -5,15 +5,15 @@ pub(super) mod databases;
 pub(super) mod jobs;
 
 use axum::http::Uri;
-use banyan_core::state::StateView;
+use banyan_core::state::StateSnapshot;
 
 use super::access::Caller;
 use super::extract::consistency;
 use super::extract::query::Query;
 use super::respond::problem::Failure;
 
-/// A view with the consistency that the request names.
-async fn read(http: &Caller, uri: &Uri) -> Result<StateView, Failure> {
+/// A snapshot with the consistency that the request names.
+async fn read(http: &Caller, uri: &Uri) -> Result<StateSnapshot, Failure> {
     let query = Query::parse(uri.query(), &["consistency", "at_least"])?;
-    Ok(consistency::read(http, &query).await?.view)
+    Ok(consistency::read(http, &query).await?.snapshot)
 }

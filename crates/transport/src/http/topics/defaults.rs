@@ -9,7 +9,7 @@ use axum::response::IntoResponse;
 use banyan_api::defaults::{self as api, DefaultsChanged, DefaultsList, SubtreeDefaults};
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{Defaults, SetDefaults};
-use banyan_core::state::{Outcome, StateView};
+use banyan_core::state::{Outcome, StateSnapshot};
 use serde::Serialize;
 
 use super::single::topic_of_path;
@@ -24,10 +24,10 @@ use crate::request::require_upgrade;
 const PATH_PREFIX: &str = "/v1/defaults/";
 
 pub(crate) async fn list(http: Caller, uri: Uri) -> Answer {
-    read(&http, &uri, |view| {
+    read(&http, &uri, |snapshot| {
         Ok(DefaultsList {
-            revision: view.revision,
-            items: view.defaults().iter().map(render).collect(),
+            revision: snapshot.revision,
+            items: snapshot.defaults().iter().map(render).collect(),
         })
     })
     .await
@@ -35,8 +35,9 @@ pub(crate) async fn list(http: Caller, uri: Uri) -> Answer {
 
 pub(crate) async fn get(http: Caller, uri: Uri) -> Answer {
     let topic = topic_of_path(&uri, PATH_PREFIX)?;
-    read(&http, &uri, |view| {
-        view.defaults()
+    read(&http, &uri, |snapshot| {
+        snapshot
+            .defaults()
             .get_key_value(topic.as_str())
             .map(render)
             .ok_or_else(not_found)
@@ -57,10 +58,14 @@ pub(crate) async fn delete(http: Caller, uri: Uri) -> Answer {
     set(&http, &uri, None).await
 }
 
-async fn read<T: Serialize>(http: &Caller, uri: &Uri, select: impl FnOnce(&StateView) -> Result<T, Failure>) -> Answer {
+async fn read<T: Serialize>(
+    http: &Caller,
+    uri: &Uri,
+    select: impl FnOnce(&StateSnapshot) -> Result<T, Failure>,
+) -> Answer {
     let query = Query::parse(uri.query(), &["consistency", "at_least"])?;
     let read = consistency::read(http, &query).await?;
-    let mut response = Json(select(&read.view)?).into_response();
+    let mut response = Json(select(&read.snapshot)?).into_response();
     read.annotate(response.headers_mut());
     Ok(response)
 }

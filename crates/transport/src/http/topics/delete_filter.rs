@@ -75,8 +75,8 @@ async fn delete(http: &Caller, filter: TopicFilter, query: &Query, headers: &Hea
     if let Some(since) = unchanged_since {
         require_upgrade(&http.service, "unchanged_since").await?;
         http.authorize(&operation)?;
-        let view = http.service.reader().local();
-        blocking::compute(move || cost::check_kept(&delete, since, &view)).await?;
+        let snapshot = http.service.reader().local();
+        blocking::compute(move || cost::check_kept(&delete, since, &snapshot)).await?;
     }
     match http.write(operation).await? {
         Outcome::DeletedMany {
@@ -109,7 +109,7 @@ async fn dry_run(
         direction: Direction::Ascending,
         values: false,
     };
-    let mut matching = http.service.lists().start(&http.access, read.view.clone(), listing);
+    let mut matching = http.service.lists().start(&http.access, read.snapshot.clone(), listing);
     let (mut deleted, mut kept) = (0, 0);
     let more = 'count: loop {
         let turn = &mut http.service.budgets().pages.take().await;
@@ -128,7 +128,7 @@ async fn dry_run(
         }
     };
     Ok(Json(DeleteFilterAnswer {
-        revision: read.view.revision,
+        revision: read.snapshot.revision,
         deleted,
         kept: unchanged_since.and(Some(kept)),
         more,

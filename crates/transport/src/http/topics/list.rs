@@ -116,7 +116,7 @@ pub(crate) async fn get_root(http: Caller, uri: Uri, headers: HeaderMap) -> Answ
     Ok(gzip::if_accepted(&headers, finish(response, read)))
 }
 
-/// Starts a list with the consistency that the query requests. Also returns the read that provided its view; `None` for
+/// Starts a list with the consistency that the query requests. Also returns the read that provided its snapshot; `None` for
 /// topics that exist only on this node.
 pub(crate) async fn begin(http: &Caller, listing: Listing, query: &Query) -> Result<(List, Option<Read>), Failure> {
     http.require_some(listing.filter().as_ref())?;
@@ -126,7 +126,7 @@ pub(crate) async fn begin(http: &Caller, listing: Listing, query: &Query) -> Res
     }
     let read = consistency::read(http, query).await?;
     Ok((
-        http.service.lists().start(&http.access, read.view.clone(), listing),
+        http.service.lists().start(&http.access, read.snapshot.clone(), listing),
         Some(read),
     ))
 }

@@ -19,7 +19,7 @@ use bytes::Bytes;
 
 use super::node_topics;
 use crate::http::access::Caller;
-use crate::http::extract::conditions::{Verdict, View};
+use crate::http::extract::conditions::{Form, Verdict};
 use crate::http::extract::headers::Described;
 use crate::http::extract::query::Query;
 use crate::http::extract::{body, conditions, consistency, headers, query};
@@ -65,56 +65,56 @@ pub(crate) fn topic_of_path(uri: &Uri, prefix: &str) -> Result<TopicName, Failur
     Ok(TopicName::from_utf8(Bytes::from(decoded))?)
 }
 
-/// Returns the record in the requested view.
+/// Returns the record in the requested form.
 pub(crate) async fn read(http: &Caller, topic: &TopicName, query: &Query, request: &HeaderMap) -> Answer {
     http.require(Action::Read, topic)?;
-    let view = match query.get("view") {
-        None if accepts_record(request) => View::Record,
-        None | Some("payload") => View::Payload,
-        Some("record") => View::Record,
+    let form = match query.get("view") {
+        None if accepts_record(request) => Form::Record,
+        None | Some("payload") => Form::Payload,
+        Some("record") => Form::Record,
         Some(_) => return Err(Failure::parameter("view", "write record or payload.")),
     };
     if topic.is_reserved() {
         consistency::parse(query)?;
-        return node_topics::read(http, topic, view, request);
+        return node_topics::read(http, topic, form, request);
     }
     let mut read = consistency::read(http, query).await?;
-    if matches!(view, View::Record) && read.is_linearizable && read.view.needs_revising(topic)? {
+    if matches!(form, Form::Record) && read.is_linearizable && read.snapshot.needs_revising(topic)? {
         // If this fails, the record has no `rev`.
         let revised = http
             .service
             .documents()
-            .revise(read.view.clone(), std::slice::from_ref(topic))
+            .revise(read.snapshot.clone(), std::slice::from_ref(topic))
             .await;
-        read.view = revised.unwrap_or(read.view);
+        read.snapshot = revised.unwrap_or(read.snapshot);
     }
     // A large record as JSON is as much work as a page. The request waits for its turn without the record.
     let is_large = |record: TopicRecord| record.as_bytes().len() > SMALL_BYTES_MAX;
-    let turn = match matches!(view, View::Record) && read.view.get(topic)?.is_some_and(is_large) {
+    let turn = match matches!(form, Form::Record) && read.snapshot.get(topic)?.is_some_and(is_large) {
         true => Some(http.service.budgets().pages.take_soon().await?),
         false => None,
     };
     // It may have waited for a later state.
     http.require(Action::Read, topic)?;
-    let record = read.view.get(topic)?.ok_or_else(problem::topic_not_found)?;
+    let record = read.snapshot.get(topic)?.ok_or_else(problem::topic_not_found)?;
     // `rev` and `conflicts` change without the revision.
-    let shows_document = matches!(view, View::Record) && read.view.databases().holding(topic).is_some();
-    let mut response = match conditions::judge_read(request, record.revision(), view)? {
+    let shows_document = matches!(form, Form::Record) && read.snapshot.databases().holding(topic).is_some();
+    let mut response = match conditions::judge_read(request, record.revision(), form)? {
         Verdict::NotModified if !shows_document => StatusCode::NOT_MODIFIED.into_response(),
-        Verdict::NotModified | Verdict::Send => match view {
-            View::Payload => {
+        Verdict::NotModified | Verdict::Send => match form {
+            Form::Payload => {
                 let mut response = Response::new(Body::from(record.payload()));
                 headers::describe_payload(&record.metadata(), http.service.control_names(), response.headers_mut());
                 response
             }
-            View::Record => blocking::read(turn.is_some(), || {
+            Form::Record => blocking::read(turn.is_some(), || {
                 let mut item = render::item(topic, &record, render::Shown::whole(http.service.control_names()));
-                conflicts::annotate(&mut item, &read.view, topic)?;
+                conflicts::annotate(&mut item, &read.snapshot, topic)?;
                 Answer::Ok(Json(item).into_response())
             })?,
         },
     };
-    headers::describe(&record, view, response.headers_mut());
+    headers::describe(&record, form, response.headers_mut());
     read.annotate(response.headers_mut());
     Ok(response)
 }
@@ -197,7 +197,7 @@ pub(crate) fn applied(status: StatusCode, revision: u64) -> Response {
     };
     let mut response = (status, Json(answer)).into_response();
     let sent = response.headers_mut();
-    sent.insert(ETAG, conditions::entity_tag(revision, View::Payload));
+    sent.insert(ETAG, conditions::entity_tag(revision, Form::Payload));
     sent.insert(headers::BANYAN_REVISION, HeaderValue::from(revision));
     response
 }

@@ -85,7 +85,7 @@ async fn respond(
         None => Since::parse(&name, query.get("since").unwrap_or("0")).ok_or_else(changes::invalid_since)?,
     };
     let read = consistency::read(http, query).await?;
-    let is_of_another_cluster = read.is_linearizable && since.revision() > read.view.revision;
+    let is_of_another_cluster = read.is_linearizable && since.revision() > read.snapshot.revision;
     let since = if is_of_another_cluster { Since::Unknown } else { since };
     let mut feed = http
         .service

@@ -18,7 +18,7 @@ use banyan_views::ViewError;
 
 use super::name_of;
 use crate::http::access::Caller;
-use crate::http::extract::conditions::{View, entity_tag};
+use crate::http::extract::conditions::{Form, entity_tag};
 use crate::http::extract::query::Query;
 use crate::http::extract::{body, conditions, consistency};
 use crate::http::respond::problem::{Answer, Failure};
@@ -38,8 +38,8 @@ pub(in crate::http) async fn get(http: Caller, uri: Uri, headers: HeaderMap) -> 
     let view = view.ok_or_else(|| Failure::of_view(&http.access, ViewError::NotFound))?;
     let latest = view.replacement.as_ref().unwrap_or(&view.active).revision;
     // Never 304: the tag is that of the definition, and the indexes change without it.
-    conditions::judge_read(&headers, latest, View::Payload)?;
-    Ok(([(ETAG, entity_tag(latest, View::Payload))], Json(view)).into_response())
+    conditions::judge_read(&headers, latest, Form::Payload)?;
+    Ok(([(ETAG, entity_tag(latest, Form::Payload))], Json(view)).into_response())
 }
 
 pub(in crate::http) async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
@@ -72,7 +72,7 @@ pub(in crate::http) async fn put(http: Caller, uri: Uri, headers: HeaderMap, bod
     };
     Ok((
         status,
-        [(ETAG, entity_tag(revision, View::Payload))],
+        [(ETAG, entity_tag(revision, Form::Payload))],
         Json(ViewDefined { revision, state }),
     )
         .into_response())
@@ -93,7 +93,7 @@ pub(in crate::http) async fn delete(http: Caller, uri: Uri, headers: HeaderMap) 
 
 async fn read_all(http: &Caller, uri: &Uri) -> Result<ViewList, Failure> {
     let query = Query::parse(uri.query(), &["consistency", "at_least"])?;
-    let state = consistency::read(http, &query).await?.view;
+    let state = consistency::read(http, &query).await?.snapshot;
     Ok(ViewList {
         revision: state.revision,
         items: http.service.views().describe(state.catalog()).await,

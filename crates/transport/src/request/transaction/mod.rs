@@ -32,10 +32,10 @@ pub(crate) async fn prepare(requester: &Requester, body: &Bytes) -> Result<(Tran
     // The cost depends on the topics, so only a client that may read them learns it.
     let authorized = requester.access.authorize(&transaction.clone().into());
     authorized.map_err(|refused| Failure::refused(&requester.access, &refused))?;
-    let view = requester.service.reader().local();
+    let snapshot = requester.service.reader().local();
     blocking::compute(move || {
-        cost::check_branch(&transaction.then, &view)?;
-        cost::check_branch(&transaction.otherwise, &view)?;
+        cost::check_branch(&transaction.then, &snapshot)?;
+        cost::check_branch(&transaction.otherwise, &snapshot)?;
         Ok((transaction, layout))
     })
     .await

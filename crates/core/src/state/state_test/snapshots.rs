@@ -3,16 +3,19 @@
 use super::*;
 
 #[test]
-fn a_view_does_not_change() {
+fn a_snapshot_does_not_change() {
     let mut node = Harness::new();
     node.run(put("a", "1"));
-    let view = node.state.view();
+    let snapshot = node.state.snapshot();
     node.run(put("a", "2"));
     node.checkpoint();
     node.run(delete("a"));
-    assert_eq!(view.get(&topic("a")).unwrap().unwrap().payload(), "1");
-    assert_eq!((view.revision, view.topic_count, view.log_time_us), (1, 1, START_US));
-    assert_eq!(view.full_digest(), Ok(view.digest));
+    assert_eq!(snapshot.get(&topic("a")).unwrap().unwrap().payload(), "1");
+    assert_eq!(
+        (snapshot.revision, snapshot.topic_count, snapshot.log_time_us),
+        (1, 1, START_US)
+    );
+    assert_eq!(snapshot.full_digest(), Ok(snapshot.digest));
 }
 
 #[test]
@@ -26,9 +29,9 @@ fn changes_are_the_latest_of_each_topic_in_order() {
     node.run(put("d", "1"));
     node.run(put("d/e", "1"));
     node.run(delete_filter("d/#", 9));
-    let view = node.state.view();
+    let snapshot = node.state.snapshot();
     let after = |revision, ordinal, rows_max| {
-        let rows = view.changes_after(revision, ordinal, rows_max).unwrap().into_iter();
+        let rows = snapshot.changes_after(revision, ordinal, rows_max).unwrap().into_iter();
         rows.map(|row| {
             assert_eq!(row.record.is_some(), row.tombstone.is_none());
             (
@@ -56,19 +59,20 @@ fn changes_are_the_latest_of_each_topic_in_order() {
 }
 
 #[test]
-fn scans_read_the_view() {
+fn scans_read_the_snapshot() {
     let mut node = Harness::new();
     for text in ["a", "a/b", "a/c", "b"] {
         node.run(put(text, text));
     }
-    let view = node.state.view();
+    let snapshot = node.state.snapshot();
     node.run(delete("a/b"));
     let selection = Selection::Filter(TopicFilter::parse("a/#").unwrap());
     let mut rows = Vec::new();
-    view.scan(selection.clone(), Direction::Ascending)
+    snapshot
+        .scan(selection.clone(), Direction::Ascending)
         .next_chunk(2, 1_000_000, &mut rows)
         .unwrap();
-    let mut rest = view.resume_scan(selection, Direction::Ascending, &rows[1].0);
+    let mut rest = snapshot.resume_scan(selection, Direction::Ascending, &rows[1].0);
     rest.next_chunk(99, 1_000_000, &mut rows).unwrap();
     let topics: Vec<_> = rows.iter().map(|(topic, _)| topic.as_str()).collect();
     assert_eq!(topics, ["a", "a/b", "a/c"]);

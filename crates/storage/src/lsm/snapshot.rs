@@ -1,4 +1,4 @@
-//! Views that never wait for compaction.
+//! Snapshots that never wait for compaction.
 //!
 //! Each read through fjall takes the lock of the list of tables. A compaction holds that lock while it completes and syncs its last table
 //! and deletes old ones, at a low priority: in a large store for more than a second. A thread that serves consensus cannot wait so long.
@@ -7,7 +7,7 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
-use banyan_core::store::{Direction, RangeIter, ReadView, StoreError};
+use banyan_core::store::{Direction, RangeIter, StoreError, StoreSnapshot};
 use bytes::Bytes;
 use fjall::{Database, Keyspace, Snapshot};
 use lsm_tree::table::filter::standard_bloom::Builder as Filter;
@@ -24,9 +24,9 @@ type Lookup = Box<dyn Fn(&[u8]) -> lsm_tree::Result<Option<InternalValue>> + Sen
 type Rows = Box<dyn DoubleEndedIterator<Item = lsm_tree::Result<InternalValue>>>;
 
 /// The contents of an lsm after a write.
-pub(super) struct LsmView {
+pub(super) struct LsmSnapshot {
     scan: Scan,
-    /// `None` if a full memtable was waiting for its flush when this view was created. Only a scan reaches that, and is slower.
+    /// `None` if a full memtable was waiting for its flush when this snapshot was created. Only a scan reaches that, and is slower.
     lookup: Option<Lookup>,
     table_bytes: u64,
     may_block: bool,
@@ -35,10 +35,10 @@ pub(super) struct LsmView {
     _lsm: Keyspace,
 }
 
-impl LsmView {
-    /// A view of `lsm`, which must not be written meanwhile. May wait for compaction.
+impl LsmSnapshot {
+    /// A snapshot of `lsm`, which must not be written meanwhile. May wait for compaction.
     ///
-    /// Reads [may block](ReadView::may_block) unless the tables are smaller than `cached_bytes`.
+    /// Reads [may block](StoreSnapshot::may_block) unless the tables are smaller than `cached_bytes`.
     pub(super) fn new(database: &Database, lsm: &Keyspace, cached_bytes: u64) -> Self {
         let snapshot = database.snapshot();
         let seqno = snapshot.seqno();
@@ -82,7 +82,7 @@ fn lookup(memtable: Arc<Memtable>, lsm: &Keyspace, seqno: SeqNo) -> Lookup {
     })
 }
 
-impl ReadView for LsmView {
+impl StoreSnapshot for LsmSnapshot {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let row = match &self.lookup {
             Some(lookup) => lookup(key),
@@ -119,5 +119,5 @@ fn read_error(error: lsm_tree::Error) -> StoreError {
 }
 
 #[cfg(test)]
-#[path = "view_test.rs"]
-pub(super) mod view_test;
+#[path = "snapshot_test.rs"]
+pub(super) mod snapshot_test;

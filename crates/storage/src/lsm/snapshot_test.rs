@@ -1,4 +1,4 @@
-//! Views show what was written, wherever fjall keeps it and whatever its threads are doing.
+//! Snapshots show what was written, wherever fjall keeps it and whatever its threads are doing.
 
 use std::collections::VecDeque;
 use std::sync::mpsc;
@@ -23,9 +23,9 @@ fn row(key: u8, value: Option<u8>) -> (Bytes, Option<Bytes>) {
 }
 
 /// The values of all keys, and the rows in both directions.
-fn contents(view: &dyn ReadView) -> (Vec<Option<Bytes>>, [Vec<Pair>; 2]) {
-    let rows = |direction| view.range(&[], None, direction).map(Result::unwrap).collect();
-    let values = (0..KEYS).map(|key| view.get(&[key]).unwrap()).collect();
+fn contents(snapshot: &dyn StoreSnapshot) -> (Vec<Option<Bytes>>, [Vec<Pair>; 2]) {
+    let rows = |direction| snapshot.range(&[], None, direction).map(Result::unwrap).collect();
+    let values = (0..KEYS).map(|key| snapshot.get(&[key]).unwrap()).collect();
     (values, [Direction::Ascending, Direction::Descending].map(rows))
 }
 
@@ -39,11 +39,11 @@ pub(in crate::lsm) fn read_during_compaction(store: &dyn Store, lsm: &Keyspace, 
         let _compacting = lsm.tree.get_version_history_lock();
         scope.spawn(|| {
             also();
-            sender.send((store.get(&[1]), contents(&*store.view())))
+            sender.send((store.get(&[1]), contents(&*store.snapshot())))
         });
         read.recv_timeout(Duration::from_secs(30))
     });
-    assert_eq!(read, Ok((model.get(&[1]), contents(&*model.view()))));
+    assert_eq!(read, Ok((model.get(&[1]), contents(&*model.snapshot()))));
 }
 
 #[test]
@@ -85,9 +85,9 @@ fn replaced_tables_are_deleted_by_fjall_and_not_by_a_reader() {
         files.map(|file| file.expect("an entry").path()).collect::<Vec<_>>()
     };
     rewrite();
-    let (view, first) = (store.view(), tables());
+    let (snapshot, first) = (store.snapshot(), tables());
     (0..4).for_each(|_| rewrite());
-    drop(view);
+    drop(snapshot);
     assert!(first.iter().all(|table| tables().contains(table)));
     (0..4).for_each(|_| rewrite());
     assert!(!first.iter().any(|table| tables().contains(table)));
@@ -97,7 +97,7 @@ fn replaced_tables_are_deleted_by_fjall_and_not_by_a_reader() {
 #[derive(Debug, Clone, Copy)]
 enum Way {
     Journal,
-    /// Its view may or may not find the former memtable flushed.
+    /// Its snapshot may or may not find the former memtable flushed.
     JournalAfterRotation,
     JournalAfterCompaction,
     Ingestion,
@@ -107,7 +107,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
-    fn views_keep_their_rows_through_flushes_and_compactions(
+    fn snapshots_keep_their_rows_through_flushes_and_compactions(
         steps in prop::collection::vec(
             (
                 prop::collection::btree_map(0..KEYS, any::<Option<u8>>(), 1..4),
@@ -115,11 +115,11 @@ proptest! {
             ),
             1..16,
         ),
-        views_kept in 0..16_usize,
+        snapshots_kept in 0..16_usize,
     ) {
         let directory = tempfile::tempdir().expect("a directory");
         let (store, model) = (open(&directory), MemoryStore::default());
-        let (lsm, mut views) = (store.lsm(), VecDeque::new());
+        let (lsm, mut snapshots) = (store.lsm(), VecDeque::new());
         for (rows, way) in steps {
             let batch: WriteBatch = rows.into_iter().map(|(key, value)| row(key, value)).collect();
             model.write(batch.clone()).expect("writes");
@@ -128,18 +128,18 @@ proptest! {
                 Way::JournalAfterCompaction => lsm.major_compact().expect("compacts"),
                 Way::Journal | Way::Ingestion => {}
             }
-            let view = if let Way::Ingestion = way {
+            let snapshot = if let Way::Ingestion = way {
                 ingest::write(&lsm, &SortedBatch::from(batch)).expect("ingests");
-                Arc::new(LsmView::new(&store.database, &lsm, 0))
+                Arc::new(LsmSnapshot::new(&store.database, &lsm, 0))
             } else {
                 store.write(batch).expect("writes");
-                store.view()
+                store.snapshot()
             };
-            views.push_front((view, model.view()));
-            for (view, expected) in &views {
-                prop_assert_eq!(contents(&**view), contents(&**expected));
+            snapshots.push_front((snapshot, model.snapshot()));
+            for (snapshot, expected) in &snapshots {
+                prop_assert_eq!(contents(&**snapshot), contents(&**expected));
             }
-            views.truncate(views_kept);
+            snapshots.truncate(snapshots_kept);
         }
     }
 }

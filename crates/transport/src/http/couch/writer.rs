@@ -2,7 +2,7 @@
 
 use std::io::BufRead;
 
-use banyan_core::command::{DocumentWrite, Revision, SyncChange};
+use banyan_core::command::{DocumentWrite, IncomingRev, SyncChange};
 use banyan_core::limits::BLOB_PIECE_BYTES;
 use banyan_core::security::Action;
 use banyan_core::state::SyncRefusal;
@@ -43,7 +43,7 @@ impl DocumentWriter<'_> {
         document.id.clone().or_else(random).unwrap_or_default()
     }
 
-    pub(super) async fn prepare(&self, id: &str, mut document: Incoming) -> Result<(TopicName, Revision)> {
+    pub(super) async fn prepare(&self, id: &str, mut document: Incoming) -> Result<(TopicName, IncomingRev)> {
         let (topic, is_live) = (id::topic_of(&self.scope.root, id)?, document.is_live);
         let http = &self.scope.http;
         http.require(if is_live { Action::Put } else { Action::Delete }, &topic)?;
@@ -85,24 +85,24 @@ CouchError::too_large(format!("the document has {bytes} bytes, and with its id m
                 "invalid revision: an id of 32 characters must be hexadecimal",
             ));
         }
-        let mut revision = Revision {
+        let mut incoming = IncomingRev {
             rev,
             ancestors,
             is_live,
             content,
         };
         if !self.makes_edits {
-            let (generation, path) = (revision.rev.generation, Vec::from_iter(revision.path()));
-            revision.content.attachments = self.attach(&topic, &document.attachments, generation, &path).await?;
+            let (generation, path) = (incoming.rev.generation, Vec::from_iter(incoming.path()));
+            incoming.content.attachments = self.attach(&topic, &document.attachments, generation, &path).await?;
         }
-        Ok((topic, revision))
+        Ok((topic, incoming))
     }
 
     /// Commits one edit, or any number of revisions from another database.
-    pub(super) async fn commit(&self, topic: TopicName, mut revisions: Vec<Revision>) -> Result<()> {
-        let write = match revisions.pop_if(|_| self.makes_edits) {
+    pub(super) async fn commit(&self, topic: TopicName, mut revs: Vec<IncomingRev>) -> Result<()> {
+        let write = match revs.pop_if(|_| self.makes_edits) {
             Some(edit) => DocumentWrite::Edit(edit),
-            None => DocumentWrite::Merge(revisions),
+            None => DocumentWrite::Merge(revs),
         };
         let publisher = self.scope.http.publisher();
         self.scope.change(topic, SyncChange::Write { publisher, write }).await
@@ -110,10 +110,10 @@ CouchError::too_large(format!("the document has {bytes} bytes, and with its id m
 
     /// The parent of an edit that names none: the deletion of a former document.
     async fn deletion_of(&self, id: &str) -> Result<Option<Rev>> {
-        if self.scope.view()?.find(id)?.is_none() {
+        if self.scope.snapshot()?.find(id)?.is_none() {
             return Ok(None);
         }
-        let found = self.scope.revised_view(&[id]).await?.find(id)?;
+        let found = self.scope.revised_snapshot(&[id]).await?.find(id)?;
         match found.as_ref().and_then(|found| found.tree.winner()) {
             Some(winner) if winner.is_live => Err(SyncRefusal::Conflict.into()),
             winner => Ok(winner.map(|deletion| deletion.rev.clone())),
@@ -177,8 +177,8 @@ CouchError::too_large(format!("the document has {bytes} bytes, and with its id m
 
     /// The attachments of the leaves that a new revision may share them with, and whether their leaf lies on its `path`.
     fn stored_attachments(&self, topic: &TopicName, path: &[Rev]) -> Result<Vec<(Attachment, bool)>> {
-        let view = self.scope.view()?.state;
-        let tree = view.document(topic)?.unwrap_or_default().tree;
+        let snapshot = self.scope.snapshot()?.state;
+        let tree = snapshot.document(topic)?.unwrap_or_default().tree;
         let ancestor = path.iter().find(|rev| tree.leaf(rev).is_some());
         if self.makes_edits && ancestor != path.first() {
             return Err(SyncRefusal::Conflict.into());
@@ -188,7 +188,7 @@ CouchError::too_large(format!("the document has {bytes} bytes, and with its id m
             .into_iter()
             .chain(tree.live().filter(|rev| Some(*rev) != ancestor))
         {
-            let attachments = view.content(topic, rev)?.attachments.into_iter();
+            let attachments = snapshot.content(topic, rev)?.attachments.into_iter();
             stored.extend(attachments.map(|attachment| (attachment, Some(rev) == ancestor)));
         }
         Ok(stored)

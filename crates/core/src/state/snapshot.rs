@@ -23,13 +23,13 @@ use crate::keyspace::topic::stored_topic;
 use crate::keyspace::{KeyKind, OriginRow, Tombstone, TopicRecord, topic_key};
 use crate::position::MessagePosition;
 use crate::security::Directory;
-use crate::store::{Direction, LayeredView, ReadView, StoreError};
+use crate::store::{Direction, LayeredSnapshot, StoreError, StoreSnapshot};
 use crate::topic::TopicName;
 
 /// The state after one log entry; later entries do not change it. Cheap to create and to clone; it retains memory and
 /// disk space until dropped.
 #[derive(Clone)]
-pub struct StateView {
+pub struct StateSnapshot {
     /// The last log entry applied.
     pub applied: Option<AppliedId>,
     /// Revision of the last change or event.
@@ -68,7 +68,7 @@ pub struct StateView {
     pub(super) groups: Groups,
     pub(super) backlogs: BacklogIndex,
     pub(super) recent_changes: RecentRows,
-    pub(super) view: LayeredView,
+    pub(super) store: LayeredSnapshot,
 }
 
 /// The latest change of a topic: exactly one of `record` and `tombstone` is `Some`.
@@ -98,10 +98,10 @@ impl ChangeRow {
 }
 
 impl State {
-    /// A view of the current state; later changes do not affect it. Reads nothing from the store, but sorts some of the
-    /// rows written since the last view.
+    /// A snapshot of the current state; later changes do not affect it. Reads nothing from the store, but sorts some of the
+    /// rows written since the last snapshot.
     #[must_use]
-    pub fn view(&mut self) -> StateView {
+    pub fn snapshot(&mut self) -> StateSnapshot {
         self.write_appended();
         let Position {
             applied,
@@ -120,7 +120,7 @@ impl State {
             session_digest: _,
             feature_level: _,
         } = self.position;
-        StateView {
+        StateSnapshot {
             applied,
             revision,
             log_time_us,
@@ -146,7 +146,7 @@ impl State {
             groups: self.groups.clone(),
             backlogs: self.interest.index.clone(),
             recent_changes: self.recent.changes(),
-            view: self.layer.view(),
+            store: self.layer.snapshot(),
         }
     }
 }
@@ -169,7 +169,7 @@ const OF_SESSIONS: [KeyKind; 11] = [
     KeyKind::Sync,
 ];
 
-impl StateView {
+impl StateSnapshot {
     /// Whether all deletions after `position` are still stored. A position within a revision may precede some of its deletions.
     #[must_use]
     pub fn has_deletions_after(&self, position: MessagePosition) -> bool {
@@ -192,16 +192,16 @@ impl StateView {
         self.tombstone_row(&stored_topic(topic))
     }
 
-    /// Reads `selection` in `direction`. The scan holds its own view.
+    /// Reads `selection` in `direction`. The scan holds its own snapshot.
     #[must_use]
     pub fn scan(&self, selection: Selection, direction: Direction) -> Scan {
-        Scan::new(Arc::new(self.view.clone()), selection, direction)
+        Scan::new(Arc::new(self.store.clone()), selection, direction)
     }
 
     /// As [`scan`](Self::scan), beginning after `last`.
     #[must_use]
     pub fn resume_scan(&self, selection: Selection, direction: Direction, last: &TopicName) -> Scan {
-        Scan::resume_after(Arc::new(self.view.clone()), selection, direction, last)
+        Scan::resume_after(Arc::new(self.store.clone()), selection, direction, last)
     }
 
     /// The latest changes of topics after the position (`revision`, `ordinal`), oldest first, at most `rows_max`. Fewer
@@ -249,13 +249,13 @@ impl StateView {
     /// Whether reading rows can block on disk reads.
     #[must_use]
     pub fn may_block(&self) -> bool {
-        self.view.may_block()
+        self.store.may_block()
     }
 
     /// The stored rows, for reading topics. Rows of kinds Meta and Origin are those of the last checkpoint.
     #[must_use]
-    pub const fn read_view(&self) -> &LayeredView {
-        &self.view
+    pub const fn store(&self) -> &LayeredSnapshot {
+        &self.store
     }
 
     /// The position of the origin `node_id`.
@@ -332,7 +332,7 @@ impl StateView {
     fn add_rows(&self, sum: &mut u128, kinds: &[KeyKind]) -> Result<(), StoreError> {
         for kind in kinds {
             let (lower, upper) = kind.range();
-            for row in self.view.range(&lower, Some(&upper), Direction::Ascending) {
+            for row in self.store.range(&lower, Some(&upper), Direction::Ascending) {
                 let (key, value) = row?;
                 sum.replace_row(&key, None, Some(&value));
             }
@@ -341,19 +341,19 @@ impl StateView {
     }
 
     fn record(&self, topic_key: &[u8]) -> Result<Option<TopicRecord>, StoreError> {
-        self.view
+        self.store
             .get(topic_key)?
             .map(|value| TopicRecord::parse(value).map_err(damaged))
             .transpose()
     }
 
     fn tombstone_row(&self, stored_topic: &[u8]) -> Result<Option<Tombstone>, StoreError> {
-        let value = self.view.get(&tombstone_key(stored_topic))?;
+        let value = self.store.get(&tombstone_key(stored_topic))?;
         value.map(|value| Tombstone::parse(&value).map_err(damaged)).transpose()
     }
 }
 
-impl std::fmt::Debug for StateView {
+impl std::fmt::Debug for StateSnapshot {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("StateView")
             .field("applied", &self.applied)
