@@ -88,7 +88,9 @@ fn translate_names(text: &str) {
         assert_eq!(id::topic_of(&database, &id), Ok(topic));
     }
     if let Some(seq) = Seq::parse(text) {
-        assert_eq!(Seq::parse(&seq.to_string()), Some(seq));
+        // A first pass that has ended is not written, so the values may differ.
+        let written = seq.to_string();
+        assert_eq!(Seq::parse(&written).map(|seq| seq.to_string()), Some(written));
     }
 }
 
