@@ -1,6 +1,6 @@
 //! The state machine: arbitrary commands on several states with different checkpoints.
 //!
-//! Input: steps, each u8 and its parameters; see [`Run::step`].
+//! Input: steps, each u8 and its parameters; see `Run::step`.
 //!
 //! Invariants:
 //!
