@@ -185,7 +185,7 @@ impl SelfCheck {
     async fn hand_over(&mut self, own: SyncTime, bound: Duration) {
         let replica = &self.watched.replica;
         let is_paused = self.handed_over_at.is_some_and(|at| at.elapsed() < HAND_OVER_PAUSE);
-        if is_paused || replica.leadership().leader != Some(replica.node_id()) {
+        if is_paused || !replica.is_leader() {
             return;
         }
         let members = replica.members();

@@ -129,7 +129,7 @@ impl Levels {
                 // Levels never fall, and this program supports no higher one.
                 return;
             }
-            if self.replica.leadership().leader != Some(self.replica.node_id()) {
+            if !self.replica.is_leader() {
                 continue;
             }
             if let Some(common) = self

@@ -143,7 +143,7 @@ impl Scheduler {
             applied.push_back(self.replica.applied().index);
             let index_min = applied.pop_front().unwrap_or(0);
             let jobs = self.replica.jobs();
-            if jobs.is_empty() || self.replica.leadership().leader != Some(self.replica.node_id()) {
+            if jobs.is_empty() || !self.replica.is_leader() {
                 continue;
             }
             let access = Access::free();

@@ -330,7 +330,7 @@ impl Members {
             return Err("the node is not a member".to_owned());
         }
         self.peers.set_address(from, address.to_owned());
-        if self.replica.leadership().leader != Some(self.replica.node_id()) {
+        if !self.replica.is_leader() {
             return Ok(());
         }
         let set = self.replica.set_address(from, address).await;

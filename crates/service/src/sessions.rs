@@ -163,10 +163,7 @@ fn count(
     snapshot: &StateSnapshot,
     lags: &mut [Lag],
 ) -> usize {
-    let position = MessagePosition {
-        revision: change.revision,
-        ordinal: change.ordinal,
-    };
+    let position = change.position();
     let (publisher, at_us) = match &change.kind {
         ChangeKind::Put { record, .. } => (record.publisher_bytes(), record.timestamp_us()),
         ChangeKind::Delete(deletion) => (deletion.publisher.clone(), deletion.timestamp_us),

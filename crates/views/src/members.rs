@@ -65,7 +65,7 @@ impl Views {
             .is_ok()
         {
             tokio::time::sleep(CHANGE_OVER_INTERVAL).await;
-            if replica.leadership().leader != Some(replica.node_id()) {
+            if !replica.is_leader() {
                 continue;
             }
             let (members, catalog) = (self.member_indexes().await, replica.catalog());

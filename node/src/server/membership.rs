@@ -55,7 +55,7 @@ pub(super) async fn announce_address(replica: Arc<Replica>, peers: Peers, addres
             }
             continue;
         }
-        if replica.leadership().leader == Some(replica.node_id()) {
+        if replica.is_leader() {
             // The loop retries after a failure.
             let _ = replica.set_address(replica.node_id(), &address).await;
         }

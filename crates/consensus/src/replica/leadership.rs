@@ -50,6 +50,12 @@ impl Replica {
         *self.leadership.borrow()
     }
 
+    /// Whether this node is the leader, according to its own information.
+    #[must_use]
+    pub fn is_leader(&self) -> bool {
+        self.leadership().leader == Some(self.node_id)
+    }
+
     /// Follows the leader and term.
     #[must_use]
     pub fn follow_leadership(&self) -> watch::Receiver<Leadership> {
@@ -110,7 +116,7 @@ impl Replica {
     }
 
     async fn transfer_leadership_among(&self, may_lead: impl Fn(NodeId) -> bool) {
-        if self.leadership().leader != Some(self.node_id) {
+        if !self.is_leader() {
             return;
         }
         if let Some(heir) = self.most_advanced_voter(may_lead) {

@@ -10,18 +10,18 @@ use crate::keyspace::meta::Position;
 pub(super) fn assert_entry(before: &Position, after: &Position, applied: &Applied) {
     assert!(before.revision <= after.revision, "the revision has decreased");
     assert!(before.log_time_us <= after.log_time_us, "log time has decreased");
-    assert!(before.fence <= after.fence, "a fence may be issued twice");
+    assert!(before.fence <= after.fence, "the fence has decreased");
     assert!(
         before.feature_level <= after.feature_level,
         "the feature level has decreased"
     );
     assert!(
         after.compacted_revision <= after.revision,
-        "changes of the future are compacted"
+        "the compacted revision exceeds the revision"
     );
     assert!(
         before.is_founding() || before.compacted_revision <= after.compacted_revision,
-        "dropped tombstones count as present"
+        "the compacted revision has decreased"
     );
 
     // Subscribers resume after a position, so they would miss a change that breaks one of these.

@@ -355,7 +355,7 @@ impl StateSnapshot {
 
 impl std::fmt::Debug for StateSnapshot {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("StateView")
+        f.debug_struct("StateSnapshot")
             .field("applied", &self.applied)
             .field("revision", &self.revision)
             .field("digest", &self.digest)

@@ -75,7 +75,7 @@ impl Drainer {
             let is_empty = self.broker.client_count() == 0
                 && self.drain.streams.load(Ordering::Relaxed) == 0
                 && self.registry.is_settled()
-                && !(self.leads() && has_heirs);
+                && !(self.replica.is_leader() && has_heirs);
             self.drain.state.send_if_modified(|state| match state {
                 Some(draining) if draining.number == number && draining.is_ready != is_empty => {
                     draining.is_ready = is_empty;
@@ -116,7 +116,7 @@ impl Drainer {
             .map(|member| member.node_id)
             .collect();
         let has_heirs = !heirs.is_empty();
-        if has_heirs && self.leads() {
+        if has_heirs && self.replica.is_leader() {
             let transfer = self.replica.transfer_leadership_to(heirs);
             let timeout = self.replica.stretched(HAND_OVER_TIMEOUT);
             if tokio::time::timeout(timeout, transfer).await.is_err() {

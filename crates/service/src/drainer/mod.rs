@@ -165,7 +165,7 @@ impl Drainer {
             state: self.drain.state(),
             clients: self.broker.client_count() as u64,
             streams: self.drain.streams.load(Ordering::Relaxed) as u64,
-            leads: self.leads(),
+            leads: self.replica.is_leader(),
             rate: self.drain_rate(&options.unwrap_or_default()),
             sends_to: sends_to(ClientTransport::Mqtt)
                 .chain(sends_to(ClientTransport::Mqtts))
@@ -178,9 +178,5 @@ impl Drainer {
 
     fn drain_rate(&self, options: &DrainOptions) -> u32 {
         options.rate.unwrap_or(self.default_rate)
-    }
-
-    fn leads(&self) -> bool {
-        self.replica.leadership().leader == Some(self.replica.node_id())
     }
 }

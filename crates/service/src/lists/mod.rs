@@ -69,10 +69,10 @@ pub enum ListError {
     #[error("the cursor has expired")]
     Expired,
     /// The node that holds the snapshot cannot read its storage.
-    #[error("the node that holds the view cannot read its storage")]
+    #[error("the node that holds the snapshot cannot read its storage")]
     HolderFailed,
     /// The node that holds the snapshot returned an invalid answer.
-    #[error("the node that holds the view returned an invalid answer")]
+    #[error("the node that holds the snapshot returned an invalid answer")]
     InvalidAnswer,
     /// The client may not read all of it any more.
     #[error("the rules have changed")]

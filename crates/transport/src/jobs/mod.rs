@@ -86,7 +86,7 @@ pub async fn run(parts: JobParts) {
             .filter(|(_, job)| job.node_id == service.node_id() && !job.is_paused)
         {
             let key = (name.clone(), job.revision);
-            let start = || blocking::spawn_aside(Box::pin(Runner::new(Arc::clone(&parts), name, job).run()));
+            let start = || blocking::spawn_aside(Runner::new(Arc::clone(&parts), name, job).run());
             let task = former.remove(&key).unwrap_or_else(start);
             running.insert(key, task);
         }
