@@ -29,6 +29,7 @@ fn snapshot() -> Vec<u8> {
             publisher: Bytes::from_static(b"test"),
             timestamp_us: None,
             expiry_s: None,
+            never_expires: false,
             condition: Condition::None,
             qos: 1,
         })));

@@ -402,6 +402,7 @@ pub(crate) fn operations() -> Vec<Operation> {
             publisher: publisher.clone(),
             timestamp_us: Some(3),
             expiry_s: Some(4),
+            never_expires: false,
             condition: Condition::Revision(5),
             qos: 1,
         }),

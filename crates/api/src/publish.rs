@@ -15,7 +15,7 @@ use crate::schema::TopicName;
 pub const EVENTS_MAX: usize = 256;
 
 /// The members of a message.
-pub const MEMBERS: [&str; 20] = [
+pub const MEMBERS: [&str; 21] = [
     "topic",
     "qos",
     "retain",
@@ -27,6 +27,7 @@ pub const MEMBERS: [&str; 20] = [
     "write_id",
     "expiry_s",
     "expires_at",
+    "never_expires",
     "content_type",
     "payload_format",
     "response_topic",
@@ -44,7 +45,7 @@ pub const MEMBERS: [&str; 20] = [
 pub struct Publish {
     /// The topic name.
     pub topic: String,
-    /// 0: best effort, without a revision; 1: through the replicated log (the default).
+    /// The maximum QoS of deliveries, 0 to 2.
     pub qos: u8,
     /// Whether the message becomes the current value of the topic. If so, an empty payload deletes the value.
     pub retain: bool,
@@ -69,6 +70,9 @@ pub struct Publish {
     /// The time at which the message expires, Unix time in any unit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Box<RawValue>>,
+    /// The default expiry of the subtree does not apply. Not together with an expiry.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub never_expires: bool,
     /// The fields that MQTT carries as properties.
     pub properties: Properties,
     /// The payload, in one of three forms; `payload: ""` is an empty payload.
@@ -90,9 +94,9 @@ struct Members {
     /// The topic name.
     #[schemars(with = "TopicName")]
     topic: String,
-    /// 0: best effort, without a revision; 1: through the replicated log.
+    /// The maximum QoS of deliveries; 1 by default. An event of QoS 0 is best effort, without a revision.
     #[serde(default = "qos_default")]
-    #[schemars(range(max = 1))]
+    #[schemars(range(max = 2))]
     qos: u8,
     /// Whether the message becomes the value of the topic. If so, an empty payload deletes the value.
     #[serde(default)]
@@ -115,6 +119,8 @@ struct Members {
     /// The time at which the message expires: Unix time in any unit of `timestamp`.
     #[schemars(with = "Option<f64>", range(min = 0))]
     expires_at: Option<Box<RawValue>>,
+    /// The default expiry of the subtree does not apply. Not together with an expiry.
+    never_expires: Option<bool>,
     /// Whether the payload is only a preview, which is refused.
     #[schemars(skip)]
     truncated: Option<bool>,
@@ -219,6 +225,7 @@ impl TryFrom<Members> for Publish {
             if_present: members.if_present == Some(true),
             write_id: members.write_id,
             expires_at: members.expires_at,
+            never_expires: members.never_expires == Some(true),
             properties: members.properties,
             payload: payload_of(
                 members.payload.as_deref(),
@@ -298,7 +305,7 @@ pub enum PublishResult {
 /// The result for one message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PublishAnswer {
-    /// The revision of the event or write; `null` for QoS 0 and for the deletion of a topic without a value.
+    /// The revision of the event or write; `null` for an event of QoS 0 and for the deletion of a topic without a value.
     pub revision: Option<u64>,
     /// The revision of the current value, which has a newer timestamp; the write was not applied.
     #[serde(default, skip_serializing_if = "Option::is_none")]

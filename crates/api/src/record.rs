@@ -27,6 +27,9 @@ pub struct Record {
     pub timestamp: u64,
     /// The time at which the record expires, microseconds since the Unix epoch.
     pub expires_at: Option<u64>,
+    /// The QoS of the write, 0 to 2: the maximum QoS of deliveries. Only with `view=record` or `details=true`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub qos: Option<u8>,
     /// The media type of the payload, as set by the publisher.
     pub content_type: Option<String>,
     /// 1 if the publisher marked the payload as UTF-8. Only with `view=record` or `details=true`.
@@ -70,6 +73,7 @@ struct RecordMembers {
     created_revision: Option<u64>,
     timestamp: u64,
     expires_at: Option<u64>,
+    qos: Option<u8>,
     content_type: Option<String>,
     payload_format: Option<u8>,
     response_topic: Option<String>,
@@ -97,6 +101,7 @@ impl<'de> Deserialize<'de> for Record {
             created_revision: members.created_revision,
             timestamp: members.timestamp,
             expires_at: members.expires_at,
+            qos: members.qos,
             content_type: members.content_type,
             payload_format: members.payload_format,
             response_topic: members.response_topic,

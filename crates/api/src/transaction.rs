@@ -115,7 +115,7 @@ pub struct MessageOperation {
     topic: String,
     /// The maximum QoS of deliveries.
     #[serde(default = "qos_default")]
-    #[schemars(range(max = 1))]
+    #[schemars(range(max = 2))]
     qos: u8,
     /// For `publish`: whether the message becomes the value of the topic, as that of a `put` always does.
     #[serde(default)]
@@ -135,6 +135,8 @@ pub struct MessageOperation {
     /// The time at which the message expires: Unix time in seconds, milliseconds, microseconds or nanoseconds.
     #[schemars(with = "Option<f64>", range(min = 0))]
     expires_at: Option<Box<RawValue>>,
+    /// The default expiry of the subtree does not apply. Not together with an expiry.
+    never_expires: Option<bool>,
     #[serde(flatten)]
     details: Details,
     /// The node refuses these, with advice for each.
@@ -164,6 +166,7 @@ impl TryFrom<MessageOperation> for Publish {
             qos: message.qos,
             retain: message.retain,
             expires_at: message.expires_at,
+            never_expires: message.never_expires == Some(true),
             properties: message.properties,
             payload,
             unknown: message.unknown.into_keys().collect(),

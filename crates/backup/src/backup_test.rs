@@ -23,6 +23,7 @@ pub(crate) fn snapshot_of(count: u32, payload_bytes: usize) -> StateSnapshot {
             publisher: Bytes::from_static(b"test"),
             timestamp_us: None,
             expiry_s: None,
+            never_expires: false,
             condition: Condition::None,
             qos: 1,
         })));

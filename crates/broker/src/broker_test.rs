@@ -68,6 +68,7 @@ impl Writer {
             publisher: Bytes::from_static(b"writer"),
             timestamp_us: None,
             expiry_s: None,
+            never_expires: false,
             condition: Condition::None,
             qos: 1,
         }))

@@ -36,7 +36,7 @@ pub const LEVELS: [LevelInfo; 4] = [
     LevelInfo {
         level: FeatureLevel(4),
         version: "0.3",
-        what: "members refuse nodes of earlier versions, which can found a cluster of the same id again; a new password takes rights away and deletes sign-in tokens; fast members of shared groups get more messages at a time; retention of messages by filter; notices of dropped messages are repeated until acknowledged; certificate authorities as issuers",
+        what: "members refuse nodes of earlier versions, which can found a cluster of the same id again; a new password takes rights away and deletes sign-in tokens; fast members of shared groups get more messages at a time; retention of messages by filter; notices of dropped messages are repeated until acknowledged; certificate authorities as issuers; a write can refuse the default expiry of its subtree",
     },
 ];
 
@@ -87,6 +87,9 @@ pub const STORES_GAPS: FeatureLevel = FeatureLevel(4);
 
 /// An issuer may be a certificate authority, and may deny single users.
 pub const HAS_CA_ISSUERS: FeatureLevel = FeatureLevel(4);
+
+/// A put may refuse the default expiry of its subtree.
+pub const HAS_NEVER_EXPIRES: FeatureLevel = FeatureLevel(4);
 
 /// The changes of a level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

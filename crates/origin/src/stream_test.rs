@@ -31,6 +31,7 @@ fn command(deadline: Instant) -> (Queued, oneshot::Receiver<Reply>) {
         publisher: Bytes::from("test"),
         timestamp_us: None,
         expiry_s: None,
+        never_expires: false,
         condition: Condition::None,
         qos: 1,
     });

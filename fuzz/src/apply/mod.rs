@@ -298,6 +298,7 @@ impl Run {
                 publisher,
                 timestamp_us,
                 expiry_s,
+                never_expires: false,
                 condition,
                 qos,
             }),

@@ -471,6 +471,7 @@ impl Replay {
                 publisher,
                 timestamp_us: None,
                 expiry_s: will.expiry_s,
+                never_expires: false,
                 condition: Condition::None,
                 qos: will.qos,
             })

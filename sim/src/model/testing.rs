@@ -28,6 +28,7 @@ pub(crate) fn put(topic: &str, counter: u32) -> Put {
         publisher: Bytes::from_static(b"c1"),
         timestamp_us: None,
         expiry_s: None,
+        never_expires: false,
         condition: Condition::None,
         qos: 1,
     }

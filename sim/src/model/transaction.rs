@@ -54,6 +54,7 @@ impl Replay {
             publisher: patch.publisher,
             timestamp_us: None,
             expiry_s: patch.expiry_s,
+            never_expires: false,
             condition: Condition::None,
             qos: patch.qos,
         })

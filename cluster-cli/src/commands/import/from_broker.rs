@@ -46,5 +46,8 @@ fn to_value(message: &Publish, expires_at_us: Option<u64>) -> Result<Value, Stri
         timestamp_us: timestamp_us.map_err(|error| format!("the user property timestamp is {error}"))?,
         metadata,
         expires_at_us,
+        never_expires: false,
+        // The subscription has QoS 0, which hides that of the value.
+        qos: 1,
     })
 }

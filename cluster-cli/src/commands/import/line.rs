@@ -40,6 +40,8 @@ struct Members<'a> {
     timestamp_us: Option<u64>,
     #[serde(borrow)]
     expires_at: Option<&'a RawValue>,
+    never_expires: Option<bool>,
+    qos: Option<u8>,
     content_type: Option<String>,
     payload_format: Option<u8>,
     response_topic: Option<String>,
@@ -113,6 +115,14 @@ impl Members<'_> {
         if expires_at_us.is_some_and(|time_us| time_us < EXPIRES_AT_MIN_US) {
             return Err("expires_at is before 1974: write Unix time instead of a duration, or null".to_owned());
         }
+        let never_expires = self.never_expires == Some(true);
+        if never_expires && expires_at_us.is_some() {
+            return Err("give either expires_at or never_expires".to_owned());
+        }
+        let qos = self.qos.unwrap_or(1);
+        if qos > 2 {
+            return Err(format!("qos is {qos}: write 0, 1 or 2"));
+        }
         let metadata = self.metadata()?;
         let payload = match (self.payload, self.payload_base64, self.json.map(RawValue::get)) {
             (Some(text), None, None | Some("null")) => text.into_bytes(),
@@ -126,6 +136,8 @@ impl Members<'_> {
             metadata,
             timestamp_us,
             expires_at_us,
+            never_expires,
+            qos,
         })
     }
 

@@ -17,6 +17,8 @@ pub(super) struct Value {
     pub(super) metadata: Metadata,
     pub(super) timestamp_us: Option<u64>,
     pub(super) expires_at_us: Option<u64>,
+    pub(super) never_expires: bool,
+    pub(super) qos: u8,
 }
 
 impl Value {
@@ -39,7 +41,8 @@ impl Value {
             .map(|(name, value)| (name.to_owned(), value.to_owned()));
         Publish {
             topic: self.topic.to_string(),
-            qos: 1,
+            qos: self.qos,
+            never_expires: self.never_expires,
             retain: true,
             timestamp_us: self.timestamp_us,
             if_absent,
@@ -57,7 +60,7 @@ impl Value {
     }
 
     /// The value as a `PUT`, whose body is not encoded and so can be larger. `None` if headers cannot carry its
-    /// properties unchanged.
+    /// properties unchanged. It has QoS 1.
     pub(super) fn to_put(&self, if_absent: bool, now_us: u64) -> Option<Call<'static>> {
         let metadata = &self.metadata;
         let is_plain = |text: &str| text.trim() == text && !text.contains(char::is_control);
@@ -84,7 +87,9 @@ impl Value {
             ("Banyan-Timestamp", self.timestamp_us.map(format_us)),
             (
                 "Banyan-Expiry",
-                self.expiry_s(now_us).map(|seconds| seconds.to_string()),
+                self.expiry_s(now_us)
+                    .map(|seconds| seconds.to_string())
+                    .or_else(|| self.never_expires.then(|| "never".to_owned())),
             ),
             ("If-None-Match", if_absent.then(|| "*".to_owned())),
         ];

@@ -118,6 +118,7 @@ fn put(number: u32) -> Operation {
         publisher: Bytes::new(),
         timestamp_us: None,
         expiry_s: None,
+        never_expires: false,
         condition: Condition::None,
         qos: 1,
     })

@@ -35,6 +35,7 @@ fn put() -> Put {
         publisher: Bytes::from_static(b"probe"),
         timestamp_us: Some(1_490_347_944_893_743),
         expiry_s: Some(60),
+        never_expires: false,
         condition: Condition::Revision(9),
         qos: 1,
     }

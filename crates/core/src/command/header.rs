@@ -9,11 +9,12 @@ const CONDITION_SHIFT: u8 = 2;
 const QOS_SHIFT: u8 = 4;
 const TWO_BITS: u8 = 0b11;
 const PUBLISH: u8 = 0b0100_0000;
+const NEVER_EXPIRES: u8 = 0b1000_0000;
 
 /// Flags that a put may have.
-pub(super) const PUT_FLAGS: u8 = 0b0011_1111;
+pub(super) const PUT_FLAGS: u8 = !PUBLISH;
 /// Flags that a delete may have: no expiry, but the PUBLISH flag.
-pub(super) const DELETE_FLAGS: u8 = PUT_FLAGS & !EXPIRY | PUBLISH;
+pub(super) const DELETE_FLAGS: u8 = !(EXPIRY | NEVER_EXPIRES);
 /// Flags that an event may have: no timestamp, no condition.
 pub(super) const EVENT_FLAGS: u8 = EXPIRY | TWO_BITS << QOS_SHIFT;
 
@@ -78,6 +79,7 @@ impl Condition {
 pub(super) struct Header {
     pub(super) timestamp_us: Option<u64>,
     pub(super) expiry_s: Option<u32>,
+    pub(super) never_expires: bool,
     pub(super) condition: Condition,
     pub(super) qos: u8,
     pub(super) is_publish: bool,
@@ -94,6 +96,9 @@ impl Header {
         }
         if self.expiry_s.is_some() {
             flags |= EXPIRY;
+        }
+        if self.never_expires {
+            flags |= NEVER_EXPIRES;
         }
         if self.is_publish {
             flags |= PUBLISH;
@@ -127,6 +132,7 @@ impl Header {
         Ok(Self {
             timestamp_us,
             expiry_s,
+            never_expires: flags & NEVER_EXPIRES != 0,
             condition,
             qos,
             is_publish: flags & PUBLISH != 0,

@@ -29,7 +29,8 @@
 //! DeleteFilter  limit u32 | filter | publisher
 //! DeleteUnchanged  unchanged_since u64 | body of a DeleteFilter
 //! header     flags u8 | timestamp_us u64 if bit 0 | expiry_s u32 if bit 1 | revision u64 if bits 2-3 are 1
-//! flags      bits 2-3: 0 no condition, 1 revision, 2 absent, 3 present; bits 4-5: QoS; bit 6 of a delete: PUBLISH; bit 7: 0
+//! flags      bits 2-3: 0 no condition, 1 revision, 2 absent, 3 present; bits 4-5: QoS; bit 6 of a delete: PUBLISH;
+//!            bit 7 of a put: no default expiry
 //!
 //! Connect    flags u8: bit 0 clean start, bit 1 will, bit 2 credential | expiry_s u32 | client_id
 //!            | credential if bit 2 | will if bit 1

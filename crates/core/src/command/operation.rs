@@ -3,11 +3,11 @@
 use super::header::{DELETE_FLAGS, Header, PUT_FLAGS};
 use super::{
     CaughtUp, ChangeSecurity, ChangeSync, ChangeView, Connect, Delete, DeleteFilter, Disconnect, Event, Kick, Progress,
-    Put, Release, SetDefaults, Subscribe, Transaction, Unsubscribe,
+    Put, Release, SetDefaults, Step, Subscribe, Transaction, Unsubscribe,
 };
 use crate::feature::{
-    DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_GROUP_WINDOWS, HAS_SECURITY, HAS_SYNC, HAS_TRANSACTIONS, HAS_VIEWS,
-    STORES_GAPS,
+    DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_GROUP_WINDOWS, HAS_NEVER_EXPIRES, HAS_SECURITY, HAS_SYNC,
+    HAS_TRANSACTIONS, HAS_VIEWS, STORES_GAPS,
 };
 use crate::wire::{DecodeError, FieldReader};
 
@@ -80,6 +80,7 @@ impl Operation {
     #[must_use]
     pub fn feature_level(&self) -> FeatureLevel {
         match self {
+            Self::Put(put) if put.never_expires => HAS_NEVER_EXPIRES.max(put.metadata.feature_level()),
             Self::Put(put) => put.metadata.feature_level(),
             Self::Event(event) => event.metadata.feature_level(),
             Self::Delete(delete) if delete.is_publish => DELIVERS_EMPTY_RETAINED.max(delete.metadata.feature_level()),
@@ -91,7 +92,11 @@ impl Operation {
             }
             Self::Security(security) => security.change.feature_level(),
             Self::Blind(operation) => HAS_SECURITY.max(operation.feature_level()),
-            Self::Transaction(_) | Self::SetDefaults(_) => HAS_TRANSACTIONS,
+            Self::Transaction(transaction) => transaction
+                .writes()
+                .map(Self::feature_level)
+                .fold(HAS_TRANSACTIONS, Ord::max),
+            Self::SetDefaults(_) => HAS_TRANSACTIONS,
             Self::ChangeView(_) => HAS_VIEWS,
             Self::Sync(_) => HAS_SYNC,
             Self::DeleteFilter(delete) if delete.unchanged_since.is_some() => HAS_TRANSACTIONS,
@@ -111,7 +116,18 @@ impl Operation {
     /// Removes optional fields that members of a cluster at `level` cannot decode, so that they can apply the rest.
     pub fn lower_to(&mut self, level: FeatureLevel) {
         match self {
-            Self::Put(put) => put.metadata.lower_to(level),
+            Self::Put(put) => {
+                put.never_expires &= level >= HAS_NEVER_EXPIRES;
+                put.metadata.lower_to(level);
+            }
+            Self::Blind(operation) => operation.lower_to(level),
+            Self::Transaction(transaction) => {
+                for step in transaction.then.iter_mut().chain(&mut transaction.otherwise) {
+                    if let Step::Write(write) = step {
+                        write.lower_to(level);
+                    }
+                }
+            }
             Self::Event(event) => event.metadata.lower_to(level),
             Self::Delete(delete) => {
                 delete.is_publish &= level >= DELIVERS_EMPTY_RETAINED;
@@ -136,8 +152,6 @@ impl Operation {
             | Self::CaughtUp(_)
             | Self::Kick(_)
             | Self::Security(_)
-            | Self::Blind(_)
-            | Self::Transaction(_)
             | Self::SetDefaults(_)
             | Self::ChangeView(_)
             | Self::Sync(_) => {}

@@ -94,6 +94,14 @@ impl Transaction {
         self.then.iter().chain(&self.otherwise)
     }
 
+    /// The puts, deletes and events of both branches.
+    pub fn writes(&self) -> impl Iterator<Item = &Operation> {
+        self.steps().filter_map(|step| match step {
+            Step::Write(write) => Some(write),
+            _ => None,
+        })
+    }
+
     /// Whether a branch lists or deletes by filter.
     #[must_use]
     pub fn scans(&self) -> bool {

@@ -23,6 +23,8 @@ pub struct Put {
     pub timestamp_us: Option<u64>,
     /// The value is deleted this many seconds after the commit.
     pub expiry_s: Option<u32>,
+    /// Without `expiry_s`: the default expiry of the subtree does not apply.
+    pub never_expires: bool,
     /// Condition that the topic must meet.
     pub condition: Condition,
     /// QoS of the PUBLISH, 0 to 2: the maximum QoS of deliveries.
@@ -35,6 +37,7 @@ impl Put {
         let Self {
             timestamp_us,
             expiry_s,
+            never_expires,
             condition,
             qos,
             ..
@@ -42,6 +45,7 @@ impl Put {
         Header {
             timestamp_us,
             expiry_s,
+            never_expires,
             condition,
             qos,
             is_publish: false,
@@ -57,6 +61,7 @@ impl Put {
         let Header {
             timestamp_us,
             expiry_s,
+            never_expires,
             condition,
             qos,
             is_publish: _,
@@ -75,6 +80,7 @@ impl Put {
             publisher,
             timestamp_us,
             expiry_s,
+            never_expires,
             condition,
             qos,
         })
@@ -113,6 +119,7 @@ impl Delete {
         Header {
             timestamp_us,
             expiry_s: None,
+            never_expires: false,
             condition,
             qos,
             is_publish,
@@ -205,6 +212,7 @@ impl Event {
         let header = Header {
             timestamp_us: None,
             expiry_s: self.expiry_s,
+            never_expires: false,
             condition: Condition::None,
             qos: self.qos,
             is_publish: false,

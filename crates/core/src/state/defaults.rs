@@ -27,6 +27,15 @@ pub(super) fn read(snapshot: &dyn StoreSnapshot) -> Result<DefaultsByTopic, Open
     .collect()
 }
 
+fn expiry_s(defaults: &DefaultsByTopic, topic: &TopicName) -> Option<u32> {
+    if defaults.is_empty() {
+        return None;
+    }
+    let mut subtrees = std::iter::successors(Some(topic.as_str()), |topic| Some(topic.rsplit_once('/')?.0));
+    let deepest = subtrees.find_map(|root| defaults.get(root))?;
+    deepest.expiry_s.map(NonZeroU32::get)
+}
+
 impl State {
     pub(super) fn set_defaults(&mut self, SetDefaults { topic, defaults }: SetDefaults) -> Outcome {
         let old = self.defaults.get(topic.as_str()).copied();
@@ -48,16 +57,17 @@ impl State {
 
     /// The expiry of a value of `topic` that is written without one, seconds.
     pub(super) fn default_expiry_s(&self, topic: &TopicName) -> Option<u32> {
-        if self.defaults.is_empty() {
-            return None;
-        }
-        let mut subtrees = std::iter::successors(Some(topic.as_str()), |topic| Some(topic.rsplit_once('/')?.0));
-        let deepest = subtrees.find_map(|root| self.defaults.get(root))?;
-        deepest.expiry_s.map(NonZeroU32::get)
+        expiry_s(&self.defaults, topic)
     }
 }
 
 impl StateSnapshot {
+    /// The expiry of a value of `topic` that is written without one, seconds.
+    #[must_use]
+    pub fn default_expiry_s(&self, topic: &TopicName) -> Option<u32> {
+        expiry_s(&self.defaults, topic)
+    }
+
     /// The defaults that are set, by the root of their subtree.
     #[must_use]
     pub const fn defaults(&self) -> &OrdMap<String, Defaults> {

@@ -77,6 +77,7 @@ impl Patch {
             publisher: self.publisher,
             timestamp_us: None,
             expiry_s: self.expiry_s,
+            never_expires: false,
             condition: Condition::None,
             qos: self.qos,
         };

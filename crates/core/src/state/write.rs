@@ -60,6 +60,7 @@ impl State {
         let after = |expiry_s| self.expires_at_us(expiry_s);
         let expires_at_us = match (put.expiry_s, expiry, &current) {
             (Some(expiry_s), ..) => Some(after(expiry_s)),
+            (None, ..) if put.never_expires => None,
             (None, MissingExpiry::Stays, Current::Record(record)) => record.head.expires_at_us,
             (None, ..) => self.default_expiry_s(&put.topic).map(after),
         };

@@ -49,6 +49,7 @@ impl World {
             publisher: Bytes::new(),
             timestamp_us: None,
             expiry_s: None,
+            never_expires: false,
             condition: Condition::None,
             qos: 1,
         }));

@@ -339,6 +339,7 @@ fn write(topic: TopicName, publish: &Publish, publisher: Bytes, names: ControlNa
             publisher,
             timestamp_us,
             expiry_s,
+            never_expires: false,
             condition,
             qos,
         })

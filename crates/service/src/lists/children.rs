@@ -70,8 +70,8 @@ pub(super) fn branch(topic: &TopicName, levels: u16) -> &str {
 }
 
 /// Number of levels of the children of `parent`; without one, those of the tree's root.
-fn levels_below(parent: Option<&TopicName>) -> u16 {
-    let levels = parent.map_or(0, |parent| parent.levels().count());
+fn levels_below(parent: Option<&str>) -> u16 {
+    let levels = parent.map_or(0, |parent| parent.split('/').count());
     u16::try_from(levels + 1).unwrap_or(u16::MAX)
 }
 
@@ -82,7 +82,7 @@ impl List {
     /// See [`ListError`].
     pub async fn next_children(
         &mut self,
-        parent: Option<&TopicName>,
+        parent: Option<&str>,
         children_max: usize,
         turn: &mut Reservation,
     ) -> Result<Children, ListError> {
@@ -94,7 +94,7 @@ impl List {
             let page = self.next(CHUNK_ROWS, PAGE_BYTES_MAX, turn).await?;
             rows += page.rows.len();
             for row in page.rows {
-                if parent == Some(&row.0) {
+                if parent == Some(row.0.as_str()) {
                     continue;
                 }
                 let known = items.last_mut();
@@ -123,7 +123,7 @@ impl List {
 
     /// Returns a cursor after `last`, a child of `parent`, and keeps the snapshot for it.
     #[must_use]
-    pub fn cursor_after_child(&self, last: &Child, parent: Option<&TopicName>) -> String {
+    pub fn cursor_after_child(&self, last: &Child, parent: Option<&str>) -> String {
         self.cursor(&last.first, levels_below(parent))
     }
 }

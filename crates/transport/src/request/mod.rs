@@ -5,6 +5,7 @@
 //! | `failure` | why a request was not served |
 //! | `message` | a value or event as an operation |
 //! | `names` | unknown names: which are refused, and which are listed as ignored |
+//! | `never_expires` | writes that refuse the default expiry, during an upgrade |
 //! | `patch` | a merge patch as a step |
 //! | `record` | a record as JSON |
 //! | `transaction` | from the text of a transaction to its answer |
@@ -22,6 +23,7 @@ pub(crate) mod failure;
 pub(crate) mod key;
 pub(crate) mod message;
 pub(crate) mod names;
+pub(crate) mod never_expires;
 pub(crate) mod patch;
 pub(crate) mod record;
 pub(crate) mod transaction;
@@ -31,7 +33,7 @@ use std::sync::Arc;
 
 use banyan_api::problem::ProblemKind;
 use banyan_api::record::within_bounds;
-use banyan_core::feature::{HAS_SYNC, HAS_TRANSACTIONS, HAS_VIEWS};
+use banyan_core::feature::{FeatureLevel, HAS_SYNC, HAS_TRANSACTIONS, HAS_VIEWS};
 use banyan_security::Access;
 use banyan_service::Service;
 use bytes::Bytes;
@@ -60,10 +62,11 @@ pub(crate) const fn record_bytes_max(packet_bytes_max: u32) -> u32 {
 
 /// Refuses `what`, which came with transactions, views and databases, until all members support it.
 pub(crate) async fn require_upgrade(service: &Service, what: &'static str) -> Result<(), Failure> {
-    let level = service
-        .levels()
-        .require(HAS_TRANSACTIONS.max(HAS_VIEWS).max(HAS_SYNC), what)
-        .await;
+    require_level(service, HAS_TRANSACTIONS.max(HAS_VIEWS).max(HAS_SYNC), what).await
+}
+
+async fn require_level(service: &Service, needed: FeatureLevel, what: &'static str) -> Result<(), Failure> {
+    let level = service.levels().require(needed, what).await;
     level.map_err(|error| {
         // Without a quorum, this node may not have applied the level yet.
         let is_temporary = error.by.is_empty() || service.readiness().check().is_err();

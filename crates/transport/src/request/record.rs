@@ -70,6 +70,7 @@ pub(crate) fn item(topic: &TopicName, record: &TopicRecord, shown: Shown) -> Rec
     };
     if shown.details {
         item.created_revision = Some(record.created_revision());
+        item.qos = Some(record.qos());
         item.payload_format = Some(metadata.payload_format().unwrap_or(0));
         item.response_topic = metadata.response_topic().map(str::to_owned);
         item.correlation_data_base64 = metadata.correlation_data().map(encode_base64);

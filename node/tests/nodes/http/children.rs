@@ -107,3 +107,24 @@ fn pages_are_of_one_revision_on_every_node() {
     let topics = first.get(&format!("/v1/topics?limit=9&cursor={cursor}"));
     assert_eq!(topics.topics()[0], "t/b/0", "a list continues after the branch, too");
 }
+
+#[test]
+fn the_empty_first_level_has_children() {
+    let node = Node::start();
+    for topic in ["/", "/a", "/b/c", "%20", "%20/x", "a/b"] {
+        let path = format!("/v1/topics?topic={topic}");
+        assert_eq!(node.call("PUT", &path, &[], b"x").status, 201);
+    }
+    let get = |query: &str| node.get(&format!("/v1/children?topic=&{query}"));
+    let all = whole(&[("/", 1, 0), ("/a", 2, 0), ("/b", 0, 1)]);
+    assert_eq!(children(&get("")), all);
+    assert_eq!(children(&get("start=")), all);
+    assert_eq!(children(&get("start=b")), all[2..]);
+    let first = get("limit=1");
+    assert_eq!(children(&first), all[..1]);
+    let cursor = |page: &Answer| format!("cursor={}", page.json()["next"].as_str().expect("a cursor"));
+    assert_eq!(children(&get(&cursor(&first))), all[1..]);
+    node.get(&format!("/v1/children?{}", cursor(&first)))
+        .is_problem(400, "invalid-parameter");
+    get(&cursor(&node.get("/v1/children?limit=1"))).is_problem(400, "invalid-parameter");
+}

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use banyan_core::feature::HAS_TRANSACTIONS;
 use banyan_testing::wait;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::support::Node;
+use super::support::{Answer, Node};
 
 #[test]
 fn later_writes_expire_until_the_default_is_deleted() {
@@ -32,4 +33,100 @@ fn later_writes_expire_until_the_default_is_deleted() {
     node.get("/v1/defaults/cache").is_problem(404, "defaults-not-found");
     node.put("cache/2", "x");
     assert_eq!(node.get("/v1/topics/cache/2").header("banyan-expires"), None);
+}
+
+const NEVER: (&str, &str) = ("Banyan-Expiry", "never");
+
+fn set_default_of_cache(node: &Node) {
+    let answer = node.call("PUT", "/v1/defaults/cache", &[], br#"{"expiry_s":600}"#);
+    assert_eq!(answer.status, 200);
+}
+
+fn post(node: &Node, path: &str, headers: &[(&str, &str)], body: &Value) -> Answer {
+    node.call("POST", path, headers, body.to_string().as_bytes())
+}
+
+fn lasting(topic: &str) -> Value {
+    json!({ "topic": topic, "payload": "x", "retain": true, "never_expires": true })
+}
+
+/// Writes `topic` in each way that refuses the default, and calls `check` after each.
+fn write_lasting(node: &Node, topic: &str, check: impl Fn(Answer)) {
+    let plain = json!({ "topic": topic, "payload": "x", "retain": true });
+    let transaction = json!({ "then": [{ "put": lasting(topic) }] });
+    check(node.call("PUT", &format!("/v1/topics/{topic}"), &[NEVER], b"x"));
+    check(post(node, "/v1/publish", &[NEVER], &plain));
+    check(post(node, "/v1/publish", &[("Banyan-Expiry", "5")], &lasting(topic)));
+    check(post(node, "/v1/transactions", &[], &transaction));
+}
+
+fn assert_lasts(node: &Node, topic: &str) {
+    write_lasting(node, topic, |answer| {
+        assert!(answer.json()["revision"].is_u64(), "{answer:?}");
+        assert_eq!(node.get(&format!("/v1/topics/{topic}")).header("banyan-expires"), None);
+    });
+}
+
+#[test]
+fn a_write_refuses_the_default() {
+    let node = Node::start();
+    set_default_of_cache(&node);
+    assert_lasts(&node, "cache/1");
+    for member in ["expiry_s", "expires_at"] {
+        let mut both = lasting("cache/1");
+        both[member] = json!(4_000_000_000_u32);
+        post(&node, "/v1/publish", &[], &both).is_problem(400, "invalid-body");
+        post(&node, "/v1/transactions", &[], &json!({ "then": [{ "put": both }] })).is_problem(400, "invalid-body");
+    }
+    node.call("PUT", "/v1/topics/t", &[NEVER, ("Banyan-Expires", "4000000000")], b"x")
+        .is_problem(400, "invalid-header");
+    node.call("PATCH", "/v1/topics/t", &[NEVER], b"{}")
+        .is_problem(400, "invalid-header");
+}
+
+#[test]
+fn never_expires_needs_the_upgrade_only_where_a_default_applies() {
+    let node = Node::start_with(|settings| settings.feature_level_max = HAS_TRANSACTIONS);
+    set_default_of_cache(&node);
+    assert_lasts(&node, "other");
+    write_lasting(&node, "cache/1", |answer| {
+        answer.is_problem(409, "upgrade-incomplete");
+    });
+    let results = post(&node, "/v1/publish", &[], &json!([lasting("cache/1"), lasting("t")])).json();
+    assert_eq!(results[0]["status"], 409);
+    assert_eq!(node.get("/v1/topics").topics(), ["other", "t"]);
+}
+
+#[test]
+fn undo_restores_bytes_properties_qos_and_the_lack_of_an_expiry() {
+    let node = Node::start();
+    set_default_of_cache(&node);
+    let publish = |message: &Value| post(&node, "/v1/publish", &[("Banyan-Verbatim", "true")], message);
+    let read = || node.get("/v1/topics?topic=cache/1&view=record&json=false").json();
+    for qos in 0..=2 {
+        let mut put = lasting("cache/1");
+        put["qos"] = json!(qos);
+        put["payload"] = json!(" {\r\n}\n");
+        put["content_type"] = json!("application/json");
+        put["user_properties"] = json!([["unit", "C"]]);
+        post(&node, "/v1/transactions", &[], &json!({ "then": [{ "put": put }] }));
+        let listed = node.get("/v1/topics?details=true&json=false").json()["items"][0].take();
+        let mut undo = listed.clone();
+        for member in ["retain", "if_absent", "never_expires"] {
+            undo[member] = json!(true);
+        }
+        publish(&undo).is_problem(412, "condition-failed");
+        node.call("DELETE", "/v1/topics/cache/1", &[], b"");
+        assert!(publish(&undo).json()["revision"].is_u64());
+        for member in ["qos", "payload", "content_type", "user_properties", "expires_at"] {
+            assert_eq!(read()[member], put[member], "{member}");
+        }
+
+        // Otherwise a record is published with QoS 1, as an event and as a value.
+        assert!(publish(&listed).json()["revision"].is_u64());
+        undo["if_absent"] = json!(false);
+        undo["timestamp"].take();
+        publish(&undo);
+        assert_eq!(read()["qos"], 1);
+    }
 }

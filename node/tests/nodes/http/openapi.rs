@@ -49,13 +49,7 @@ fn described_parameters_are_those_of_the_handlers() {
     for (method, path, operation) in operations(&node.get("/openapi.json").json()) {
         let parameters = operation["parameters"].as_array().expect("parameters");
         let in_query = parameters.iter().filter(|parameter| parameter["in"] == "query");
-        let mut described = BTreeSet::from_iter(in_query.filter_map(|parameter| parameter["name"].as_str()));
-        // With these the route answers as another one, so its text describes them.
-        match operation["operationId"].as_str() {
-            Some("list_topics") => described.extend(["topic", "view"]),
-            Some("delete_topics") => described.extend(["topic"]),
-            _ => {}
-        }
+        let described = BTreeSet::from_iter(in_query.filter_map(|parameter| parameter["name"].as_str()));
         let target = path.replace("{action}", "replace").replace(['{', '}'], "");
         let answer = node.call(&method, &format!("{target}?unknown"), &[], b"");
         assert!(

@@ -187,7 +187,7 @@ fn messages_are_published_in_order() {
         "[1]",
         r#"{"topic":"t"}"#,
         r#"{"topic":"t","payload":"a","json":1}"#,
-        r#"{"topic":"t","payload":"a","qos":2}"#,
+        r#"{"topic":"t","payload":"a","qos":3}"#,
         r#"{"topic":"t","payload":"a","properties":{"unknown":1}}"#,
         r#"{"topic":"t","payload":"a","properties":{"payload_format":2}}"#,
         &"[".repeat(100),

@@ -80,6 +80,7 @@ fn a_write_id_that_an_earlier_version_has_stored_is_not_delivered() {
         publisher: "old".into(),
         timestamp_us: None,
         expiry_s: None,
+        never_expires: false,
         condition: Condition::None,
         qos: 1,
     };

@@ -85,6 +85,7 @@ impl State {
                 publisher,
                 timestamp_us: None,
                 expiry_s,
+                never_expires: false,
                 condition: Condition::None,
                 qos,
             }),

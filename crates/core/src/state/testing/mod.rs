@@ -49,6 +49,7 @@ pub(super) fn put(text: &str, payload: &str) -> Put {
         publisher: Bytes::from_static(b"writer"),
         timestamp_us: None,
         expiry_s: None,
+        never_expires: false,
         condition: Condition::None,
         qos: 1,
     }

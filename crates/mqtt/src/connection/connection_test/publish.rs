@@ -13,6 +13,7 @@ fn expected_put(name: &str) -> Put {
         publisher: Bytes::from("client"),
         timestamp_us: None,
         expiry_s: None,
+        never_expires: false,
         condition: Condition::None,
         qos: 1,
     }

@@ -140,6 +140,17 @@ fn time_us(headers: &HeaderMap, name: &HeaderName, shown: &str) -> Result<Option
     }
 }
 
+const TWO_EXPIRIES: &str = "cannot be combined with Banyan-Expiry; send only one of them.";
+
+/// As [`expiry_s`], for the calls that also take `Banyan-Expiry: never`, and whether the request has that.
+pub(crate) fn expiry_s_or_never(headers: &HeaderMap, now_us: u64) -> Result<(Option<u32>, bool), Failure> {
+    match single(headers, &BANYAN_EXPIRY)? {
+        Some("never") if headers.contains_key(BANYAN_EXPIRES) => Err(Failure::header("Banyan-Expires", TWO_EXPIRIES)),
+        Some("never") => Ok((None, true)),
+        _ => Ok((expiry_s(headers, now_us)?, false)),
+    }
+}
+
 /// `Banyan-Expiry`, or the seconds from `now_us` until `Banyan-Expires`.
 pub(crate) fn expiry_s(headers: &HeaderMap, now_us: u64) -> Result<Option<u32>, Failure> {
     let invalid = |detail| Failure::header("Banyan-Expires", detail);
@@ -147,7 +158,7 @@ pub(crate) fn expiry_s(headers: &HeaderMap, now_us: u64) -> Result<Option<u32>, 
         duration_s(headers)?,
         time_us(headers, &BANYAN_EXPIRES, "Banyan-Expires")?,
     ) {
-        (Some(_), Some(_)) => Err(invalid("cannot be combined with Banyan-Expiry; send only one of them.")),
+        (Some(_), Some(_)) => Err(invalid(TWO_EXPIRIES)),
         (None, Some(time_us)) => message::seconds_until(time_us, now_us)
             .map(Some)
             .ok_or_else(|| invalid("this Unix time has passed. For seconds from now, write Banyan-Expiry.")),

@@ -69,16 +69,13 @@ fn meant_header(name: &str) -> Option<&'static str> {
 
 impl Taken {
     pub(super) fn of(path: &str, description: &Description, has_entity_tags: bool) -> Self {
-        let (mut headers, mut parameters) = (description.names_in("header"), description.names_in("query"));
+        let (mut headers, parameters) = (description.names_in("header"), description.names_in("query"));
         if has_entity_tags {
             headers.extend(["If-Match", "If-None-Match"]);
         }
         // These handlers observe or refuse the headers, depending on method and parameters.
         if path.starts_with("/v1/topics") {
             headers.extend(["Banyan-Timestamp", "Banyan-User-Property", banyan_api::VERBATIM_HEADER]);
-        }
-        if path == "/v1/topics" {
-            parameters.push("topic");
         }
         Self {
             headers,

@@ -34,10 +34,11 @@ const FILTERS: Parameter = query(
     Like(schema::<Vec<TopicFilter>>),
     "Up to 32 MQTT topic filters; by default all topics.",
 );
+const JSON: Parameter = query("json", Flag, "`false` returns JSON payloads as text, byte for byte.");
 const PAYLOADS: &[Parameter] = &[
     query("values", Flag, "`false` omits the payloads."),
     query("preview", Number, "Cuts payloads after this many bytes."),
-    query("json", Flag, "`false` returns JSON payloads as text, byte for byte."),
+    JSON,
 ];
 
 pub(super) const FEED: &[Parameter] = &[
@@ -63,8 +64,8 @@ pub(super) const FEED: &[Parameter] = &[
 pub(super) fn topics() -> Vec<Route> {
     let of_root = call("list_root", "List the first level").with(&[query(
         "topic",
-        TOPIC_NAME,
-        "Lists below this topic instead.",
+        Text,
+        "Lists below this topic instead. Empty: below the empty first level of topics such as `/a`.",
     )]);
     let of_topic = call("list_children", "List the children of a topic").with(&[TOPIC]);
     vec![
@@ -103,6 +104,7 @@ fn get_topic() -> Description {
             header("If-None-Match", Text, "An `ETag` that the client has."),
         ])
         .with(CONSISTENCY)
+        .with(&[JSON])
         .responds(
             200,
             "The payload with the content type that it was written with.",
@@ -152,6 +154,18 @@ fn list_topics() -> Description {
             CURSOR,
         ]);
     of_records(description)
+        .with(&[
+            query(
+                "topic",
+                TOPIC_NAME,
+                "Reads only this topic, with the parameters and answers of `GET /v1/topics/{topic}`.",
+            ),
+            query(
+                "view",
+                OneOf(&["payload", "record"]),
+                "With `topic`: `record` returns all fields as a JSON `Record`.",
+            ),
+        ])
         .responds(
             200,
             "A page. With `Accept: application/x-ndjson`, the whole list with one item per line.",
@@ -161,6 +175,7 @@ fn list_topics() -> Description {
             ],
         )
         .fails(&[InvalidFilter, InvalidCursor, CursorExpired])
+        .fails(&[InvalidTopic, TopicNotFound])
 }
 
 fn list_children(description: Description) -> Description {

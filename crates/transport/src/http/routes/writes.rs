@@ -22,6 +22,12 @@ const EXPIRY: Parameter = header(
     Between(0, u32::MAX as u64),
     "Seconds until the value is deleted.",
 );
+/// The schema stays a number, which generated clients pass.
+const EXPIRY_OR_NEVER: Parameter = header(
+    "Banyan-Expiry",
+    Between(0, u32::MAX as u64),
+    "Seconds until the value is deleted. The word `never` refuses the default expiry of the subtree.",
+);
 const TIMESTAMP: Parameter = header(
     "Banyan-Timestamp",
     Text,
@@ -112,7 +118,7 @@ fn put_topic(description: Description) -> Description {
     write(description)
         .explained("The body is the value: at least one byte. It may have any `Content-Type`, which is stored.")
         .with(CONDITIONS)
-        .with(&[TIMESTAMP, EXPIRY, USER_PROPERTY, EXPIRES, VERBATIM])
+        .with(&[TIMESTAMP, EXPIRY_OR_NEVER, USER_PROPERTY, EXPIRES, VERBATIM])
         .body_as("application/octet-stream", bytes, "21.5 C")
         .responds(
             200,
@@ -148,7 +154,7 @@ fn delete_topic() -> Description {
 
 fn delete_topics() -> Description {
     let description = call("delete_topics", "Delete topics by filter").with(&[
-        FILTER.required(),
+        FILTER,
         query(
             "limit",
             Between(1, DELETE_FILTER_TOPICS_MAX.into()),
@@ -158,9 +164,14 @@ fn delete_topics() -> Description {
         DRY_RUN,
     ]);
     write(description)
+        .with(&[query(
+            "topic",
+            TOPIC_NAME,
+            "Instead of `filter`: deletes this topic, with the headers and answers of `DELETE /v1/topics/{topic}`.",
+        )])
         .explained("All at one revision. Needs the rights `read` and `delete` for the whole filter.")
         .returns::<DeleteFilterAnswer>()
-        .fails(&[InvalidFilter, PayloadTooLarge])
+        .fails(&[InvalidFilter, PayloadTooLarge, TopicNotFound])
 }
 
 fn publish_messages() -> Description {
@@ -173,7 +184,7 @@ fn publish_messages() -> Description {
             header("If-Match", Text, "`*`: only if the topic holds a value."),
             header("If-None-Match", Text, "`*`: only if it holds none."),
         ])
-        .with(&[TIMESTAMP, EXPIRY, USER_PROPERTY, EXPIRES, VERBATIM])
+        .with(&[TIMESTAMP, EXPIRY_OR_NEVER, USER_PROPERTY, EXPIRES, VERBATIM])
         .body_as(
             JSON,
             either::<Publish, Vec<Publish>>,

@@ -34,26 +34,27 @@ const PARAMETERS: [&str; 10] = [
 
 pub(crate) async fn get_root(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
     let query = Query::parse(uri.query(), &PARAMETERS)?;
-    answer(&http, query.topic("topic")?, &query, &headers).await
+    answer(&http, query.get("topic"), &query, &headers).await
 }
 
 pub(crate) async fn get_by_path(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
     let query = Query::parse(uri.query(), &PARAMETERS[1..])?;
-    answer(&http, Some(single::topic_of_path(&uri, PATH_PREFIX)?), &query, &headers).await
+    let parent = single::topic_of_path(&uri, PATH_PREFIX)?;
+    answer(&http, Some(parent.as_str()), &query, &headers).await
 }
 
-async fn answer(http: &Caller, parent: Option<TopicName>, query: &Query, headers: &HeaderMap) -> Answer {
+async fn answer(http: &Caller, parent: Option<&str>, query: &Query, headers: &HeaderMap) -> Answer {
     let limit = list::limit(query, false)?.unwrap_or(LIMIT_DEFAULT);
     let (mut list, read) = match query.get("cursor") {
-        Some(cursor) => (resume(http, cursor, parent.as_ref(), query).await?, None),
-        None => list::begin(http, listing(parent.clone(), query)?, query).await?,
+        Some(cursor) => (resume(http, cursor, parent, query).await?, None),
+        None => list::begin(http, listing(parent, query)?, query).await?,
     };
     let shown = Shown::of(http, query, list.listing().values)?;
     let mut turn = http.service.budgets().pages.take_soon().await?;
-    let found = list.next_children(parent.as_ref(), limit, &mut turn).await?;
+    let found = list.next_children(parent, limit, &mut turn).await?;
     let last = found.items.last().filter(|_| found.more);
     let revision = list.revision();
-    let next = last.map(|last| list.cursor_after_child(last, parent.as_ref()));
+    let next = last.map(|last| list.cursor_after_child(last, parent));
     let records = found.items.iter().filter_map(|child| child.record.as_ref());
     let weight = render::weight(found.items.len(), records.map(|record| record.as_bytes().len()).sum());
     let mut response = render::respond(weight, move || ChildrenPage {
@@ -68,9 +69,20 @@ async fn answer(http: &Caller, parent: Option<TopicName>, query: &Query, headers
     Ok(gzip::if_accepted(headers, response))
 }
 
+/// `prefix` and `end` of the range of topics beneath `parent`.
+fn bounds(parent: Option<&str>) -> Result<(Option<TopicName>, Option<TopicName>), Failure> {
+    Ok(match parent {
+        None => (None, None),
+        // The empty first level is not a topic name. Its topics come first in key order, and a blank is the lowest name after them.
+        Some("") => (None, Some(TopicName::parse(" ")?)),
+        Some(parent) => (Some(TopicName::parse(parent)?), None),
+    })
+}
+
 /// Everything beneath `parent`, from the child `start` on.
-fn listing(parent: Option<TopicName>, query: &Query) -> Result<Listing, Failure> {
-    let start = match (query.get("start"), &parent) {
+fn listing(parent: Option<&str>, query: &Query) -> Result<Listing, Failure> {
+    let (prefix, end) = bounds(parent)?;
+    let start = match (query.get("start"), parent) {
         (Some(name), _) if name.contains('/') => {
             return Err(Failure::parameter("start", "write the name of a child, without `/`."));
         }
@@ -81,9 +93,9 @@ fn listing(parent: Option<TopicName>, query: &Query) -> Result<Listing, Failure>
     let start = start.map(|start| TopicName::parse(&start)).transpose();
     Ok(Listing {
         selection: Selection::Range {
-            prefix: parent,
+            prefix,
             start: start.map_err(|error| Failure::parameter("start", error))?,
-            end: None,
+            end,
         },
         direction: Direction::Ascending,
         values: query.flag("values", true)?,
@@ -91,12 +103,13 @@ fn listing(parent: Option<TopicName>, query: &Query) -> Result<Listing, Failure>
 }
 
 /// Continues from a cursor, which must be one of the same topic.
-async fn resume(http: &Caller, cursor: &str, parent: Option<&TopicName>, query: &Query) -> Result<List, Failure> {
+async fn resume(http: &Caller, cursor: &str, parent: Option<&str>, query: &Query) -> Result<List, Failure> {
+    let (own_prefix, own_end) = bounds(parent)?;
     let cursor = http.service.lists().decode_cursor(cursor).await??;
     let Listing {
         selection, direction, ..
     } = cursor.listing();
-    let is_same = matches!(selection, Selection::Range { prefix, end: None, .. } if prefix.as_ref() == parent);
+    let is_same = matches!(selection, Selection::Range { prefix, end, .. } if *prefix == own_prefix && *end == own_end);
     if !is_same || *direction != Direction::Ascending || !cursor.search.is_empty() {
         return Err(Failure::parameter("cursor", "belongs to another list."));
     }

@@ -61,7 +61,7 @@ pub(crate) async fn get_root(http: Caller, uri: Uri, headers: HeaderMap) -> Answ
         refuse(
             &query,
             PARAMETERS,
-            &["topic", "view", "consistency", "at_least"],
+            &["topic", "view", "json", "consistency", "at_least"],
             "cannot be combined with topic=.",
         )?;
         return single::read(&http, &topic, &query, &headers).await;

@@ -14,6 +14,7 @@ use crate::http::extract::query::Query;
 use crate::http::extract::{body, conditions, headers};
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::message::{self, Translated};
+use crate::request::never_expires::{self, ForcedDefaults};
 use crate::request::{json_text, key, names, write_id};
 
 /// Publishes. If a message in an array fails, its result is a problem; the status is 200 nevertheless.
@@ -33,6 +34,15 @@ pub(crate) async fn post(http: Caller, uri: Uri, headers: HeaderMap, body: Body)
     if translated.iter().flatten().any(|message| message.write_id.is_some()) {
         // Otherwise each answer names its write-id as ignored.
         write_id::is_supported(&http.service).await?;
+    }
+    if translated
+        .iter()
+        .flatten()
+        .any(|message| never_expires::is_set(&message.operation))
+    {
+        let forced = ForcedDefaults::read(&requester).await?;
+        let check = |message: Translated| forced.check(&requester, &message.operation).map(|()| message);
+        translated = translated.into_iter().map(|message| message.and_then(check)).collect();
     }
     if !is_array && let Some(message) = translated.pop() {
         return Ok(Json(publish(&http, message, http.key).await?).into_response());
@@ -79,7 +89,8 @@ fn parse(text: &str, is_array: bool) -> Result<Vec<Publish>, Failure> {
 
 /// Applies the headers that describe a write to every message. The members of a message take precedence.
 fn complete(messages: &mut [Publish], request: &HeaderMap, now_us: u64) -> Result<(), Failure> {
-    let (timestamp_us, expiry_s) = (headers::timestamp_us(request)?, headers::expiry_s(request, now_us)?);
+    let timestamp_us = headers::timestamp_us(request)?;
+    let (expiry_s, never_expires) = headers::expiry_s_or_never(request, now_us)?;
     let (condition, metadata) = (conditions::of_change(request)?, headers::user_properties(request)?);
     for message in messages {
         match (message.retain, &message.timestamp) {
@@ -87,8 +98,9 @@ fn complete(messages: &mut [Publish], request: &HeaderMap, now_us: u64) -> Resul
             (false, _) => message.overridden.extend(timestamp_us.map(|_| "banyan-timestamp")),
             (true, Some(_)) => {}
         }
-        if message.expires_at.is_none() {
-            message.properties.message_expiry_s = message.properties.message_expiry_s.or(expiry_s);
+        if message.expires_at.is_none() && message.properties.message_expiry_s.is_none() && !message.never_expires {
+            message.properties.message_expiry_s = expiry_s;
+            message.never_expires = never_expires;
         }
         message.if_absent |= condition == Condition::Absent;
         message.if_present |= condition == Condition::Present;

@@ -27,12 +27,13 @@ use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::{problem, render};
 use crate::http::sync::conflicts;
 use crate::request::message::{refuse_reserved, refuse_too_large};
+use crate::request::never_expires::ForcedDefaults;
 
 /// The path in front of the topic.
 pub(crate) const PATH_PREFIX: &str = "/v1/topics/";
 
 /// Parameters for reading one topic, in addition to `topic`.
-const READ_PARAMETERS: &[&str] = &["view", "consistency", "at_least"];
+const READ_PARAMETERS: &[&str] = &["view", "json", "consistency", "at_least"];
 
 pub(crate) async fn get_by_path(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
     let query = Query::parse(uri.query(), READ_PARAMETERS)?;
@@ -74,6 +75,10 @@ pub(crate) async fn read(http: &Caller, topic: &TopicName, query: &Query, reques
         Some("record") => Form::Record,
         Some(_) => return Err(Failure::parameter("view", "write record or payload.")),
     };
+    let shown = render::Shown {
+        json: query.flag("json", true)?,
+        ..render::Shown::whole(http.service.control_names())
+    };
     if topic.is_reserved() {
         consistency::parse(query)?;
         return node_topics::read(http, topic, form, request);
@@ -108,7 +113,7 @@ pub(crate) async fn read(http: &Caller, topic: &TopicName, query: &Query, reques
                 response
             }
             Form::Record => blocking::read(turn.is_some(), || {
-                let mut item = render::item(topic, &record, render::Shown::whole(http.service.control_names()));
+                let mut item = render::item(topic, &record, shown);
                 conflicts::annotate(&mut item, &read.snapshot, topic)?;
                 Answer::Ok(Json(item).into_response())
             })?,
@@ -150,7 +155,7 @@ async fn put(http: &Caller, topic: TopicName, request: &HeaderMap, body: Body) -
         ));
     }
     let described = Described::of(http, &topic, request, &headers::metadata(request)?).await?;
-    let expiry_s = headers::expiry_s(request, http.service.now_us())?;
+    let (expiry_s, never_expires) = headers::expiry_s_or_never(request, http.service.now_us())?;
     let payload = body::read(http, request, body).await?;
     if payload.is_empty() {
         return Err(Failure::new(
@@ -166,9 +171,15 @@ async fn put(http: &Caller, topic: TopicName, request: &HeaderMap, body: Body) -
         publisher: http.publisher(),
         timestamp_us: described.timestamp_us,
         expiry_s,
+        never_expires,
         condition: described.condition,
         qos: 1,
     };
+    if never_expires {
+        let requester = http.requester();
+        let forced = ForcedDefaults::read(&requester).await?;
+        forced.check(&requester, &put.clone().into())?;
+    }
     Ok(described.answer(match described.write(http, put).await? {
         Outcome::Published { revision } => blind_answer(revision),
         Outcome::Applied {
