@@ -101,7 +101,7 @@ fn command() -> Command {
     Command::new("banyan")
         .version(env!("CARGO_PKG_VERSION"))
         .about("A clustered database of current state, over MQTT and HTTP")
-        .after_help("Try it: banyan playground")
+        .after_help("Try it: banyan playground --demo")
         .args_conflicts_with_subcommands(true)
         .arg(
             Arg::new("config")

@@ -12,6 +12,7 @@
 //! cluster handles a failed node. Apart from that, nodes run as in production; they have no playground mode.
 
 mod child;
+mod demo;
 mod plan;
 mod report;
 mod secure;
@@ -27,7 +28,7 @@ use banyan_storage::data_dir;
 use banyan_storage::data_dir::DataDirError;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use self::child::Ended;
 use self::plan::{NodePlan, PlaygroundPlan};
@@ -53,6 +54,9 @@ pub struct Options {
     /// Start without data in a new directory (below --data-dir, if given), and remove it at the end.
     #[arg(long)]
     pub ephemeral: bool,
+    /// Run a simulated fleet of devices as clients, to watch in the console.
+    #[arg(long)]
+    pub demo: bool,
     /// MQTT port of the first node; the other nodes use the next ports.
     #[arg(long, default_value_t = 1883, value_name = "PORT")]
     pub mqtt: u16,
@@ -182,6 +186,7 @@ pub async fn run(options: Options) -> Result<(), PlaygroundError> {
     let mut cluster = Cluster {
         program: std::env::current_exe()?,
         keeps_data: !options.ephemeral,
+        has_demo: options.demo,
         plan,
         children: JoinSet::new(),
         stop,
@@ -237,6 +242,7 @@ impl Drop for Directory {
 struct Cluster {
     program: PathBuf,
     keeps_data: bool,
+    has_demo: bool,
     plan: PlaygroundPlan,
     children: JoinSet<Ended>,
     stop: CancellationToken,
@@ -262,10 +268,13 @@ impl Cluster {
             return Ok(());
         }
         let banyanctl = report::banyanctl(&self.program);
+        let console = report::console(&self.plan, self.has_demo);
         if self.plan.tls.is_some() {
             let password = secure::enforce(&self.plan).await?;
+            say(&console);
             say(&report::secured(&self.plan, &pids, &password, &banyanctl));
         } else {
+            say(&console);
             say(&report::table(&self.plan, &pids, &banyanctl));
             say(&match secure::kept_password(&self.plan.dir) {
                 Some(password) => format!("The rules apply: log in as admin with the password {password}\n"),
@@ -280,7 +289,18 @@ impl Cluster {
         } else {
             "Ctrl-C stops all nodes and removes their data."
         });
+        let _stops_demo = self.has_demo.then(|| self.start_demo());
         self.watch().await
+    }
+
+    /// Runs the demo until a stop is requested or the guard is dropped.
+    fn start_demo(&self) -> DropGuard {
+        let (plan, stop) = (self.plan.clone(), self.stop.child_token());
+        let guard = stop.clone().drop_guard();
+        tasks::spawn(async move {
+            stop.run_until_cancelled(demo::run(&plan)).await;
+        });
+        guard
     }
 
     /// Returns true when all nodes are ready, false if a stop is requested before that.

@@ -163,6 +163,7 @@ mod tests {
             nodes,
             data_dir: None,
             ephemeral: false,
+            demo: false,
             mqtt,
             http,
             peer,

@@ -8,6 +8,20 @@ use std::process::ExitStatus;
 
 use super::plan::PlaygroundPlan;
 
+/// The address of the console, and a line about the demo.
+pub(super) fn console(plan: &PlaygroundPlan, has_demo: bool) -> String {
+    let Some(node) = plan.nodes.first() else {
+        return String::new();
+    };
+    let demo = if has_demo {
+        "A simulated fleet is running; the topic `about` suggests what to try."
+    } else {
+        "With a simulated fleet to watch there: the same command with --demo."
+    };
+    // Plain HTTP on loopback also with --secure, because browsers do not trust the playground's CA.
+    format!("\nConsole: http://127.0.0.1:{}/console/\n{demo}", node.http_port)
+}
+
 /// The table of nodes with their pids, and example commands.
 pub(super) fn table(plan: &PlaygroundPlan, pids: &[u32], banyanctl: &str) -> String {
     let mut text = format!("\n{:>4}  {:>8}  {:<16}  {}\n", "node", "pid", "MQTT", "HTTP");
@@ -66,7 +80,8 @@ pub(super) fn secured(plan: &PlaygroundPlan, pids: &[u32], password: &str, banya
         );
     }
     text += &format!(
-        "\nReads and writes require credentials. Write, read, and manage users:\n\n  \
+        "\nSign in to the console as {user} with the password {password}\n\n\
+         Reads and writes require credentials. Write, read, and manage users:\n\n  \
          mosquitto_pub -V 5 --cafile {ca} -h localhost -p {mqtts} -u {user} -P {password} -q 1 -r -t hello -m world\n  \
          curl --cacert {ca} -u {user}:{password} https://localhost:{https}/v1/topics/hello\n  \
          {banyanctl} --endpoint https://localhost:{https} --ca {ca} --login {user} status\n  \
@@ -137,6 +152,7 @@ mod tests {
             nodes: 2,
             data_dir: None,
             ephemeral: false,
+            demo: false,
             mqtt: 1883,
             http: 8080,
             peer: 7400,

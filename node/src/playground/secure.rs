@@ -59,6 +59,12 @@ pub(super) fn kept_password(dir: &Path) -> Option<String> {
     secret::line_in(&password_file(dir)).ok()
 }
 
+/// The header line that authenticates an HTTP request as the administrator.
+pub(super) fn authorization_header(password: &str) -> String {
+    let credentials = BASE64_STANDARD.encode(format!("{ADMIN}:{password}"));
+    format!("Authorization: Basic {credentials}\r\n")
+}
+
 /// Creates the administrator and lets the rules apply. Returns its password.
 pub(super) async fn enforce(plan: &PlaygroundPlan) -> Result<String, PlaygroundError> {
     let failed = |error: io::Error| PlaygroundError::File {
@@ -72,10 +78,10 @@ pub(super) async fn enforce(plan: &PlaygroundPlan) -> Result<String, PlaygroundE
         Some(password) => password,
         None => recovery::request(&node.data_dir, ADMIN, SystemClock.now_us(), &SystemRandom).map_err(failed)?,
     };
-    let credentials = BASE64_STANDARD.encode(format!("{ADMIN}:{password}"));
+    let login = authorization_header(&password);
     let body = "{\"mode\":\"enforce\"}";
     let request = format!(
-        "PUT /v1/security HTTP/1.0\r\nHost: 127.0.0.1\r\nAuthorization: Basic {credentials}\r\nContent-Length: {}\r\n\r\n{body}",
+        "PUT /v1/security HTTP/1.0\r\nHost: 127.0.0.1\r\n{login}Content-Length: {}\r\n\r\n{body}",
         body.len()
     );
     let deadline = Instant::now() + TIMEOUT;

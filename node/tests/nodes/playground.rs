@@ -3,10 +3,14 @@
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
+use std::time::Duration;
 
-use banyan_testing::banyanctl;
 use banyan_testing::ports::ReservedPort;
+use banyan_testing::{banyanctl, wait};
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
+use serde_json::{Value, json};
+
+const DEMO_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running playground; it and its nodes are killed when a test fails.
 struct Playground {
@@ -18,7 +22,7 @@ struct Playground {
 
 impl Playground {
     /// Starts three nodes and reads their table.
-    fn start(dir: &Path, [mqtt, http, peer]: [u16; 3]) -> Self {
+    fn start(dir: &Path, [mqtt, http, peer]: [u16; 3], flags: &[&str]) -> Self {
         let mut process = Command::new(env!("CARGO_BIN_EXE_banyan"))
             .args([
                 "playground",
@@ -31,6 +35,7 @@ impl Playground {
             ])
             .arg("--data-dir")
             .arg(dir)
+            .args(flags)
             .env_clear()
             .stdout(Stdio::piped())
             .spawn()
@@ -58,9 +63,14 @@ impl Playground {
         }
         assert_eq!(playground.pids.len(), 3);
         let first = &playground.http[0];
-        for hint in [format!("{first}/docs"), format!("banyanctl status --endpoint={first}")] {
+        for hint in [
+            format!("Console: {first}/console/"),
+            format!("{first}/docs"),
+            format!("banyanctl status --endpoint={first}"),
+        ] {
             assert!(text.contains(&hint), "{text}");
         }
+        assert_ne!(text.contains("--demo"), flags.contains(&"--demo"), "{text}");
         playground
     }
 
@@ -86,6 +96,21 @@ impl Playground {
             .unwrap()
     }
 
+    /// Polls `/v1/{path}` at the last node until the answer meets `condition`, and returns that answer.
+    #[track_caller]
+    fn wait_for(&self, path: &str, condition: impl Fn(&Value) -> bool) -> Value {
+        wait::until(&format!("expected answer from {path}"), DEMO_TIMEOUT, || {
+            let mut response = ureq::get(format!("{}/v1/{path}", self.http[2])).call().ok()?;
+            response.body_mut().read_json().ok().filter(&condition)
+        })
+    }
+
+    #[track_caller]
+    fn wait_for_change(&self, path: &str) {
+        let before = self.wait_for(path, |_| true);
+        self.wait_for(path, |now| *now != before);
+    }
+
     /// Sends SIGTERM: the playground exits with 0, and leaves no process behind.
     fn stop(mut self) {
         let pid = Pid::from_child(&self.process);
@@ -109,7 +134,7 @@ fn playground_reports_killed_node_and_keeps_data() {
     let dir = tempfile::tempdir().unwrap();
     let reserved: [[ReservedPort; 3]; 3] = std::array::from_fn(|_| ReservedPort::neighbours());
     let ports = reserved.each_ref().map(|of_a_service| of_a_service[0].number());
-    let mut playground = Playground::start(dir.path(), ports);
+    let mut playground = Playground::start(dir.path(), ports, &[]);
     playground.put(0, "one");
     assert_eq!(playground.get(2), "one");
     // Pages of local development servers may read and write.
@@ -127,15 +152,60 @@ fn playground_reports_killed_node_and_keeps_data() {
     assert!(report.starts_with("node 2 was killed by signal 9"), "{report}");
     playground.stop();
 
-    let playground = Playground::start(dir.path(), ports);
+    let playground = Playground::start(dir.path(), ports, &[]);
     for node in 0..3 {
         assert_eq!(playground.get(node), "one");
     }
     playground.put(1, "two");
     drop(playground); // SIGKILL: nobody tells the nodes to stop, and the next start waits until they have
 
-    let playground = Playground::start(dir.path(), ports);
+    let playground = Playground::start(dir.path(), ports, &[]);
     assert_eq!(playground.get(0), "two");
+    playground.stop();
+}
+
+#[test]
+fn demo_survives_a_killed_node_and_a_restart() {
+    const STATE: &str = "topics/sites/lisbon/pump-1/state";
+    let dir = tempfile::tempdir().unwrap();
+    let reserved: [[ReservedPort; 3]; 3] = std::array::from_fn(|_| ReservedPort::neighbours());
+    let ports = reserved.each_ref().map(|of_a_service| of_a_service[0].number());
+    let playground = Playground::start(dir.path(), ports, &["--demo"]);
+    playground.wait_for_change(STATE);
+    let rows = playground.wait_for("views/power/rows", |rows| rows["items"][11]["value"].is_number());
+    assert_eq!(rows["items"][0]["key"], json!(["lisbon", "boiler-1"]));
+    playground.wait_for("groups", |groups| groups["items"][0]["member_count"] == 3);
+
+    let config = format!("{}/v1/topics/sites/lisbon/pump-1/config", playground.http[2]);
+    ureq::put(&config).send("{not JSON").unwrap();
+    playground.wait_for(STATE, |state| state["error"].is_string());
+    ureq::put(&config).send(r#"{"target_flow":400}"#).unwrap();
+    playground.wait_for(STATE, |state| {
+        state["flow"].as_f64() > Some(200.0) && state["error"].is_null()
+    });
+
+    // These clients start at node 1.
+    kill_process(playground.pids[0], Signal::KILL).unwrap();
+    for client in ["lisbon-pump-1", "scheduler", "worker-1"] {
+        playground.wait_for(&format!("sessions/{client}"), |session| {
+            session["node"].as_u64() > Some(1)
+        });
+    }
+    playground.wait_for_change(STATE);
+    // An assessment needs the scheduler, the device and a worker.
+    playground.wait_for_change("topics/maintenance/lisbon/pump-1");
+    playground.stop();
+
+    let playground = Playground::start(dir.path(), ports, &["--demo"]);
+    playground.wait_for_change(STATE);
+    playground.wait_for("topics/sites/lisbon/pump-1/config", |config| {
+        config["target_flow"] == 400
+    });
+    // This device has the first outage.
+    playground.wait_for("sessions/nairobi-compressor-1", |session| {
+        session["connected"] == false && session["lag_messages"].as_u64() > Some(0)
+    });
+    playground.wait_for("topics/sites/nairobi/compressor-1/online", |online| *online == false);
     playground.stop();
 }
 
@@ -167,14 +237,14 @@ fn refuses_a_directory_made_for_another_cluster_or_in_use() {
     assert!(said.contains("in use by process"), "{said}");
 }
 
-/// TLS, certificates, the administrator and `banyanctl` fit together.
+/// TLS, certificates, the administrator, the demo and `banyanctl` fit together.
 #[test]
-fn secure_playground_serves_its_administrator_alone() {
+fn secure_playground_requires_credentials() {
     let dir = tempfile::tempdir().unwrap();
     let ports: [ReservedPort; 5] = std::array::from_fn(|_| ReservedPort::new());
     let mut command = Command::new(env!("CARGO_BIN_EXE_banyan"));
     command
-        .args(["playground", "--secure", "--nodes", "1", "--data-dir"])
+        .args(["playground", "--secure", "--demo", "--nodes", "1", "--data-dir"])
         .arg(dir.path());
     for (flag, port) in ["--mqtt", "--http", "--peer", "--mqtts", "--https"].iter().zip(&ports) {
         command.arg(flag).arg(port.number().to_string());
@@ -197,6 +267,10 @@ fn secure_playground_serves_its_administrator_alone() {
     let password = std::fs::read_to_string(dir.path().join("admin-password")).unwrap();
     let status = run(&["--login", "admin", "security", "status"], &password);
     assert!(status.stdout.starts_with("enforce"), "{status:?}");
+    wait::until("assessment by a worker of the demo", DEMO_TIMEOUT, || {
+        let read = run(&["--login", "admin", "get", "maintenance/lisbon/pump-1"], &password);
+        read.stdout.contains("vibration").then_some(())
+    });
     let refused = run(&["get", "a"], "");
     assert_eq!(
         refused.stderr.matches("Credentials are required").count(),

@@ -1,0 +1,60 @@
+//! Prepares the cluster over HTTP: the topic `about`, the view, and a user if the rules apply.
+
+use std::io;
+use std::time::Duration;
+
+use banyan_runtime::random::{Random, SystemRandom};
+use serde_json::json;
+
+use super::packets::{JSON, TEXT};
+use crate::playground::child::status_of;
+use crate::playground::plan::PlaygroundPlan;
+use crate::playground::secure;
+
+/// The user of the fleet, and its role. With the administrator's login, the fleet's failed attempts would lock the
+/// administrator out after a change of the password.
+pub(super) const USER: &str = "demo";
+const ROLE: &str = r#"{"rules":["allow read,write sites/#","allow write maintenance/#"]}"#;
+
+const ABOUT: &str = "Change target_flow in sites/lisbon/pump-1/config, and watch the state of this simulated pump \
+                     follow. Then kill a node by the pid that the playground has printed: its devices reconnect at \
+                     the other nodes.";
+const VIEW: &str = r#"{"filter":"sites/+/+/state","key":["topic[1]","topic[2]"],"value":"$.power_kw"}"#;
+
+/// Preserves the user's edits across a restart.
+const IF_ABSENT: &str = "If-None-Match: *\r\n";
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+
+/// Returns the password of [`USER`] if the rules apply. Each start sets a new one.
+pub(super) async fn prepare(plan: &PlaygroundPlan) -> io::Result<Option<String>> {
+    let login = secure::kept_password(&plan.dir).map(|password| secure::authorization_header(&password));
+    let if_absent = format!("{}{IF_ABSENT}", login.as_deref().unwrap_or_default());
+    put(plan, "/v1/topics/about", &if_absent, TEXT, ABOUT).await?;
+    put(plan, "/v1/views/power", &if_absent, JSON, VIEW).await?;
+
+    let Some(login) = login else { return Ok(None) };
+    let password = format!("{:016x}{:016x}", SystemRandom.next_u64(), SystemRandom.next_u64());
+    let user = json!({"password": password, "roles": [USER]}).to_string();
+    put(plan, &format!("/v1/security/roles/{USER}"), &login, JSON, ROLE).await?;
+    put(plan, &format!("/v1/security/users/{USER}"), &login, JSON, &user).await?;
+    Ok(Some(password))
+}
+
+/// Sends a PUT to the nodes in turn, until one accepts or refuses it. A failed precondition counts as success.
+async fn put(plan: &PlaygroundPlan, path: &str, headers: &str, content_type: &str, body: &str) -> io::Result<()> {
+    let request = format!(
+        "PUT {path} HTTP/1.0\r\nHost: 127.0.0.1\r\n{headers}Content-Type: {content_type}\r\n\
+         Content-Length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    loop {
+        for node in &plan.nodes {
+            match tokio::time::timeout(REQUEST_TIMEOUT, status_of(node.http_port, &request)).await {
+                Ok(Ok(200..300 | 412)) => return Ok(()),
+                Ok(Ok(429 | 503 | 504) | Err(_)) | Err(_) => tokio::time::sleep(RETRY_PAUSE).await,
+                Ok(Ok(status)) => return Err(io::Error::other(format!("PUT {path} returned status {status}"))),
+            }
+        }
+    }
+}
