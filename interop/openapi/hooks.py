@@ -44,6 +44,9 @@ def before_call(context: schemathesis.HookContext, case: Any, kwargs: dict[str, 
             case.path_parameters["name"] = random.choice(("by-room", "other"))
             if case.method.upper() == "PUT":
                 case.body = VIEW
+    # With `topic`, these calls have the answers of /v1/topics/{topic}, which is tested by itself.
+    if case.path == "/v1/topics" and case.method.upper() in ("GET", "DELETE") and "topic" in (case.query or {}):
+        case.query["topic"] = "#"
 
 
 def filter_failure(context: schemathesis.HookContext, failure: Any, case: Any, response: Any) -> bool:

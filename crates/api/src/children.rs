@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::record::Record;
 
+/// Largest number of topics counted beneath a child.
+pub const BENEATH_MAX: usize = 1_000;
+
 /// One page of children. All pages of one list are of one revision.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct ChildrenPage {
@@ -12,8 +15,11 @@ pub struct ChildrenPage {
     pub revision: u64,
     /// The children, ordered by name. May be fewer than `limit`, because the size of a page and the time to count are limited too.
     pub items: Vec<Child>,
-    /// The cursor of the next page; `null` on the last.
+    /// The cursor of the next page; `null` on the last, and with `snapshot=false`.
     pub next: Option<String>,
+    /// With `snapshot=false`: whether more children follow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub more: Option<bool>,
 }
 
 /// A topic one level below another: it holds a value, or others lie beneath it, or both.
@@ -27,6 +33,6 @@ pub struct Child {
     pub record: Option<Record>,
     /// Number of topics beneath it.
     pub beneath: u64,
-    /// Whether there are more than `beneath`: counting stops at 1,000.
+    /// Whether there are more than `beneath`: counting stops at `beneath_max`.
     pub beneath_is_partial: bool,
 }

@@ -27,7 +27,7 @@ pub struct Record {
     pub timestamp: u64,
     /// The time at which the record expires, microseconds since the Unix epoch.
     pub expires_at: Option<u64>,
-    /// The QoS of the write, 0 to 2: the maximum QoS of deliveries. Only with `view=record` or `details=true`.
+    /// The QoS of the write, 0 to 2: the maximum QoS of deliveries. Only with `qos=true`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub qos: Option<u8>,
     /// The media type of the payload, as set by the publisher.

@@ -172,7 +172,7 @@ impl<'a> Writer<'a> {
     }
 }
 
-/// Sends `batch`, and leaves in it the values that must be sent again later.
+/// Sends `batch` once, and leaves in it the values that must be sent again.
 fn publish(nodes: &mut Retrying<'_>, batch: &mut Vec<Pending>, summary: &mut Summary) -> Result<(), CliError> {
     let now_us = SystemClock.now_us();
     summary.expired += batch
@@ -192,24 +192,16 @@ fn publish(nodes: &mut Retrying<'_>, batch: &mut Vec<Pending>, summary: &mut Sum
         )));
     }
     let mut outcome = Ok(());
-    for (mut pending, result) in std::mem::take(batch).into_iter().zip(results) {
+    for (pending, result) in std::mem::take(batch).into_iter().zip(results) {
         match result {
             WriteResult::Problem(problem) if Retrying::is_transient(&problem) => {
                 outcome = Err(CliError::Unavailable(problem.title));
                 batch.push(pending);
             }
-            // Nodes of version 0.2 refuse QoS 2.
-            WriteResult::Problem(problem) if pending.value.qos == 2 && problem.detail.starts_with("qos ") => {
-                pending.value.qos = 1;
-                batch.push(pending);
-            }
             result => pending.count(result, summary)?,
         }
     }
-    match outcome {
-        Ok(()) if !batch.is_empty() => publish(nodes, batch, summary),
-        outcome => outcome,
-    }
+    outcome
 }
 
 impl Pending {

@@ -2,18 +2,17 @@
 //!
 //! A branch is counted up to a bound and then skipped, so the time follows the number of children, not what lies beneath them.
 
+use banyan_api::children::BENEATH_MAX;
 use banyan_budget::Reservation;
 use banyan_core::keyspace::TopicRecord;
 use banyan_core::topic::TopicName;
 
 use super::{List, ListError, PAGE_BYTES_MAX, Row};
 
-/// Largest number of topics counted beneath a child.
-const BENEATH_MAX: usize = 1_000;
-/// Rows read at a time: a child that has more beneath it is skipped after them.
-const CHUNK_ROWS: usize = BENEATH_MAX + 2;
+/// Smallest number of rows read at a time, since each read begins with a search.
+const CHUNK_ROWS_MIN: usize = 16;
 /// Rows after which a page ends with the child that is being counted. Reading them takes some tenths of a second.
-const PAGE_ROWS: usize = 100 * CHUNK_ROWS;
+const PAGE_ROWS: usize = 100 * (BENEATH_MAX + 2);
 
 /// A topic one level below another: it holds a value, or others lie beneath it, or both.
 #[derive(Debug, PartialEq, Eq)]
@@ -22,7 +21,7 @@ pub struct Child {
     pub topic: String,
     /// Its record, if it holds a value.
     pub record: Option<TopicRecord>,
-    /// Number of topics beneath it, at most 1,000.
+    /// Number of topics beneath it, up to the requested bound.
     pub beneath: usize,
     /// Whether there are more.
     pub is_partial: bool,
@@ -52,8 +51,8 @@ impl Child {
         }
     }
 
-    fn count(&mut self) {
-        if self.beneath == BENEATH_MAX {
+    fn count(&mut self, beneath_max: usize) {
+        if self.beneath == beneath_max {
             self.is_partial = true;
         } else {
             self.beneath += 1;
@@ -84,14 +83,17 @@ impl List {
         &mut self,
         parent: Option<&str>,
         children_max: usize,
+        beneath_max: usize,
         turn: &mut Reservation,
     ) -> Result<Children, ListError> {
         let levels = levels_below(parent);
         let mut items: Vec<Child> = Vec::new();
+        // A child that has more beneath it is skipped after these.
+        let chunk_rows = CHUNK_ROWS_MIN.max(beneath_max + 2);
         let (mut rows, mut bytes) = (0, 0);
         loop {
             let turn = items.is_empty().then_some(&mut *turn);
-            let page = self.next(CHUNK_ROWS, PAGE_BYTES_MAX, turn).await?;
+            let page = self.next(chunk_rows, PAGE_BYTES_MAX, turn).await?;
             rows += page.rows.len();
             for row in page.rows {
                 if parent == Some(row.0.as_str()) {
@@ -99,7 +101,7 @@ impl List {
                 }
                 let known = items.last_mut();
                 if let Some(child) = known.filter(|child| child.topic == branch(&row.0, levels)) {
-                    child.count();
+                    child.count(beneath_max);
                     continue;
                 }
                 if items.len() == children_max || rows > PAGE_ROWS || bytes >= PAGE_BYTES_MAX {

@@ -31,8 +31,11 @@ pub(crate) fn translate(
 ) -> Result<Translated, Failure> {
     let topic = TopicName::parse(&message.topic)?;
     refuse_reserved(&topic)?;
+    let qos = message.qos;
+    if qos > 2 {
+        return Err(Failure::body("qos must be 0, 1 or 2."));
+    }
     let mut ignored = message.overridden.clone();
-    let qos = qos(message, &mut ignored)?;
     let payload = payload_bytes(&message.payload)?;
     let WriteProperties {
         timestamp_us,
@@ -81,21 +84,6 @@ pub(crate) fn translate(
         write_id: message.write_id.clone().filter(|id| !id.is_empty()).or(in_properties),
         ignored: names::listed(ignored.into_iter().chain(message.unknown.iter().map(String::as_str))),
     })
-}
-
-/// The QoS of a listed record counts only when it undoes a deletion. Records of version 0.2 had none, so programs that publish
-/// them as read rely on QoS 1.
-fn qos(message: &Publish, ignored: &mut Vec<&str>) -> Result<u8, Failure> {
-    // Not `revision`, which the lines of `GET /v1/messages` have too.
-    let is_record = message.unknown.iter().any(|name| name == "created_revision");
-    match message.qos {
-        3.. => Err(Failure::body("qos must be 0, 1 or 2.")),
-        0 | 2 if is_record && !message.if_absent => {
-            ignored.push("qos");
-            Ok(1)
-        }
-        qos => Ok(qos),
-    }
 }
 
 /// The control properties in the metadata of a write; without `names` there are none.

@@ -15,6 +15,8 @@ pub(crate) struct Shown {
     pub(crate) preview: Option<usize>,
     /// The other fields, among them the publisher.
     pub(crate) details: bool,
+    /// The QoS. It is not among the details, because programs for version 0.2 publish records as read, and rely on QoS 1.
+    pub(crate) qos: bool,
     /// Whether JSON payloads are embedded, which does not keep their line ends; otherwise they are text.
     pub(crate) json: bool,
     /// Decides which user properties readers receive.
@@ -28,6 +30,7 @@ impl Shown {
             values: true,
             preview: None,
             details: true,
+            qos: false,
             json: true,
             names,
         }
@@ -68,9 +71,9 @@ pub(crate) fn item(topic: &TopicName, record: &TopicRecord, shown: Shown) -> Rec
         content_type: content_type.map(str::to_owned),
         ..Record::default()
     };
+    item.qos = shown.qos.then(|| record.qos());
     if shown.details {
         item.created_revision = Some(record.created_revision());
-        item.qos = Some(record.qos());
         item.payload_format = Some(metadata.payload_format().unwrap_or(0));
         item.response_topic = metadata.response_topic().map(str::to_owned);
         item.correlation_data_base64 = metadata.correlation_data().map(encode_base64);

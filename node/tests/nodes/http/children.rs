@@ -128,3 +128,27 @@ fn the_empty_first_level_has_children() {
         .is_problem(400, "invalid-parameter");
     get(&cursor(&node.get("/v1/children?limit=1"))).is_problem(400, "invalid-parameter");
 }
+
+#[test]
+fn a_poll_can_count_less_and_keep_no_snapshot() {
+    let node = Node::start();
+    for topic in (0..40)
+        .map(|index| format!("a/{index}"))
+        .chain(["b/1", "c/1"].map(str::to_owned))
+    {
+        node.put(&topic, "x");
+    }
+    let page = node.get("/v1/children?beneath_max=1&snapshot=false&limit=2");
+    assert_eq!(
+        children(&page),
+        [("a".to_owned(), 0, 1, true), ("b".to_owned(), 0, 1, false)]
+    );
+    assert_eq!(
+        (&page.json()["next"], &page.json()["more"]),
+        (&json!(null), &json!(true))
+    );
+    assert_eq!(node.service().lists().lease_count(), 0);
+    assert_eq!(node.get("/v1/children?snapshot=false&start=b").json()["more"], false);
+    node.get("/v1/children?beneath_max=0")
+        .is_problem(400, "invalid-parameter");
+}

@@ -102,7 +102,10 @@ fn undo_restores_bytes_properties_qos_and_the_lack_of_an_expiry() {
     let node = Node::start();
     set_default_of_cache(&node);
     let publish = |message: &Value| post(&node, "/v1/publish", &[("Banyan-Verbatim", "true")], message);
-    let read = || node.get("/v1/topics?topic=cache/1&view=record&json=false").json();
+    let read = || {
+        node.get("/v1/topics?topic=cache/1&view=record&qos=true&json=false")
+            .json()
+    };
     for qos in 0..=2 {
         let mut put = lasting("cache/1");
         put["qos"] = json!(qos);
@@ -110,8 +113,7 @@ fn undo_restores_bytes_properties_qos_and_the_lack_of_an_expiry() {
         put["content_type"] = json!("application/json");
         put["user_properties"] = json!([["unit", "C"]]);
         post(&node, "/v1/transactions", &[], &json!({ "then": [{ "put": put }] }));
-        let listed = node.get("/v1/topics?details=true&json=false").json()["items"][0].take();
-        let mut undo = listed.clone();
+        let mut undo = node.get("/v1/topics?details=true&qos=true&json=false").json()["items"][0].take();
         for member in ["retain", "if_absent", "never_expires"] {
             undo[member] = json!(true);
         }
@@ -122,11 +124,7 @@ fn undo_restores_bytes_properties_qos_and_the_lack_of_an_expiry() {
             assert_eq!(read()[member], put[member], "{member}");
         }
 
-        // Otherwise a record is published with QoS 1, as an event and as a value.
-        assert!(publish(&listed).json()["revision"].is_u64());
-        undo["if_absent"] = json!(false);
-        undo["timestamp"].take();
-        publish(&undo);
-        assert_eq!(read()["qos"], 1);
+        // Programs that publish records as read rely on the default.
+        assert!(node.get("/v1/topics?details=true").json()["items"][0]["qos"].is_null());
     }
 }

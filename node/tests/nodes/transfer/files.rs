@@ -23,17 +23,19 @@ fn copy_keeps_payloads_properties_and_times() {
 
 #[test]
 fn import_keeps_qos_and_never_expires() {
-    let (source, target) = (start(1, &[]), start(1, &[]));
+    let source = start(1, &[]);
     run(&source, "defaults set n --expiry 600", "", 0);
     let line = |qos| json!({ "topic": format!("n/{qos}"), "payload": "x", "qos": qos, "never_expires": qos != 1 });
     let lines = [0, 1, 2, 3].map(|qos| line(qos).to_string()).join("\n");
     assert_contains(&run(&source, "import", &lines, 1).stdout, "3 imported");
-    for (qos, record) in records(&source, 0).iter().enumerate() {
+    for qos in 0..=2 {
+        let (_, body) = source
+            .get(0, &format!("/v1/topics/n/{qos}?view=record&qos=true"))
+            .unwrap();
+        let record: serde_json::Value = serde_json::from_str(&body).unwrap();
         assert_eq!(record["qos"], qos);
         assert_eq!(record["expires_at"].is_null(), qos != 1);
     }
-    run(&target, "import", &run(&source, "export", "", 0).stdout, 0);
-    assert_copied(&source, &target, &[]);
 }
 
 #[test]

@@ -58,6 +58,7 @@ pub(crate) const PARAMETERS: &[&str] = &[
     "values",
     "preview",
     "details",
+    "qos",
     "json",
     "timeout",
     "interval_ms",

@@ -12,12 +12,13 @@ use crate::http::extract::query::Query;
 pub(crate) use crate::request::record::{Shown, item, payload, user_properties};
 
 impl Shown {
-    /// What `query` requests by `preview`, `details` and `json`.
+    /// What `query` requests by `preview`, `details`, `qos` and `json`.
     pub(in crate::http) fn of(http: &Http, query: &Query, values: bool) -> Result<Self, Failure> {
         Ok(Self {
             values,
             preview: query.number("preview")?,
             details: query.flag("details", false)?,
+            qos: query.flag("qos", false)?,
             json: query.flag("json", true)?,
             names: http.service.control_names(),
         })

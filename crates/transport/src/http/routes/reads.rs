@@ -1,7 +1,7 @@
 //! The routes that read topics and follow their changes.
 
 use banyan_api::changes::{ChangesPage, FeedLine};
-use banyan_api::children::ChildrenPage;
+use banyan_api::children::{BENEATH_MAX, ChildrenPage};
 use banyan_api::list::{ListEnd, ListPage};
 use banyan_api::messages::{MessageLine, RATE_MAX};
 use banyan_api::problem::ProblemKind::*;
@@ -29,6 +29,7 @@ const WHERE: Parameter = query(
     "Only values that meet this condition, such as `$.temp > 30 && $.unit == 'C'`.",
 );
 const DETAILS: Parameter = query("details", Flag, "Adds the publisher and all properties.");
+const QOS: Parameter = query("qos", Flag, "Adds the QoS of the write to a record.");
 const FILTERS: Parameter = query(
     "filter",
     Like(schema::<Vec<TopicFilter>>),
@@ -104,7 +105,7 @@ fn get_topic() -> Description {
             header("If-None-Match", Text, "An `ETag` that the client has."),
         ])
         .with(CONSISTENCY)
-        .with(&[JSON])
+        .with(&[JSON, QOS])
         .responds(
             200,
             "The payload with the content type that it was written with.",
@@ -131,6 +132,7 @@ fn of_records(description: Description) -> Description {
         .with(&[LIMIT, DETAILS])
         .with(PAYLOADS)
         .with(CONSISTENCY)
+        .with(&[QOS])
         .sets(&[STALENESS])
 }
 
@@ -180,6 +182,18 @@ fn list_topics() -> Description {
 
 fn list_children(description: Description) -> Description {
     of_records(description.with(&[query("start", Text, "From the child with this name on."), CURSOR]))
+        .with(&[
+            query(
+                "beneath_max",
+                Between(1, BENEATH_MAX as u64),
+                "Stops counting beneath a child at this number; by default the maximum.",
+            ),
+            query(
+                "snapshot",
+                Flag,
+                "`false` keeps no snapshot for further pages: `next` is `null`, and `start` continues.",
+            ),
+        ])
         .explained("Each child has its record, if it holds a value, and the number of topics beneath it.")
         .returns::<ChildrenPage>()
         .fails(&[InvalidTopic, InvalidCursor, CursorExpired])

@@ -1,7 +1,7 @@
 //! `GET /v1/children/{topic}`: the next level below a topic, with the number of topics beneath each.
 
 use axum::http::{HeaderMap, Uri};
-use banyan_api::children::{self, ChildrenPage};
+use banyan_api::children::{self, BENEATH_MAX, ChildrenPage};
 use banyan_api::list::LIMIT_DEFAULT;
 use banyan_core::keyspace::Selection;
 use banyan_core::store::Direction;
@@ -19,14 +19,17 @@ use crate::http::respond::{gzip, render};
 const PATH_PREFIX: &str = "/v1/children/";
 
 /// All parameters; the first one is for topics that are not in the path.
-const PARAMETERS: [&str; 10] = [
+const PARAMETERS: [&str; 13] = [
     "topic",
     "start",
     "limit",
     "cursor",
+    "snapshot",
+    "beneath_max",
     "values",
     "preview",
     "details",
+    "qos",
     "json",
     "consistency",
     "at_least",
@@ -45,14 +48,22 @@ pub(crate) async fn get_by_path(http: Caller, uri: Uri, headers: HeaderMap) -> A
 
 async fn answer(http: &Caller, parent: Option<&str>, query: &Query, headers: &HeaderMap) -> Answer {
     let limit = list::limit(query, false)?.unwrap_or(LIMIT_DEFAULT);
+    let keeps_snapshot = query.flag("snapshot", true)?;
+    let beneath_max = query.number("beneath_max")?.unwrap_or(BENEATH_MAX);
+    if !(1..=BENEATH_MAX).contains(&beneath_max) {
+        return Err(Failure::parameter(
+            "beneath_max",
+            format_args!("write a number from 1 to {BENEATH_MAX}."),
+        ));
+    }
     let (mut list, read) = match query.get("cursor") {
         Some(cursor) => (resume(http, cursor, parent, query).await?, None),
         None => list::begin(http, listing(parent, query)?, query).await?,
     };
     let shown = Shown::of(http, query, list.listing().values)?;
     let mut turn = http.service.budgets().pages.take_soon().await?;
-    let found = list.next_children(parent, limit, &mut turn).await?;
-    let last = found.items.last().filter(|_| found.more);
+    let found = list.next_children(parent, limit, beneath_max, &mut turn).await?;
+    let last = found.items.last().filter(|_| found.more && keeps_snapshot);
     let revision = list.revision();
     let next = last.map(|last| list.cursor_after_child(last, parent));
     let records = found.items.iter().filter_map(|child| child.record.as_ref());
@@ -61,6 +72,7 @@ async fn answer(http: &Caller, parent: Option<&str>, query: &Query, headers: &He
         revision,
         items: found.items.iter().map(|child| item(child, shown)).collect(),
         next,
+        more: (!keeps_snapshot).then_some(found.more),
     })
     .await?;
     if let Some(read) = read {

@@ -35,6 +35,7 @@ const PARAMETERS: &[&str] = &[
     "values",
     "preview",
     "details",
+    "qos",
     "json",
     "count",
     "consistency",
@@ -61,7 +62,7 @@ pub(crate) async fn get_root(http: Caller, uri: Uri, headers: HeaderMap) -> Answ
         refuse(
             &query,
             PARAMETERS,
-            &["topic", "view", "json", "consistency", "at_least"],
+            &["topic", "view", "json", "qos", "consistency", "at_least"],
             "cannot be combined with topic=.",
         )?;
         return single::read(&http, &topic, &query, &headers).await;

@@ -33,7 +33,7 @@ use crate::request::never_expires::ForcedDefaults;
 pub(crate) const PATH_PREFIX: &str = "/v1/topics/";
 
 /// Parameters for reading one topic, in addition to `topic`.
-const READ_PARAMETERS: &[&str] = &["view", "json", "consistency", "at_least"];
+const READ_PARAMETERS: &[&str] = &["view", "json", "qos", "consistency", "at_least"];
 
 pub(crate) async fn get_by_path(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
     let query = Query::parse(uri.query(), READ_PARAMETERS)?;
@@ -76,6 +76,7 @@ pub(crate) async fn read(http: &Caller, topic: &TopicName, query: &Query, reques
         Some(_) => return Err(Failure::parameter("view", "write record or payload.")),
     };
     let shown = render::Shown {
+        qos: query.flag("qos", false)?,
         json: query.flag("json", true)?,
         ..render::Shown::whole(http.service.control_names())
     };
