@@ -290,6 +290,10 @@ async fn confirm_read_index(raft: &Raft<TypeConfig, StateMachine>) -> Result<u64
     match tokio::time::timeout(READ_INDEX_TIMEOUT, raft.get_read_linearizer(ReadPolicy::ReadIndex)).await {
         _ if planted(Bug::P05) => Ok(raft.metrics().borrow_watched().last_applied.map_or(0, |id| id.index())),
         Ok(Ok(linearizer)) => Ok(linearizer.read_log_id().index()),
+        // Clients see the reason, and openraft's text is a dump of the membership.
+        Ok(Err(error)) if error.api_error().is_some() => {
+            Err(ReadIndexError("no quorum has confirmed the leader".to_owned()))
+        }
         Ok(Err(error)) => Err(ReadIndexError(error.to_string())),
         Err(_) => Err(ReadIndexError("the leader reached no quorum in time".to_owned())),
     }
