@@ -7,5 +7,5 @@ export default [
   { ignores: ['interop/.venv'] },
   js.configs.recommended,
   { files: ['{examples,interop}/**'], ignores: ['examples/secured/web/**'], languageOptions: { globals: globals.node } },
-  { files: ['examples/{lamps,live-view,secured/web}/**', 'interop/sync/**'], languageOptions: { globals: globals.browser } },
+  { files: ['examples/{lamps,live-view,secured/web}/**', 'interop/{console,sync}/**', 'node/console/**'], languageOptions: { globals: globals.browser } },
 ]

@@ -315,6 +315,16 @@ pub struct Me {
     pub token_rules: Option<Vec<String>>,
     /// Time at which the credentials expire.
     pub expires_at: Option<u64>,
+    /// The mode of the cluster: `open`, `observe` or `enforce`.
+    #[serde(default)]
+    pub mode: String,
+    /// Its rights over the cluster, of `monitor`, `operate`, `mint` and `admin`. All of them unless the mode is `enforce`;
+    /// `/v1/security` is still for administrators only, once there is one.
+    #[serde(default)]
+    pub rights: Vec<String>,
+    /// The origins at which browsers reach the members, including members that are down.
+    #[serde(default)]
+    pub origins: Vec<String>,
 }
 
 /// Body of `PUT /v1/security/me/password`.

@@ -18,6 +18,8 @@ use crate::status::{MemberStatus, NodeStatus, Status};
 
 /// Interval between samples.
 const STEP: Duration = Duration::from_secs(5);
+/// Interval between requests while the first sample waits for members.
+const START_POLL: Duration = Duration::from_millis(250);
 /// Age at which a sample is discarded.
 const SPAN: Duration = Duration::from_secs(15 * 60);
 
@@ -74,6 +76,11 @@ impl History {
 
     /// Records the status of all members; never returns.
     pub(crate) async fn keep_recording(self: Arc<Self>) {
+        // The first sample should have all origins: a console may connect only to those that are known when it is loaded.
+        let deadline = Instant::now() + STEP;
+        while Instant::now() < deadline && !self.all_answer().await {
+            tokio::time::sleep(START_POLL).await;
+        }
         let mut tick = tokio::time::interval(STEP);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -81,6 +88,11 @@ impl History {
             let (now, now_us) = (Instant::now(), self.clock.now_us());
             self.record(self.status.of_cluster().await.members, now, now_us);
         }
+    }
+
+    async fn all_answer(&self) -> bool {
+        let members = self.status.of_cluster().await.members;
+        !members.is_empty() && members.iter().all(|member| member.node.is_some())
     }
 
     fn record(&self, members: Vec<MemberStatus>, now: Instant, now_us: u64) {
@@ -95,9 +107,19 @@ impl History {
     /// pages can continue at this node.
     #[must_use]
     pub fn member_origins(&self) -> Vec<PageOrigin> {
+        self.origins_of(|id| id != self.node_id)
+    }
+
+    /// As [`member_origins`](Self::member_origins), with the origin of this node.
+    #[must_use]
+    pub fn origins(&self) -> Vec<PageOrigin> {
+        self.origins_of(|_| true)
+    }
+
+    fn origins_of(&self, is_wanted: impl Fn(u64) -> bool) -> Vec<PageOrigin> {
         let all = self.members.read();
-        let others = all.iter().filter(|(id, _)| **id != self.node_id);
-        let origins = others.filter_map(|(_, series)| series.latest.as_ref()?.1.http_origin.as_deref());
+        let wanted = all.iter().filter(|(id, _)| is_wanted(**id));
+        let origins = wanted.filter_map(|(_, series)| series.latest.as_ref()?.1.http_origin.as_deref());
         origins.filter_map(PageOrigin::parse).collect()
     }
 

@@ -20,7 +20,7 @@ fn argument(key: &'static Key) -> Arg {
         Kind::Text { choices, .. } if !choices.is_empty() => argument.value_name("WORD"),
         Kind::Text { .. } if key.example.contains("= \"/") => argument.value_name("PATH"),
         Kind::Text { .. } => argument.value_name("TEXT"),
-        Kind::Switch => argument
+        Kind::Switch { .. } => argument
             .value_name("true|false")
             .num_args(0..=1)
             .default_missing_value("true")

@@ -27,8 +27,11 @@ pub enum Kind {
         /// The words allowed; empty: any text.
         choices: &'static [&'static str],
     },
-    /// True or false; false by default.
-    Switch,
+    /// True or false.
+    Switch {
+        /// Its value if it is not set.
+        default: bool,
+    },
     /// A whole number.
     Number {
         /// `None`: chosen by the node.
@@ -68,7 +71,8 @@ impl Kind {
         match self {
             Self::Text { default, .. } => default.map(str::to_owned),
             Self::Number { default, .. } => default.map(|default| self.number_text(default)),
-            Self::List { default: [] } | Self::Switch => None,
+            Self::List { default: [] } | Self::Switch { default: false } => None,
+            Self::Switch { default: true } => Some("true".to_owned()),
             Self::List { default } => Some(default.join(",")),
         }
     }
@@ -107,7 +111,7 @@ pub(crate) const fn one_of(default: &'static str, choices: &'static [&'static st
 }
 
 pub(crate) const fn switch() -> Kind {
-    Kind::Switch
+    Kind::Switch { default: false }
 }
 
 pub(crate) const fn list(default: &'static [&'static str]) -> Kind {

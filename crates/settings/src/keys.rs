@@ -139,6 +139,8 @@ settings! {
         CORS_ORIGINS = cors_origins, list(&[]), example ["https://app.example.org"],
             "Origins of web pages that may read and write over HTTP (CORS), as SCHEME://HOST[:PORT], PORT * for any; \
              empty: only the node's own";
+        CONSOLE = console: bool, Kind::Switch { default: true }, example false,
+            "Serve the web console at /console/; it has only the rights of its user";
     }
     group "Founding and joining" {
         BOOTSTRAP = bootstrap, switch(), example true,

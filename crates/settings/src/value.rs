@@ -89,7 +89,10 @@ impl Values {
     }
 
     pub(crate) fn switch(&self, key: &Key) -> bool {
-        matches!(self.0.get(key.name), Some((Value::Switch(true), _)))
+        match self.0.get(key.name) {
+            Some((Value::Switch(on), _)) => *on,
+            _ => matches!(key.kind, Kind::Switch { default: true }),
+        }
     }
 
     /// The configured number of `key`, or its default.
@@ -115,7 +118,7 @@ impl Values {
 fn parse_text(key: &Key, text: &str) -> Result<Value, String> {
     match &key.kind {
         Kind::Text { .. } => check_text(key, text).map(Value::Text),
-        Kind::Switch => match (text, parse_switch(text)) {
+        Kind::Switch { .. } => match (text, parse_switch(text)) {
             ("true", _) => Ok(Value::Switch(true)),
             ("false", _) => Ok(Value::Switch(false)),
             (_, Some(meant)) => Err(format!("`{text}` is neither `true` nor `false`: write {meant}")),

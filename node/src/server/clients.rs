@@ -83,6 +83,10 @@ pub(super) fn serve_clients(
             .chain(&settings.http_advertise)
             .cloned()
             .collect(),
+        console: settings.console.then(|| http::Console {
+            files: include!(concat!(env!("OUT_DIR"), "/console.rs")),
+            folder: cfg!(debug_assertions).then_some(concat!(env!("CARGO_MANIFEST_DIR"), "/console")),
+        }),
         ..HttpSettings::default()
     };
     let jobs = jobs::run(JobParts {

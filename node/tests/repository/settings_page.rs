@@ -23,7 +23,7 @@ A node reads its settings when it starts. `banyan config check FILE` reports the
 
 fn row(key: &Key) -> String {
     let values = match key.kind {
-        Kind::Switch => "`true`, `false`".to_owned(),
+        Kind::Switch { .. } => "`true`, `false`".to_owned(),
         Kind::Number { min, max, .. } => [min, max].map(|bound| key.kind.number_text(bound)).join(" to "),
         Kind::Text { choices, .. } if !choices.is_empty() => format!("`{}`", choices.join("`, `")),
         Kind::Text { .. } | Kind::List { .. } => {

@@ -43,7 +43,7 @@ pub(super) fn explain(line: &str) -> Option<String> {
     let value = rest.trim_start().strip_prefix(['=', ':'])?;
     let value = value.split(" #").next().unwrap_or_default().trim();
     let value = match &key.kind {
-        Kind::Switch => parse_switch(value)?.to_string(),
+        Kind::Switch { .. } => parse_switch(value)?.to_string(),
         Kind::Text { .. } => quoted(value),
         Kind::Number { bytes: true, .. } if parse_bytes(value).is_some() => quoted(value),
         Kind::Number { .. } => value.parse::<u64>().ok()?.to_string(),

@@ -93,8 +93,8 @@ fn read_value(key: &'static Key, value: &DeValue<'_>) -> Result<Value, String> {
     match (&key.kind, value) {
         (Kind::Text { .. }, DeValue::String(text)) => value::check_text(key, text).map(Value::Text),
         (Kind::Text { .. }, _) => wrong_type("text in quotes"),
-        (Kind::Switch, DeValue::Boolean(on)) => Ok(Value::Switch(*on)),
-        (Kind::Switch, _) => wrong_type("`true` or `false`"),
+        (Kind::Switch { .. }, DeValue::Boolean(on)) => Ok(Value::Switch(*on)),
+        (Kind::Switch { .. }, _) => wrong_type("`true` or `false`"),
         (Kind::Number { bytes: true, .. }, DeValue::String(text)) => match value::parse_bytes(text) {
             Some(number) => value::check_number(key, number),
             None => Err(format!(

@@ -1,23 +1,24 @@
 //! Requests without a handler: unknown paths, unsupported methods, and `OPTIONS`.
 
 use axum::extract::State;
-use axum::http::{Method, StatusCode, Uri};
+use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::IntoResponse;
 
-use super::Http;
 use super::cluster::health;
 use super::respond::problem;
 use super::respond::problem::Answer;
+use super::{Http, console};
 
 /// Handles a path without a route.
 ///
 /// `OPTIONS /` and `OPTIONS *` refer to the server as a whole. Load balancers send them as a health check, as HAProxy
 /// does with `option httpchk`.
-pub(super) async fn path(state: State<Http>, method: Method, uri: Uri) -> Answer {
+pub(super) async fn path(state: State<Http>, method: Method, uri: Uri, headers: HeaderMap) -> Answer {
     if method == Method::OPTIONS && matches!(uri.path(), "/" | "*") {
         return health::ready(state).await.map(IntoResponse::into_response);
     }
-    Err(problem::route_not_found(&uri))
+    let redirect = console::redirect(&state, &uri, &headers).filter(|_| matches!(method, Method::GET | Method::HEAD));
+    redirect.ok_or_else(|| problem::route_not_found(&uri))
 }
 
 /// Handles a method that the route does not support. The router adds `Allow`.

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `routes` | the table of all routes, with the right that each needs |
 //! | `openapi` | the description of the routes, as JSON and as a page |
+//! | `console` | the files of the web page |
 //! | `layers` | the steps of every request on the way to its route |
 //! | `access`, `cors`, `budget` | among them: authentication, requests from web pages, memory for bodies |
 //! | `fallback` | unknown paths and methods, and `OPTIONS` |
@@ -28,6 +29,7 @@ mod access;
 mod budget;
 mod cluster;
 mod connection;
+mod console;
 mod cors;
 mod couch;
 mod extract;
@@ -57,6 +59,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use self::connection::serve::serve;
 pub use self::connection::websocket::ServeMqtt;
+pub use self::console::Console;
 pub use self::routes::routes;
 use crate::jobs::ServeCouch;
 
@@ -90,6 +93,8 @@ pub struct HttpSettings {
     pub websocket_origins: Arc<[String]>,
     /// Origins of pages that may read and write, in addition to pages served by this node.
     pub cors_origins: Arc<[PageOrigin]>,
+    /// The page at `/console/`; `None` disables it.
+    pub console: Option<Console>,
 }
 
 impl Default for HttpSettings {
@@ -107,6 +112,7 @@ impl Default for HttpSettings {
             mqtt: None,
             websocket_origins: Arc::default(),
             cors_origins: Arc::default(),
+            console: None,
         }
     }
 }

@@ -3,6 +3,7 @@
 mod budgets;
 mod changes;
 mod children;
+mod console;
 mod couch;
 mod curl;
 mod cursors;

@@ -22,7 +22,8 @@ fn every_route_is_described_and_every_link_resolves() {
     let (document, page) = (node.get("/openapi.json").json(), node.get("/docs"));
     let described = BTreeSet::from_iter(operations(&document).map(|(method, path, _)| format!("{method} {path}")));
     let routes = banyan_transport::http::routes()
-        .filter(|(method, path)| method != "OPTIONS" && *path != "/v1/topics/" && !path.starts_with("/couch"));
+        .filter(|(method, path)| method != "OPTIONS" && *path != "/v1/topics/" && !path.starts_with("/couch"))
+        .filter(|(_, path)| !path.starts_with("/console/"));
     assert_eq!(
         described,
         routes

@@ -218,6 +218,7 @@ fn users_change_their_own_passwords() {
     add_user(&node, "ann", &[]);
     let me = get(&node, By::User("ann"), "/v1/security/me").ok().json();
     assert_eq!((&me["user"], &me["token"]), (&json!("ann"), &json!(null)));
+    assert_eq!((&me["mode"], &me["rights"]), (&json!("enforce"), &json!([])));
     let change = |old: &str| {
         let body = json!({ "old": old, "new": "battery staple" });
         put(&node, By::User("ann"), "/v1/security/me/password", &body)

@@ -208,6 +208,8 @@ const REQUESTS: &[Request] = &[
     to("GET", "/mqtt"),
     to("GET", "/openapi.json"),
     to("GET", "/docs"),
+    to("GET", "/console/"),
+    to("GET", "/console/{*file}").at("/console/0/main.js"),
 ];
 
 /// Requests to this route are invalid, because the topic is missing.

@@ -1,5 +1,6 @@
 //! The routes for operators: sessions, members, and the node itself.
 
+use crate::http::console;
 use banyan_api::backlog::Backlogs;
 use banyan_api::cluster::{ClusterStatus, Health, Members, MembershipChange};
 use banyan_api::drain::Drain;
@@ -167,5 +168,7 @@ pub(super) fn node() -> Vec<Route> {
         route(GET, "/mqtt", Nothing, websocket::upgrade).is(mqtt),
         route(GET, "/openapi.json", Nothing, openapi::json).is(json),
         route(GET, "/docs", Nothing, openapi::html).is(html),
+        route(GET, "/console/", Nothing, console::page),
+        route(GET, "/console/{*file}", Nothing, console::file),
     ]
 }

@@ -38,7 +38,7 @@ pub(super) struct Route {
     pub(super) method: Method,
     pub(super) path: &'static str,
     pub(super) needs: Needs,
-    /// `None` for routes that only explain a mistake, repeat another route, or belong to the CouchDB protocol.
+    /// `None` for routes that only explain a mistake, repeat another route, or belong to CouchDB or the console.
     pub(super) description: Option<Description>,
     /// Whether the handler deals with `If-Match` and `If-None-Match`. Other routes refuse them.
     has_entity_tags: bool,

@@ -9,8 +9,8 @@ use axum::response::IntoResponse;
 use banyan_api::problem::ProblemKind;
 use banyan_api::security::{ChangePassword, Me};
 use banyan_core::command::SecurityChange;
-use banyan_core::security::{Credential, Directory, EVERYONE, Rule};
-use banyan_security::{Credentials, Login};
+use banyan_core::security::{ClusterRight, Credential, Directory, EVERYONE, Rule};
+use banyan_security::{Credentials, Login, Permissions};
 
 use super::passwords::PasswordChange;
 use super::read;
@@ -29,14 +29,33 @@ pub(in crate::http) async fn get(caller: Caller, uri: Uri) -> Answer {
         .and_then(|id| directory.token(id))
         .map(|token| texts(&token.rules));
     let rules = rules_by_role(&directory, credential).into_iter();
+    let origins = caller.service.history().origins();
     let me = Me {
         user: credential.map(|credential| credential.user.to_string()),
         token: token.map(ToString::to_string),
         rules: rules.flat_map(|(_, rules)| texts(&rules)).collect(),
         token_rules,
         expires_at: credential.and_then(|credential| directory.expires_at_us(credential)),
+        mode: directory.mode().name().to_owned(),
+        rights: cluster_rights(&caller.access.permissions()),
+        origins: origins.iter().map(ToString::to_string).collect(),
     };
     Ok(Json(me).into_response())
+}
+
+fn cluster_rights(permissions: &Permissions) -> Vec<String> {
+    let all = [
+        ClusterRight::Monitor,
+        ClusterRight::Operate,
+        ClusterRight::Mint,
+        ClusterRight::Admin,
+    ];
+    let held = all.iter().filter(|right| match permissions {
+        Permissions::Unrestricted => true,
+        Permissions::Limited(rights) => rights.require(**right).is_ok(),
+        Permissions::Ended(_) => false,
+    });
+    held.map(ToString::to_string).collect()
 }
 
 /// The rules of a client, and of the role `everyone`, by the names of their roles.

@@ -1,0 +1,112 @@
+//! `/console/`: the files of the web page. Its sources are in `node/console`.
+//!
+//! All files but the page itself are under `/console/DIGEST/`, so browsers cache them and never mix two versions.
+
+use std::path::Path;
+
+use axum::extract::State;
+use axum::http::header::{
+    ACCEPT, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
+};
+use axum::http::{HeaderMap, Uri};
+use axum::response::{IntoResponse, Redirect, Response};
+use banyan_api::problem::ProblemKind;
+use banyan_runtime::blocking;
+use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::Http;
+use super::respond::gzip;
+use super::respond::problem::{Answer, Failure};
+
+/// The content security policy, up to the origins of the members. Without any trusted types, no text can become markup.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob:; base-uri 'none'; \
+    form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'; connect-src 'self'";
+
+/// The sources of the console.
+#[derive(Debug, Clone, Copy)]
+pub struct Console {
+    /// Name and content of each file.
+    pub files: &'static [(&'static str, &'static [u8])],
+    /// A folder whose files replace those of the same name, so that a reload shows an edit.
+    pub folder: Option<&'static str>,
+}
+
+impl Console {
+    /// Returns the digest of all files, and the content of the file `wanted`.
+    fn read(self, wanted: &str) -> (String, Option<Bytes>) {
+        let (mut digest, mut found) = (0, None);
+        for (name, embedded) in self.files {
+            let edited = self
+                .folder
+                .and_then(|folder| std::fs::read(Path::new(folder).join(name)).ok());
+            let content = edited.map_or(Bytes::from_static(embedded), Bytes::from);
+            digest = xxh3_64_with_seed(&content, digest);
+            if *name == wanted {
+                found = Some(content);
+            }
+        }
+        (format!("{digest:016x}"), found)
+    }
+}
+
+/// Sends a browser from `/` to the page. The location is relative, because a proxy may serve the node under a path.
+pub(super) fn redirect(http: &Http, uri: &Uri, headers: &HeaderMap) -> Option<Response> {
+    let accepted = headers.get(ACCEPT).and_then(|accepted| accepted.to_str().ok());
+    let is_browser = accepted.is_some_and(|accepted| accepted.contains("text/html"));
+    let is_meant = uri.path() == "/console" || uri.path() == "/" && is_browser;
+    (is_meant && http.settings.console.is_some()).then(|| Redirect::temporary("console/").into_response())
+}
+
+pub(super) async fn page(State(http): State<Http>) -> Answer {
+    let (digest, html) = read(&http, "index.html").await?;
+    let origins = http.service.history().origins().into_iter();
+    let policy = origins.fold(POLICY.to_owned(), |policy, origin| format!("{policy} {origin}"));
+    let headers = [
+        (CONTENT_TYPE, "text/html; charset=utf-8"),
+        (CONTENT_SECURITY_POLICY, &policy),
+        (CACHE_CONTROL, "no-cache"),
+        (REFERRER_POLICY, "strict-origin"),
+        (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    ];
+    Ok((headers, String::from_utf8_lossy(&html).replace("DIGEST", &digest)).into_response())
+}
+
+pub(super) async fn file(State(http): State<Http>, uri: Uri, request: HeaderMap) -> Answer {
+    let path = uri.path().strip_prefix("/console/");
+    let (version, name) = path.and_then(|path| path.split_once('/')).ok_or_else(not_found)?;
+    let content_type = match name.rsplit_once('.') {
+        Some((_, "js")) => "text/javascript; charset=utf-8",
+        Some((_, "css")) => "text/css; charset=utf-8",
+        Some((_, "svg")) => "image/svg+xml",
+        _ => return Err(not_found()),
+    };
+    let (digest, content) = read(&http, name).await?;
+    if version != digest {
+        return Err(not_found());
+    }
+    let headers = [
+        (CONTENT_TYPE, content_type),
+        (CACHE_CONTROL, "max-age=31536000, immutable"),
+        (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    ];
+    Ok(gzip::if_accepted(&request, (headers, content).into_response()))
+}
+
+async fn read(http: &Http, name: &str) -> Result<(String, Bytes), Failure> {
+    let Some(console) = http.settings.console else {
+        let detail = "The console is turned off at this node. To turn it on, remove the setting console = false.";
+        return Err(Failure::new(ProblemKind::RouteNotFound, detail));
+    };
+    let name = name.to_owned();
+    let (digest, content) = match console.folder {
+        Some(_) => blocking::compute(move || console.read(&name)).await,
+        None => console.read(&name),
+    };
+    Ok((digest, content.ok_or_else(not_found)?))
+}
+
+fn not_found() -> Failure {
+    let detail = "The console of this node has no such file. Open /console/ again.";
+    Failure::new(ProblemKind::RouteNotFound, detail)
+}

@@ -1,0 +1,185 @@
+// Views, sessions, sync and security, by the page alone. The last tests secure the cluster, and build on each other.
+
+import assert from 'node:assert/strict'
+import { afterEach, test } from 'node:test'
+
+import mqtt from 'mqtt'
+
+import { becomes, range } from '../support/check.mjs'
+import { call } from '../support/http.mjs'
+import { closePages, dialog, enter, fullyLoaded, go, openPage, press, row, see } from './support/browser.mjs'
+import { makeConflict, startNodes, write } from './support/data.mjs'
+
+const [node, other] = await startNodes()
+const open = (route) => openPage(`${node.url}/console/#/${route}`)
+const PASSWORD = 'corréct horse'
+await write(node, [
+  ...range(300).map((index) => ({ topic: `plant/${index}`, json: { temp: index } })),
+  { topic: 'secret', payload: '1' },
+])
+afterEach(closePages)
+
+async function create(page, route, thing, values, button = 'Save') {
+  await go(page, route)
+  await press(page, `New ${thing}`)
+  const form = page.getByRole('dialog', { name: `New ${thing}`, exact: true })
+  await enter(form, values, button)
+  await form.waitFor({ state: 'detached' })
+}
+
+async function signIn(page, values) {
+  const form = page.getByRole('dialog', { name: 'Sign in' })
+  await enter(form, values, 'Sign in')
+  await form.waitFor({ state: 'detached' })
+}
+
+test('a view is defined after a mistake, queried, changed and deleted', async () => {
+  const page = await open('views')
+  await press(page, 'New view')
+  await page.getByText('JavaScript instead').click()
+  await enter(
+    dialog(page),
+    { Name: 'warm', 'Topic filter': 'plant/+', 'Map function': 'function (doc) {\n  emit(doc.temp; 2)\n}' },
+    'Preview',
+  )
+  await see(page, '2:   emit(doc.temp; 2)')
+  assert.equal(await page.locator('[name=_map][aria-invalid] + * mark').textContent(), ';')
+  await enter(dialog(page), { 'Map function': 'function (doc) {\n  emit(doc.temp, 2)\n}' }, 'Preview')
+  await see(page, 'about 300 rows')
+  await press(page, 'Save')
+  await press(page, 'Next')
+  await see(page, 'plant/299')
+  await page.getByLabel('Show').selectOption('The total')
+  await enter(page, { 'From key': '10', 'To key': '19' }, 'Apply')
+  await page.getByRole('row', { name: 'null 10 20 2 2' }).waitFor()
+  await press(page, 'Edit')
+  await enter(dialog(page), { Condition: '$.temp < 13' }, 'Save')
+  await page.getByRole('row', { name: 'null 3 6 2 2' }).waitFor()
+  await press(page, 'Delete…')
+  await press(dialog(page), 'Delete')
+  await see(page, 'No views')
+})
+
+test('the session that is furthest behind is first, and can be ended', async () => {
+  for (const clientId of ['awake', 'sleeps/7']) {
+    const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${node.ports.mqtt}`, { clientId, clean: false })
+    await client.subscribeAsync(`commands/${clientId}`, { qos: 1 })
+    await client.endAsync()
+  }
+  await write(node, [{ topic: 'commands/sleeps/7', payload: 'wake', retain: false }])
+  const page = await open('sessions')
+  await page.locator('tbody a').first().click()
+  await see(page, 'commands/sleeps/7')
+  await press(page, 'End session…')
+  await press(dialog(page), 'End session')
+  await becomes(() => page.locator('tbody a').allTextContents(), ['awake'])
+})
+
+test('conflicts are resolved by keeping a version, or by merging', async () => {
+  for (const id of ['hall/lamp', 'oven']) await makeConflict(node, id, [{ on: true }, { on: false }])
+  const page = await open('sync/conflicts')
+  await press(page.locator('.version', { hasText: '"on": true' }), 'Keep this one')
+  await press(dialog(page), 'Keep')
+  await page.getByRole('link', { name: 'home/hall/lamp' }).waitFor({ state: 'detached' })
+  await press(page, 'Merge…')
+  await enter(dialog(page), { 'Merged value': '{"on":"later"}' }, 'Save')
+  await see(page, 'No conflicts')
+  assert.deepEqual(
+    [await node.get('topics/home/hall/lamp'), await node.get('topics/home/oven')],
+    ['{"on":true}', '{"on":"later"}'],
+  )
+})
+
+test('a job is added, paused, run and deleted', async () => {
+  await call('PUT', `${node.url}/v1/sync/databases/copy`, {})
+  const page = await open('sync')
+  await create(page, 'sync', 'database', { Topic: 'plant' })
+  await create(page, 'sync/jobs', 'job', {
+    Name: 'mirror',
+    Database: 'plant',
+    'URL of the other database': `${other.url}/couch/copy`,
+    'Topic filter': '7',
+  })
+  await becomes(() => node.get('topics/copy/7'), '{"temp":7}')
+  await press(page, 'Pause')
+  await becomes(() => node.get('sync/jobs/mirror').then(({ paused, filter }) => [paused, filter]), [true, '7'])
+  await press(page, 'Resume')
+  await see(page, 'Resumed the job')
+  await press(page, 'Run now')
+  await see(page, 'Started the job')
+  await press(page, 'Delete…')
+  await press(dialog(page), 'Delete')
+  await see(page, 'No jobs')
+})
+
+let token
+
+test('a role, a user and a token are created, and a refusal is found before the rules are enforced', async () => {
+  const page = await open('security/roles')
+  await press(page, 'New role')
+  await enter(dialog(page), { Name: 'plant', Rules: 'permit read plant/#' }, 'Save')
+  await page.locator('[name=_rules][aria-invalid]').waitFor()
+  await enter(dialog(page), { Rules: 'allow read,write plant/#' }, 'Save')
+  await see(page, 'Saved the role')
+  await create(page, 'security/users', 'user', { Name: 'ana', Password: PASSWORD })
+  await press(page, 'Edit')
+  await enter(dialog(page), { Roles: 'plant' }, 'Save')
+  await page.getByRole('row', { name: 'ana enabled plant password' }).waitFor()
+  await create(page, 'security/users', 'user', { Name: 'root', Password: PASSWORD, Roles: 'admin' })
+  await signIn(page, { User: 'root', Password: PASSWORD })
+  await create(page, 'security/tokens', 'token', { User: 'ana', Rules: 'allow read #' }, 'Create')
+  token = await dialog(page)
+    .getByText(/^bnyn_/)
+    .textContent()
+  await press(page, 'Close')
+  await becomes(async () => (await page.content()).includes(token), false)
+
+  await go(page, 'security/check')
+  await enter(page, { User: 'ana', Topic: 'plant/7' }, 'Check')
+  await see(page, 'The rule allow read,write plant/# of the role plant decides.')
+  await go(page, 'security')
+  await press(page, 'Set observe…')
+  await press(dialog(page), 'Set observe')
+  await see(page, 'The mode is observe')
+  await fetch(`${node.url}/v1/topics/secret`, { headers: { Authorization: `Bearer ${token}` } })
+  await press(page, 'Set enforce…')
+  await see(dialog(page), 'read secret')
+  await press(dialog(page), 'Set enforce')
+  await see(page, 'The mode is enforce')
+  await go(page, 'security/refusals')
+  await see(page.getByRole('row', { name: 'ana' }), 'read secret')
+})
+
+test('a missing right hides topics, and disables button and screen', async () => {
+  const page = await open('topics/plant/0')
+  await signIn(page, { 'Or a token': token })
+  await row(page, 'plant/0').waitFor()
+  assert.equal(await page.locator('[aria-level="1"]').count(), 1)
+  await press(page, 'Edit')
+  await press(page, 'Save')
+  await see(dialog(page), /right to put plant\/0/)
+  await page.getByRole('button', { name: 'Save', disabled: true }).waitFor()
+  await press(page, 'Cancel')
+  await go(page, 'cluster')
+  await see(page.getByRole('alert'), 'monitor')
+})
+
+test('a sign-in outlasts a reload and its node, and ends by signing out', async () => {
+  const page = await open('topics/plant/0')
+  await enter(dialog(page), { User: 'ana', Password: 'wrong' }, 'Sign in')
+  await dialog(page).getByRole('alert').waitFor()
+  await signIn(page, { Password: PASSWORD })
+  await page.reload()
+  await fullyLoaded(page)
+  const kept = await page.evaluate(() => Object.values({ ...localStorage, ...sessionStorage }))
+  assert.match(kept.join(), /^bnyn_[^,]+$/)
+  await node.kill()
+  await press(page, 'Edit')
+  await enter(dialog(page), { Payload: '"elsewhere"' }, 'Save')
+  await see(row(page, 'plant/0'), 'elsewhere')
+  await press(page, 'ana')
+  await press(page, 'Sign out')
+  await page.getByRole('dialog', { name: 'Sign in' }).waitFor()
+  assert.doesNotMatch(await page.content(), /elsewhere/)
+  await becomes(async () => (await fetch(`${other.url}/v1/topics`, { headers: { Authorization: `Bearer ${kept}` } })).status, 401)
+})

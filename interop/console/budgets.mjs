@@ -1,0 +1,254 @@
+// Measures the console against its budgets, with a million topics and 10,000 changes a second. Needs a release build.
+
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { text } from 'node:stream/consumers'
+
+import { becomes, eventually, range, ticks } from '../support/check.mjs'
+import { leaderOf } from '../support/cluster.mjs'
+import { call } from '../support/http.mjs'
+import { kill, launch } from '../support/sandbox.mjs'
+import { browser, closePages, fullyLoaded, openPage, see } from './support/browser.mjs'
+import { startNodes } from './support/data.mjs'
+
+/** @import { Page } from 'playwright-core' */
+
+const TOPICS = Number(process.env.TOPICS ?? 1_000_000)
+const RATE = Number(process.env.RATE ?? 10_000)
+const DURATION_S = Number(process.env.DURATION ?? 600)
+const ROUNDS = Number(process.env.ROUNDS ?? 9)
+/** Each has a hundredth of the topics. All changes are in the first. */
+const BRANCHES = range(100).map((index) => `site-${String(index).padStart(2, '0')}`)
+const SLOW_LINK = { offline: false, latency: 150, downloadThroughput: 200_000, uploadThroughput: 200_000 }
+
+const nodes = await startNodes()
+const address = `${nodes[0].url}/console/`
+
+/** @type {(prefix: string, flags: string) => import('node:child_process').ChildProcess} */
+function startWrites(prefix, flags) {
+  const addresses = nodes.map(({ ports }) => `127.0.0.1:${ports.mqtt}`)
+  const command = `write --json --documents --addresses=${addresses} --prefix=${prefix} --topics=${TOPICS / 100} ${flags}`
+  return launch('banyan-bench', command.split(' '), ['ignore', 'pipe', 'inherit'])
+}
+
+/** @type {(writes: import('node:child_process').ChildProcess) => Promise<any>} */
+const resultOf = async ({ stdout }) => JSON.parse(await text(stdout ?? assert.fail()))
+/** @param {number} seconds */
+const startChanges = (seconds) => startWrites(BRANCHES[0], `--rate=${RATE} --inflight=128 --seconds=${seconds}`)
+
+/**
+ * Prints the median of `values` and their range. A median above `limit` fails the run at its end.
+ *
+ * @type {(name: string, values: number[], limit?: number) => void}
+ */
+function report(name, values, limit = Infinity) {
+  const sorted = [...values].sort((a, b) => a - b).map((value) => Number(value.toPrecision(3)))
+  const median = sorted[sorted.length >> 1]
+  const remarks = [sorted.length > 1 ? ` (${sorted[0]} to ${sorted.at(-1)})` : '', limit < Infinity ? `; limit ${limit}` : '']
+  console.log(`${median <= limit ? 'ok  ' : 'OVER'}  ${name}: ${median}${remarks.join('')}`)
+  if (!(median <= limit)) process.exitCode = 1
+}
+
+/** @type {<T>(measure: (round: number) => Promise<T>) => Promise<T[]>} */
+async function repeat(measure) {
+  const results = []
+  for (const round of range(ROUNDS)) results.push(await measure(round))
+  return results
+}
+
+/**
+ * Opens the console with an empty cache. Returns the times of the first paint, and of the first frame with `selector`.
+ *
+ * @type {(route: string, selector: string, link?: typeof SLOW_LINK) => Promise<number[]>}
+ */
+async function coldStart(route, selector, link) {
+  const page = await openPage('about:blank')
+  const session = await page.context().newCDPSession(page)
+  await session.send('Network.enable')
+  if (link) await session.send('Network.emulateNetworkConditions', link)
+  await page.addInitScript((selector) => {
+    const check = () => requestAnimationFrame(document.querySelector(selector) ? () => performance.mark('shown') : check)
+    check()
+  }, selector)
+  await page.goto(`${address}#/${route}`)
+  const times = []
+  for (const name of ['first-contentful-paint', 'shown']) {
+    times.push(await eventually(() => page.evaluate((name) => performance.getEntriesByName(name)[0].startTime, name)))
+  }
+  await closePages()
+  return times
+}
+
+async function measureFiles() {
+  const page = await openPage('about:blank')
+  /** @type {Map<string, Promise<Buffer>>} */
+  const files = new Map()
+  page.on(
+    'response',
+    (response) =>
+      response.url().includes('/console/') && !files.has(response.url()) && files.set(response.url(), response.body()),
+  )
+  await page.goto(address)
+  /** @type {(name: string, urls: string[], kibibytes: number, requests: number) => Promise<void>} */
+  async function reportFiles(name, urls, kibibytes, requests) {
+    const bodies = await Promise.all(urls.map((url) => files.get(url) ?? assert.fail()))
+    report(`${name}, KiB`, [Buffer.concat(bodies).length / 1024], kibibytes)
+    report(`${name}, requests`, [urls.length], requests)
+  }
+  await reportFiles('files of the first screen', [...files.keys()], 200, 20)
+  await fullyLoaded(page)
+  for (const [name, pattern] of Object.entries({ Views: /\/view/, Security: /security|accounts/, Sync: /sync|jobs/ })) {
+    await reportFiles(
+      `own files of ${name}`,
+      [...files.keys()].filter((url) => pattern.test(url)),
+      40,
+      3,
+    )
+  }
+  await reportFiles('all files', [...files.keys()], Infinity, Infinity)
+  const module = [...files.keys()].find((url) => url.endsWith('/chart.js')) ?? assert.fail()
+  report('a chart of 10,000 values, ms', await repeat(() => page.evaluate(drawChart, module)), 500)
+  await closePages()
+}
+
+/** @param {string} module */
+async function drawChart(module) {
+  const start = performance.now()
+  const points = Array.from({ length: 10_000 }, (_, index) => [index * 1e6, Math.sin(index / 200) + Math.sin(index) / 10])
+  document.querySelector('main')?.replaceChildren((await import(module)).chart('Values', [{ name: 'Latest', points }]))
+  await new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve)))
+  return performance.now() - start
+}
+
+async function measureStarts() {
+  for (const link of [undefined, SLOW_LINK]) {
+    const where = link ? 'at 1.6 Mbit/s and 150 ms' : 'on loopback'
+    const times = await repeat(() => coldStart('topics', '#row-20', link))
+    report(
+      `first paint ${where}, ms`,
+      times.map(([paint]) => paint),
+      link ? 1000 : 200,
+    )
+    report(
+      `first rows ${where}, ms`,
+      times.map(([, rows]) => rows),
+      link ? 2500 : 500,
+    )
+  }
+  const times = await repeat(() => coldStart('views/values', 'tbody tr:nth-child(200)'))
+  report(
+    '200 rows of a view, with the start of the page, ms',
+    times.map(([, rows]) => rows),
+    500,
+  )
+}
+
+/** @type {(name: string, page: Page) => Promise<void>} */
+async function measureEndurance(name, page) {
+  const session = await page.context().newCDPSession(page)
+  let [received, heap, elements] = [0, 0, 0]
+  session.on('Network.dataReceived', ({ dataLength }) => (received += dataLength))
+  await session.send('Network.enable', { maxTotalBufferSize: 0 })
+  const tasks = await page.evaluateHandle(() => {
+    const durations = [0]
+    new PerformanceObserver((list) => durations.push(...list.getEntries().map(({ duration }) => duration))).observe({
+      type: 'longtask',
+    })
+    return durations
+  })
+  let former = ''
+  for await (const tick of ticks(DURATION_S / 5, 5000)) {
+    heap = Math.max(heap, (await session.send('Runtime.getHeapUsage')).usedSize)
+    elements = Math.max(elements, await page.evaluate(() => document.querySelectorAll('*').length))
+    const shown = await page.evaluate(() => document.querySelector('tbody, .panel pre')?.textContent ?? '')
+    assert.notEqual(shown, former, `${name} stands still after ${tick * 5} s`)
+    former = shown
+  }
+  report(`${name} for ${DURATION_S} s: largest heap, MiB`, [heap / 2 ** 20], 100)
+  report(`${name}: most elements`, [elements], 3000)
+  report(`${name}: longest task, ms (0: all below 50)`, [Math.max(...(await tasks.jsonValue()))], 100)
+  report(`${name}: received before compression, KiB/s`, [received / 1024 / DURATION_S], 200)
+}
+
+/**
+ * Ten pages in alternating rounds with none. A hidden page sends no requests, so the same pages serve for both.
+ *
+ * @param {string} route
+ */
+async function measureWrites(route) {
+  const pages = await Promise.all(
+    range(10).map((index) => openPage(`${nodes[index % 3].url}/console/#/${route}`, { reducedMotion: 'reduce' })),
+  )
+  await Promise.all(pages.map(fullyLoaded))
+  // Users' browsers are on other machines, so these get only the processor time that the nodes leave.
+  const { processInfo } = await (await browser.newBrowserCDPSession()).send('SystemInfo.getProcessInfo')
+  for (const { id } of processInfo) execFileSync('chrt', ['--all-tasks', '--idle', '--pid', '0', String(id)])
+  /** @param {boolean} value */
+  function hide(value) {
+    Object.defineProperty(document, 'hidden', { value, configurable: true })
+    document.dispatchEvent(new Event('visibilitychange'))
+    performance.clearResourceTimings()
+  }
+  /** @param {boolean} isHidden */
+  async function measure(isHidden) {
+    await Promise.all(pages.map((page) => page.evaluate(hide, isHidden)))
+    const { latency_us } = await resultOf(startChanges(9))
+    const reads = await pages[0].evaluate(
+      () => performance.getEntriesByType('resource').filter(({ name }) => name.includes('/changes')).length,
+    )
+    return { p99: latency_us.p99 / 1000, reads: reads / 10 }
+  }
+  const rounds = await repeat(async (round) =>
+    round % 2 ? [await measure(true), await measure(false)] : [await measure(false), await measure(true)].reverse(),
+  )
+  report(
+    'p99 of writes without pages, ms',
+    rounds.map(([without]) => without.p99),
+  )
+  report(
+    'p99 of writes with ten pages / without',
+    rounds.map(([without, beside]) => beside.p99 / without.p99),
+    1.1,
+  )
+  report(
+    'updates of one of those pages per second',
+    rounds.map(([, beside]) => beside.reads),
+  )
+  await closePages()
+}
+
+async function measureFailover() {
+  const leader = await leaderOf(nodes)
+  const other = nodes.find((node) => node !== leader) ?? assert.fail()
+  await call('PUT', `${other.url}/v1/topics/signal`, 'before')
+  const page = await openPage(`${leader.url}/console/#/topics/signal`)
+  await fullyLoaded(page)
+  const start = performance.now()
+  await leader.kill()
+  await eventually(() => call('PUT', `${other.url}/v1/topics/signal`, 'afterwards'))
+  await see(page, 'afterwards')
+  report("from the kill of the page's node, the leader, to the next value, ms", [performance.now() - start], 2000)
+  await Promise.all([closePages(), leader.start()])
+}
+
+for (const branch of BRANCHES)
+  await resultOf(startWrites(branch, `--count=${TOPICS / 100} --warmup=0 --connections=1 --inflight=1000`))
+assert.equal((await nodes[0].get('topics?count=true')).count, TOPICS)
+await call('PUT', `${nodes[0].url}/v1/views/values`, { filter: `${BRANCHES[1]}/+`, key: '$.value', value: '$.name' })
+await becomes(async () => (await nodes[0].get('views/values')).state, 'active')
+const busyRoute = `topics/${(await nodes[0].get('topics?limit=1')).items[0].topic}`
+
+await measureFailover()
+const changes = startChanges(86_400)
+const [first, start] = [await nodes[0].get('children?limit=1'), performance.now()]
+await measureFiles()
+await measureStarts()
+const pages = { Topics: await openPage(`${address}#/${busyRoute}`), Watch: await openPage(`${address}#/watch`) }
+await Promise.all(Object.values(pages).map(fullyLoaded))
+await Promise.all(Object.entries(pages).map(([name, page]) => measureEndurance(name, page)))
+report('changes per second meanwhile', [
+  (((await nodes[0].get('children?limit=1')).revision - first.revision) * 1000) / (performance.now() - start),
+])
+await Promise.all([closePages(), kill(changes)])
+await measureWrites(busyRoute)
+process.exit()

@@ -1,0 +1,153 @@
+// Every screen and state, in both themes, wide and narrow: axe reports nothing, and nothing is cut off at the side.
+
+import assert from 'node:assert/strict'
+import { afterEach, test } from 'node:test'
+
+import axe from 'axe-core'
+
+import { startCluster } from '../support/cluster.mjs'
+import { call } from '../support/http.mjs'
+import { closePages, dialog, enter, go, openPage, press, see } from './support/browser.mjs'
+import { makeConflict, startDemo, write } from './support/data.mjs'
+
+const { address, nodes } = await startDemo()
+const api = (method, path, body) => call(method, `${nodes[0].url}/v1/${path}`, body)
+const PUMP = 'topics/sites/lisbon/pump-1'
+const findings = []
+afterEach(() => closePages().then(() => assert.deepEqual(findings.splice(0), [])))
+
+async function inspect(page, name, text) {
+  await see(page, text)
+  await page.evaluate(axe.source)
+  for (const [width, height] of [
+    [360, 740],
+    [1440, 900],
+  ]) {
+    await page.setViewportSize({ width, height })
+    for (const colorScheme of ['dark', 'light']) {
+      await page.emulateMedia({ colorScheme, reducedMotion: 'reduce' })
+      const label = `${name}-${width}-${colorScheme}`
+      const { violations } = await page.evaluate(() =>
+        window.axe.run({ preload: false, resultTypes: ['violations'], rules: { 'target-size': { enabled: true } } }),
+      )
+      findings.push(...violations.map(({ id, nodes }) => `${label}: ${id}: ${nodes[0].target}: ${nodes[0].failureSummary}`))
+      const boxes = page.locator('html, .page, .panel, .table, dialog, [role=treegrid]')
+      if (await boxes.evaluateAll((all) => all.some((box) => box.scrollWidth > box.clientWidth)))
+        findings.push(`${label}: too wide`)
+      if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${label}.png`, caret: 'initial' })
+    }
+  }
+}
+
+/** Inspects the screen of `route`, and then the dialog of each of `buttons`. */
+async function visit(page, name, route, text, ...buttons) {
+  await go(page, route)
+  await inspect(page, name, text)
+  for (const button of buttons) {
+    await press(page, button)
+    await inspect(page, `${name}-${button.match(/\w+/g).join('-').toLowerCase()}`, /^(Cancel|Close)$/)
+    await page.keyboard.press('Escape')
+  }
+}
+
+test('loading and empty', async () => {
+  const [node] = await startCluster('empty', 1)
+  const page = await openPage(node.url)
+  await inspect(page, 'empty', 'No topics yet')
+  await visit(page, 'no-result', 'search?filter=a/%23&contains=fern', 'Search everywhere')
+  await page.route('**/v1/sessions*', () => {})
+  await go(page, 'sessions')
+  await page.getByLabel('Loading').waitFor()
+  await inspect(page, 'loading', 'Sessions')
+  await node.kill()
+})
+
+test('topics', async () => {
+  const page = await openPage(address)
+  await visit(page, 'tree', 'topics', 'power_kw', 'Shortcuts')
+  await visit(page, 'record', `${PUMP}/state`, 'values seen', 'Compare', 'Chart', 'Edit')
+  await go(page, `${PUMP}/config`)
+  await see(page.getByRole('region'), 'target_flow')
+  await press(page, 'Edit')
+  await enter(dialog(page), { Payload: '{"target_flow":200}' })
+  await write(nodes[0], [{ topic: 'sites/lisbon/pump-1/config', json: { target_flow: 140 } }])
+  await press(page, 'Save')
+  await inspect(page, 'edit-conflict', 'Not saved')
+  await press(page, 'Cancel')
+  await visit(page, 'branch', 'topics/sites/osaka', 'This branch', 'Delete…')
+  await press(page, 'Delete…')
+  await press(dialog(page), 'Delete')
+  await inspect(page, 'undo', /^Undo$/)
+  await press(page, 'Undo')
+})
+
+test('search, watch, sessions and groups', async () => {
+  const page = await openPage(address)
+  await visit(page, 'search', 'search?contains=pump', 'sites/lisbon')
+  await go(page, 'watch')
+  await page.locator('tbody tr').nth(20).waitFor()
+  await press(page, 'Pause')
+  await visit(page, 'watch', 'watch', 'Paused', 'Publish…')
+  await visit(page, 'sessions', 'sessions', 'worker-1')
+  await visit(page, 'session', 'sessions/lisbon-pump-1', '/commands', 'End session…')
+  await visit(page, 'groups', 'groups', 'worker-1')
+})
+
+test('views and sync', async () => {
+  await makeConflict(nodes[0], 'kitchen/lamp', [
+    { on: true, level: 80 },
+    { on: false, level: 80 },
+  ])
+  await api('PUT', 'sync/jobs/to-office', { database: 'home', remote: `${nodes[1].url}/couch/absent` })
+  const page = await openPage(address)
+  await visit(page, 'views', 'views', 'power')
+  await visit(page, 'view-groups', 'views/power?show=level-1', 'Maximum')
+  await visit(page, 'view', 'views/power', 'sites/lisbon')
+  await press(page, 'Edit')
+  await enter(dialog(page), { Condition: '$.temp >> 3' }, 'Preview')
+  await inspect(page, 'view-mistake', '1: $.temp')
+  await enter(dialog(page), { Condition: '$.temp > 3' }, 'Preview')
+  await inspect(page, 'view-preview', 'records tried')
+  await press(page, 'Cancel')
+  await visit(page, 'databases', 'sync', '/couch/home', 'Edit')
+  await visit(page, 'jobs', 'sync/jobs', 'to-office', 'Edit')
+  await visit(page, 'conflicts', 'sync/conflicts', 'Keep this one', 'Merge…')
+})
+
+test('security', async () => {
+  await api('PUT', 'security/roles/demo', { rules: ['allow read,write sites/#', 'allow write maintenance/#'] })
+  await api('PUT', 'security/users/ana', { roles: ['demo'], password: 'correct horse' })
+  await api('PUT', 'security/users/root', { roles: ['admin'], password: 'correct horse' })
+  const page = await openPage(address)
+  await visit(page, 'sign-in', 'security', 'Or a token')
+  await enter(dialog(page), { User: 'ana', Password: 'correct horse' }, 'Sign in')
+  await visit(page, 'missing-right', 'security', 'Sign in as another user', 'ana')
+  await press(page, 'Sign in as another user')
+  await enter(dialog(page), { User: 'root', Password: 'correct horse' }, 'Sign in')
+  await visit(page, 'mode', 'security', 'current mode', 'Set enforce…')
+  await visit(page, 'users', 'security/users', 'enabled', 'Edit')
+  await visit(page, 'roles', 'security/roles', 'allow write', 'Edit')
+  await visit(page, 'tokens', 'security/tokens', 'used by this page', 'New token')
+  await go(page, 'security/check')
+  await enter(page, { User: 'ana', Topic: 'sites/osaka' }, 'Check')
+  await inspect(page, 'check', 'allowed')
+  await go(page, 'security')
+  await press(page, 'Set observe…')
+  await press(dialog(page), 'Set observe')
+  await press(page, 'Dismiss')
+  await visit(page, 'refusals', 'security/refusals', 'anonymous')
+})
+
+test('the cluster as its nodes fail', async () => {
+  const page = await openPage(address)
+  await visit(page, 'cluster', 'cluster', '1 node may fail', 'Commands')
+  await nodes[2].kill()
+  await inspect(page, 'alarm', 'What to do')
+  await nodes[1].kill()
+  await go(page, `${PUMP}/state`)
+  await see(page, 'Written by')
+  await inspect(page, 'no-quorum', 'No quorum.')
+  // The playground ends with its last node.
+  await page.context().setOffline(true)
+  await inspect(page, 'lost', 'No node answers.')
+})

@@ -1,0 +1,232 @@
+// Users, roles and tokens.
+
+import { get, ifUnchanged, send } from '../net/api.js'
+import { link } from '../net/link.js'
+import { ask, confirm, inform } from '../ui/dialog.js'
+import { h } from '../ui/dom.js'
+import { beside, checkbox, field, lines, pairs } from '../ui/form.js'
+import * as format from '../ui/format.js'
+import { code } from '../ui/message.js'
+import { intro, livePages, PAGE_ROWS, table } from '../ui/page.js'
+import { badge, button, copyText, empty, notify, WRITES } from '../ui/widgets.js'
+
+/** @import { Values } from '../ui/form.js' */
+/** @typedef {Pick<Api['UserSettings'], 'client_ids' | 'networks'>} Limits */
+
+const CREATE = { ...WRITES, class: 'primary', 'data-needs': 'admin' }
+const RULES_HINT = 'One on each line, such as “allow read,write plant/#”, “deny put plant/+/limits” or “allow monitor”.'
+const LIFETIMES = { 3600: '1 hour', 86400: '1 day', 2592000: '30 days', 31536000: '1 year', '': 'Never' }
+
+/** @type {(done: string, answer: Partial<Api['SecurityChanged']>) => void} */
+export function reportChange(done, { warnings, pending }) {
+  notify('good', done)
+  for (const warning of warnings ?? []) notify('bad', warning)
+  if (pending?.length)
+    notify('bad', `These nodes have not confirmed the change, and may still use the former rules: ${pending.join(', ')}.`)
+}
+
+/** @type {(thing: string, effect: string, remove: () => Promise<Api['SecurityChanged']>) => HTMLElement} */
+const deleteButton = (thing, effect, remove) =>
+  button(
+    'Delete…',
+    () => confirm(`Delete ${thing}?`, effect, 'Delete', async () => reportChange(`Deleted ${thing}.`, await remove())),
+    WRITES,
+  )
+
+/** @type {(owner: { rules: string[], warnings?: string[] }) => Content} */
+const rulesOf = ({ rules, warnings = [] }) => [
+  rules.length ? rules.map((rule) => h('div', 'mono', rule)) : h('span', 'muted', 'no rules'),
+  warnings.map((warning) => h('div', 'error', warning)),
+]
+
+/** @type {(limits?: Limits) => HTMLElement} */
+const limitFields = (limits) =>
+  beside(
+    field('Client identifiers', 'client_ids', limits?.client_ids?.join('\n'), {
+      rows: 2,
+      hint: 'One on each line; may end in *.',
+    }),
+    field('Networks', 'networks', limits?.networks?.join('\n'), { rows: 2, hint: 'One on each line: 10.0.0.0/8' }),
+  )
+
+/** @type {(values: Values, former?: Limits) => Limits} */
+function limitsOf(values, former) {
+  // An empty field means no limit. An empty list permits nothing, and must not become that.
+  /** @param {keyof Limits} name */
+  const limit = (name) => (values[name].trim() || former?.[name]?.length === 0 ? lines(values[name]) : null)
+  return { client_ids: limit('client_ids'), networks: limit('networks') }
+}
+
+/** @param {AbortSignal} signal */
+export function users(signal) {
+  /** @param {Api['User']} user */
+  const actions = (user) => [
+    button('Edit', () => editUser(user), WRITES),
+    deleteButton(`the user ${user.name}`, 'Its tokens end, and its clients are disconnected.', () =>
+      send('delete', '/v1/security/users/{name}', { name: user.name }),
+    ),
+  ]
+  /** @param {Api['UserPage']} page */
+  const show = ({ items }) =>
+    table(
+      items,
+      [
+        ['User', ({ name }) => h('strong', '', name)],
+        ['State', ({ disabled }) => (disabled ? badge('plain', 'disabled') : badge('good', 'enabled'))],
+        ['Roles', ({ roles }) => roles.join(', ') || null],
+        [
+          'Signs in with',
+          (user) => [user.has_password && 'password', user.certificate && 'certificate', 'token'].filter(Boolean).join(', '),
+        ],
+        ['Limited to', (user) => [user.client_ids ?? [], user.networks ?? []].flat().join(', ') || null],
+        ['Actions', actions, 'controls'],
+      ],
+      empty('No users', 'Begin with an administrator: a user with the role admin.'),
+    )
+  return [
+    intro(
+      'People, services and devices that sign in.',
+      button('New user', () => editUser(), CREATE),
+    ),
+    livePages(signal, (cursor) => get('/v1/security/users', { cursor, limit: PAGE_ROWS }, signal), show),
+  ]
+}
+
+/** @param {Api['User']} [user] */
+function editUser(user) {
+  const attributes = Object.entries(user?.attributes ?? {})
+    .map((pair) => pair.join('='))
+    .join('\n')
+  const hint = user?.has_password
+    ? 'Empty: it stays. A new one ends the connections that used the old one.'
+    : 'Empty: no password.'
+  const more = [
+    limitFields(user),
+    field('Attributes', 'attributes', attributes, { rows: 2, hint: 'One NAME=VALUE on each line, for %{NAME} in rules.' }),
+  ]
+  const fields = [
+    field('Name', 'name', user?.name, { required: true, readonly: Boolean(user) }),
+    field('Password', 'password', '', { type: 'password', autocomplete: 'new-password', hint }),
+    field('Roles', 'roles', user?.roles.join(', '), { hint: 'Separated by commas. The role admin permits everything.' }),
+    checkbox('May sign in with a client certificate of this name', 'certificate', user?.certificate),
+    checkbox('Disabled', 'disabled', user?.disabled),
+    h('details', '', h('summary', '', 'Limits and attributes'), h('div', 'stack', more)),
+  ]
+  ask(user ? `Edit the user ${user.name}` : 'New user', fields, 'Save', async (values) => {
+    const { name } = values
+    const body = {
+      ...limitsOf(values, user),
+      password: values.password || undefined,
+      roles: lines(values.roles.replaceAll(',', '\n')),
+      certificate: Boolean(values.certificate),
+      disabled: Boolean(values.disabled),
+      attributes: values.attributes === attributes ? user?.attributes : Object.fromEntries(pairs(values, 'attributes')),
+    }
+    reportChange(
+      `Saved the user ${name}.`,
+      await send('put', '/v1/security/users/{name}', { name }, { body, headers: ifUnchanged(user) }),
+    )
+  })
+}
+
+/** @param {AbortSignal} signal */
+export function roles(signal) {
+  /** @param {Api['Role']} role */
+  const actions = (role) =>
+    role.name !== 'admin' && [
+      button('Edit', () => editRole(role), WRITES),
+      role.name !== 'everyone' &&
+        deleteButton(`the role ${role.name}`, 'Its rules are deleted with it.', () =>
+          send('delete', '/v1/security/roles/{name}', { name: role.name }),
+        ),
+    ]
+  /** @param {Api['RolePage']} page */
+  const show = ({ items }) =>
+    table(
+      items,
+      [
+        ['Role', ({ name }) => h('strong', '', name)],
+        ['Rules', rulesOf],
+        ['Actions', actions, 'controls'],
+      ],
+      empty('No roles'),
+    )
+  return [
+    intro(
+      'A matching deny refuses; otherwise a matching allow permits. All clients have the role everyone.',
+      button('New role', () => editRole(), CREATE),
+    ),
+    livePages(signal, (cursor) => get('/v1/security/roles', { cursor, limit: PAGE_ROWS }, signal), show),
+  ]
+}
+
+/** @param {Api['Role']} [role] */
+function editRole(role) {
+  const fields = [
+    field('Name', 'name', role?.name, { required: true, readonly: Boolean(role) }),
+    field('Rules', 'rules', role?.rules.join('\n'), { rows: 8, hint: RULES_HINT, autofocus: Boolean(role) }),
+  ]
+  ask(role ? `Edit the role ${role.name}` : 'New role', fields, 'Save', async ({ name, rules }) => {
+    const options = { body: { rules: lines(rules) }, headers: ifUnchanged(role) }
+    reportChange(`Saved the role ${name}.`, await send('put', '/v1/security/roles/{name}', { name }, options))
+  })
+}
+
+/** @param {AbortSignal} signal */
+export function tokens(signal) {
+  /** @param {Api['Token']} token */
+  const actions = ({ id }) =>
+    deleteButton(`the token ${id}`, 'Clients that use it are disconnected.', () =>
+      send('delete', '/v1/security/tokens/{id}', { id }),
+    )
+  /** @param {Api['TokenPage']} page */
+  const show = ({ items }) =>
+    table(
+      items,
+      [
+        ['Token', ({ id, note }) => [h('div', 'mono', id), h('div', 'hint', id === link.me?.token ? 'used by this page' : note)]],
+        ['User', ({ user }) => user],
+        ['Rules', rulesOf],
+        ['Last used', ({ last_used_at }) => format.relative(last_used_at), 'number'],
+        ['Expires', ({ expires_at }) => (expires_at ? format.relative(expires_at) : 'never'), 'number'],
+        ['Actions', actions, 'controls'],
+      ],
+      empty('No tokens'),
+    )
+  return [
+    intro('A token may do what both its own rules and those of its user permit.', button('New token', createToken, CREATE)),
+    livePages(signal, (cursor) => get('/v1/security/tokens', { cursor, limit: PAGE_ROWS }, signal), show),
+  ]
+}
+
+function createToken() {
+  const fields = [
+    beside(
+      field('User', 'user', link.me?.user, { required: true }),
+      field('Expires after', 'expires_s', 2592000, { options: LIFETIMES }),
+    ),
+    field('Rules', 'rules', '', { rows: 4, required: true, hint: RULES_HINT }),
+    field('Note', 'note', '', { hint: 'What the token is for.' }),
+    h('details', '', h('summary', '', 'Limits'), limitFields()),
+  ]
+  ask('New token', fields, 'Create', async (values) => {
+    const body = {
+      ...limitsOf(values),
+      user: values.user,
+      note: values.note,
+      rules: lines(values.rules),
+      expires_s: Number(values.expires_s) || null,
+    }
+    const created = await send('post', '/v1/security/tokens', {}, { body })
+    reportChange(`Created the token ${created.id}.`, created)
+    inform('Your new token', [
+      h('p', 'note warn', 'Copy it now. The cluster stores only its hash, and cannot show it again.'),
+      code(created.token),
+      h(
+        'div',
+        'row',
+        button('Copy the token', () => copyText(created.token), { class: 'primary' }),
+      ),
+    ])
+  })
+}

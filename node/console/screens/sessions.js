@@ -1,0 +1,105 @@
+// Sessions: the MQTT clients, furthest behind first.
+
+import { get, send } from '../net/api.js'
+import { confirm } from '../ui/dialog.js'
+import { h } from '../ui/dom.js'
+import * as format from '../ui/format.js'
+import { finder, heading, linkTo, live, PAGE_ROWS, section, table, tiles } from '../ui/page.js'
+import { badge, button, empty, WRITES } from '../ui/widgets.js'
+
+/** @type {(node: number | null) => HTMLElement} */
+export const connection = (node) => (node === null ? badge('plain', 'offline') : badge('good', `at node ${node}`))
+
+/** @type {OpenScreen} */
+export function open(root, { path, query }, signal) {
+  if (path) return openSession(root, path, signal)
+  const contains = query.get('contains') || undefined
+  const list = live(signal, async () => {
+    const { items } = await get('/v1/sessions', { contains, order: 'lag', limit: PAGE_ROWS }, signal)
+    const rows = table(
+      items,
+      [
+        ['Client', (session) => linkTo('sessions', session.client_id), 'mono'],
+        ['Connection', (session) => connection(session.node)],
+        ['Since', (session) => format.relative(session.since), 'number'],
+        ['Waiting', (session) => format.atLeast(session.lag_messages, session.lag_is_partial), 'number'],
+        ['Behind by', (session) => (session.lag_messages ? format.seconds(session.lag_s) : null), 'number'],
+        ['In flight', (session) => format.number(session.in_flight), 'number'],
+        ['Subscriptions', (session) => format.number(session.subscription_count), 'number'],
+        ['Will', (session) => (session.has_will ? 'yes' : null), 'number'],
+      ],
+      contains
+        ? empty(`No client identifier contains “${contains}”`)
+        : empty('No sessions', 'An MQTT client appears here when it connects.'),
+    )
+    return [
+      rows,
+      items.length === PAGE_ROWS && h('p', 'muted', `These are the first ${PAGE_ROWS}. Find others by their identifier.`),
+    ]
+  })
+  root.append(
+    heading('Sessions', 'MQTT clients and the messages that wait for them, furthest behind first.'),
+    finder('sessions', 'Client identifier contains', contains),
+    list,
+  )
+}
+
+/** @type {(root: HTMLElement, client_id: string, signal: AbortSignal) => void} */
+function openSession(root, client_id, signal) {
+  async function end() {
+    await send('delete', '/v1/sessions/{client_id}', { client_id })
+    location.assign('#/sessions')
+  }
+  const effect = 'The client is disconnected, and loses its subscriptions and waiting messages. It may connect again.'
+  const action = button(
+    'End session…',
+    () => confirm(`End the session of ${client_id}?`, effect, 'End session', end, `Ended the session of ${client_id}.`),
+    { ...WRITES, 'data-needs': 'operate' },
+  )
+  const details = live(signal, async () => describe(await get('/v1/sessions/{client_id}', { client_id }, signal)))
+  root.append(heading(client_id, h('a', { href: '#/sessions' }, '← All sessions'), action), details)
+}
+
+/** @type {(session: Api['Session']) => [string, string?]} */
+function expiryOf({ expires_at, expiry_s }) {
+  if (expires_at) return [format.relative(expires_at), 'unless the client returns']
+  if (expiry_s === null) return ['never']
+  return [expiry_s ? format.seconds(expiry_s) : 'at once', 'after the connection ends']
+}
+
+/** @param {Api['Subscription']} subscription */
+const optionsOf = ({ latest, no_local, retain_as_published, replaying }) =>
+  [
+    latest && 'latest values only',
+    no_local && 'no local',
+    retain_as_published && 'retain as published',
+    replaying && 'sending retained messages',
+  ]
+    .filter(Boolean)
+    .join(', ')
+
+/** @param {Api['Session']} session */
+function describe(session) {
+  const figures = tiles([
+    ['Connection', session.connected ? `Node ${session.node}` : 'Offline', session.since && `for ${format.age(session.since)}`],
+    [
+      'Waiting',
+      format.atLeast(session.lag_messages, session.lag_is_partial),
+      session.lag_messages ? `the oldest for ${format.seconds(session.lag_s)}` : 'messages not yet sent',
+    ],
+    ['In flight', format.number(session.in_flight), 'sent, not acknowledged'],
+    ['Expires', ...expiryOf(session)],
+    ['Will', session.has_will ? 'Set' : 'None'],
+  ])
+  const subscriptions = table(
+    session.subscriptions ?? [],
+    [
+      ['Filter', ({ filter }) => filter, 'mono'],
+      ['Options', (subscription) => optionsOf(subscription) || null],
+      ['QoS', ({ qos }) => qos, 'number'],
+      ['Identifier', ({ subscription_id }) => subscription_id, 'number'],
+    ],
+    empty('No stored subscriptions', 'A session that ends with its connection stores only its shared subscriptions.'),
+  )
+  return [figures, section('Subscriptions', subscriptions)]
+}

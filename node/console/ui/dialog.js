@@ -1,0 +1,98 @@
+// Dialogs. Only Cancel discards input: a form that is closed in another way is kept as a draft, and returns under its title.
+
+import { on } from '../net/link.js'
+import { h } from './dom.js'
+import { form, submit, valuesOf } from './form.js'
+import { button, notify, notifyFailure, WRITES } from './widgets.js'
+
+/** The result of an action after which its dialog stays open. */
+export const STAY = Symbol('stay')
+
+/** @type {Map<string, HTMLDialogElement>} the dialogs with unsaved input, open or not, by title */
+const drafts = new Map()
+
+addEventListener('beforeunload', (event) => {
+  if (drafts.size) event.preventDefault()
+})
+on('signed-out', () => drafts.clear())
+
+/** @type {(title: string, content: Content, isWide?: boolean) => HTMLDialogElement} */
+function frame(title, content, isWide) {
+  const element = h('dialog', { 'aria-label': title, class: isWide && 'wide' }, h('h2', '', title), content)
+  element.onclose = () => {
+    if (!element.open) element.remove()
+  }
+  return open(element)
+}
+
+/** @type {(element: HTMLDialogElement) => HTMLDialogElement} */
+function open(element) {
+  if (!element.open) document.body.appendChild(element).showModal()
+  return element
+}
+
+/**
+ * A dialog that only shows something.
+ *
+ * @type {(title: string, content: Content, isWide?: boolean) => HTMLDialogElement}
+ */
+export function inform(title, content, isWide) {
+  const close = button('Close', () => element.close(), { autofocus: true })
+  const element = frame(title, h('div', 'stack', content, h('div', 'actions', close)), isWide)
+  return element
+}
+
+/**
+ * A dialog with a form. It closes when `action` succeeds, unless that returns `STAY`.
+ *
+ * @param {string} title
+ * @param {Content} fields
+ * @param {Content} buttons a string is the label of one button that writes
+ * @param {Parameters<typeof form>[3]} action
+ * @param {{ isWide?: boolean, keepsDraft?: boolean }} [options]
+ */
+export function ask(title, fields, buttons, action, { isWide = false, keepsDraft = true } = {}) {
+  const draft = drafts.get(title)
+  if (draft) return open(draft)
+
+  function finish() {
+    drafts.delete(title)
+    element.close()
+  }
+  const all = [typeof buttons === 'string' ? submit(buttons, WRITES) : buttons, button('Cancel', finish)]
+  const content = form('stack', fields, all, async (values, pressed) => {
+    try {
+      if ((await action(values, pressed)) !== STAY) finish()
+      else if (drafts.has(title)) open(element)
+    } catch (error) {
+      if (!element.open) notifyFailure(error)
+      throw error
+    }
+  })
+  const element = frame(title, content, isWide)
+  const initial = JSON.stringify(valuesOf(content))
+  element.oninput = () =>
+    keepsDraft && JSON.stringify(valuesOf(content)) !== initial ? drafts.set(title, element) : drafts.delete(title)
+  element.addEventListener('close', () => {
+    if (!drafts.has(title) || element.open) return
+    const notice = notify(
+      'warn',
+      `“${title}” has unsaved input.`,
+      button('Continue', () => open(element)),
+    )
+    element.addEventListener('focusin', () => notice.remove(), { once: true })
+  })
+  return element
+}
+
+/**
+ * Asks before a change that cannot be undone, and reports `done` after it.
+ *
+ * @type {(question: string, effect: Content, verb: string, action: () => Promise<unknown>, done?: string) => void}
+ */
+export function confirm(question, effect, verb, action, done) {
+  ask(question, h('p', '', effect), submit(verb, { ...WRITES, class: 'danger' }), async () => {
+    await action()
+    if (done) notify('good', done)
+  })
+}
