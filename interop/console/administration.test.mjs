@@ -82,7 +82,10 @@ test('conflicts are resolved by keeping a version, or by merging', async () => {
   await press(dialog(page), 'Keep')
   await page.getByRole('link', { name: 'home/hall/lamp' }).waitFor({ state: 'detached' })
   await press(page, 'Merge…')
+  await makeConflict(node, 'oven', [{ on: true }, { on: false }, { on: 'unseen' }])
   await enter(dialog(page), { 'Merged value': '{"on":"later"}' }, 'Save')
+  await see(dialog(page), 'unseen')
+  await press(page, 'Save')
   await see(page, 'No conflicts')
   assert.deepEqual(
     [await node.get('topics/home/hall/lamp'), await node.get('topics/home/oven')],
@@ -123,7 +126,10 @@ test('a role, a user and a token are created, and a refusal is found before the 
   await see(page, 'Saved the role')
   await create(page, 'security/users', 'user', { Name: 'ana', Password: PASSWORD })
   await press(page, 'Edit')
+  await call('PUT', `${node.url}/v1/security/users/ana`, { disabled: true })
   await enter(dialog(page), { Roles: 'plant' }, 'Save')
+  await see(page, 'someone else has changed this')
+  await press(page, 'Save')
   await page.getByRole('row', { name: 'ana enabled plant password' }).waitFor()
   await create(page, 'security/users', 'user', { Name: 'root', Password: PASSWORD, Roles: 'admin' })
   await signIn(page, { User: 'root', Password: PASSWORD })

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
+import { existsSync, writeFileSync } from 'node:fs'
 import { text } from 'node:stream/consumers'
 
 import { becomes, eventually, range, ticks } from '../support/check.mjs'
@@ -92,7 +93,7 @@ async function measureFiles() {
   /** @type {(name: string, urls: string[], kibibytes: number, requests: number) => Promise<void>} */
   async function reportFiles(name, urls, kibibytes, requests) {
     const bodies = await Promise.all(urls.map((url) => files.get(url) ?? assert.fail()))
-    report(`${name}, KiB`, [Buffer.concat(bodies).length / 1024], kibibytes)
+    report(`${name}, KiB`, [bodies.reduce((sum, { length }) => sum + length, 0) / 1024], kibibytes)
     report(`${name}, requests`, [urls.length], requests)
   }
   await reportFiles('files of the first screen', [...files.keys()], 200, 20)
@@ -182,7 +183,11 @@ async function measureWrites(route) {
   await Promise.all(pages.map(fullyLoaded))
   // Users' browsers are on other machines, so these get only the processor time that the nodes leave.
   const { processInfo } = await (await browser.newBrowserCDPSession()).send('SystemInfo.getProcessInfo')
-  for (const { id } of processInfo) execFileSync('chrt', ['--all-tasks', '--idle', '--pid', '0', String(id)])
+  for (const { id, type } of processInfo) {
+    execFileSync('chrt', ['--all-tasks', '--idle', '--pid', '0', String(id)])
+    // The browser has a session of its own, which Linux may schedule as a group.
+    if (type === 'browser' && existsSync(`/proc/${id}/autogroup`)) writeFileSync(`/proc/${id}/autogroup`, '19')
+  }
   /** @param {boolean} value */
   function hide(value) {
     Object.defineProperty(document, 'hidden', { value, configurable: true })

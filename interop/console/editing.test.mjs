@@ -159,6 +159,25 @@ test('found topics are exported and deleted, and undo leaves newer values', asyn
   )
 })
 
+test('nothing is deleted that the user has not seen', async () => {
+  await write(node, numbered('seen', 2))
+  const page = await open('search?filter=seen/%2B&value_contains=value')
+  await see(page, '2 topics found')
+  await press(page, 'Select all')
+  await write(node, [{ topic: 'seen/00001', payload: 'no match' }])
+  await press(page, 'Delete 2…')
+  await press(dialog(page), 'Delete')
+  await see(page, 'Deleted 1 topic. Kept 1')
+
+  await go(page, 'topics/seen')
+  await press(page.getByRole('region'), 'Delete…')
+  await see(page, 'Delete 1 topic?')
+  await write(node, [{ topic: 'seen/added', payload: 'new' }])
+  await press(dialog(page), 'Delete')
+  await see(page, 'there are now 2')
+  assert.deepEqual(await payloads('seen/#'), ['no match', 'new'])
+})
+
 test('a copy above 20 MiB is offered as a file first', async () => {
   for (const { topic } of numbered('large', 36)) await write(node, [{ topic, payload: 'x'.repeat(600_000) }])
   const count = async () => (await node.get('topics?prefix=large&count=true')).count

@@ -37,7 +37,7 @@ test('a long branch is read in pages, and typing jumps within it', async () => {
   await page.keyboard.press('End')
   await page.getByText('Show more').click()
   await row(page, 'long/00200').waitFor()
-  await page.keyboard.type('04321\n')
+  await page.keyboard.type(' 04321\n')
   await becomes(() => active(page), 'long/04321')
   await write(node, [{ topic: 'long/04322', payload: 'changed' }])
   await see(row(page, 'long/04322'), 'changed')

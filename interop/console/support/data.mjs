@@ -37,9 +37,13 @@ export async function startDemo() {
   /** @type {(pattern: RegExp) => Promise<string>} */
   const printed = (pattern) => eventually(() => pattern.exec(output)?.[1] ?? assert.fail(`no ${pattern} in: ${output}`))
   const address = await printed(/^Console: (\S+)/m)
+  const pids = new Map()
+  for (const index of range(3)) pids.set(index, Number(await printed(new RegExp(`^ +${index + 1} +(\\d+) `, 'm'))))
+  // The nodes would stop by themselves, but write to their directory while it is being removed.
+  process.prependListener('exit', () => pids.forEach((pid) => process.kill(pid, 'SIGKILL')))
   const nodes = range(3).map((index) => ({
     url: `http://127.0.0.1:${ports[0] + index}`,
-    kill: async () => process.kill(Number(await printed(new RegExp(`^ +${index + 1} +(\\d+) `, 'm'))), 'SIGKILL'),
+    kill: async () => process.kill(pids.get(index), 'SIGKILL') && pids.delete(index),
     start: async () =>
       launch('sh', ['-c', `exec ${await printed(new RegExp(`node ${index + 1} .*To restart.*\n\n(.*)\n`))}`], 'ignore'),
   }))

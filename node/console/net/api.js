@@ -6,6 +6,8 @@ import { checkLink, emit, isProblem, link, on, untilVisible, wait } from './link
 /** Time for which a write is repeated; longer than an election, ms. */
 const WRITE_PATIENCE_MS = 10_000
 const ANSWER_TIMEOUT_MS = 60_000
+/** The shortest pause of a poll, however often the page writes; ms. */
+const POLL_GAP_MS = 500
 /** The reads that take `consistency`. */
 const READS_OF_STATE = /^\/v1\/(topics|children|changes|views|sync|sessions|groups)/
 /** The writes that take `Idempotency-Key`. */
@@ -72,7 +74,7 @@ export async function get(path, query, signal) {
       continue
     }
     const period = link.period.signal
-    const isLocal = link.state === 'stale' && READS_OF_STATE.test(path)
+    const isLocal = link.state === 'stale' && READS_OF_STATE.test(path) && !('at_least' in query)
     try {
       const init = { signal: AbortSignal.any([period, signal ?? period, AbortSignal.timeout(ANSWER_TIMEOUT_MS)]) }
       return await (await request(path, isLocal ? { ...query, consistency: 'local' } : query, init)).json()
@@ -122,12 +124,22 @@ export async function send(method, path, query, { body, headers = {}, isIdempote
 }
 
 /**
- * The headers that make a write fail if someone else has changed or created the thing meanwhile.
+ * Returns a function that saves a form with conditional headers. It fails if someone else has created the thing, or has
+ * changed `former`. In the second case the user is warned, and the next attempt replaces that change.
  *
- * @type {(former?: { revision: number }) => Record<string, string>}
+ * @type {(former?: { revision: number }) => <T>(save: (headers: Record<string, string>) => Promise<T>) => Promise<T>}
  */
-export const ifUnchanged = (former) =>
-  former?.revision ? { 'If-Match': `"${former.revision}"` } : former ? {} : { 'If-None-Match': '*' }
+export function guardOf(former) {
+  let revision = former?.revision
+  return (save) =>
+    save(!former ? { 'If-None-Match': '*' } : revision ? { 'If-Match': `"${revision}"` } : {}).catch((error) => {
+      if (!hasStatus(error, 412)) throw error
+      if (!former) throw new Problem({ field: 'name', detail: 'This name is in use. Choose another.' })
+      revision = error.body.current_revision
+      const advice = 'Press Escape to look at it; your input is kept. Saving again replaces that change.'
+      throw new Problem({ detail: `Not saved: someone else has changed this since you opened the form. ${advice}` })
+    })
+}
 
 /**
  * Reads the whole record, with its payload byte for byte; `null` if the topic holds no value.
@@ -145,7 +157,7 @@ export async function getRecord(topic, signal) {
 }
 
 /**
- * Runs `task` while the tab is visible, `ms` after the end of each run, and at once after a write. It ends when a right is
+ * Runs `task` while the tab is visible, `ms` after the end of each run, and sooner after a write. It ends when a right is
  * missing, since every further request would be logged as a refusal.
  *
  * @type {(signal: AbortSignal, ms: number, task: () => Promise<unknown>, report: (error?: unknown) => void) => Promise<void>}
@@ -163,7 +175,7 @@ export async function poll(signal, ms, task, report) {
       report(error)
       if (hasStatus(error, 401, 403)) return
     }
-    if (!isOutdated) await wait(ms, 'written', 'link')
+    await Promise.all([wait(POLL_GAP_MS), isOutdated || wait(ms, 'written', 'link')])
     await untilVisible()
   }
 }

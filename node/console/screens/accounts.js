@@ -1,6 +1,6 @@
 // Users, roles and tokens.
 
-import { get, ifUnchanged, send } from '../net/api.js'
+import { get, guardOf, send } from '../net/api.js'
 import { link } from '../net/link.js'
 import { ask, confirm, inform } from '../ui/dialog.js'
 import { h } from '../ui/dom.js'
@@ -112,6 +112,7 @@ function editUser(user) {
     checkbox('Disabled', 'disabled', user?.disabled),
     h('details', '', h('summary', '', 'Limits and attributes'), h('div', 'stack', more)),
   ]
+  const guard = guardOf(user)
   ask(user ? `Edit the user ${user.name}` : 'New user', fields, 'Save', async (values) => {
     const { name } = values
     const body = {
@@ -124,7 +125,7 @@ function editUser(user) {
     }
     reportChange(
       `Saved the user ${name}.`,
-      await send('put', '/v1/security/users/{name}', { name }, { body, headers: ifUnchanged(user) }),
+      await guard((headers) => send('put', '/v1/security/users/{name}', { name }, { body, headers })),
     )
   })
 }
@@ -166,9 +167,11 @@ function editRole(role) {
     field('Name', 'name', role?.name, { required: true, readonly: Boolean(role) }),
     field('Rules', 'rules', role?.rules.join('\n'), { rows: 8, hint: RULES_HINT, autofocus: Boolean(role) }),
   ]
+  const guard = guardOf(role)
   ask(role ? `Edit the role ${role.name}` : 'New role', fields, 'Save', async ({ name, rules }) => {
-    const options = { body: { rules: lines(rules) }, headers: ifUnchanged(role) }
-    reportChange(`Saved the role ${name}.`, await send('put', '/v1/security/roles/{name}', { name }, options))
+    const body = { rules: lines(rules) }
+    const answer = await guard((headers) => send('put', '/v1/security/roles/{name}', { name }, { body, headers }))
+    reportChange(`Saved the role ${name}.`, answer)
   })
 }
 
@@ -186,7 +189,7 @@ export function tokens(signal) {
       [
         ['Token', ({ id, note }) => [h('div', 'mono', id), h('div', 'hint', id === link.me?.token ? 'used by this page' : note)]],
         ['User', ({ user }) => user],
-        ['Rules', rulesOf],
+        ['Rules', (token) => (token.rules.join() === 'allow admin' ? 'all rights of its user' : rulesOf(token))],
         ['Last used', ({ last_used_at }) => format.relative(last_used_at), 'number'],
         ['Expires', ({ expires_at }) => (expires_at ? format.relative(expires_at) : 'never'), 'number'],
         ['Actions', actions, 'controls'],

@@ -85,7 +85,7 @@ async function setPaused(name, paused) {
 
 /** @param {Api['Job']} [job] */
 function editJob(job) {
-  const secret = { type: 'password', autocomplete: 'new-password', placeholder: job && 'unchanged' }
+  const secret = { type: 'password', autocomplete: 'new-password' }
   const fields = [
     beside(
       field('Name', 'name', job?.name, { required: true, readonly: Boolean(job) }),
@@ -104,11 +104,13 @@ function editJob(job) {
       field('Password', 'password', '', secret),
       field('Or a token', 'token', '', secret),
     ),
+    job && h('p', 'hint', 'The stored password or token stays, unless you change the URL or the user: then enter it again.'),
     checkbox('Keep running after it has caught up', 'continuous', job?.continuous ?? true),
   ]
   /** @param {import('../ui/form.js').Values} values */
   async function action({ name, database, remote, continuous, ...optional }) {
-    if (!job && (await get('/v1/sync/jobs', {})).items.some((other) => other.name === name)) {
+    const present = (await get('/v1/sync/jobs', {})).items.find((other) => other.name === name)
+    if (!job && present) {
       throw new Problem({ field: 'name', detail: 'A job of this name exists. Choose another name, or edit that job.' })
     }
     const given = Object.fromEntries(Object.entries(optional).filter(([, value]) => value))
@@ -116,7 +118,7 @@ function editJob(job) {
       'put',
       '/v1/sync/jobs/{name}',
       { name },
-      { body: { ...given, database, remote, continuous: Boolean(continuous), paused: job?.paused } },
+      { body: { ...given, database, remote, continuous: Boolean(continuous), paused: present?.paused } },
     )
     notify('good', `Saved the job ${name}.`)
   }

@@ -53,6 +53,7 @@ class Search {
   #picked = new Set()
   #scanned = 0
   #page = 0
+  #revision = 0
   /** @type {'running' | 'complete' | 'stopped'} */
   #state = 'running'
   #stop = new AbortController()
@@ -78,6 +79,7 @@ class Search {
     try {
       for await (const page of pagesOf({ ...this.criteria, json: false, preview: 128 }, this.#stop.signal)) {
         if (page.isFirst) [this.#found, this.#scanned, this.#page] = [[], 0, 0]
+        this.#revision = page.revision
         this.#found.push(...page.items)
         this.#scanned += page.scanned ?? 0
         if (this.#found.length >= RESULTS_MAX) this.#stop.abort()
@@ -110,7 +112,7 @@ class Search {
       button(picked.size ? 'Select none' : 'Select all', () =>
         this.#toggle(picked.size ? [...picked] : found.map(({ topic }) => topic)),
       ),
-      button(picked.size ? `Delete ${format.number(picked.size)}…` : 'Delete…', () => removeTopics([...picked]), {
+      button(picked.size ? `Delete ${format.number(picked.size)}…` : 'Delete…', () => this.#remove(), {
         ...WRITES,
         'data-refusal': !picked.size && 'Select topics first.',
       }),
@@ -159,6 +161,12 @@ class Search {
   #toggle(topics) {
     for (const topic of topics) if (!this.#picked.delete(topic)) this.#picked.add(topic)
     this.#draw()
+  }
+
+  #remove() {
+    // A topic that was found by its value may no longer match after a write.
+    const { value_contains, where } = this.criteria
+    removeTopics([...this.#picked], value_contains || where ? this.#revision : undefined)
   }
 
   /** Searches again, for whole records and without a limit. */

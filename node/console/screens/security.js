@@ -68,7 +68,7 @@ async function setMode(mode, effect, former) {
     former === 'open'
       ? h('p', 'note warn', 'An open cluster records no refusals. Set observe first to see which clients would lose access.')
       : h('p', '', 'These requests of the last hour would have been refused:'),
-    refusalsOf(await get('/v1/security/refusals', {})),
+    former !== 'open' && refusalsOf(await get('/v1/security/refusals', {})),
   ]
   const action = async () => reportChange(`The mode is ${mode}.`, await send('put', '/v1/security', {}, { body: { mode } }))
   ask(

@@ -3,7 +3,7 @@
 import { get, Problem, send } from '../net/api.js'
 import { link } from '../net/link.js'
 import { ask, confirm } from '../ui/dialog.js'
-import { h } from '../ui/dom.js'
+import { h, render } from '../ui/dom.js'
 import { beside, field, lines } from '../ui/form.js'
 import * as format from '../ui/format.js'
 import { linesOf, parseJson } from '../ui/message.js'
@@ -56,7 +56,7 @@ function editDatabase(database) {
     }),
     field('Skipped topics', 'skip', database?.skip.join('\n'), {
       rows: 2,
-      hint: 'One filter on each line, such as home/+/debug.',
+      hint: 'One filter on each line, such as home/+/debug. Matching topics lose their revisions, conflicts and attachments.',
     }),
     beside(
       field('Keep deletions, seconds', 'keep_deletions', database?.keep_deletions, {
@@ -72,6 +72,9 @@ function editDatabase(database) {
     ),
   ]
   ask(database ? `Edit the database ${database.name}` : 'New database', fields, 'Save', async ({ name, skip, ...values }) => {
+    if (!database && (await get('/v1/sync/databases', {})).items.some((other) => other.name === name)) {
+      throw new Problem({ field: 'name', detail: 'This database exists. Edit it, or choose another topic.' })
+    }
     const [keep_deletions, pace] = [values.keep_deletions, values.pace].map((text) => (text ? Number(text) : undefined))
     await send(
       'put',
@@ -111,7 +114,7 @@ function conflictOf(conflict) {
         `Keep ${branch.rev.slice(0, 12)} of ${topic}?`,
         'The other versions are discarded, also in every replica.',
         'Keep',
-        () => resolve(topic, { keep: branch.rev }),
+        () => resolve(conflict, { keep: branch.rev }, () => 'Cancel, and choose again.'),
       )
     return { ...versionOf(branch), action: button('Keep this one', keep, WRITES) }
   })
@@ -128,27 +131,38 @@ function conflictOf(conflict) {
 }
 
 /** @param {Api['Conflict']} conflict */
-function merge({ topic, branches }) {
-  const base = branches.find(({ state }) => state !== 'deleted') ?? branches[0]
-  const fields = [
-    sideBySide(branches.map(versionOf)),
-    field('Merged value', 'payload', base.payload, { rows: 6, required: true, autofocus: true }),
-  ]
+function merge(conflict) {
+  const base = () => conflict.branches.find(({ state }) => state !== 'deleted') ?? conflict.branches[0]
+  const versions = h('div', '', sideBySide(conflict.branches.map(versionOf)))
+  const fields = [versions, field('Merged value', 'payload', base().payload, { rows: 6, required: true, autofocus: true })]
   /** @param {import('../ui/form.js').Values} values */
   async function action({ payload }) {
-    if (parseJson(base.payload ?? '') instanceof Object && parseJson(payload) === undefined) {
-      throw new Problem({
-        field: 'payload',
-        detail: 'This is not JSON, unlike the document. Check its quotes, commas and brackets.',
-      })
+    if (parseJson(base().payload ?? '') instanceof Object && parseJson(payload) === undefined) {
+      const detail = 'This is not JSON, unlike the document. Check its quotes, commas and brackets.'
+      throw new Problem({ field: 'payload', detail })
     }
-    await resolve(topic, { keep: base.rev, payload })
+    await resolve(conflict, { keep: base().rev, payload }, (present) => {
+      conflict = present
+      render(versions, sideBySide(conflict.branches.map(versionOf)))
+      return 'Check the versions above, and save again.'
+    })
   }
-  ask(`Merge ${topic}`, fields, 'Save', action, { isWide: true })
+  ask(`Merge ${conflict.topic}`, fields, 'Save', action, { isWide: true })
 }
 
-/** @type {(topic: string, body: Api['Resolution']) => Promise<void>} */
-async function resolve(topic, body) {
+/**
+ * Resolves a conflict, unless that would discard a version that the user has not seen. In that case `changed` returns advice.
+ *
+ * @type {(seen: Api['Conflict'], body: Api['Resolution'], changed: (present: Api['Conflict']) => string) => Promise<void>}
+ */
+async function resolve({ topic, branches }, body, changed) {
+  const [present] = (await get('/v1/sync/conflicts', { filter: topic, json: false })).items
+  if (!present) throw new Problem({ detail: 'Someone else has resolved this conflict meanwhile.' })
+  // The values of a device that keeps writing replace each other anyway.
+  /** @param {Api['Branch']} branch */
+  const isSeen = ({ rev, made_by }) =>
+    branches.some((seen) => seen.rev === rev || (made_by === 'value' && seen.made_by === 'value'))
+  if (!present.branches.every(isSeen)) throw new Problem({ detail: `The document has changed meanwhile. ${changed(present)}` })
   await send('post', '/v1/sync/conflicts/{topic}', { topic }, { body })
   notify('good', `Resolved the conflict of ${topic}.`)
 }

@@ -1,6 +1,6 @@
 // The form that defines a view, with a preview of its rows.
 
-import { explain, ifUnchanged, Problem, send } from '../net/api.js'
+import { explain, guardOf, Problem, send } from '../net/api.js'
 import { ask, STAY } from '../ui/dialog.js'
 import { h, render } from '../ui/dom.js'
 import { beside, field, submit } from '../ui/form.js'
@@ -67,6 +67,7 @@ function previewOf({ tried, rows, errors, log, estimate }) {
 /** @param {Api['ViewStatus']} [view] */
 export function editView(view) {
   const latest = view?.replacement ?? view
+  const guard = guardOf(latest)
   const definition = latest?.definition
   const [key, value] = [definition?.key, definition?.value].map((paths) =>
     typeof paths === 'string' ? paths : JSON.stringify(paths ?? undefined),
@@ -107,7 +108,7 @@ export function editView(view) {
       preview.firstElementChild?.scrollIntoView()
       return STAY
     }
-    await send('put', '/v1/views/{name}', { name }, { body, headers: ifUnchanged(latest) })
+    await guard((headers) => send('put', '/v1/views/{name}', { name }, { body, headers }))
     notify('good', `Saved the view ${name}.`)
     if (!view) location.assign(format.href('views', name))
   }

@@ -1,7 +1,7 @@
 // Signing in and out. The page keeps a token, never a password.
 
 import { explain, hasStatus, Problem, request, send } from '../net/api.js'
-import { emit, link } from '../net/link.js'
+import { emit, link, on } from '../net/link.js'
 import { token } from '../storage.js'
 import { ask } from '../ui/dialog.js'
 import { h } from '../ui/dom.js'
@@ -12,6 +12,9 @@ import { facts, notify } from '../ui/widgets.js'
 
 /** @type {HTMLDialogElement | undefined} */
 let dialog
+/** The user whose drafts and copies the page holds, also after the token has expired. */
+let owner = link.me?.user
+on('link', () => (owner = link.me?.user ?? owner))
 
 export function signIn() {
   if (dialog?.open) return
@@ -30,14 +33,15 @@ export function signIn() {
   ]
   /** @param {import('../ui/form.js').Values} values */
   async function action(values) {
-    token.value = values.token ? await verified(values.token.trim()) : await exchanged(values.user, values.password)
-    emit('account')
+    const next = values.token.trim() || (await exchanged(values.user, values.password))
+    const user = values.token.trim() ? await userOf(next) : values.user
+    replaceToken(next, Boolean(owner) && owner !== user)
   }
   dialog = ask('Sign in', fields, submit('Sign in'), action, { keepsDraft: false })
 }
 
 /** @param {string} text */
-async function verified(text) {
+async function userOf(text) {
   const invalid = new Problem({
     field: 'token',
     detail: 'This token is not valid. Check that it is complete and has not expired.',
@@ -45,8 +49,9 @@ async function verified(text) {
   if (!/^[!-~]+$/.test(text)) throw invalid
   const response = await request('/v1/security/me', {}, { headers: { Authorization: `Bearer ${text}` } })
   // An open cluster ignores wrong credentials.
-  if (!(await response.json()).user) throw invalid
-  return text
+  const { user } = await response.json()
+  if (!user) throw invalid
+  return user
 }
 
 /** @type {(user: string, password: string) => Promise<string>} */
@@ -60,23 +65,29 @@ export function showAccount() {
   const { me } = link
   if (!me?.user) return signIn()
   const details = facts([
-    ['Cluster rights', me.rights?.join(', ') || 'none'],
+    ['Cluster rights', me.mode === 'enforce' ? me.rights?.join(', ') || 'none' : 'The rules are not enforced.'],
     ['Sign-in ends', me.expires_at && format.relative(me.expires_at)],
     ['Rules', code(me.rules.join('\n') || 'none')],
-    ['Token limited to', me.token_rules && code(me.token_rules.join('\n'))],
+    ['Token limited to', me.token_rules && !me.token_rules.includes('allow admin') && code(me.token_rules.join('\n'))],
   ])
   // A client certificate is sent by the browser, and the page cannot withdraw it.
-  ask(`Signed in as ${me.user}`, details, Boolean(token.value) && submit('Sign out'), signOut)
+  ask(`Signed in as ${me.user}`, details, Boolean(token.value) && submit('Sign out'), () => replaceToken('', true))
 }
 
-/** Clears the page at once, since deleting the token may take long or fail. */
-function signOut() {
-  const headers = { Authorization: `Bearer ${token.value}` }
-  token.value = ''
-  emit('signed-out')
+/**
+ * Changes the page at once, since deleting the former token may take long or fail.
+ *
+ * @type {(next: string, isOtherUser: boolean) => void}
+ */
+function replaceToken(next, isOtherUser) {
+  const former = token.value
+  token.value = next
+  if (isOtherUser) emit('signed-out')
   emit('account')
+  if (!former || former === next) return
+  const headers = { Authorization: `Bearer ${former}` }
   send('delete', '/v1/security/me/token', {}, { headers, isIdempotent: true }).catch((error) => {
     // 404: the token was pasted, and may be in use elsewhere.
-    if (!hasStatus(error, 401, 404)) notify('bad', `You are signed out, but the token may still be valid. ${explain(error)}`)
+    if (!hasStatus(error, 401, 404)) notify('bad', `Your former token may still be valid. ${explain(error)}`)
   })
 }

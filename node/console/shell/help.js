@@ -9,7 +9,7 @@ const KEYS = [
   ['↑ ↓', 'Move in the tree'],
   ['→ ←', 'Open or close a branch'],
   ['Enter', 'Show the topic'],
-  ['a…z', 'Jump to a name in the branch'],
+  ['Space', 'Then type a name, to jump to it'],
   ['e', 'Edit the value'],
   ['Delete', 'Delete the topic and all beneath it'],
   ['p', 'Pause or resume'],

@@ -17,6 +17,9 @@ const OF_ONE_WRITE = ['timestamp', 'write-id', 'if-revision', 'if-absent', 'if-p
 const OVERWRITE = 'Overwrite with yours'
 const KEEP = 'Keep this one'
 
+/** @type {(record: Stored) => boolean} */
+const hasExpired = (record) => (record?.expires_at ?? Infinity) < Date.now() * 1000
+
 /** @type {(record: Stored) => [string, string][]} */
 const lastingProperties = (record) =>
   (record?.user_properties ?? []).filter(([name]) => !OF_ONE_WRITE.includes(name.replace(/^banyan-/, '')))
@@ -86,12 +89,12 @@ function messageOf(topic, values, shown, replaced) {
   const texts = textsOf(shown)
   /** @param {keyof typeof texts} name */
   const isKept = (name) => replaced !== null && values[name] === texts[name]
-  const expiresAt = values.expiry_s ? undefined : replaced?.expires_at
+  const expiresAt = values.expiry_s || hasExpired(replaced) ? undefined : replaced?.expires_at
   return {
     topic,
     ...payloadOf(values, shown),
     qos: isKept('qos') ? (replaced?.qos ?? undefined) : Number(values.qos),
-    content_type: isKept('content_type') ? replaced?.content_type : values.content_type || undefined,
+    content_type: isKept('content_type') ? shown?.content_type : values.content_type || undefined,
     response_topic: isKept('response_topic') ? replaced?.response_topic : values.response_topic || undefined,
     user_properties: isKept('user_properties') ? lastingProperties(replaced) : pairs(values, 'user_properties'),
     correlation_data_base64: replaced?.correlation_data_base64,
@@ -103,8 +106,9 @@ function messageOf(topic, values, shown, replaced) {
 }
 
 /** @param {Values} values */
-function requirePayload({ payload }) {
-  if (!payload) throw new Problem({ field: 'payload', detail: 'A value cannot be empty. To remove a value, delete its topic.' })
+function requirePayload({ payload, encoding }) {
+  if (!(encoding === 'base64' ? payload.trim() : payload))
+    throw new Problem({ field: 'payload', detail: 'A value cannot be empty. To remove a value, delete its topic.' })
 }
 
 /** @param {object} result */
@@ -116,14 +120,19 @@ function requireApplied(result) {
 }
 
 /**
- * Writes `put` if the topic still holds `replaced`, and returns whether it did.
+ * Writes `put` if the topic still holds `replaced`, or in any case with `isForced`, and returns whether it did.
  *
- * @type {(put: Api['MessageOperation'], replaced: Stored) => Promise<boolean>}
+ * @type {(put: Api['MessageOperation'], replaced: Stored, isForced: boolean) => Promise<boolean>}
  */
-async function replace(put, replaced) {
+async function replace(put, replaced, isForced) {
   const revision = replaced?.revision ?? 0
   try {
-    const answer = await send('post', '/v1/transactions', {}, { body: { if: [{ topic: put.topic, revision }], then: [{ put }] } })
+    const answer = await send(
+      'post',
+      '/v1/transactions',
+      {},
+      { body: { if: isForced ? [] : [{ topic: put.topic, revision }], then: [{ put }] } },
+    )
     answer.results.forEach(requireApplied)
     return answer.succeeded
   } catch (error) {
@@ -142,7 +151,7 @@ async function replace(put, replaced) {
 function conflictOf(mine, present) {
   const theirs = present
     ? { title: `Written by ${present.publisher} at ${format.time(present.timestamp)}`, text: linesOf(present) }
-    : { title: 'Deleted', text: '' }
+    : { title: 'Deleted or expired', text: '' }
   const versions = sideBySide([
     { ...theirs, action: submit(KEEP, { class: null }) },
     { title: 'Yours', text: linesOf(mine), action: submit(OVERWRITE, { ...WRITES, class: 'danger' }) },
@@ -153,11 +162,7 @@ function conflictOf(mine, present) {
     'div',
     'stack',
     save,
-    h(
-      'p',
-      { class: 'note warn', role: 'alert' },
-      'Not saved: someone else has written this topic. Choose the version that stays.',
-    ),
+    h('p', { class: 'note warn', role: 'alert' }, 'Not saved: the topic has changed meanwhile. Choose the version that stays.'),
     versions,
   )
 }
@@ -173,7 +178,7 @@ function askForValue(title, fields, shown, fixedTopic) {
     // A busy topic has changed again while the user was choosing.
     const replaced = pressed === OVERWRITE ? await getRecord(topic) : shown
     const put = messageOf(topic, values, shown, replaced ?? shown)
-    if (await replace(put, replaced)) {
+    if (pressed === OVERWRITE ? await replace(put, replaced, true) : !hasExpired(shown) && (await replace(put, shown, false))) {
       if (!fixedTopic) location.assign(format.href('topics', topic))
       return notify('good', `Saved ${topic}.`)
     }
@@ -181,13 +186,19 @@ function askForValue(title, fields, shown, fixedTopic) {
     conflict.firstElementChild?.scrollIntoView()
     return STAY
   }
-  ask(title, [fields, conflict], 'Save', save, { isWide: true })
+  // After further input, a new topic may have another name than the one in conflict.
+  ask(title, [fields, conflict], 'Save', save, { isWide: true }).addEventListener(
+    'input',
+    () => fixedTopic || conflict.replaceChildren(),
+  )
 }
 
 /** @param {string} topic */
 export async function edit(topic) {
   const record = await getRecord(topic)
-  askForValue(`Edit ${topic}`, messageFields(record, true), record, topic)
+  const warning =
+    record?.conflicts && h('p', 'note warn', 'This topic is a synced document. Saving removes its attachments, if it has any.')
+  askForValue(`Edit ${topic}`, [warning, messageFields(record, true)], record, topic)
 }
 
 /** @param {string} parent */
@@ -214,5 +225,5 @@ export function publish(topic) {
     requireApplied(await send('post', '/v1/publish', {}, { body }))
     notify('good', `Published to ${values.topic}.`)
   }
-  ask('Publish', fields, 'Publish', action, { isWide: true })
+  ask('Publish', fields, 'Publish', action, { isWide: true, key: `Publish ${topic}` })
 }

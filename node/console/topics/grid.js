@@ -215,7 +215,7 @@ export class Grid {
       },
     }
     if (!isTopic) {
-      const text = kind === 'more' ? 'Show more, or type a name to jump there' : 'Show from the beginning'
+      const text = kind === 'more' ? 'Show more' : 'Show from the beginning'
       return h('div', attributes, h('div', { role: 'gridcell', class: 'further' }, text))
     }
     const name = [h('span', 'twist'), entry.name.slice(0, 256) || h('span', 'muted', '(empty level)')]

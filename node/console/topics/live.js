@@ -8,7 +8,7 @@ import { link, on } from '../net/link.js'
 import { SHOWN_MAX, sizeOf } from '../ui/message.js'
 
 /** The form in which the tree reads records. */
-export const FORM = { details: true, json: false, preview: 256 }
+export const FORM = { details: true, qos: true, json: false, preview: 256 }
 
 /** The limit of a node for one request. */
 const FILTERS_MAX = 32

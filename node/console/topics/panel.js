@@ -66,6 +66,16 @@ export class Panel {
     this.draw()
   }
 
+  /** @param {Api['ChangeItem']} [change] of its topic */
+  async follow(change) {
+    if (change && change.revision !== this.record?.revision) {
+      // The feed has only the beginning of a payload, and nothing about conflicts.
+      if (change.deleted || change.truncated || !this.record || this.record.conflicts) return this.read()
+      this.record = change
+    }
+    this.draw()
+  }
+
   draw() {
     const { topic, record, entry } = this
     if (!topic)

@@ -1,6 +1,6 @@
 // Deleting, in three steps: copy the records, delete those that have not changed since, and offer to undo it from the copy.
 
-import { get, getRecord, hasStatus, ifUnchanged, send } from '../net/api.js'
+import { get, getRecord, hasStatus, send } from '../net/api.js'
 import { Copy, pagesOf } from '../net/lists.js'
 import { ask, STAY } from '../ui/dialog.js'
 import { h, render } from '../ui/dom.js'
@@ -52,20 +52,27 @@ export async function removeFilter(filter) {
     first: items.map(({ topic }) => topic),
     copy: (signal, progress) => Copy.of({ filter }, signal, progress),
     async remove(deletion, signal, progress) {
+      let revision = 0
       for (let more = true; more; progress()) {
         signal.throwIfAborted()
         const query = { filter, unchanged_since: deletion.copy.revision }
         const answer = /** @type {Api['DeleteFilterAnswer']} */ (await send('delete', '/v1/topics', query))
         deletion.count += answer.deleted
+        revision = answer.revision
         more = answer.more
       }
-      for await (const page of pagesOf({ filter, values: false })) for (const { topic } of page.items) deletion.kept.add(topic)
+      // Without a quorum, the list could be of a node that still has the deleted topics.
+      const remaining = pagesOf({ filter, values: false, at_least: revision })
+      for await (const page of remaining) for (const { topic } of page.items) deletion.kept.add(topic)
     },
   })
 }
 
-/** @param {string[]} topics */
-export function removeTopics(topics) {
+/**
+ * @param {string[]} topics
+ * @param {number} [unchangedSince] keeps the topics that were written after this revision
+ */
+export function removeTopics(topics, unchangedSince = Infinity) {
   confirmPlan({
     subject: topics[0] + (topics.length > 1 ? ' and others' : ''),
     count: topics.length,
@@ -82,10 +89,12 @@ export function removeTopics(topics) {
       return copy
     },
     async remove(deletion, signal, progress) {
+      deletion.untried = new Set(topics)
       for await (const records of deletion.copy.parts()) {
         await forAll(records, async (record) => {
           signal.throwIfAborted()
-          if (await removeRecord(record)) deletion.count++
+          deletion.untried?.delete(record.topic)
+          if (record.revision <= unchangedSince && (await removeRecord(record))) deletion.count++
           else deletion.kept.add(record.topic)
           progress()
         })
@@ -97,11 +106,25 @@ export function removeTopics(topics) {
 /** @param {Api['Record']} record */
 async function removeRecord(record) {
   try {
-    return (await send('delete', '/v1/topics', { topic: record.topic }, { headers: ifUnchanged(record) })).deleted
+    return (await send('delete', '/v1/topics', { topic: record.topic }, { headers: { 'If-Match': `"${record.revision}"` } }))
+      .deleted
   } catch (error) {
     if (hasStatus(error, 404, 412)) return false
     throw error
   }
+}
+
+/** @type {(copy: Copy, announced: number) => Content} */
+function warningOf(copy, announced) {
+  const sentences = [
+    copy.count > announced && `Topics were added meanwhile: there are now ${number(copy.count)}. `,
+    copy.bytes > LARGE_COPY && `The copy has ${bytes(copy.bytes)}. Save it first: “banyanctl import --overwrite” restores it. `,
+  ]
+  const save = button('Save the copy', () => copy.download())
+  return (
+    sentences.some(Boolean) &&
+    h('div', { class: 'note warn', role: 'alert' }, h('span', '', sentences, 'Press Delete again to go on.'), save)
+  )
 }
 
 /** @param {Plan} plan */
@@ -110,23 +133,15 @@ function confirmPlan(plan) {
   const status = h('div', 'contents')
   /** @type {(verb: string, count: number) => void} */
   const progress = (verb, count) => render(status, h('p', 'note plain', `${verb} ${number(count)} of ${number(plan.count)}…`))
-  /** @type {Copy | undefined} a large copy that was offered as a file */
+  /** @type {Copy | undefined} a copy that needs a second confirmation */
   let offered
 
   async function run() {
     const copy = offered ?? (await plan.copy(closed.signal, (count) => progress('Copied', count)))
-    if (copy.bytes > LARGE_COPY && !offered) {
+    const warning = !offered && warningOf(copy, plan.count)
+    if (warning) {
       offered = copy
-      const advice = `The copy has ${bytes(copy.bytes)}. Save it first, so that “banyanctl import --overwrite” can restore it after this page is closed. Then press Delete again.`
-      render(
-        status,
-        h(
-          'div',
-          { class: 'note warn', role: 'alert' },
-          h('span', '', advice),
-          button('Save the copy', () => copy.download()),
-        ),
-      )
+      render(status, warning)
       return STAY
     }
     const deletion = { subject: plan.subject, copy, count: 0, kept: new Set() }
@@ -141,8 +156,10 @@ function confirmPlan(plan) {
     offerUndo(deletion, true)
   }
 
-  const promise =
-    'Subscribers see the deletion at once. A topic that changes meanwhile is kept. You can undo this until you close the page.'
+  const promise = [
+    'A topic that changes meanwhile is kept. Until you close the page, Undo can restore the values. ',
+    'It cannot restore attachments or conflicting versions of synced documents.',
+  ]
   const content = [names(plan.first, plan.count), h('p', 'muted', promise), status]
   const dialog = ask(
     `Delete ${counted(plan.count, 'topic')}?`,

@@ -155,8 +155,10 @@ class TopicsScreen {
       input.value = ''
       grid.element.focus()
     }
-    grid.element.addEventListener('keydown', ({ key, ctrlKey, metaKey, defaultPrevented }) => {
-      if (!/^\S$/u.test(key) || ctrlKey || metaKey || defaultPrevented) return
+    grid.element.addEventListener('keydown', (event) => {
+      if (!/^.$/u.test(event.key) || event.ctrlKey || event.metaKey || event.defaultPrevented) return
+      // A space only moves the focus, for names that begin with a shortcut.
+      if (event.key === ' ') event.preventDefault()
       input.value = ''
       input.focus()
     })
@@ -205,9 +207,7 @@ class TopicsScreen {
       else remember(change)
     }
     grid.draw()
-    // The feed has only the beginning of a payload, and nothing about conflicts.
-    if (changes.some(({ topic, revision }) => topic === panel.topic && revision !== panel.record?.revision)) await panel.read()
-    else panel.draw()
+    await panel.follow(changes.findLast(({ topic }) => topic === panel.topic))
   }
 
   /** @type {(source: 'rows' | 'values', error?: unknown) => void} */

@@ -14,7 +14,14 @@ const MESSAGES_MAX = 256
 const BODY_LENGTH_MAX = 256 * 1024
 const NAMES_MAX = 1000
 
-/** @typedef {{ subject: string, copy: import('../net/lists.js').Copy, count: number, kept: Set<string> }} Deletion */
+/**
+ * @typedef {object} Deletion
+ * @property {string} subject
+ * @property {import('../net/lists.js').Copy} copy
+ * @property {number} count the topics that are known to be deleted
+ * @property {Set<string>} kept the topics that had changed
+ * @property {Set<string>} [untried] the topics that a stopped deletion has not reached
+ */
 
 /** @type {(first: string[], count: number) => HTMLElement} */
 export const names = (first, count) =>
@@ -56,12 +63,12 @@ export function offerUndo(deletion, isComplete) {
  *
  * @param {Deletion} deletion
  */
-async function restore({ copy, kept }) {
+async function restore({ copy, kept, untried }) {
   let [restored, present, expired] = [0, 0, 0]
   /** @type {string[]} */
   const refused = []
   for await (const part of copy.parts()) {
-    const deleted = part.filter(({ topic }) => !kept.has(topic))
+    const deleted = part.filter(({ topic }) => !kept.has(topic) && !untried?.has(topic))
     const records = deleted.filter(({ expires_at }) => !expires_at || expires_at > Date.now() * 1000)
     expired += deleted.length - records.length
     for (const [index, result] of (await publishAbsent(records)).entries()) {

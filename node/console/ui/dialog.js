@@ -1,4 +1,4 @@
-// Dialogs. Only Cancel discards input: a form that is closed in another way is kept as a draft, and returns under its title.
+// Dialogs. Only Cancel discards input: a form that is closed in another way is kept as a draft.
 
 import { on } from '../net/link.js'
 import { h } from './dom.js'
@@ -8,13 +8,16 @@ import { button, notify, notifyFailure, WRITES } from './widgets.js'
 /** The result of an action after which its dialog stays open. */
 export const STAY = Symbol('stay')
 
-/** @type {Map<string, HTMLDialogElement>} the dialogs with unsaved input, open or not, by title */
+/** @type {Map<string, HTMLDialogElement>} the dialogs with unsaved input, open or not, by their keys */
 const drafts = new Map()
 
 addEventListener('beforeunload', (event) => {
   if (drafts.size) event.preventDefault()
 })
-on('signed-out', () => drafts.clear())
+on('signed-out', () => {
+  drafts.clear()
+  for (const element of document.querySelectorAll('dialog')) element.close()
+})
 
 /** @type {(title: string, content: Content, isWide?: boolean) => HTMLDialogElement} */
 function frame(title, content, isWide) {
@@ -49,21 +52,21 @@ export function inform(title, content, isWide) {
  * @param {Content} fields
  * @param {Content} buttons a string is the label of one button that writes
  * @param {Parameters<typeof form>[3]} action
- * @param {{ isWide?: boolean, keepsDraft?: boolean }} [options]
+ * @param {{ isWide?: boolean, keepsDraft?: boolean, key?: string }} [options] a draft with the same `key` opens instead
  */
-export function ask(title, fields, buttons, action, { isWide = false, keepsDraft = true } = {}) {
-  const draft = drafts.get(title)
+export function ask(title, fields, buttons, action, { isWide = false, keepsDraft = true, key = title } = {}) {
+  const draft = drafts.get(key)
   if (draft) return open(draft)
 
   function finish() {
-    drafts.delete(title)
+    drafts.delete(key)
     element.close()
   }
   const all = [typeof buttons === 'string' ? submit(buttons, WRITES) : buttons, button('Cancel', finish)]
   const content = form('stack', fields, all, async (values, pressed) => {
     try {
       if ((await action(values, pressed)) !== STAY) finish()
-      else if (drafts.has(title)) open(element)
+      else if (drafts.has(key)) open(element)
     } catch (error) {
       if (!element.open) notifyFailure(error)
       throw error
@@ -72,9 +75,9 @@ export function ask(title, fields, buttons, action, { isWide = false, keepsDraft
   const element = frame(title, content, isWide)
   const initial = JSON.stringify(valuesOf(content))
   element.oninput = () =>
-    keepsDraft && JSON.stringify(valuesOf(content)) !== initial ? drafts.set(title, element) : drafts.delete(title)
+    keepsDraft && JSON.stringify(valuesOf(content)) !== initial ? drafts.set(key, element) : drafts.delete(key)
   element.addEventListener('close', () => {
-    if (!drafts.has(title) || element.open) return
+    if (!drafts.has(key) || element.open) return
     const notice = notify(
       'warn',
       `“${title}” has unsaved input.`,

@@ -7,7 +7,6 @@ const NUMBER = new Intl.NumberFormat('en', {
   maximumSignificantDigits: 3,
   roundingPriority: 'morePrecision',
 })
-const TIME = new Intl.DateTimeFormat('en', { timeStyle: 'medium', hourCycle: 'h23' })
 
 /** @typedef {(value: number | null | undefined) => string} Format */
 
@@ -49,7 +48,7 @@ export const age = orAbsent((at) => {
   return span < -2 ? `in ${seconds(-span)}` : seconds(Math.max(0, span))
 })
 export const relative = orAbsent((at) => age(at).replace(/^\d.*/, '$& ago'))
-export const time = orAbsent((at) => TIME.format(Math.min(at / 1000, 8.64e15)))
+export const time = orAbsent((at) => new Date(at / 1000).toTimeString().slice(0, 8))
 /** Swedish dates are those of ISO 8601. */
 export const dateTime = orAbsent((at) => new Date(at / 1000).toLocaleString('sv'))
 
