@@ -218,8 +218,8 @@ pub const BUGS: &[PlantedBug] = &[
         id: "P08",
         planted_in: &[PlantedIn::Stores(StoreBug::PositionLast)],
         what: "a checkpoint's rows and its position are written one after the other",
-        // A node refuses to start on rows without a position.
-        invariants: &["I-9", "I-7", "I-14", "I-45"],
+        // A node refuses to start on rows without a position. With an older position it stops at their digest, again and again.
+        invariants: &["I-9", "I-7", "I-14", "I-45", "I-63"],
         budget: 200,
         needs: &[Class::Crash],
     },
@@ -603,7 +603,8 @@ pub const BUGS: &[PlantedBug] = &[
         id: "P59",
         planted_in: &[PlantedIn::Code(Bug::P59)],
         what: "a session is resumed by another user",
-        invariants: &["I-57"],
+        // Whether a session is resumed or replaced also decides on its will.
+        invariants: &["I-57", "I-26"],
         budget: 50,
         needs: &[],
     },
