@@ -46,7 +46,7 @@ function messageFields(record, hasFocus) {
   const expiry = record?.expires_at ? `at ${format.dateTime(record.expires_at)}` : record ? 'never' : 'the default of the subtree'
   const properties = [
     beside(
-      field('Expiry in seconds', 'expiry_s', '', { type: 'number', min: 0, hint: `Empty: ${expiry}. 0: never.` }),
+      field('Expiry in seconds', 'expiry_s', '', { type: 'number', min: 0, placeholder: expiry, hint: '0 means never.' }),
       field('QoS', 'qos', texts.qos, { options: { 0: '0: at most once', 1: '1: at least once', 2: '2: exactly once' } }),
     ),
     field('Response topic', 'response_topic', texts.response_topic),

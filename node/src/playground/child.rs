@@ -65,6 +65,8 @@ fn tls_arguments(plan: &PlaygroundPlan, node: &NodePlan) -> Vec<String> {
     vec![
         flag(&keys::MQTTS, format!("127.0.0.1:{}", tls.mqtts + offset)),
         flag(&keys::HTTPS, format!("127.0.0.1:{}", tls.https + offset)),
+        // Browsers do not trust the certificate, so a console could not continue at the HTTPS listener of another node.
+        flag(&keys::HTTP_ADVERTISE, format!("http://127.0.0.1:{}", node.http_port)),
         flag(&keys::TLS_CERTIFICATE, tls.files.certificate.display().to_string()),
         flag(&keys::TLS_KEY, tls.files.key.display().to_string()),
     ]
