@@ -6,9 +6,10 @@ import { closePages, openPage, row, see } from './support/browser.mjs'
 import { startDemo } from './support/data.mjs'
 
 const { address } = await startDemo()
-const page = await openPage(address, { viewport: { width: 1280, height: 800 }, deviceScaleFactor: 1.5 })
+const page = await openPage(address, { viewport: { width: 1280, height: 852 }, deviceScaleFactor: 1.5 })
 await row(page, 'sites/lisbon/pump-1/state').click()
-await see(page, /\d\d values seen/)
+await page.getByRole('treegrid').blur()
+await see(page, /^[6-9] values seen/)
 await page.screenshot({ path: fileURLToPath(new URL('../../docs/console.png', import.meta.url)), caret: 'initial' })
 await closePages()
 process.exit()
