@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use banyan_runtime::files::text::{SMALL_BYTES_MAX, TextError};
 use banyan_runtime::files::{private, text};
 
+use crate::disk::FileLock;
 use crate::os_error::remedy;
 
 const LOCK: &str = "lock";
@@ -28,7 +29,7 @@ pub const RECOVERING: &str = "unfinished recovery";
 #[derive(Debug)]
 pub struct DataDir {
     node_id: Option<u64>,
-    _lock: File,
+    _lock: FileLock,
 }
 
 /// Why a data directory could not be opened.
@@ -130,11 +131,11 @@ impl DataDir {
     }
 }
 
-/// Locks the existing directory `path` until the file is dropped or the process ends for any reason.
+/// Locks the existing directory `path` until the lock is dropped or the process ends for any reason.
 ///
 /// # Errors
 /// [`DataDirError::InUse`], [`DataDirError::Io`].
-pub fn lock(path: &Path) -> Result<File, DataDirError> {
+pub fn lock(path: &Path) -> Result<FileLock, DataDirError> {
     let failed = |error| DataDirError::Io {
         path: path.to_owned(),
         error,
@@ -151,7 +152,7 @@ pub fn lock(path: &Path) -> Result<File, DataDirError> {
         Ok(()) => {
             lock.set_len(0).map_err(failed)?;
             write!(lock, "{}", std::process::id()).map_err(failed)?;
-            Ok(lock)
+            Ok(FileLock(lock))
         }
         Err(TryLockError::WouldBlock) => {
             let mut pid = String::new();

@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 use banyan_runtime::files::private;
 use banyan_storage::data_dir;
 use banyan_storage::data_dir::{PARTS, RECOVERING, RESTORING};
+use banyan_storage::disk::FileLock;
 
 use super::OfflineError;
 use super::new_dir::{FILES, UNFINISHED, remove, sync_dir};
@@ -80,7 +81,7 @@ pub(super) struct Restoring<'a> {
     path: &'a Path,
     is_created: bool,
     is_done: bool,
-    _lock: File,
+    _lock: FileLock,
 }
 
 impl<'a> Restoring<'a> {

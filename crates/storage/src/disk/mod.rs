@@ -9,6 +9,7 @@
 
 #[cfg(target_os = "linux")]
 mod direct;
+mod lock;
 mod memory;
 pub mod observed;
 mod system;
@@ -17,6 +18,7 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+pub use lock::FileLock;
 pub use memory::MemoryDisk;
 pub use system::SystemDisk;
 

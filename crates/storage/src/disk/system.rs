@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 
-use super::{Disk, DiskFile, DiskLock, Space};
+use super::{Disk, DiskFile, DiskLock, FileLock, Space};
 
 /// The operating system's files, by [`std::fs`].
 #[derive(Clone, Copy, Debug, Default)]
@@ -78,7 +78,7 @@ impl Disk for SystemDisk {
             .truncate(false)
             .open(path)?;
         match file.try_lock() {
-            Ok(()) => Ok(Box::new(SystemLock { _file: file })),
+            Ok(()) => Ok(Box::new(FileLock(file))),
             Err(TryLockError::WouldBlock) => Err(io::Error::from(io::ErrorKind::WouldBlock)),
             Err(TryLockError::Error(error)) => Err(error),
         }
@@ -134,13 +134,6 @@ impl DiskFile for SystemFile {
         Ok(fallocate(&self.0, FallocateFlags::empty(), 0, len)?)
     }
 }
-
-/// An advisory lock, held as long as the file is open.
-struct SystemLock {
-    _file: File,
-}
-
-impl DiskLock for SystemLock {}
 
 #[cfg(test)]
 mod tests {
