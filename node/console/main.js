@@ -88,6 +88,7 @@ on('unauthorized', async () => (await account()).signIn())
 on('account', () => showScreen({ isFresh: true }))
 addEventListener('hashchange', () => showScreen())
 
+if (parseAddress().name === 'topics') topics.prefetch()
 showTheme()
 showScreen()
 keepLink()

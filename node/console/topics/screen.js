@@ -23,6 +23,9 @@ let tree = new Tree()
 on('account', () => (tree = new Tree()))
 on('written', () => (tree.writtenAt = performance.now()))
 
+/** Requests the first rows, so that the node reads them while the page is being built. The screen reports errors. */
+export const prefetch = () => void tree.root.open().catch(() => {})
+
 /** @type {OpenScreen} */
 export function open(root, route, signal) {
   const screen = new TopicsScreen(root, signal)

@@ -43,6 +43,8 @@ export class Entry {
   window
   /** Requests for its children run one after another. */
   #loaded = Promise.resolve()
+  /** @type {Promise<void> | undefined} */
+  #opening
 
   /**
    * @param {Entry} [parent]
@@ -125,7 +127,7 @@ export class Entry {
   }
 
   async open() {
-    if (!this.window) await this.load('', { isNew: true })
+    if (!this.window) await (this.#opening ??= this.load('', { isNew: true }).finally(() => (this.#opening = undefined)))
   }
 
   loadMore() {

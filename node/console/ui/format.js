@@ -2,11 +2,10 @@
 
 export const ABSENT = '–'
 
-const NUMBER = new Intl.NumberFormat('en', {
-  maximumFractionDigits: 2,
-  maximumSignificantDigits: 3,
-  roundingPriority: 'morePrecision',
-})
+/** @type {Intl.NumberFormatOptions} */
+const DIGITS = { maximumFractionDigits: 2, maximumSignificantDigits: 3, roundingPriority: 'morePrecision' }
+/** @type {Intl.NumberFormat | undefined} slow to create, and the first rows do not need it */
+let numberFormat
 
 /** @typedef {(value: number | null | undefined) => string} Format */
 
@@ -24,7 +23,7 @@ const scaled = (step, units) =>
     return `${amount.toFixed(power && amount < 10 ? 1 : 0)} ${units[power]}`
   })
 
-export const number = orAbsent(NUMBER.format)
+export const number = orAbsent((value) => (numberFormat ??= new Intl.NumberFormat('en', DIGITS)).format(value))
 export const bytes = scaled(1024, ['B', 'KiB', 'MiB', 'GiB', 'TiB'])
 export const micros = scaled(1000, ['µs', 'ms', 's'])
 
