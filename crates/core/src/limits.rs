@@ -84,7 +84,10 @@ pub const JSON_DEPTH_MAX: usize = 128;
 /// Minimum time for which the outcome of a command with an idempotency key is stored, microseconds of log time.
 pub const RECEIPT_AGE_US: u64 = 10 * 60 * 1_000_000;
 
-/// Maximum number of such receipts.
+/// Number of outcomes in the receipt of a writer, and so of the messages that it can have in flight.
+pub const SEQUENCE_WINDOW: usize = 32;
+
+/// Maximum number of receipts.
 pub const RECEIPTS_MAX: u64 = 1_000_000;
 
 /// No further receipt is stored once all have this many bytes. Those of transactions contain the records that were read.

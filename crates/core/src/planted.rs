@@ -80,6 +80,8 @@ pub enum Bug {
     Joint,
     /// A gap is not stored in its session before the notice is sent.
     Notice,
+    /// Only the highest number of a writer is recognised as a repetition.
+    Sequence,
 }
 
 #[cfg(all(feature = "planted-bugs", not(debug_assertions)))]

@@ -112,6 +112,8 @@ impl CommandResult {
                 | Outcome::TooCostly
                 | Outcome::Deferred
                 | Outcome::KeyReused
+                | Outcome::NumberReused
+                | Outcome::NumberOvertaken
                 | Outcome::TooManyKeys
                 | Outcome::TooManyDefaults
                 | Outcome::TooManyViews

@@ -192,6 +192,16 @@ impl Service {
             "Tombstones of deleted topics.",
             snapshot.tombstone_count,
         );
+        families.gauge(
+            "banyan_receipts",
+            "Idempotency keys, write-ids and writers whose answers are stored.",
+            snapshot.receipts.count,
+        );
+        families.gauge(
+            "banyan_receipt_bytes",
+            "Size of the stored answers.",
+            snapshot.receipts.bytes,
+        );
         families.counter(
             "banyan_state_rows_read",
             "Rows of the state that were read from memory or disk, for clients and by the node itself.",

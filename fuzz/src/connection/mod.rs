@@ -91,8 +91,7 @@ fn registered(form: u8) -> RegisterResult {
         fence: FENCE,
         replicated: !form.is_multiple_of(3),
         resumed: (form % 3 > 1).then_some(resumed),
-        cluster_id: 0,
-        time_us: 0,
+        ..Registered::default()
     })
 }
 

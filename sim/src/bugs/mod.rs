@@ -609,6 +609,14 @@ pub const BUGS: &[PlantedBug] = &[
         needs: &[],
     },
     PlantedBug {
+        id: "P-sequence",
+        planted_in: &[PlantedIn::Code(Bug::Sequence)],
+        what: "only the highest number of a writer is recognised as a repetition",
+        invariants: &["I-14"],
+        budget: 50,
+        needs: &[],
+    },
+    PlantedBug {
         id: "P-late",
         planted_in: &[PlantedIn::Entries(entries::deadlines_ignored)],
         what: "a batch is applied after its deadline",

@@ -64,6 +64,8 @@ pub struct Message {
     pub condition: Condition,
     /// Message Expiry Interval.
     pub expiry_s: Option<u32>,
+    /// The value of `banyan-sequence`.
+    pub sequence: Option<String>,
 }
 
 /// Options of a SUBSCRIBE, beside its filter.
@@ -115,6 +117,7 @@ pub struct MqttClient {
     unsent: BytesMut,
     last_packet_id: u16,
     receive_maximum: u16,
+    accepts_numbers: bool,
 }
 
 impl MqttClient {
@@ -172,12 +175,14 @@ impl MqttClient {
                 unsent: BytesMut::new(),
                 last_packet_id: 0,
                 receive_maximum: u16::MAX,
+                accepts_numbers: false,
             };
             client.queue(connect);
             match client.next_packet().await? {
                 Packet::ConnAck(connack) if connack.reason.is_failure() => Err(MqttError::Refused(connack.reason)),
                 Packet::ConnAck(connack) => {
                     client.receive_maximum = connack.receive_maximum.unwrap_or(u16::MAX);
+                    client.accepts_numbers = number_property(&connack.user_properties, "sequence-window") > Some(0);
                     Ok((client, connack.session_present))
                 }
                 Packet::Disconnect(Disconnect { reason, .. }) => Err(MqttError::Disconnected(reason)),
@@ -191,6 +196,12 @@ impl MqttClient {
     #[must_use]
     pub const fn receive_maximum(&self) -> u16 {
         self.receive_maximum
+    }
+
+    /// Whether the cluster supports `banyan-sequence`.
+    #[must_use]
+    pub const fn accepts_numbers(&self) -> bool {
+        self.accepts_numbers
     }
 
     /// Queues a PUBLISH and returns its packet identifier. [`flush`](Self::flush) or [`next`](Self::next) sends it.
@@ -365,6 +376,7 @@ pub fn message_of(call: &Call, payload_bytes: usize) -> Option<Message> {
             timestamp_us: *timestamp_us,
             condition: *condition,
             expiry_s: *expiry_s,
+            sequence: None,
         }),
         Call::Delete {
             topic,
@@ -377,6 +389,7 @@ pub fn message_of(call: &Call, payload_bytes: usize) -> Option<Message> {
             timestamp_us: *timestamp_us,
             condition: *condition,
             expiry_s: None,
+            sequence: None,
         }),
         Call::Event { topic, serial } => Some(Message {
             topic: topic.clone(),
@@ -385,6 +398,7 @@ pub fn message_of(call: &Call, payload_bytes: usize) -> Option<Message> {
             timestamp_us: None,
             condition: Condition::None,
             expiry_s: None,
+            sequence: None,
         }),
         Call::DeleteFilter { .. } | Call::Get { .. } | Call::List { .. } => None,
     }
@@ -451,7 +465,10 @@ fn metadata(message: &Message) -> Metadata {
         Condition::Present => drop(builder.user_property("if-present", "on")),
         Condition::Revision(revision) => drop(builder.user_property("if-revision", &revision.to_string())),
     }
-    // Two short properties never exceed a limit.
+    if let Some(sequence) = &message.sequence {
+        builder.user_property("banyan-sequence", sequence);
+    }
+    // These short properties never exceed a limit.
     builder.build().unwrap_or_default()
 }
 

@@ -32,6 +32,7 @@ pub const REQUIRED: &[&str] = &[
     "takeovers",
     "sessions resumed",
     "fenced commands",
+    "numbers repeated",
     RECEIPTS,
     LATE_RECEIPTS,
     SHARED_RECEIPTS,
@@ -317,6 +318,7 @@ impl Coverage {
                 match decision.outcome {
                     Outcome::TooLate => coverage.add("commands too late", 1),
                     Outcome::Fenced => coverage.add("fenced commands", 1),
+                    Outcome::Repeated => coverage.add("numbers repeated", 1),
                     Outcome::Duplicate => coverage.add("QoS 2 duplicates refused", 1),
                     Outcome::Unchanged { .. } => coverage.add("identical writes", 1),
                     _ => {}

@@ -65,6 +65,16 @@ impl Invariant for AtMostOnce {
             );
             return violation(finished, message);
         }
+        let mut repeated = replay.decisions().iter().filter(|one| one.outcome == Outcome::Repeated);
+        if let Some(indexes) = self.revisions.first_excess(finished)
+            && let Some(decision) = repeated.find(|one| indexes.contains(&one.index))
+        {
+            let message = format!(
+                "nodes made more changes than the log has, where log index {} repeats a number",
+                decision.index
+            );
+            return violation(finished, message);
+        }
         Ok(())
     }
 }

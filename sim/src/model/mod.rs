@@ -130,6 +130,8 @@ pub enum Outcome {
     Fenced,
     /// The QoS 2 message with this packet identifier was accepted before.
     Duplicate,
+    /// This number of its writer, or a higher one, was decided before.
+    Repeated,
 }
 
 /// One operation of an accepted batch, and its outcome.

@@ -81,6 +81,8 @@ pub struct Replay {
     pub(super) refused_wills: Vec<RefusedWill>,
     /// The idempotency keys that were used.
     pub(super) keys: BTreeSet<u128>,
+    /// The highest decided number of each writer. None pauses for as long as receipts last.
+    writers: BTreeMap<u128, u64>,
     /// Nodes that are to leave the cluster.
     leaving: BTreeSet<u64>,
     /// Nodes that have left it.
@@ -250,13 +252,19 @@ impl Replay {
             };
             let revision_before = self.revision;
             let rights = self.lacking(sender, &publisher, &request);
+            let numbered = key.and_then(|key| Some((key.id, key.number?.get())));
+            let is_repeated = numbered.is_some_and(|(writer, number)| self.writers.get(&writer) >= Some(&number));
             let (outcome, timestamp_us) = match is_late {
                 true => (Outcome::TooLate, None),
+                false if is_repeated => (Outcome::Repeated, None),
                 false => self.received(index, sender, operation),
             };
             let forbidden = match outcome {
-                Outcome::TooLate | Outcome::Fenced | Outcome::Duplicate => None,
-                _ => rights,
+                Outcome::TooLate | Outcome::Fenced | Outcome::Duplicate | Outcome::Repeated => None,
+                _ => {
+                    self.writers.extend(numbered);
+                    rights
+                }
             };
             self.decisions.push(Decision {
                 index,

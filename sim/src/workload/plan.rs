@@ -74,6 +74,8 @@ pub struct Publisher {
     pub kill_every: Duration,
     /// Share of messages with an unknown outcome that it resends, percent.
     pub resend_percent: u32,
+    /// Whether it numbers its messages, if the cluster supports that.
+    pub has_numbers: bool,
     /// Mean time between bursts of ten times the rate (L4); zero: never.
     pub burst_every: Duration,
     /// Kinds of its writes.
@@ -239,10 +241,11 @@ impl WorkloadPlan {
         let (kills, bursts, slow) = (rng.random_bool(0.8), rng.random_bool(0.3), rng.random_bool(0.5));
         let pause = Duration::from_millis(rng.random_range(60..=250));
         let mut behaviours = Vec::new();
-        for _ in 0..4 {
-            behaviours.push(Behaviour::Publisher(Publisher::draw(
-                rng, pause, kills, bursts, &writes,
-            )));
+        for has_numbers in [false, false, true, true] {
+            behaviours.push(Behaviour::Publisher(Publisher {
+                has_numbers,
+                ..Publisher::draw(rng, pause, kills, bursts, &writes)
+            }));
         }
         for number in 0..3 {
             behaviours.push(Behaviour::Requester(Requester {
@@ -369,6 +372,7 @@ impl Publisher {
             pause,
             kill_every: if kills { seconds(rng, 5..=20) } else { Duration::ZERO },
             resend_percent: 60,
+            has_numbers: false,
             burst_every: if bursts { seconds(rng, 10..=30) } else { Duration::ZERO },
             writes: writes.clone(),
         }

@@ -3,6 +3,9 @@
 //! It is sometimes killed between PUBLISH and PUBACK, reconnects to any node, and resends messages with an unknown
 //! outcome. A resent message is a separate operation with the same serial and identical bytes: on a new connection with
 //! a clean session it is a new message for the node, and both may take effect, unless a timestamp makes them one write.
+//!
+//! A message with a number is resent until it is answered, and all its attempts are one operation. So every check demands that it
+//! takes effect once, and gets the answer of that effect.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -37,12 +40,15 @@ pub(super) async fn run(client: u32, behaviour: Publisher, topics: Topics, conte
         rng,
         again: VecDeque::new(),
         burst_until: None,
+        numbers: 0,
+        token: None,
     };
     while !publisher.context.stop.requests.is_cancelled() {
         publisher.live_once().await;
         let pause = around(RECONNECT_PAUSE, &mut publisher.rng);
         tokio::time::sleep(pause).await;
     }
+    publisher.abandon_numbered();
 }
 
 struct PublisherClient {
@@ -54,6 +60,10 @@ struct PublisherClient {
     /// Messages with an unknown outcome that will be resent.
     again: VecDeque<PendingWrite>,
     burst_until: Option<Instant>,
+    /// The highest number that it has used.
+    numbers: u64,
+    /// That of its last connection.
+    token: Option<String>,
 }
 
 /// All parts of a message. With the same timestamp and another payload it would be another write, of which the greater
@@ -61,6 +71,7 @@ struct PublisherClient {
 struct PendingWrite {
     call: Call,
     payload_bytes: usize,
+    numbered: Option<(u64, OpId)>,
 }
 
 /// A message without an answer.
@@ -69,11 +80,27 @@ struct Pending {
     id: OpId,
     write: PendingWrite,
     deadline: Instant,
+    /// Whether an earlier attempt of the same operation may have taken effect.
+    is_repetition: bool,
 }
 
 impl PublisherClient {
+    fn abandon_numbered(&mut self) {
+        for (_, id) in self.again.iter().filter_map(|write| write.numbered) {
+            self.context
+                .recorder
+                .finish(id, (self.context.now)(), Answer::Unknown(KILLED.to_owned()));
+        }
+        self.again.retain(|write| write.numbered.is_none());
+    }
+
     /// One connection.
     async fn live_once(&mut self) {
+        if self.token != self.context.login.token() {
+            // Each user has its own writers.
+            self.abandon_numbered();
+            self.token = self.context.login.token();
+        }
         let Some(node) = self.context.nodes.choose(&mut self.rng).cloned() else {
             return;
         };
@@ -97,12 +124,19 @@ impl PublisherClient {
             Err(error) => error.to_string(),
         };
         for Pending { id, write, .. } in pending {
+            if write.numbered.is_some() {
+                self.again.push_back(write);
+                continue;
+            }
             let at = (self.context.now)();
             self.context.recorder.finish(id, at, Answer::Unknown(reason.clone()));
             if percent(&mut self.rng, self.behaviour.resend_percent) {
                 self.again.push_back(write);
             }
         }
+        self.again
+            .make_contiguous()
+            .sort_by_key(|write| write.numbered.map_or(u64::MAX, |(number, _)| number));
     }
 
     async fn serve(
@@ -168,24 +202,35 @@ impl PublisherClient {
     }
 
     fn send(&mut self, node: &NodeAddresses, mqtt: &mut MqttClient) -> Option<Pending> {
-        let write = match self.again.pop_front() {
+        let mut write = match self.again.pop_front() {
             Some(write) => write,
             None => PendingWrite {
                 call: self.calls.message(self.context.wall.now_us(), &mut self.rng),
                 payload_bytes: self.calls.payload_bytes(&mut self.rng),
+                numbered: None,
             },
         };
-        let message = message_of(&write.call, write.payload_bytes)?;
-        let id = self.context.recorder.begin(Operation {
-            client: self.client,
-            node: node.node,
-            transport: Transport::Mqtt,
-            call: write.call.clone(),
-            invoked_at: (self.context.now)(),
-            returned_at: None,
-            answer: None,
-        });
+        let mut message = message_of(&write.call, write.payload_bytes)?;
+        let begin = || {
+            self.context.recorder.begin(Operation {
+                client: self.client,
+                node: node.node,
+                transport: Transport::Mqtt,
+                call: write.call.clone(),
+                invoked_at: (self.context.now)(),
+                returned_at: None,
+                answer: None,
+            })
+        };
+        let is_repetition = write.numbered.is_some();
+        let id = write.numbered.map_or_else(begin, |(_, id)| id);
+        if !is_repetition && self.behaviour.has_numbers && mqtt.accepts_numbers() {
+            self.numbers += 1;
+            write.numbered = Some((self.numbers, id));
+        }
+        message.sequence = write.numbered.map(|(number, _)| format!("c{}:{number}", self.client));
         Some(Pending {
+            is_repetition,
             packet_id: mqtt.publish(&message),
             id,
             write,
@@ -200,8 +245,20 @@ impl PublisherClient {
         if place > 0 {
             self.protocol_error(node, "acknowledged messages in another order than they came".to_owned());
         }
-        if let Some(Pending { id, write, .. }) = pending.remove(place) {
-            let answer = answer_of(&write.call, ack);
+        if let Some(Pending {
+            id,
+            write,
+            is_repetition,
+            ..
+        }) = pending.remove(place)
+        {
+            let answer = match answer_of(&write.call, ack) {
+                // The node has refused it before apply could find its receipt.
+                Answer::Refused(reason) if is_repetition && ack.reason != ReasonCode::ImplementationSpecificError => {
+                    Answer::Unknown(reason)
+                }
+                answer => answer,
+            };
             self.calls.learn(&write.call, &answer);
             self.context.recorder.finish(id, (self.context.now)(), answer);
         }

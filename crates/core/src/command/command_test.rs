@@ -53,6 +53,12 @@ fn commands() -> Vec<Command> {
     commands.push(with(Some(1), transaction().into()).with_key(Some(RequestKey {
         id: 1,
         request: u128::MAX,
+        number: None,
+    })));
+    commands.push(commands[0].clone().with_key(Some(RequestKey {
+        id: 1,
+        request: 2,
+        number: std::num::NonZeroU64::new(3),
     })));
     commands.extend(session_operations().into_iter().map(|operation| with(None, operation)));
     commands
@@ -468,7 +474,7 @@ fn commands_round_trip() {
         (batch.id(), batch.deadline_us(), batch.count()),
         (ID, 99, commands().len())
     );
-    assert_eq!(batch.validate(), Ok(DELIVERS_EMPTY_RETAINED));
+    assert_eq!(batch.validate(), Ok(crate::feature::HAS_SEQUENCES));
     assert_eq!(decoded(&bytes), Ok(commands()));
 }
 

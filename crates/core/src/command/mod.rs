@@ -20,6 +20,7 @@
 //!                                                        12 Kick, 13 Security, 14 Blind, 15 DeleteUnchanged,
 //!                                                        16 Transaction, 17 SetDefaults, 18 ChangeView, 19 Sync (see `sync.rs`)
 //! key        0x21 u8 | id u128 | request u128
+//!            or 0x22 u8 | id u128 | request u128 | number u64, not 0: only with Put, Delete and Event, also Blind
 //! sender     0x20 u8 | fence u64 | packet_id u16         packet_id 0: none
 //!
 //! RaiseLevel level u16

@@ -1,13 +1,17 @@
 //! Commands: operations with the connection that sent them.
 
+use std::num::NonZeroU64;
+
 use super::{Operation, Step};
-use crate::feature::{FeatureLevel, HAS_TRANSACTIONS};
+use crate::feature::{FeatureLevel, HAS_SEQUENCES, HAS_TRANSACTIONS};
 use crate::wire::{DecodeError, FieldReader};
 
 /// Kind byte of the prefix that contains the sender. No operation uses it.
 const SENDER: u8 = 0x20;
 /// The same for the idempotency key.
 const KEY: u8 = 0x21;
+/// The same for a key with a number.
+const NUMBERED_KEY: u8 = 0x22;
 
 /// An operation, and the connection of the MQTT client that sent it.
 ///
@@ -30,6 +34,8 @@ pub struct RequestKey {
     pub id: u128,
     /// Hash of the request: distinguishes a repetition from another request with the same key.
     pub request: u128,
+    /// With a number, `id` names a writer, and the operation is one of its messages.
+    pub number: Option<NonZeroU64>,
 }
 
 /// A connection of an MQTT client, as the replicated state identifies it. Commands of a connection that is no longer in
@@ -80,7 +86,9 @@ impl Command {
     /// The level that the cluster must have before this command is proposed.
     #[must_use]
     pub fn feature_level(&self) -> FeatureLevel {
-        let of_key = self.key.as_ref().map_or(FeatureLevel::FIRST, |_| HAS_TRANSACTIONS);
+        let of_key = self.key.as_ref().map_or(FeatureLevel::FIRST, |key| {
+            key.number.map_or(HAS_TRANSACTIONS, |_| HAS_SEQUENCES)
+        });
         self.operation.feature_level().max(of_key)
     }
 
@@ -95,9 +103,13 @@ impl Command {
             self.operation
         );
         if let Some(key) = &self.key {
-            out.push(KEY);
+            out.push(key.number.map_or(KEY, |_| NUMBERED_KEY));
             out.extend_from_slice(&key.id.to_be_bytes());
             out.extend_from_slice(&key.request.to_be_bytes());
+            if let Some(number) = key.number {
+                assert!(is_single_message(&self.operation), "only messages have numbers");
+                out.extend_from_slice(&number.get().to_be_bytes());
+            }
         }
         if let Some(Sender { fence, packet_id }) = self.sender {
             out.push(SENDER);
@@ -122,7 +134,9 @@ impl Command {
     pub(super) fn decode(mut reader: FieldReader<'_>) -> Result<Self, DecodeError> {
         let Prefixes { key, sender, kind } = Prefixes::decode(&mut reader)?;
         let operation = Operation::decode(kind, reader)?;
-        if is_allowed(sender, &operation) {
+        if key.as_ref().is_some_and(|key| key.number.is_some()) && !is_single_message(&operation) {
+            Err(DecodeError::Kind(kind))
+        } else if is_allowed(sender, &operation) {
             Ok(Self { sender, operation, key })
         } else {
             Err(DecodeError::Sender)
@@ -140,9 +154,13 @@ struct Prefixes {
 impl Prefixes {
     fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let (mut key, mut sender, mut kind) = (None, None, reader.u8()?);
-        if kind == KEY {
+        if matches!(kind, KEY | NUMBERED_KEY) {
             let (id, request) = (reader.u128()?, reader.u128()?);
-            key = Some(Box::new(RequestKey { id, request }));
+            let number = match kind {
+                KEY => None,
+                _ => Some(NonZeroU64::new(reader.u64()?).ok_or(DecodeError::Kind(kind))?),
+            };
+            key = Some(Box::new(RequestKey { id, request, number }));
             kind = reader.u8()?;
         }
         if kind == SENDER {
@@ -152,6 +170,13 @@ impl Prefixes {
             kind = reader.u8()?;
         }
         Ok(Self { key, sender, kind })
+    }
+}
+
+fn is_single_message(operation: &Operation) -> bool {
+    match operation {
+        Operation::Blind(operation) => is_single_message(operation),
+        other => matches!(other, Operation::Put(_) | Operation::Delete(_) | Operation::Event(_)),
     }
 }
 

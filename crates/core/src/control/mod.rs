@@ -1,13 +1,15 @@
 //! Control properties: the user properties that have a meaning in Banyan, over MQTT and HTTP.
 //!
-//! Each has two spellings. `banyan-NAME` always has its meaning. `NAME` has it unless the node's settings leave that name
+//! Those of 0.2 have two spellings. `banyan-NAME` always has its meaning. `NAME` has it unless the node's settings leave that name
 //! to the clients ([`ControlNames`]).
 //!
 //! **A new control property has only the spelling `banyan-NAME`**: every other name belongs to the clients, and giving it a
 //! meaning would break their programs.
 
+mod sequence;
 mod write;
 
+pub use self::sequence::{SEQUENCE, refuse_sequence, sequence_of};
 pub use self::write::{WriteProperties, both_conditions, of_write};
 use crate::metadata::Metadata;
 use crate::spelling;
@@ -40,11 +42,13 @@ pub enum Control {
     Deliver,
     /// SUBSCRIBE: a condition on the messages.
     Where,
+    /// Write or event over MQTT: its writer and its number.
+    Sequence,
 }
 
 impl Control {
-    /// All control properties. Each of these has both spellings.
-    pub const ALL: [Self; 11] = [
+    /// The control properties that have both spellings.
+    pub const SHORT: [Self; 11] = [
         Self::Annotate,
         Self::Timestamp,
         Self::IfRevision,
@@ -57,6 +61,10 @@ impl Control {
         Self::Deliver,
         Self::Where,
     ];
+
+    fn all() -> impl Iterator<Item = Self> {
+        Self::SHORT.into_iter().chain([Self::Sequence])
+    }
 
     /// The name without `banyan-`.
     #[must_use]
@@ -73,13 +81,19 @@ impl Control {
             Self::Consistency => "consistency",
             Self::Deliver => "deliver",
             Self::Where => "where",
+            Self::Sequence => "sequence",
         }
     }
 
-    /// The property whose name without `banyan-` is `name`.
+    /// The property that has the short spelling `name`.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|control| control.name() == name)
+        Self::SHORT.into_iter().find(|control| control.name() == name)
+    }
+
+    /// The property `banyan-NAME`.
+    fn prefixed(name: &str) -> Option<Self> {
+        Self::all().find(|control| control.name() == name)
     }
 
     /// Whether it is a condition of a write.
@@ -92,7 +106,7 @@ impl Control {
         match self {
             Self::Annotate => &[Place::Connect],
             Self::Timestamp | Self::IfRevision | Self::IfAbsent | Self::IfPresent => &[Place::Write],
-            Self::WriteId => &[Place::Write, Place::Event],
+            Self::WriteId | Self::Sequence => &[Place::Write, Place::Event],
             Self::Since | Self::Marker | Self::Consistency | Self::Deliver | Self::Where => &[Place::Subscribe],
         }
     }
@@ -142,19 +156,19 @@ impl ControlNames {
     #[must_use]
     pub fn meaning(self, name: &str) -> Option<Control> {
         match name.strip_prefix(PREFIX) {
-            Some(rest) => Control::named(rest),
+            Some(rest) => Control::prefixed(rest),
             None => Control::named(name).filter(|control| self.plain & 1 << *control as u16 == 0),
         }
     }
 
-    /// Whether readers receive the user property `name`. A write-id is withheld, because a program that republishes it would
-    /// have its message taken for a repetition. Nodes of version 0.2 store it.
+    /// Whether readers receive the user property `name`. A write-id or number is withheld, because a program that republishes it
+    /// would have its message taken for a repetition. Nodes of version 0.2 store it.
     #[must_use]
     pub fn is_delivered(self, name: &str) -> bool {
-        self.meaning(name) != Some(Control::WriteId)
+        !matches!(self.meaning(name), Some(Control::WriteId | Control::Sequence))
     }
 
-    /// Removes every write-id from `metadata`, and returns the first unless it is empty.
+    /// Removes every write-id and number from `metadata`, and returns the first unless it is empty.
     pub fn take_write_id(self, metadata: &mut Metadata) -> Option<String> {
         let (_, id) = metadata.user_properties().find(|(name, _)| !self.is_delivered(name))?;
         let id = id.to_owned();
@@ -176,10 +190,10 @@ pub fn check_name(name: &str, place: Place) -> Result<(), ControlError> {
     else {
         return Ok(());
     };
-    match name.strip_prefix(PREFIX).and_then(Control::named) {
+    match name.strip_prefix(PREFIX).and_then(Control::prefixed) {
         Some(control) if control.places().contains(&place) => Ok(()),
         Some(control) => Err(ControlError::Misplaced(control)),
-        None => spelling::meant(rest, Control::ALL.map(Control::name))
+        None => spelling::meant(rest, Control::all().map(Control::name))
             .map_or(Ok(()), |meant| Err(ControlError::Misspelt(name.to_owned(), meant))),
     }
 }
@@ -215,6 +229,18 @@ pub enum ControlError {
     /// No value can meet all conditions.
     #[error("condition-invalid: if-absent, if-present and if-revision contradict each other; write one of them")]
     Contradiction,
+    /// `banyan-sequence` is malformed.
+    #[error("property-invalid: write {SEQUENCE}=WRITER:NUMBER with a random name and a whole number from 1")]
+    SequenceForm,
+    /// `banyan-sequence` is repeated, or stands beside a write-id.
+    #[error("property-invalid: write either one {SEQUENCE} or a write-id")]
+    SequenceBesideKey,
+    /// `banyan-sequence` in a transaction, or over HTTP.
+    #[error("property-invalid: {SEQUENCE} applies only to single messages over MQTT; use write-id instead")]
+    SequenceMisplaced,
+    /// `banyan-sequence` below its feature level.
+    #[error("upgrade-incomplete: {SEQUENCE} needs version 0.3 on all members; use write-id until then")]
+    SequenceUnsupported,
     /// The property has no effect in this request.
     #[error("property-invalid: {PREFIX}{} applies only to {}; remove it", .0.name(), .0.place_text())]
     Misplaced(Control),

@@ -3,7 +3,7 @@
 //! | key | value |
 //! |---|---|
 //! | 0x01 | [`ReceiptTotals`]: version 1 u8, count u64, bytes u64, oldest u64; absent without receipts |
-//! | 0x02, id u128 | version 1 u8, request u128, outcome (`state/receipt/outcome.rs`) |
+//! | 0x02, id u128 | version 1 u8, request u128, outcome (`state/receipt/outcome.rs`); or the latest outcomes of a writer (`state/receipt/writer.rs`) |
 //! | 0x03, log time u64, id u128 | empty |
 
 use bytes::Bytes;
@@ -17,6 +17,8 @@ const BY_AGE: u8 = 0x03;
 
 /// Version of the values.
 pub(crate) const VERSION: u8 = 1;
+/// Takes the place of the version in the receipt of a writer.
+pub(crate) const OF_WRITER: u8 = 2;
 
 pub(crate) const MALFORMED: FormatError = FormatError::new("receipt", "is malformed");
 

@@ -201,15 +201,10 @@ impl State {
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
         let Command { sender, operation, key } = command;
-        let Some(key) = key else {
-            return self.apply_operation(sender, operation, batch, applied);
-        };
-        if let Some(outcome) = self.outcome_by_key(&key)? {
-            return Ok(outcome);
+        match key {
+            None => self.apply_operation(sender, operation, batch, applied),
+            Some(key) => self.apply_once(&key, |state| state.apply_operation(sender, operation, batch, applied)),
         }
-        let outcome = self.apply_operation(sender, operation, batch, applied)?;
-        self.store_receipt(&key, &outcome);
-        Ok(outcome)
     }
 
     fn apply_operation(

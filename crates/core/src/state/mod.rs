@@ -81,7 +81,8 @@
 //!     Only wills are authorized here, by the rights that their client has when they are published.
 //! 16. A transaction is one operation. Only patches can fail, and they are computed first, so a branch that begins
 //!     is completed.
-//! 17. A command whose key has a receipt changes nothing, and gets the stored outcome.
+//! 17. A command whose key has a receipt changes nothing, and gets the stored outcome. The numbers of a writer take effect in
+//!     rising order.
 
 mod alter;
 mod appended;

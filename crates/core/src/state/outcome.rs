@@ -86,6 +86,10 @@ pub enum Outcome {
     Deferred,
     /// The idempotency key belongs to another request. Nothing changed.
     KeyReused,
+    /// Another message of the writer had this number. Nothing changed.
+    NumberReused,
+    /// A higher number of the writer was applied, and its receipt does not contain this one. Nothing changed.
+    NumberOvertaken,
     /// There is no room for the receipt of another idempotency key. Nothing changed.
     TooManyKeys,
     /// The defaults of a subtree were set or removed.

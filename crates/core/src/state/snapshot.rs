@@ -17,6 +17,7 @@ use super::{AppliedId, Digest, Members, Session, State};
 use crate::keyspace::catalog::Catalog;
 use crate::keyspace::meta::Position;
 use crate::keyspace::origin::origin_key;
+use crate::keyspace::receipt::ReceiptTotals;
 use crate::keyspace::scan::{Scan, Selection};
 use crate::keyspace::tombstone::tombstone_key;
 use crate::keyspace::topic::stored_topic;
@@ -44,6 +45,8 @@ pub struct StateSnapshot {
     pub topic_count: u64,
     /// Number of tombstones.
     pub tombstone_count: u64,
+    /// Number and size of the receipts.
+    pub receipts: ReceiptTotals,
     /// [`changes_after`](Self::changes_after) is complete from this revision on: tombstones of earlier deletions may
     /// have been removed.
     pub compacted_revision: u64,
@@ -132,6 +135,7 @@ impl State {
             message_count,
             message_bytes,
             fence,
+            receipts: self.receipts,
             position: self.position,
             origins: Arc::clone(&self.origins),
             members: Arc::clone(self.members()),

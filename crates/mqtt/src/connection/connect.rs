@@ -178,11 +178,13 @@ impl Connection {
             resumed,
             cluster_id,
             time_us,
+            sequence_window,
         } = registered;
         if self.client.annotate {
             connack.user_properties.extend([
                 annotation(properties::CLUSTER, &format!("{cluster_id:016x}")),
                 annotation(properties::TIME, &format_timestamp_us(time_us)),
+                annotation(properties::SEQUENCE_WINDOW, &sequence_window),
             ]);
         }
         self.session.fence = fence;

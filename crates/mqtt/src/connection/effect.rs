@@ -160,6 +160,8 @@ pub struct Registered {
     pub cluster_id: u64,
     /// For the annotation `time`: log time, microseconds since the Unix epoch.
     pub time_us: u64,
+    /// For the annotation `sequence-window`.
+    pub sequence_window: usize,
 }
 
 /// State of a session from its former connections.

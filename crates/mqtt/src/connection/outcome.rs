@@ -8,6 +8,7 @@
 //! | condition failed | 0x83 `condition-failed: current revision N` |
 //! | timestamp too far ahead | 0x83 `timestamp-ahead: …` |
 //! | `write-id` of another message | 0x83 `write-id-reused: …` |
+//! | `banyan-sequence` of another message, or too low | 0x83 `sequence-reused: …`, `sequence-overtaken: …` |
 //! | the right is missing | 0x87 |
 //! | no room | 0x97 |
 //! | too late, unavailable, unknown | none: DISCONNECT 0x89 |
@@ -80,6 +81,12 @@ impl From<ProposeResult> for Verdict {
             Outcome::KeyReused => {
                 refused("write-id-reused: another message had this write-id; choose a new one".to_owned())
             }
+            Outcome::NumberReused => {
+                refused("sequence-reused: another message had this number; give each writer a random name".to_owned())
+            }
+            Outcome::NumberOvertaken => refused(
+                "sequence-overtaken: a higher number of this writer was applied; send numbers in order".to_owned(),
+            ),
             Outcome::TooManyKeys => Self::Refused(
                 ReasonCode::QuotaExceeded,
                 "too many write-ids and idempotency keys in the last ten minutes".to_owned(),

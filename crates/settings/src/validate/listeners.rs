@@ -167,7 +167,7 @@ impl Validation<'_> {
             match Control::named(&text) {
                 Some(control) => names = names.leaving(control),
                 None => {
-                    let known = Control::ALL.map(Control::name).join(", ");
+                    let known = Control::SHORT.map(Control::name).join(", ");
                     let message = format!(
                         "`plain_user_properties` lists `{text}`, which is not the short name of a control property; \
                          write one of: {known}"

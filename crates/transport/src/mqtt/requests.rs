@@ -41,12 +41,7 @@ impl Task {
                 Effect::Send(packet) => codec::encode(&packet, self.connection.version(), &mut self.write),
                 Effect::Authenticated(authenticated) => self.connect(authenticated),
                 Effect::Renew(token) => self.renew(token),
-                Effect::Propose { token, command } => {
-                    let completion = Completion::connection(&self.answers, RequestId::Packet(token));
-                    self.service
-                        .writer()
-                        .propose(&self.access, self.keyed(command), completion);
-                }
+                Effect::Propose { token, command } => self.propose(token, command),
                 Effect::Transact { token, sender, request } => self.begin_transaction(token, sender, *request),
                 Effect::PublishEvent(event) => self.publish_event(event),
                 Effect::Subscribe(request) => {
@@ -71,6 +66,19 @@ impl Task {
             self.effects = effects;
         } else {
             self.carry_out();
+        }
+    }
+
+    fn propose(&mut self, token: Token, command: Command) {
+        match self.keyed(command) {
+            Ok(command) => {
+                let completion = Completion::connection(&self.answers, RequestId::Packet(token));
+                self.service.writer().propose(&self.access, command, completion);
+            }
+            Err(error) => {
+                let result = ProposeResult::Invalid(error.to_string());
+                self.connection.on_outcome(token, result, &mut self.effects);
+            }
         }
     }
 
@@ -326,6 +334,7 @@ impl Task {
             Registered {
                 cluster_id: self.service.cluster_id(),
                 time_us: self.service.log_time_us(),
+                sequence_window: self.sequence_window(),
                 ..registered
             }
         }))

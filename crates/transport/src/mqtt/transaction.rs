@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use banyan_api::PROBLEM_JSON;
 use banyan_core::command::{Event, Operation, Sender, Transaction};
-use banyan_core::control::Control;
+use banyan_core::control::{self, Control};
 use banyan_core::metadata::{Metadata, MetadataBuilder};
 use banyan_core::security::Action;
 use banyan_core::state::Outcome;
@@ -111,6 +111,9 @@ async fn serve(
     response_bytes_max: u32,
 ) -> Result<ProposeResult, ProposeError> {
     let Requester { service, access, .. } = requester;
+    if let Err(error) = control::refuse_sequence(&request.metadata) {
+        return Ok(ProposeResult::Invalid(error.to_string()));
+    }
     let fields = match ResponseFields::of(&request.metadata) {
         Ok(fields) => fields,
         Err(reason) => return Ok(ProposeResult::Invalid(reason)),

@@ -16,6 +16,7 @@ pub(crate) fn of<'a>(access: &Access, name: &[&[u8]], request: impl IntoIterator
     RequestKey {
         id: hash([user.as_bytes(), &created.to_be_bytes()].iter().chain(name).copied()),
         request: hash(request),
+        number: None,
     }
 }
 

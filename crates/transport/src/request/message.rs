@@ -93,7 +93,7 @@ pub(crate) fn write_properties(
 ) -> Result<WriteProperties, ControlError> {
     names.map_or_else(
         || Ok(plain(metadata.clone())),
-        |names| control::of_write(metadata, names),
+        |names| control::refuse_sequence(metadata).and_then(|()| control::of_write(metadata, names)),
     )
 }
 
@@ -155,6 +155,7 @@ fn of_event(
     ignored.extend(message.timestamp.as_ref().map(|_| "timestamp"));
     let metadata = metadata(&message.properties)?;
     if names.is_some() {
+        control::refuse_sequence(&metadata)?;
         control::check_names(&metadata, Place::Event)?;
     }
     Ok(plain(metadata))

@@ -18,12 +18,12 @@ fn upgraded(node: Node) -> Node {
     node
 }
 
-fn names(publish: &Publish) -> Vec<&str> {
+pub(super) fn names(publish: &Publish) -> Vec<&str> {
     publish.metadata.user_properties().map(|(name, _)| name).collect()
 }
 
 #[track_caller]
-fn refusal(client: &mut Client, publish: Publish) -> String {
+pub(super) fn refusal(client: &mut Client, publish: Publish) -> String {
     let ack = client.publish(publish).expect("PUBACK");
     assert_eq!(ack.reason, ReasonCode::ImplementationSpecificError, "{ack:?}");
     ack.reason_string.expect("a reason string")

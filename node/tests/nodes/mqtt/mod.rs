@@ -31,6 +31,7 @@ mod publish;
 mod quorum;
 mod resume;
 mod retained;
+mod sequence;
 mod slow;
 mod slow_disk;
 mod subscriptions;

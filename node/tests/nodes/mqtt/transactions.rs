@@ -146,7 +146,7 @@ fn annotations_name_cluster_and_time_and_keep_a_clients_own_publisher() {
     let node = Node::start();
     assert!(node.client("plain").connack().user_properties.is_empty());
     let mut client = annotated(&node, "annotated");
-    let [cluster, (name, time)] = &client.connack().user_properties[..] else {
+    let [cluster, (name, time), _] = &client.connack().user_properties[..] else {
         panic!("{:?}", client.connack())
     };
     assert_eq!(

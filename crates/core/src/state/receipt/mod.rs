@@ -3,6 +3,7 @@
 //! A receipt is written by the same log entry as the effects of its command, so no crash or failover separates them.
 
 mod outcome;
+mod writer;
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use super::{ApplyError, OpenError, Outcome, State};
 use crate::command::RequestKey;
 use crate::keyspace::KeyKind;
 use crate::keyspace::receipt::{
-    MALFORMED, ReceiptTotals, TOTALS_KEY, VERSION, receipt_age_key, receipt_age_of_key, receipt_key,
+    MALFORMED, OF_WRITER, ReceiptTotals, TOTALS_KEY, VERSION, receipt_age_key, receipt_age_of_key, receipt_key,
 };
 use crate::limits::{
     ENTRY_READ_BYTES_MAX, RECEIPT_AGE_US, RECEIPT_BYTES_MAX, RECEIPT_CHUNK_MAX, RECEIPTS_MAX, TRIM_CHUNK_BYTES_MAX,
@@ -30,40 +31,62 @@ pub(super) fn read_totals(snapshot: &dyn StoreSnapshot) -> Result<ReceiptTotals,
 }
 
 impl State {
-    /// The outcome of a command with `key` if it must not be applied: the key has a receipt, or there is no room for one.
-    pub(super) fn outcome_by_key(&mut self, key: &RequestKey) -> Result<Option<Outcome>, ApplyError> {
-        let Some(row) = self.layer.get(&receipt_key(key.id))? else {
-            let is_full = self.receipts.count >= RECEIPTS_MAX || self.receipts.bytes >= RECEIPT_BYTES_MAX;
-            return Ok(is_full.then_some(Outcome::TooManyKeys));
+    /// Runs `apply`, unless `key` has a receipt already or there is no room for one.
+    pub(super) fn apply_once(
+        &mut self,
+        key: &RequestKey,
+        apply: impl FnOnce(&mut Self) -> Result<Outcome, ApplyError>,
+    ) -> Result<Outcome, ApplyError> {
+        let old = self.layer.get(&receipt_key(key.id))?;
+        let is_full = self.receipts.count >= RECEIPTS_MAX || self.receipts.bytes >= RECEIPT_BYTES_MAX;
+        let known = match (&old, key.number) {
+            (None, _) => is_full.then_some(Outcome::TooManyKeys),
+            (Some(row), number) if number.is_some() != row.starts_with(&[OF_WRITER]) => Some(Outcome::KeyReused),
+            (Some(row), Some(number)) => writer::outcome_in(row, number.get(), key.request).map_err(|_| MALFORMED)?,
+            (Some(row), None) => Some(self.outcome_in(row, key)?),
         };
-        let mut reader = FieldReader::new(&row, 0..row.len());
+        if let Some(outcome) = known {
+            return Ok(outcome);
+        }
+        let outcome = apply(self)?;
+        self.store_receipt(key, old, &outcome);
+        Ok(outcome)
+    }
+
+    fn outcome_in(&mut self, row: &Bytes, key: &RequestKey) -> Result<Outcome, ApplyError> {
+        let mut reader = FieldReader::new(row, 0..row.len());
         match (reader.u8(), reader.u128()) {
-            (Ok(VERSION), Ok(request)) if request != key.request => Ok(Some(Outcome::KeyReused)),
+            (Ok(VERSION), Ok(request)) if request != key.request => Ok(Outcome::KeyReused),
             (Ok(VERSION), Ok(_)) if row.len() > LARGE_BYTES && self.entry_read_bytes >= ENTRY_READ_BYTES_MAX => {
-                Ok(Some(Outcome::Deferred))
+                Ok(Outcome::Deferred)
             }
             (Ok(VERSION), Ok(_)) => {
                 self.entry_read_bytes += row.len();
-                Ok(Some(outcome::decode(&mut reader).map_err(|_| MALFORMED)?))
+                Ok(outcome::decode(&mut reader).map_err(|_| MALFORMED)?)
             }
             _ => Err(MALFORMED.into()),
         }
     }
 
     /// Stores the receipt for `key`, unless `outcome` leaves the request undecided.
-    pub(super) fn store_receipt(&mut self, key: &RequestKey, outcome: &Outcome) {
-        let mut row = [&[VERSION], &key.request.to_be_bytes()[..]].concat();
-        if outcome::encode(outcome, &mut row).is_none() {
-            return;
-        }
-        let (now_us, old) = (self.position.log_time_us, self.receipts);
+    fn store_receipt(&mut self, key: &RequestKey, old: Option<Bytes>, outcome: &Outcome) {
+        let (now_us, totals) = (self.position.log_time_us, self.receipts);
+        let row = if let Some(number) = key.number {
+            writer::extended(old.as_ref(), now_us, number.get(), key.request, outcome)
+        } else {
+            let mut row = [&[VERSION], &key.request.to_be_bytes()[..]].concat();
+            outcome::encode(outcome, &mut row).map(|()| row)
+        };
+        let Some(row) = row else { return };
         self.set_totals(ReceiptTotals {
-            count: old.count + 1,
-            bytes: old.bytes + row.len() as u64,
-            oldest_us: if old.count == 0 { now_us } else { old.oldest_us },
+            count: totals.count + u64::from(old.is_none()),
+            bytes: totals.bytes + row.len() as u64 - old.as_ref().map_or(0, Bytes::len) as u64,
+            oldest_us: if totals.count == 0 { now_us } else { totals.oldest_us },
         });
-        self.replace_row(receipt_key(key.id), None, Some(row.into()));
-        self.replace_row(receipt_age_key(now_us, key.id), None, Some(Bytes::new()));
+        if old.is_none() {
+            self.replace_row(receipt_age_key(now_us, key.id), None, Some(Bytes::new()));
+        }
+        self.replace_row(receipt_key(key.id), old, Some(row.into()));
     }
 
     /// Whether a leader that was elected `led_for` ago should drop receipts at log time `now_us`.
@@ -82,27 +105,35 @@ impl State {
         count > 0 && is_trusted && now_us.saturating_sub(oldest_us) >= RECEIPT_AGE_US
     }
 
-    /// Drops up to `limit` receipts that are old enough, oldest first.
+    /// Drops up to `limit` receipts that are old enough, oldest first. That of an active writer moves to the end of this order instead,
+    /// which spares each of its messages the move.
     pub(super) fn drop_receipts(&mut self, limit: u32) -> Result<(), ApplyError> {
         let (old, mut left) = (self.receipts, self.receipts);
         let (lower, (_, upper)) = (receipt_age_key(old.oldest_us, 0), KeyKind::Receipt.range());
         let snapshot = self.layer.settled_snapshot();
-        for row in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
+        let now_us = self.position.log_time_us;
+        let is_recent = |time_us: u64| time_us.saturating_add(RECEIPT_AGE_US) > now_us;
+        left.oldest_us = now_us;
+        for (visited, row) in (0..).zip(snapshot.range(&lower, Some(&upper), Direction::Ascending)) {
             let (age_key, empty) = row?;
             let (stored_at_us, id) = receipt_age_of_key(&age_key)?;
-            left.oldest_us = stored_at_us;
-            if stored_at_us.saturating_add(RECEIPT_AGE_US) > self.position.log_time_us
-                || old.count - left.count >= limit.min(RECEIPT_CHUNK_MAX).into()
+            if is_recent(stored_at_us)
+                || visited >= limit.min(RECEIPT_CHUNK_MAX)
                 || old.bytes - left.bytes >= TRIM_CHUNK_BYTES_MAX as u64
             {
+                left.oldest_us = stored_at_us;
                 break;
             }
             let key = receipt_key(id);
             let receipt = snapshot.get(&key)?.ok_or(MALFORMED)?;
+            self.replace_row(age_key, Some(empty), None);
+            if writer::used_at_us(&receipt).is_some_and(is_recent) {
+                self.replace_row(receipt_age_key(now_us, id), None, Some(Bytes::new()));
+                continue;
+            }
             left.count -= 1;
             left.bytes -= receipt.len() as u64;
             self.replace_row(key, Some(receipt), None);
-            self.replace_row(age_key, Some(empty), None);
         }
         self.set_totals(left);
         Ok(())
@@ -110,6 +141,8 @@ impl State {
 
     fn set_totals(&mut self, totals: ReceiptTotals) {
         let old = std::mem::replace(&mut self.receipts, totals);
-        self.replace_row(Bytes::from_static(&TOTALS_KEY), old.encode(), totals.encode());
+        if old != totals {
+            self.replace_row(Bytes::from_static(&TOTALS_KEY), old.encode(), totals.encode());
+        }
     }
 }

@@ -96,7 +96,7 @@ pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Outcome, DecodeErro
     Ok(outcome)
 }
 
-fn decode_single(head: (u8, u64), reader: &mut FieldReader<'_>) -> Result<Outcome, DecodeError> {
+pub(super) fn decode_single(head: (u8, u64), reader: &mut FieldReader<'_>) -> Result<Outcome, DecodeError> {
     Ok(match head {
         (1, revision) => Outcome::Applied {
             revision,

@@ -1,13 +1,18 @@
 //! Idempotency keys.
 
+use std::num::NonZeroU64;
 use std::time::Duration;
 
 use super::*;
 use crate::command::RequestKey;
-use crate::limits::{RECEIPT_AGE_US, RECEIPT_BYTES_MAX, RECEIPTS_MAX};
+use crate::limits::{RECEIPT_AGE_US, RECEIPT_BYTES_MAX, RECEIPTS_MAX, SEQUENCE_WINDOW};
 
 fn keyed(id: u128, request: u128, operation: impl Into<Operation>) -> Command {
-    Command::from(operation.into()).with_key(Some(RequestKey { id, request }))
+    Command::from(operation.into()).with_key(Some(RequestKey {
+        id,
+        request,
+        number: None,
+    }))
 }
 
 #[test]
@@ -89,4 +94,69 @@ fn at_a_limit_new_keys_are_refused_and_known_ones_answered() {
             [Outcome::Published { revision: 1 }, Outcome::TooManyKeys]
         );
     }
+}
+
+fn numbered(id: u128, number: u64, operation: impl Into<Operation>) -> Command {
+    Command::from(operation.into()).with_key(Some(RequestKey {
+        id,
+        request: 7,
+        number: NonZeroU64::new(number),
+    }))
+}
+
+#[test]
+fn a_writer_has_one_receipt_with_its_latest_outcomes() {
+    let mut harness = Harness::new();
+    let absent = Put {
+        condition: Condition::Absent,
+        ..put("a", "1")
+    };
+    let operations: [Operation; 5] = [
+        put("a", "1").into(),
+        absent.into(),
+        put_at("a", "old", 4).into(),
+        delete("a").into(),
+        event("e"),
+    ];
+    let commands: Vec<_> = (1..=100)
+        .zip(operations.into_iter().cycle())
+        .map(|(number, operation)| numbered(1, 2 * number, operation))
+        .collect();
+    let (mut expected, _) = harness.commands(&commands);
+    harness.checkpoint();
+    harness.state = open(&harness.store);
+    expected[..100 - SEQUENCE_WINDOW].fill(Outcome::NumberOvertaken);
+    let (again, applied) = harness.commands(&commands);
+    assert_eq!((again, applied.changes), (expected, Vec::new()));
+    assert_eq!(
+        harness.commands(&[numbered(1, 199, event("e"))]).0,
+        [Outcome::NumberOvertaken]
+    );
+    assert_eq!((harness.state.receipts.count, harness.state.receipts.bytes), (1, 841));
+
+    harness.state.receipts.count = RECEIPTS_MAX;
+    let (outcomes, _) = harness.commands(&[numbered(1, 201, event("e")), numbered(2, 1, event("e"))]);
+    assert!(matches!(
+        outcomes[..],
+        [Outcome::Published { .. }, Outcome::TooManyKeys]
+    ));
+}
+
+#[test]
+fn the_receipt_of_a_writer_lasts_from_its_last_use() {
+    let mut harness = Harness::new();
+    let before = rows(&mut harness.state);
+    harness.commands(&[numbered(1, 1, event("e")), numbered(2, 1, event("e"))]);
+    harness.now_us += 1;
+    let last = [numbered(1, 2, event("e"))];
+    harness.commands(&last);
+    harness.checkpoint();
+    harness.now_us += RECEIPT_AGE_US - 1;
+    harness.items(&[Item::DropReceipts { limit: 10 }]);
+    assert_eq!(harness.state.receipts.count, 1);
+    assert!(!harness.state.receipts_due(harness.now_us, Duration::MAX));
+    assert_eq!(harness.commands(&last).0, [Outcome::Published { revision: 3 }]);
+    harness.now_us += RECEIPT_AGE_US;
+    harness.items(&[Item::DropReceipts { limit: 10 }]);
+    assert_eq!((harness.state.receipts.bytes, rows(&mut harness.state)), (0, before));
 }

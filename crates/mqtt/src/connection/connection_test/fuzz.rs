@@ -203,8 +203,7 @@ fn feed(bytes: &[u8], pieces: &[usize], is_replicated: bool) {
                             fence: FENCE,
                             replicated: is_replicated,
                             resumed,
-                            cluster_id: 0,
-                            time_us: 0,
+                            ..Registered::default()
                         });
                         connection.on_registered(result, 0, &mut next);
                     }

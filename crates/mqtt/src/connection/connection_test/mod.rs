@@ -185,8 +185,7 @@ fn replicated(resumed: Option<Resumed>) -> RegisterResult {
         fence: FENCE,
         replicated: true,
         resumed,
-        cluster_id: 0,
-        time_us: 0,
+        ..Registered::default()
     })
 }
 

@@ -175,8 +175,7 @@ impl World {
                         fence: FENCE,
                         replicated: self.is_replicated,
                         resumed: self.is_replicated.then(resumed),
-                        cluster_id: 0,
-                        time_us: 0,
+                        ..Registered::default()
                     });
                     let mut out = Vec::new();
                     self.connection.on_registered(result, self.now_ms, &mut out);
