@@ -6,6 +6,6 @@ import globals from 'globals'
 export default [
   { ignores: ['interop/.venv'] },
   js.configs.recommended,
-  { files: ['{examples,interop}/**'], ignores: ['examples/secured/web/**'], languageOptions: { globals: globals.node } },
-  { files: ['examples/{lamps,live-view,secured/web}/**', 'interop/{console,sync}/**', 'node/console/**'], languageOptions: { globals: globals.browser } },
+  { files: ['{clients,examples,interop}/**'], ignores: ['examples/secured/web/**'], languageOptions: { globals: globals.node } },
+  { files: ['examples/{lamps,live-view,secured/web}/**', 'interop/{console,live,sync}/**', 'clients/js/**', 'node/console/**'], languageOptions: { globals: globals.browser } },
 ]

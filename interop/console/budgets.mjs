@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { text } from 'node:stream/consumers'
 
-import { becomes, eventually, range, ticks } from '../support/check.mjs'
+import { becomes, eventually, range, report, ticks } from '../support/check.mjs'
 import { leaderOf } from '../support/cluster.mjs'
 import { call } from '../support/http.mjs'
 import { kill, launch } from '../support/sandbox.mjs'
@@ -37,19 +37,6 @@ const resultOf = async ({ stdout }) => JSON.parse(await text(stdout ?? assert.fa
 /** @param {number} seconds */
 const startChanges = (seconds) =>
   startWrites(BRANCHES[0], `--rate=${RATE} --inflight=128 --warmup=${WARMUP_S} --seconds=${seconds}`)
-
-/**
- * Prints the median of `values` and their range. A median above `limit` fails the run at its end.
- *
- * @type {(name: string, values: number[], limit?: number) => void}
- */
-function report(name, values, limit = Infinity) {
-  const sorted = [...values].sort((a, b) => a - b).map((value) => Number(value.toPrecision(3)))
-  const median = sorted[sorted.length >> 1]
-  const remarks = [sorted.length > 1 ? ` (${sorted[0]} to ${sorted.at(-1)})` : '', limit < Infinity ? `; limit ${limit}` : '']
-  console.log(`${median <= limit ? 'ok  ' : 'OVER'}  ${name}: ${median}${remarks.join('')}`)
-  if (!(median <= limit)) process.exitCode = 1
-}
 
 /** @type {<T>(measure: (round: number) => Promise<T>, rounds?: number) => Promise<T[]>} */
 async function repeat(measure, rounds = ROUNDS) {

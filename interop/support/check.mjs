@@ -1,4 +1,4 @@
-// Steps, and waiting for conditions.
+// Steps, figures, and waiting for conditions.
 
 import assert from 'node:assert/strict'
 import { setTimeout } from 'node:timers/promises'
@@ -51,4 +51,17 @@ export const becomes = (read, expected, seconds) => eventually(async () => asser
 export async function* ticks(count, intervalMs) {
   const start = Date.now()
   for (const tick of range(count)) yield await setTimeout(Math.max(0, start + (tick + 1) * intervalMs - Date.now()), tick)
+}
+
+/**
+ * Prints the median of `values` and their range. A median above `limit` fails the run at its end.
+ *
+ * @type {(name: string, values: number[], limit?: number) => void}
+ */
+export function report(name, values, limit = Infinity) {
+  const sorted = [...values].sort((a, b) => a - b).map((value) => Number(value.toPrecision(3)))
+  const median = sorted[sorted.length >> 1]
+  const remarks = [sorted.length > 1 ? ` (${sorted[0]} to ${sorted.at(-1)})` : '', limit < Infinity ? `; limit ${limit}` : '']
+  console.log(`${median <= limit ? 'ok  ' : 'OVER'}  ${name}: ${median}${remarks.join('')}`)
+  if (!(median <= limit)) process.exitCode = 1
 }

@@ -12,6 +12,8 @@ export class Node {
   process
   /** @type {string[]} */
   members = []
+  /** @type {string[]} */
+  flags = []
 
   /**
    * @param {string} cluster
@@ -31,7 +33,7 @@ export class Node {
   async start() {
     const listeners = Object.entries(this.ports).map(([name, port]) => `--${name}=127.0.0.1:${port}`)
     const settings = ['--bootstrap', `--members=${this.members}`, '--cors-origins=http://localhost:*', '--disk-reserve-bytes=0']
-    this.process = launch('banyan', [...this.identity, ...listeners, ...settings], logTo(this.name))
+    this.process = launch('banyan', [...this.identity, ...listeners, ...settings, ...this.flags], logTo(this.name))
     await eventually(() => call('GET', `${this.url}/health/ready`))
   }
 
@@ -57,10 +59,11 @@ export class Node {
   }
 }
 
-/** @type {(name: string, size: number, snapshot?: string) => Promise<Node[]>} */
-export async function startCluster(name, size, snapshot) {
+/** @type {(name: string, size: number, snapshot?: string, flags?: string[]) => Promise<Node[]>} */
+export async function startCluster(name, size, snapshot, flags = []) {
   const nodes = await Promise.all(range(size).map(async (index) => new Node(name, index + 1, await Promise.all(range(3).map(freePort)))))
   for (const node of nodes) {
+    node.flags = flags
     node.members = nodes.map(({ id, ports }) => `${id}@127.0.0.1:${ports.peer}`)
     const members = node.members.map((member) => `--member=${member}`)
     if (snapshot) await node.ctl(['snapshot restore', snapshot, ...node.identity, ...members].join(' '))

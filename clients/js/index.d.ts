@@ -1,0 +1,172 @@
+import type { StandardSchemaV1 } from '@standard-schema/spec'
+import type { IClientOptions } from 'mqtt'
+
+/** Returns at once, and connects to one of `urls` in the background: `mqtt://`, `mqtts://`, `ws://` or `wss://`. */
+export function connect(urls: string | readonly string[], options?: ConnectOptions): Database
+
+export interface ConnectOptions {
+  username?: string
+  /** A password or a token. A function is called before each attempt to connect. */
+  password?: string | (() => string | Promise<string>)
+  /** Keeps copies and queue over restarts: the name of an IndexedDB database, in Node.js the path of an SQLite file. */
+  store?: string
+  /** The default of all calls, ms: 10,000. */
+  timeout?: number
+  /** Further options of MQTT.js, such as `ca`, `clientId` and `will`. */
+  mqtt?: IClientOptions
+}
+
+export type DatabaseState = 'connecting' | 'online' | 'offline' | 'refused' | 'closed'
+
+export interface DatabaseEvents {
+  state: DatabaseState
+  /** A queued write was refused, and is discarded. */
+  refused: { topic: string; value: unknown; error: BanyanError }
+  /** The store has failed. Copies continue in memory. */
+  error: unknown
+}
+
+export interface Database {
+  readonly state: DatabaseState
+  readonly queue: Queue
+  /** Keeps a copy of the topics that match `filter`, until it is closed. */
+  live<T = unknown>(filter: string, options?: { schema?: StandardSchemaV1<unknown, T> }): Live<T>
+  /** Contains every write that was acknowledged before the call. */
+  get<T = unknown>(topic: string, options?: CallOptions): Promise<TopicRecord<T> | undefined>
+  /** Like `get`. All records are of one revision, in the order of their topics. */
+  list<T = unknown>(filter: string, options?: CallOptions): Promise<TopicRecord<T>[]>
+  /** Resolves when a majority of the nodes has the value on disk, and the connected copies show it. */
+  put(topic: string, value: Value, options?: WriteOptions): Promise<Written>
+  delete(topic: string, options?: WriteOptions): Promise<Written>
+  /** Writes the result of `change`, and starts again if another write came first. `undefined` stands for no value. */
+  update<T = any>(topic: string, change: Updater<T>, options?: ValueOptions & CallOptions): Promise<Written>
+  /** Sends an event: it is delivered, but not stored as a value. */
+  publish(topic: string, value: Value, options?: ValueOptions & CallOptions): Promise<void>
+  /** The events from `ready` on. Those during a lost connection are missed. */
+  events<T = unknown>(filter: string): AsyncIterableIterator<Message<T>> & { readonly ready: Promise<void> }
+  /** Returns a function that removes the listener. */
+  on<E extends keyof DatabaseEvents>(event: E, listener: (detail: DatabaseEvents[E]) => void): () => void
+  /** Calls that have no answer yet fail. Queued writes remain only in a store: await `queue.flushed()` first. */
+  close(): Promise<void>
+}
+
+/** Writes that need no connection. Each is sent with the time at which it was made, and the newest time wins. */
+export interface Queue {
+  /** Resolves when the write is kept locally. */
+  put(topic: string, value: Value, options?: ValueOptions): Promise<void>
+  delete(topic: string): Promise<void>
+  /** The number of topics whose write is not confirmed yet. */
+  readonly size: number
+  /** Resolves when `size` is 0, however long that takes. */
+  flushed(): Promise<void>
+}
+
+export type LiveState = 'loading' | 'live' | 'stale' | 'closed'
+
+export interface LiveEvents<T> {
+  change: Change<T>
+  state: LiveState
+  /** A value does not fit the schema. It stays in the copy as it is, with `issues`. */
+  invalid: TopicRecord<unknown>
+}
+
+/** A copy, in the order of its topics. */
+export interface Live<T = unknown> extends ReadonlyMap<string, TopicRecord<T>> {
+  /** Resolves when the copy is complete. After `Unavailable` the copy continues to load, and this can be awaited again. */
+  readonly ready: Promise<void>
+  readonly state: LiveState
+  /** The refusal that has closed the copy, if any. */
+  readonly error: BanyanError | undefined
+  readonly revision: number
+  /** When the copy last received a change or a confirmation. */
+  readonly asOf: Date
+  /** Resolves when the copy contains every write that was acknowledged before the call. */
+  sync(options?: CallOptions): Promise<void>
+  list(filter?: string): readonly TopicRecord<T>[]
+  /** The changes after this call. A reader that is 1,000 changes behind gets only the latest further one of each topic. */
+  changes(): AsyncIterableIterator<Change<T>>
+  on<E extends keyof LiveEvents<T>>(event: E, listener: (detail: LiveEvents<T>[E]) => void): () => void
+  close(): void
+}
+
+export interface Change<T = unknown> {
+  topic: string
+  /** `undefined` after a deletion. */
+  record: TopicRecord<T> | undefined
+}
+
+/** User properties. A name that occurs several times has a list. */
+export type Properties = Record<string, string | string[]>
+
+export interface Message<T = unknown> {
+  readonly topic: string
+  /** JSON, text or bytes, by the content type. Without a content type, the first of these that fits. */
+  readonly value: T
+  readonly text: string
+  readonly bytes: Uint8Array
+  readonly contentType?: string
+  readonly properties: Readonly<Properties>
+}
+
+export interface TopicRecord<T = unknown> extends Message<T> {
+  /** 0 while it is pending. */
+  readonly revision: number
+  readonly timestamp: Date
+  readonly expiresAt?: Date
+  readonly publisher?: string
+  /** Whether it is a queued write that is not confirmed yet. */
+  readonly pending: boolean
+  /** Present if `value` does not fit the schema, and so is not a `T`. */
+  readonly issues?: readonly StandardSchemaV1.Issue[]
+}
+
+/** Strings are written as text, bytes as they are, and all else as JSON. */
+export type Value = string | number | boolean | object | null
+
+export type Updater<T> = (value: T | undefined) => T | undefined | Promise<T | undefined>
+
+export interface CallOptions {
+  /** ms */
+  timeout?: number
+  /** Ends the waiting. A write may take effect all the same. */
+  signal?: AbortSignal
+}
+
+export interface ValueOptions {
+  /** Seconds. */
+  expiresIn?: number
+  contentType?: string
+  properties?: Readonly<Properties>
+}
+
+export interface WriteOptions extends ValueOptions, CallOptions {
+  /** 0 stands for no value. */
+  ifRevision?: number
+  ifAbsent?: boolean
+  ifPresent?: boolean
+  /** The write takes effect only if this is newer than the topic's value or deletion. */
+  timestamp?: Date
+}
+
+export interface Written {
+  revision: number
+  /** `false` if the topic has a newer timestamp. */
+  applied: boolean
+}
+
+export class BanyanError extends Error {}
+/** A condition did not hold. Nothing was written. */
+export class ConditionFailed extends BanyanError {
+  /** 0 if the topic has no value. */
+  currentRevision: number
+}
+/** The login was refused, or a right is missing. Nothing was written. */
+export class NotAllowed extends BanyanError {}
+/** An argument is invalid, or a limit is reached. Nothing was written. */
+export class Refused extends BanyanError {
+  reason: string
+}
+/** No node has answered in time. Nothing was written. */
+export class Unavailable extends BanyanError {}
+/** The write was sent, and may have taken effect. */
+export class OutcomeUnknown extends BanyanError {}

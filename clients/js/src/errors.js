@@ -1,0 +1,49 @@
+// The errors. Their names are spelled out, because bundlers rename classes.
+
+export class BanyanError extends Error {}
+
+export class ConditionFailed extends BanyanError {
+  name = 'ConditionFailed'
+  currentRevision = Number(/\d+$/.exec(this.message))
+}
+
+export class NotAllowed extends BanyanError {
+  name = 'NotAllowed'
+}
+
+export class Refused extends BanyanError {
+  name = 'Refused'
+  reason = this.message
+}
+
+export class Unavailable extends BanyanError {
+  name = 'Unavailable'
+}
+
+export class OutcomeUnknown extends BanyanError {
+  name = 'OutcomeUnknown'
+}
+
+/** Reason codes of MQTT. */
+export const IMPLEMENTATION_SPECIFIC = 0x83
+const NOT_AUTHORIZED = 0x87
+
+/** @type {(topic: string, answer: import('./link.js').Answer) => BanyanError} */
+export function refusalOf(topic, { code, reason }) {
+  const Kind = code === NOT_AUTHORIZED ? NotAllowed : reason.startsWith('condition-failed') ? ConditionFailed : Refused
+  return new Kind(`${topic}: ${reason}`)
+}
+
+/** @type {(condition: unknown, message: string) => asserts condition} */
+export function check(condition, message) {
+  if (!condition) throw new Refused(message)
+}
+
+/**
+ * Refuses unknown options: a misspelt condition would make a write unconditional.
+ *
+ * @type {(options: object, known: string[]) => void}
+ */
+export function checkOptions(options, known) {
+  for (const name in options) check(known.includes(name), `${name} is not an option: use ${known.join(', ')}`)
+}

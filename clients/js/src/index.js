@@ -1,0 +1,8 @@
+// index.d.ts describes the interface, and clients/README.md the modules.
+
+import { Database } from './database.js'
+
+export { BanyanError, ConditionFailed, NotAllowed, OutcomeUnknown, Refused, Unavailable } from './errors.js'
+
+/** @type {typeof import('../index.js').connect} */
+export const connect = (urls, options = {}) => new Database([urls].flat(), options)

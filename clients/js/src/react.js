@@ -1,0 +1,55 @@
+// Hooks for React.
+
+import { useMemo, useSyncExternalStore } from 'react'
+
+import { matches } from './topics.js'
+
+/**
+ * The result of `read`, which runs again only after `listen` has reported a change.
+ *
+ * @type {<T>(listen: (changed: () => void) => () => void, read: () => T, dependencies: unknown[]) => T}
+ */
+function useReading(listen, read, dependencies) {
+  const { subscribe, snapshot } = useMemo(() => {
+    /** @type {[ReturnType<typeof read>] | undefined} */
+    let cached
+    return {
+      snapshot: () => (cached ??= [read()])[0],
+      /** @param {() => void} render */
+      subscribe(render) {
+        // The copy may have changed since the first render.
+        cached = undefined
+        return listen(() => {
+          // React reads at each call, and a load has thousands of changes.
+          if (cached) queueMicrotask(render)
+          cached = undefined
+        })
+      },
+    }
+  }, dependencies)
+  return useSyncExternalStore(subscribe, snapshot, snapshot)
+}
+
+/** @type {typeof import('../react.js').useTopic} */
+export const useTopic = (live, topic) =>
+  useReading(
+    (changed) => live.on('change', (change) => change.topic === topic && changed()),
+    () => live.get(topic),
+    [live, topic],
+  )
+
+/** @type {typeof import('../react.js').useTopics} */
+export const useTopics = (live, filter = '#') =>
+  useReading(
+    (changed) => live.on('change', ({ topic }) => matches(filter, topic) && changed()),
+    () => live.list(filter),
+    [live, filter],
+  )
+
+/** @type {typeof import('../react.js').useLiveState} */
+export const useLiveState = (live) =>
+  useReading(
+    (changed) => live.on('state', changed),
+    () => live.state,
+    [live],
+  )

@@ -1,0 +1,131 @@
+// Values as payloads, and messages as records.
+
+import { check, Refused } from './errors.js'
+import { checkTopic } from './topics.js'
+
+/** @import { IPublishPacket } from 'mqtt' */
+/** @import { Message, Properties, TopicRecord, ValueOptions } from '../index.js' */
+
+/** @typedef {Omit<Message, 'value' | 'text'>} Content */
+/** @typedef {Content & { expiresIn?: number }} Draft a checked message to send */
+
+export const VALUE_OPTIONS = ['expiresIn', 'contentType', 'properties']
+
+/** The user properties of a value that a node adds or acts on. */
+const RESERVED = /^(banyan-.*|revision|timestamp|publisher|reset(-revision)?|write-id|if-(revision|absent|present))$/
+/** The limits of a node, less the properties that the library adds. A node disconnects a client that exceeds them. */
+const PROPERTIES_MAX = 27
+const METADATA_BYTES_MAX = 15_000
+const NO_PROPERTIES = Object.freeze({})
+
+const encoder = new TextEncoder()
+const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+
+/** @type {(parts: unknown) => number} an upper bound */
+export const sizeOf = (parts) => encoder.encode(JSON.stringify(parts)).length
+
+/** @type {(key: string, value: unknown) => unknown} */
+function refuseLoss(_, value) {
+  const isLost = typeof value === 'number' ? !isFinite(value) : [Map, Set, Promise, Blob].some((kind) => value instanceof kind)
+  check(!isLost, `it contains ${isLost && value}`)
+  return value
+}
+
+/** @type {(value: unknown) => [Uint8Array, string]} the payload and its content type */
+function encode(value) {
+  if (typeof value === 'string') return [encoder.encode(value), 'text/plain']
+  if (ArrayBuffer.isView(value)) value = value.buffer.slice(value.byteOffset, value.byteOffset + value.byteLength)
+  if (value instanceof ArrayBuffer) return [new Uint8Array(value.slice(0)), 'application/octet-stream']
+  try {
+    return [encoder.encode(JSON.stringify(value, refuseLoss)), 'application/json']
+  } catch (error) {
+    throw new Refused(`the value is not JSON, convert it first: ${/** @type {Error} */ (error).message}`)
+  }
+}
+
+/** @type {(kind: 'put' | 'delete' | 'event', topic: string, value: unknown, options: ValueOptions) => Draft} */
+export function draftOf(kind, topic, value, { expiresIn, contentType, properties = NO_PROPERTIES }) {
+  checkTopic(topic)
+  const [bytes, defaultType] = encode(value)
+  check(bytes.length || kind !== 'put', `${topic}: a value cannot be empty: use null, or delete()`)
+  check(expiresIn === undefined || (expiresIn > 0 && expiresIn < 2 ** 31), 'expiresIn must be a positive number of seconds')
+  if (bytes.length) contentType ??= defaultType
+  const pairs = Object.entries(properties).flatMap(([name, values]) => [values].flat().map((value) => [name, value]))
+  const texts = [contentType ?? '', ...pairs.flat()]
+  for (const [name] of pairs) check(!RESERVED.test(name), `the property ${name} is reserved: use another name`)
+  check(
+    pairs.length <= PROPERTIES_MAX &&
+      texts.every((text) => typeof text === 'string' && !/\p{Cc}/u.test(text)) &&
+      sizeOf(texts) < METADATA_BYTES_MAX,
+    `properties must be at most ${PROPERTIES_MAX} strings and 15 kB, without control characters`,
+  )
+  return { topic, bytes, contentType, properties: JSON.parse(JSON.stringify(properties)), expiresIn }
+}
+
+/** @type {(content: Content) => unknown} */
+export function decode({ bytes, contentType = '' }) {
+  if (contentType && !/json|^text\/|urlencoded/i.test(contentType)) return bytes
+  let text
+  try {
+    text = strictDecoder.decode(bytes)
+    return /^text\//i.test(contentType) ? text : JSON.parse(text)
+  } catch {
+    return text ?? bytes
+  }
+}
+
+class Readable {
+  get text() {
+    return new TextDecoder().decode(/** @type {Content} */ (/** @type {unknown} */ (this)).bytes)
+  }
+}
+
+/** @type {<F extends Content>(fields: F) => F & Message<any>} */
+export const withValue = (fields) => Object.assign(new Readable(), fields, { value: decode(fields) })
+
+/**
+ * A node appends its annotations to the properties of the writer.
+ *
+ * @type {(packet: IPublishPacket, name: string) => string | undefined}
+ */
+export function annotation(packet, name) {
+  const values = packet.properties?.userProperties?.[name]
+  return Array.isArray(values) ? values.at(-1) : values
+}
+
+/** @type {(packet: IPublishPacket) => Content} */
+export function contentOf({ topic, payload, retain, properties: { contentType, userProperties = {} } = {} }) {
+  /** @type {Properties} */
+  let properties = NO_PROPERTIES
+  for (const name in userProperties) {
+    if (retain ? !RESERVED.test(name) : name !== 'write-id') properties = { ...properties, [name]: userProperties[name] }
+  }
+  // The payload is a part of a larger buffer, which it would keep in memory.
+  return { topic, bytes: new Uint8Array(/** @type {Buffer} */ (payload)), contentType, properties }
+}
+
+/** @type {(packet: IPublishPacket) => TopicRecord | undefined} `undefined` for a deletion */
+export function recordOf(packet) {
+  if (!packet.payload.length) return undefined
+  const expiresIn = packet.properties?.messageExpiryInterval
+  return Object.assign(withValue(contentOf(packet)), {
+    revision: Number(annotation(packet, 'revision')),
+    timestamp: new Date(Math.round(Number(annotation(packet, 'timestamp')) * 1000)),
+    expiresAt: expiresIn === undefined ? undefined : new Date(Date.now() + expiresIn * 1000),
+    publisher: annotation(packet, 'publisher'),
+    pending: false,
+  })
+}
+
+/**
+ * Revisions alone would do within one cluster.
+ *
+ * @type {(one?: TopicRecord, other?: TopicRecord) => boolean}
+ */
+export const isSame = (one, other) =>
+  one && other
+    ? one.revision === other.revision &&
+      +one.timestamp === +other.timestamp &&
+      one.bytes.length === other.bytes.length &&
+      one.bytes.every((byte, index) => byte === other.bytes[index])
+    : one === other

@@ -1,0 +1,43 @@
+// The store of Node.js.
+
+import { closeSync, openSync } from 'node:fs'
+import { deserialize, serialize } from 'node:v8'
+
+import { check } from './errors.js'
+
+/** @type {(path: string, user: string) => Promise<import('./store.js').Store>} */
+export async function open(path, user) {
+  const sqlite = process.getBuiltinModule?.('node:sqlite')
+  check(sqlite, `it needs Node.js 22.13 or later, and this is ${process.version}`)
+  closeSync(openSync(path, 'a', 0o600))
+  const database = new sqlite.DatabaseSync(path)
+  database.exec(`PRAGMA busy_timeout = 5000; PRAGMA journal_mode = WAL;
+    CREATE TABLE IF NOT EXISTS banyan_live_js (user, space, key, row, PRIMARY KEY (user, space, key)) WITHOUT ROWID`)
+  const [list, get, remove, put] = [
+    'SELECT key, row FROM banyan_live_js WHERE user = ? AND space = ?',
+    'SELECT row FROM banyan_live_js WHERE user = ? AND space = ? AND key = ?',
+    'DELETE FROM banyan_live_js WHERE user = ? AND space = ? AND key = ?',
+    'REPLACE INTO banyan_live_js VALUES (?, ?, ?, ?)',
+  ].map((sql) => database.prepare(sql))
+  /** @type {(found: any) => any} */
+  const rowOf = (found) => found && deserialize(found.row)
+  return {
+    read: async (space) => new Map(list.all(user, space).map((found) => [String(found.key), rowOf(found)])),
+    async write(space, rows, version) {
+      database.exec('BEGIN IMMEDIATE')
+      try {
+        const isExpected = version === undefined || version === (rowOf(get.get(user, space, ''))?.version ?? 0)
+        for (const [key, row] of isExpected ? rows : []) {
+          if (row) put.run(user, space, key, serialize(row))
+          else remove.run(user, space, key)
+        }
+        database.exec('COMMIT')
+        return isExpected
+      } catch (error) {
+        if (database.isTransaction !== false) database.exec('ROLLBACK')
+        throw error
+      }
+    },
+    close: () => database.close(),
+  }
+}

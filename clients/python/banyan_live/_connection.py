@@ -1,0 +1,167 @@
+"""One connection of paho-mqtt. It runs in a thread of its own, and passes its packets to the event loop."""
+
+import asyncio
+import contextlib
+import queue
+import socket
+import threading
+from collections.abc import Callable
+from functools import partial
+from typing import Any, NamedTuple
+from urllib.parse import SplitResult
+
+import paho.mqtt.properties
+from paho.mqtt.client import Client, MQTTMessage, MQTTv5
+from paho.mqtt.enums import CallbackAPIVersion, MQTTErrorCode
+from paho.mqtt.packettypes import PacketTypes
+from paho.mqtt.reasoncodes import ReasonCode
+
+DEFAULT_PORTS = {"mqtt": 1883, "mqtts": 8883, "ws": 80, "wss": 443}
+KEEP_ALIVE_S = 20
+# The thread stops reading while the event loop is this far behind.
+BACKLOG_MAX = 10_000
+
+_paho: Any = paho.mqtt.properties
+_read_strictly = _paho.readUTF
+
+
+def _read_text(buffer: bytes, length_max: int) -> Any:
+    """paho-mqtt refuses U+FEFF, which MQTT permits [MQTT-1.5.4-3]. One such property would stop every copy."""
+    try:
+        return _read_strictly(buffer, length_max)
+    except _paho.MalformedPacket as error:
+        if "FEFF" not in str(error):
+            raise
+        end = 2 + int.from_bytes(buffer[:2])
+        return buffer[2:end].decode(), end
+
+
+_paho.readUTF = _read_text
+
+
+def properties_for(packet: int, **values: object) -> paho.mqtt.properties.Properties:
+    properties: paho.mqtt.properties.Properties = _paho.Properties(packet)
+    for name, value in values.items():
+        if value:
+            setattr(properties, name, value)
+    return properties
+
+
+class Answer(NamedTuple):
+    code: int
+    reason: str
+    properties: object = None
+
+    @property
+    def annotations(self) -> dict[str, str]:
+        return dict(getattr(self.properties, "UserProperty", []))
+
+
+class Received(NamedTuple):
+    topic: str
+    payload: bytes
+    retain: bool
+    identifiers: list[int]
+    content_type: str | None
+    expires_in: int | None
+    pairs: list[tuple[str, str]]
+
+
+class Connection(Client):
+    """`loop_start` connects. The functions that it is given run in the event loop, in the order of the packets."""
+
+    def __init__(self, url: SplitResult, client_id: str, received: Callable[[Received], object]) -> None:
+        super().__init__(
+            CallbackAPIVersion.VERSION2,
+            client_id,
+            protocol=MQTTv5,
+            reconnect_on_failure=False,
+            transport="websockets" if url.scheme.startswith("ws") else "tcp",
+        )
+        self.url = url
+        self.packet_count = 0
+        self.awaited: dict[int | None, Callable[[Answer], object]] = {}
+        """By packet identifier; 0 for CONNACK."""
+        self.ended: asyncio.Future[Answer] = asyncio.get_running_loop().create_future()
+        self._received = received
+        self._inbox: queue.SimpleQueue[Callable[[], object]] = queue.SimpleQueue()
+        self._has_room = threading.Event()
+        self._is_scheduled = False
+        self.max_inflight_messages = 0
+        self.ws_set_options((url.path if len(url.path) > 1 else "/mqtt") + (url.query and f"?{url.query}"))
+        self.on_connect = lambda _, __, flags, code, properties: self._answer(0, code, properties)
+        self.on_publish = lambda _, __, packet_id, code, properties: self._answer(packet_id, code, properties)
+        self.on_subscribe = lambda _, __, packet_id, codes, properties: self._answer(packet_id, codes[0], properties)
+        self.on_disconnect = self._disconnected
+        self.on_message = lambda _, __, message: self._receive(message)
+
+    def loop_forever(self, timeout: float = 1.0, retry_first_connection: bool = False) -> MQTTErrorCode:
+        """The thread. It also connects, because paho-mqtt does not report why its own attempt has failed."""
+        problem = "closed without an answer (wrong port, or no quorum)"
+        try:
+            asked = properties_for(PacketTypes.CONNECT, UserProperty=[("annotate", "on"), ("banyan-annotate", "on")])
+            port = self.url.port or DEFAULT_PORTS[self.url.scheme]
+            self.connect(self.url.hostname or "", port, KEEP_ALIVE_S, clean_start=True, properties=asked)
+            self._with_socket(lambda raw: raw.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1))
+            if not self.ended.done():
+                super().loop_forever(timeout)
+        except Exception as error:  # noqa: BLE001 - every failure leads to the next address
+            problem = str(error) or repr(error)
+        self._with_socket(lambda raw: raw.close())
+        self._pass(partial(self.end, Answer(0, problem)))
+        return MQTTErrorCode.MQTT_ERR_SUCCESS
+
+    def end(self, cause: Answer) -> None:
+        """Drops the connection, and all packets that have not been handled."""
+        if not self.ended.done():
+            self.ended.set_result(cause)
+        self._has_room.set()
+        # Beneath TLS, whose state belongs to the thread.
+        self._with_socket(lambda raw: socket.socket.shutdown(raw, socket.SHUT_RDWR))
+
+    def _with_socket(self, action: Callable[[socket.socket], object]) -> None:
+        outer = self.socket()
+        if isinstance(raw := getattr(outer, "_socket", outer), socket.socket):
+            with contextlib.suppress(OSError):
+                action(raw)
+
+    def _answer(self, packet_id: int, code: ReasonCode, properties: object) -> None:
+        answer = Answer(code.value, getattr(properties, "ReasonString", str(code)), properties)
+        self._pass(lambda: self.awaited.pop(packet_id, lambda _: None)(answer))
+
+    def _disconnected(self, _: Client, __: object, flags: Any, code: ReasonCode, properties: object) -> None:
+        if flags.is_disconnect_packet_from_server:
+            self._pass(partial(self.end, Answer(code.value, getattr(properties, "ReasonString", str(code)))))
+
+    def _receive(self, message: MQTTMessage) -> None:
+        found = vars(message.properties).get
+        received = Received(
+            message.topic,
+            bytes(message.payload),
+            message.retain,
+            found("SubscriptionIdentifier", []),
+            found("ContentType"),
+            found("MessageExpiryInterval"),
+            found("UserProperty", []),
+        )
+        self._pass(partial(self._received, received))
+        while self._inbox.qsize() >= BACKLOG_MAX and not self.ended.done():
+            self._has_room.wait()
+            self._has_room.clear()
+
+    def _pass(self, action: Callable[[], object]) -> None:
+        self._inbox.put(action)
+        if not self._is_scheduled:
+            self._is_scheduled = True
+            # The event loop may be closed.
+            with contextlib.suppress(RuntimeError):
+                self.ended.get_loop().call_soon_threadsafe(self._drain)
+
+    def _drain(self) -> None:
+        self._is_scheduled = False
+        for _ in range(self._inbox.qsize()):
+            action = self._inbox.get()
+            if not self.ended.done():
+                self.packet_count += 1
+                action()
+        self._has_room.set()

@@ -1,0 +1,256 @@
+"""The calls of a program, and the subscriptions that they share."""
+
+import asyncio
+import contextlib
+import inspect
+import math
+import random
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
+from typing import Any, Literal, Self, TypeVar, Unpack, cast, overload
+
+from ._connection import Received
+from ._copy import MARKER, Copy
+from ._errors import ConditionFailed, Refused, Unavailable
+from ._link import DatabaseState, Link
+from ._live import Live, validator_of
+from ._options import ConnectOptions, EventOptions, WriteOptions, check_options
+from ._queue import Queue
+from ._records import Draft, Message, TopicRecord, decode, draft_of, event_of
+from ._signals import Buffer, Signal, Stop, Stream, listen, log
+from ._store import Store, keep
+from ._topics import check_topic, matches, order
+from ._writer import Writer, Written
+
+T = TypeVar("T")
+DatabaseEvent = Literal["state", "refused", "error"]
+
+UNREAD_EVENTS_MAX = 100_000
+# Keeps the position of a quiet copy within the time for which the cluster stores deletions.
+SYNC_S = 3600
+
+
+def connect(*addresses: str, **options: Unpack[ConnectOptions]) -> "Database":
+    """Returns at once, and connects to one of `addresses` in the background.
+
+    An address is `HOST:PORT`, or begins with `mqtt://`, `mqtts://`, `ws://` or `wss://`.
+    """
+    check_options(options, ConnectOptions)
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        raise Refused("connect() needs asyncio: call it in `async def`, or use banyan_live.blocking") from None
+    return Database(addresses, options)
+
+
+class Events(Stream[Message[Any]]):
+    """The events from `ready` on. Those during a lost connection are missed."""
+
+    def __init__(self, buffer: Buffer[Message[Any]], copy: Copy) -> None:
+        super().__init__(buffer)
+        self._copy = copy
+
+    @property
+    def ready(self) -> Awaitable[None]:
+        return self._copy.sync(lambda: None, None)
+
+
+class Database:
+    def __init__(self, addresses: Sequence[str], options: ConnectOptions) -> None:
+        path = options.get("store")
+        self._store = Store(path, options.get("username") or "") if path else None
+        self._link = link = Link(addresses, options)
+        self._writer = Writer(link)
+        # A connection has one subscription for each filter.
+        self._copies: dict[str, Copy] = {}
+        self._kept: dict[Copy, asyncio.Task[None]] = {}
+        self._closed: asyncio.Task[None] | None = None
+        self._signals = {event: Signal[Any]() for event in ("state", "refused", "error")}
+        self.queue = Queue(
+            link,
+            self._store,
+            self._latest,
+            lambda draft, timestamp: self._write(draft, {"timestamp": timestamp, "timeout": math.inf}),
+            self._report,
+        )
+        link.messages.on(self._receive)
+        link.states.on(self._follow)
+        self._renew_positions()
+
+    @property
+    def state(self) -> DatabaseState:
+        return self._link.state
+
+    def on(self, event: DatabaseEvent, listener: Callable[[Any], object]) -> Stop:
+        """The listener gets the state, a `RefusedWrite`, or an error of the store. Returns a function to remove it."""
+        return listen(self._signals, event, listener)
+
+    @overload
+    def live(self, filter: str, *, schema: None = None) -> Live[Any]: ...
+    @overload
+    def live(self, filter: str, *, schema: type[T]) -> Live[T]: ...
+    def live(self, filter: str, *, schema: type | None = None) -> Live[Any]:
+        """Keeps a copy of the topics that match `filter`. `schema` is a dataclass or any other type for pydantic."""
+        validate = validator_of(schema)
+        copy = self._acquire(filter)
+        if self._store and copy not in self._kept and not copy.error:
+            copy.is_paused = True
+            copy.restart()
+            earlier = [saved for other, saved in self._kept.items() if other.error]
+            self._kept[copy] = asyncio.create_task(self._keep(self._store, copy, earlier))
+        return Live(self._link, copy, self.queue, validate, partial(self._release, copy))
+
+    async def get(self, topic: str, *, timeout: float | None = None) -> TopicRecord[Any] | None:
+        """Contains every write that was acknowledged before the call."""
+        check_topic(topic)
+        return next(iter(await self.list(topic, timeout=timeout)), None)
+
+    async def list(self, filter: str, *, timeout: float | None = None) -> Sequence[TopicRecord[Any]]:
+        """Like `get`. All records are of one revision, in the order of their topics."""
+        copy = self._acquire(filter)
+        try:
+            return await copy.sync(lambda: [copy.records[topic] for topic in sorted(copy.records, key=order)], timeout)
+        finally:
+            self._release(copy)
+
+    async def put(self, topic: str, value: object, **options: Unpack[WriteOptions]) -> Written:
+        """Returns when a majority of the nodes has the value on disk, and the connected copies show it.
+
+        Strings are written as text, bytes as they are, and all else as JSON.
+        """
+        return await self._write(draft_of("put", topic, value, options), options)
+
+    async def delete(self, topic: str, **options: Unpack[WriteOptions]) -> Written:
+        return await self._write(draft_of("delete", topic, "", options), options)
+
+    async def update(self, topic: str, change: Callable[[Any], object], **options: Unpack[EventOptions]) -> Written:
+        """Writes the result of `change`, and starts again if another write came first. `None` stands for no value."""
+        check_options(options, EventOptions)
+        pause = 0.002
+        while True:
+            record = await self.get(topic, timeout=options.get("timeout"))
+            # Decoded again, because `change` may modify its argument.
+            value = change(record and decode(record.bytes, record.content_type))
+            if inspect.isawaitable(value):
+                value = await value
+            revision = record.revision if record else 0
+            with contextlib.suppress(ConditionFailed):
+                if value is None:
+                    return await self.delete(topic, if_revision=revision, **options)
+                return await self.put(topic, value, if_revision=revision, **options)
+            await asyncio.sleep(random.uniform(0, pause))
+            pause = min(2 * pause, 0.25)
+
+    async def publish(self, topic: str, value: object, **options: Unpack[EventOptions]) -> None:
+        """Sends an event: it is delivered, but not stored as a value."""
+        check_options(options, EventOptions)
+        await self._writer.write(draft_of("event", topic, value, options), cast(WriteOptions, options), retain=False)
+
+    def events(self, filter: str) -> Events:
+        copy, buffer = self._acquire(filter, needs_records=False), Buffer[Message[Any]]()
+
+        def receive(message: Received) -> None:
+            if message.retain or message.topic.startswith("$") or not matches(filter, message.topic):
+                return
+            if len(buffer.items) < UNREAD_EVENTS_MAX:
+                buffer.push(event_of(message))
+            else:
+                buffer.end(Refused(f"{filter}: too many events are unread: read faster"))
+
+        def follow(_: object = None) -> None:
+            if copy.error:
+                buffer.end(None if self.state == "closed" else copy.error)
+
+        buffer.stops = [partial(self._release, copy), self._link.messages.on(receive), copy.steps.on(follow)]
+        follow()
+        return Events(buffer, copy)
+
+    async def close(self) -> None:
+        """Calls that have no answer yet fail. Queued writes remain only in a store: await `queue.flushed()` first."""
+        self._closed = self._closed or asyncio.create_task(self._close())
+        await asyncio.shield(self._closed)
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    async def _close(self) -> None:
+        self._renewal.cancel()
+        await self._link.close()
+        await asyncio.gather(self.queue.finish(), *self._kept.values())
+        if self._store:
+            await self._store.close()
+
+    async def _write(self, draft: Draft, options: WriteOptions) -> Written:
+        check_options(options, WriteOptions)
+        written = await self._writer.write(draft, options, retain=True)
+        is_deletion = written.applied and not draft.payload
+        # The write has succeeded even if the connection is lost now. The copies are stale then.
+        with contextlib.suppress(Unavailable):
+            for copy in self._copies_of(draft.topic):
+                await self._link.wait(copy.show(draft.topic, written.revision, is_deletion), options.get("timeout"))
+        return written
+
+    def _copies_of(self, topic: str) -> Sequence[Copy]:
+        return [copy for copy in self._copies.values() if copy.has_records and matches(copy.filter, topic)]
+
+    def _latest(self, topic: str) -> float:
+        """The newest time that the program may have seen for a topic."""
+        records = (copy.records.get(topic) for copy in self._copies.values())
+        return max([self._writer.written_until, *(record.timestamp.timestamp() for record in records if record)])
+
+    def _acquire(self, filter: str, *, needs_records: bool = True) -> Copy:
+        check_topic(filter, is_filter=True)
+        copy = self._copies.get(filter)
+        if not copy or copy.error:
+            copy = self._copies[filter] = Copy(self._link, filter)
+        if not copy.users or (needs_records and not copy.has_records):
+            copy.restart()
+        copy.users += 1
+        copy.has_records |= needs_records
+        return copy
+
+    def _release(self, copy: Copy) -> None:
+        copy.users -= 1
+        if copy.users:
+            return
+        copy.restart(Refused("the copy is closed"))
+        if self._copies.get(copy.filter) is copy:
+            del self._copies[copy.filter]
+            if self._link.session:
+                self._link.session.connection.unsubscribe(copy.filter)
+
+    async def _keep(self, store: Store, copy: Copy, earlier: Sequence[asyncio.Future[None]]) -> None:
+        def resume() -> None:
+            if copy.is_paused:
+                copy.is_paused = False
+                copy.restart()
+
+        try:
+            await asyncio.wait([self.queue.restored, *earlier])
+            await keep(store, copy, resume)
+        except Exception as error:  # noqa: BLE001 - the copy continues in memory
+            self._report("error", error)
+        resume()
+        del self._kept[copy]
+
+    def _receive(self, message: Received) -> None:
+        if message.retain or message.topic == MARKER:
+            for copy in [*self._copies.values()]:
+                copy.receive(message)
+
+    def _follow(self, state: DatabaseState) -> None:
+        for copy in [*self._copies.values()]:
+            copy.restart()
+        self._signals["state"].emit(state)
+
+    def _renew_positions(self) -> None:
+        self._renewal: asyncio.TimerHandle = asyncio.get_running_loop().call_later(SYNC_S, self._renew_positions)
+        for copy in self._copies.values():
+            copy.request_marker()
+
+    def _report(self, event: str, detail: object) -> None:
+        if not self._signals[event].emit(detail):
+            log.error("%r", detail)

@@ -1,0 +1,56 @@
+"""The keyword arguments of the calls."""
+
+import os
+import ssl
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from datetime import datetime
+from typing import TypedDict
+
+from paho.mqtt.client import Client
+
+from ._errors import Refused
+
+# User properties. A name that occurs several times has a list.
+Properties = Mapping[str, str | Sequence[str]]
+
+
+class ConnectOptions(TypedDict, total=False):
+    username: str
+    password: str | Callable[[], str | Awaitable[str]]
+    """A password or a token. A function is called before each attempt to connect."""
+    store: str | os.PathLike[str]
+    """An SQLite file that keeps copies and queue over restarts."""
+    timeout: float
+    """The default of all calls, seconds: 10."""
+    client_id: str
+    tls: ssl.SSLContext
+    """For `mqtts://` and `wss://`. The default trusts the authorities of the system."""
+    mqtt: Callable[[Client], object]
+    """Called with each client of paho-mqtt before it connects, for example to set a will."""
+
+
+class ValueOptions(TypedDict, total=False):
+    expires_in: float
+    """Seconds."""
+    content_type: str | None
+    properties: Properties
+
+
+class EventOptions(ValueOptions, total=False):
+    timeout: float
+
+
+class WriteOptions(EventOptions, total=False):
+    if_revision: int
+    """0 stands for no value."""
+    if_absent: bool
+    if_present: bool
+    timestamp: datetime
+    """The write takes effect only if this is newer than the topic's value or deletion."""
+
+
+def check_options(options: Mapping[str, object], kind: type) -> None:
+    """Refuses unknown options: a misspelt condition would make a write unconditional."""
+    for name in options:
+        if name not in kind.__annotations__:
+            raise Refused(f"{name} is not an option: use {', '.join(kind.__annotations__)}")

@@ -1,0 +1,167 @@
+"""Values as payloads, and messages as records."""
+
+import dataclasses
+import json
+import re
+from dataclasses import dataclass, field
+from datetime import UTC, date, datetime, timedelta
+from typing import Any, Generic, Literal, NoReturn, TypeVar
+
+from ._connection import Received
+from ._errors import Refused
+from ._options import Properties, ValueOptions
+from ._topics import CHARACTER, check_topic
+
+T = TypeVar("T")
+
+# The user properties of a value that a node adds or acts on.
+RESERVED = re.compile("banyan-.*|revision|timestamp|publisher|reset(-revision)?|write-id|if-(revision|absent|present)")
+# The limits of a node, less the properties that the library adds. A node disconnects a client that exceeds them.
+PROPERTIES_MAX = 27
+METADATA_BYTES_MAX = 15_000
+
+
+@dataclass(frozen=True, slots=True)
+class Message(Generic[T]):
+    topic: str
+    value: T
+    """JSON, text or bytes, by the content type. Without a content type, the first of these that fits."""
+    bytes: bytes = field(repr=False)
+    content_type: str | None
+    properties: Properties
+
+    @property
+    def text(self) -> str:
+        return self.bytes.decode(errors="replace")
+
+
+@dataclass(frozen=True, slots=True)
+class TopicRecord(Message[T]):
+    revision: int
+    """0 while it is pending."""
+    timestamp: datetime
+    expires_at: datetime | None = None
+    publisher: str | None = None
+    pending: bool = False
+    """Whether it is a queued write that is not confirmed yet."""
+    issues: Exception | None = None
+    """Present if `value` does not fit the schema, and so is not a `T`."""
+
+
+@dataclass(frozen=True)
+class Draft:
+    """A checked message to send."""
+
+    topic: str
+    payload: bytes
+    content_type: str | None
+    pairs: list[tuple[str, str]]
+    expires_in: float | None
+
+    @property
+    def metadata_bytes(self) -> int:
+        """An upper bound."""
+        return len(json.dumps([self.content_type, self.pairs], ensure_ascii=False).encode())
+
+
+def _as_json(value: Any) -> object:
+    if hasattr(value, "model_dump"):
+        return value.model_dump(mode="json", by_alias=True)
+    if dataclasses.is_dataclass(type(value)):
+        return dataclasses.asdict(value)
+    if isinstance(value, date):
+        return value.isoformat()
+    raise TypeError(f"it contains a {type(value).__name__}")
+
+
+def _encode(value: object) -> tuple[bytes, str]:
+    if isinstance(value, bytes | bytearray | memoryview):
+        return bytes(value), "application/octet-stream"
+    try:
+        if isinstance(value, str):
+            return value.encode(), "text/plain"
+        text = json.dumps(value, default=_as_json, allow_nan=False, ensure_ascii=False, separators=(",", ":"))
+        return text.encode(), "application/json"
+    except (TypeError, ValueError) as error:
+        raise Refused(f"the value is not JSON, convert it first: {error}") from None
+
+
+def draft_of(kind: Literal["put", "delete", "event"], topic: str, value: object, options: ValueOptions) -> Draft:
+    check_topic(topic)
+    payload, default_type = _encode(value)
+    if kind == "put" and not payload:
+        raise Refused(f"{topic}: a value cannot be empty: use None, or delete()")
+    expires_in = options.get("expires_in")
+    if expires_in is not None and not (isinstance(expires_in, int | float) and 0 < expires_in < 2**31):
+        raise Refused("expires_in must be a positive number of seconds")
+    pairs: list[tuple[str, Any]] = []
+    for name, values in options.get("properties", {}).items():
+        if RESERVED.fullmatch(str(name)):
+            raise Refused(f"the property {name} is reserved: use another name")
+        pairs.extend((name, one) for one in (values if isinstance(values, list | tuple) else [values]))
+    draft = Draft(topic, payload, options.get("content_type") or (default_type if payload else None), pairs, expires_in)
+    texts = [draft.content_type or "", *(text for pair in pairs for text in pair)]
+    are_texts = all(isinstance(text, str) and re.fullmatch(f"{CHARACTER}*", text) for text in texts)
+    if not are_texts or len(pairs) > PROPERTIES_MAX or draft.metadata_bytes > METADATA_BYTES_MAX:
+        raise Refused(f"properties must be at most {PROPERTIES_MAX} strings and 15 kB, without control characters")
+    return draft
+
+
+def _refuse_constant(name: str) -> NoReturn:
+    raise ValueError(f"{name} is not JSON")
+
+
+_parse_json = json.JSONDecoder(parse_constant=_refuse_constant).decode
+
+
+def decode(payload: bytes, content_type: str | None) -> Any:
+    kind = (content_type or "json").lower()
+    is_text = kind.startswith("text/")
+    # curl sends `urlencoded` unless it is given another type.
+    if not (is_text or "json" in kind or "urlencoded" in kind):
+        return payload
+    try:
+        text = payload.decode()
+    except ValueError:
+        return payload
+    try:
+        return text if is_text else _parse_json(text)
+    except (ValueError, RecursionError):
+        return text
+
+
+def properties_of(pairs: list[tuple[str, str]]) -> Properties:
+    lists: dict[str, list[str]] = {}
+    for name, value in pairs:
+        lists.setdefault(name, []).append(value)
+    return {name: values[0] if len(values) == 1 else values for name, values in lists.items()}
+
+
+def event_of(message: Received) -> Message[Any]:
+    properties = properties_of([pair for pair in message.pairs if pair[0] != "write-id"])
+    value = decode(message.payload, message.content_type)
+    return Message(message.topic, value, message.payload, message.content_type, properties)
+
+
+def record_of(message: Received, annotations: dict[str, str]) -> TopicRecord[Any] | None:
+    """`None` for a deletion."""
+    if not message.payload:
+        return None
+    return TopicRecord(
+        topic=message.topic,
+        value=decode(message.payload, message.content_type),
+        bytes=message.payload,
+        content_type=message.content_type,
+        properties=properties_of([pair for pair in message.pairs if not RESERVED.fullmatch(pair[0])]),
+        revision=int(annotations["revision"]),
+        timestamp=datetime.fromtimestamp(float(annotations["timestamp"]), UTC),
+        expires_at=None if message.expires_in is None else datetime.now(UTC) + timedelta(seconds=message.expires_in),
+        publisher=annotations.get("publisher"),
+    )
+
+
+def is_same(one: TopicRecord[Any] | None, other: TopicRecord[Any] | None) -> bool:
+    """Revisions alone would do within one cluster."""
+    if one and other:
+        return (one.revision, one.timestamp, one.bytes) == (other.revision, other.timestamp, other.bytes)
+    return one is other

@@ -1,0 +1,102 @@
+// Runs clients/scenarios with each library. Its README describes the steps.
+
+import assert from 'node:assert/strict'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+
+import { eventually, step } from '../support/check.mjs'
+import { directory, freePort, launch } from '../support/sandbox.mjs'
+import { KINDS, root, startClient } from './support/clients.mjs'
+import { asAdmin, enforce, PASSWORD, setRules, startNodes } from './support/nodes.mjs'
+
+const STEP_MS = 60_000
+
+function fits(actual, expected) {
+  if (typeof expected === 'string' && expected.startsWith('~')) return new RegExp(expected.slice(1)).test(actual)
+  if (typeof expected !== 'object' || !expected || !actual) return (actual ?? null) === expected
+  if (Array.isArray(expected) && actual.length !== expected.length) return false
+  return Object.entries(expected).every(([key, value]) => fits(actual[key], value))
+}
+
+const [nodes, older] = await Promise.all([startNodes('live', 3), startNodes('level-3', 1, undefined, ['--feature-level-max=3'])])
+await Promise.all([enforce(nodes[0]), enforce(older[0])])
+const mosquitto = { ports: { mqtt: await freePort(), http: await freePort() } }
+writeFileSync(
+  `${directory}/mosquitto.conf`,
+  `allow_anonymous true\nlistener ${mosquitto.ports.mqtt} 127.0.0.1\nlistener ${mosquitto.ports.http} 127.0.0.1\nprotocol websockets\nsocket_domain ipv4\n`,
+)
+launch('mosquitto', ['-c', 'mosquitto.conf'], 'ignore')
+const TARGETS = {
+  'level 3': older,
+  mosquitto: [mosquitto],
+  'other listener': [{ ports: { mqtt: nodes[0].ports.http, http: nodes[0].ports.mqtt } }],
+}
+
+/** The steps that are not those of a library. `name` is the scenario's first level of topics, and its store. */
+function stepsAround({ kind: username, relay, urls, attempt }, name) {
+  const admin = (...request) => asAdmin(relay.nodes[0], ...request)
+  let started
+  return {
+    connect: (options, addresses = urls) =>
+      attempt('connect', addresses, { username, password: PASSWORD, timeout: 30_000, ...options }),
+    connectByToken: async () =>
+      attempt('connect', urls, {
+        password: (await admin('POST', 'security/tokens', { user: username, rules: ['allow read,write #'] })).token,
+      }),
+    start: (...step) => void (started = attempt(...step)),
+    finish: () => started,
+    write: (topic, json, fields) =>
+      admin('POST', 'publish', { topic, retain: true, ...(json === null ? { payload: '' } : { json }), ...fields }),
+    transact: (...puts) => admin('POST', 'transactions', { then: puts.map(([topic, json]) => ({ put: { topic, json } })) }),
+    stored: async () =>
+      (await admin('GET', `topics?prefix=${name}`)).items.map(({ topic, json, payload }) => [topic, json ?? JSON.parse(payload)]),
+    rules: (...rules) => setRules(relay.nodes[0], username, rules),
+    use: (target) => void (relay.nodes = TARGETS[target]),
+    offlineAt: (text) => void (relay.offlineAt = text),
+    messages: () => relay.count(`${name}/`),
+    ...Object.fromEntries(['offline', 'online', 'mute', 'cut'].map((name) => [name, () => relay[name]()])),
+  }
+}
+
+async function play(client, lines, name) {
+  client.relay.nodes = nodes
+  const around = stepsAround(client, name)
+  around.online()
+  await around.rules('allow read,write #')
+  for (const line of lines) {
+    const [, verb, given, arrow, expected] = /^(\S+)(.*?)(?: ([=~]>) (.*))?$/.exec(line.replaceAll('@', name))
+    const perform = around[verb] ?? ((...given) => client.attempt(verb, ...given))
+    async function check() {
+      const result = await perform(...JSON.parse(`[${given}]`))
+      assert(arrow ? fits(result, JSON.parse(expected)) : !result?.error, `${line}\n  gave ${JSON.stringify(result)}`)
+    }
+    const timer = setTimeout(assert.fail, STEP_MS, `${name} hangs at: ${line}`)
+    await eventually(check, arrow === '~>' ? 30 : -1).finally(() => clearTimeout(timer))
+  }
+}
+
+const folder = `${root}clients/scenarios`
+const scenarios = readdirSync(folder)
+  .filter((file) => file.endsWith('.txt'))
+  .flatMap((file) => readFileSync(`${folder}/${file}`, 'utf8').split(/^# /m).slice(1))
+  .map((text) => text.trim().split('\n'))
+  .filter(([title]) => title.includes(process.env.ONLY ?? ''))
+assert(scenarios.length, 'no title contains ONLY')
+
+async function playAll(kind) {
+  const client = await startClient(kind, nodes)
+  await Promise.all([nodes, older].map(([node]) => setRules(node, kind, ['allow read,write #'], true)))
+  for (const [index, [title, ...lines]] of scenarios.entries()) {
+    if (!client.hasStore && lines.some((line) => line.includes('"store"'))) {
+      console.log(`--  ${kind}: ${title}: not run, because a store needs Node.js 22`)
+      continue
+    }
+    await step(`${kind}: ${title}`, () => play(client, lines, `${kind}-${index}`)).catch(({ message, cause }) => {
+      console.error(`${message}\n  ${cause.message}`)
+      process.exitCode = 1
+    })
+    await client.call('close')
+  }
+}
+
+await Promise.all(KINDS.map(playAll))
+process.exit()

@@ -1,0 +1,96 @@
+// The steps of clients/scenarios for the JavaScript library, in Node.js and in browsers.
+
+import { z } from 'zod'
+
+import { connect } from '../../../clients/js/src/index.js'
+
+let db
+let refusals
+/** Copies and streams of events, by name. */
+const followed = new Map()
+
+function revive(key, value) {
+  if (key === 'timestamp' && typeof value === 'number') return new Date(value)
+  if (value?.$bytes) return new Uint8Array(value.$bytes)
+  if (value?.$inTurn) return () => value.$inTurn.shift()
+  return value?.$length ? 'x'.repeat(value.$length) : value?.$nan ? NaN : value
+}
+
+function plain(_, value) {
+  if (value instanceof Error) return { ...value, error: value.name, message: value.message }
+  return value instanceof Uint8Array ? { $bytes: [...value] } : (value ?? null)
+}
+
+async function follow(name, source, stream) {
+  const entry = { source, items: [], invalid: [] }
+  followed.set(name, entry)
+  try {
+    for await (const item of stream) entry.items.push(item)
+    entry.end = 'ended'
+  } catch (error) {
+    entry.end = error.name
+  }
+}
+
+const sourceOf = (name) => followed.get(name).source
+
+const steps = {
+  connect(urls, options) {
+    db = connect(urls, options)
+    refusals = []
+    db.on('refused', ({ topic, error }) => refusals.push([topic, error.name]))
+  },
+  close: () => db?.close(),
+  state: () => db.state,
+  refusals: () => refusals,
+  async increment(topic, times) {
+    while (times--) await db.update(topic, (count = 0) => count + 1)
+  },
+  clear: (topic) => db.update(topic, () => undefined),
+  burst: async (topic, count) =>
+    new Set(
+      (await Promise.all(Array.from({ length: count }, (_, index) => db.put(topic, index)))).map(({ revision }) => revision),
+    ).size,
+  'queue.put': (...given) => db.queue.put(...given),
+  'queue.delete': (topic) => db.queue.delete(topic),
+  'queue.size': () => db.queue.size,
+  'queue.flushed': () => db.queue.flushed(),
+  live(name, filter, hasSchema) {
+    const live = db.live(filter, hasSchema && { schema: z.object({ water: z.number(), unit: z.string().default('l') }) })
+    follow(name, live, live.changes())
+    live.on('invalid', ({ topic }) => followed.get(name).invalid.push(topic))
+  },
+  events(name, filter) {
+    const events = db.events(filter)
+    follow(name, events, events)
+  },
+  ready: (name) => sourceOf(name).ready,
+  sync: (name) => sourceOf(name).sync(),
+  end: (name) => void (sourceOf(name).close ?? sourceOf(name).return).call(sourceOf(name)),
+  status: (name) => ({
+    state: sourceOf(name).state,
+    size: sourceOf(name).size,
+    invalid: followed.get(name).invalid,
+    stream: followed.get(name).end,
+  }),
+  records: (name, filter) => sourceOf(name).list(filter),
+  values: (name) => [...sourceOf(name)].map(([topic, { value }]) => [topic, value]),
+  async read(name) {
+    // The reader of the stream runs first.
+    await new Promise((resolve) => setTimeout(resolve))
+    return followed
+      .get(name)
+      .items.splice(0)
+      .map((item) => [item.topic, (item.record ?? item).value])
+  },
+  async putAndGet(name, topic, value) {
+    await (value === null ? db.delete(topic) : db.put(topic, value))
+    return sourceOf(name).get(topic)?.value
+  },
+}
+
+export async function perform(line) {
+  const [name, ...given] = JSON.parse(line, revive)
+  const run = async () => (steps[name] ?? db[name]).apply(db, given)
+  return JSON.stringify(await run().catch((error) => error), plain)
+}

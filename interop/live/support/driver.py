@@ -1,0 +1,151 @@
+"""The steps of clients/scenarios for the Python library: one line of JSON in, one line out."""
+
+import asyncio
+import dataclasses
+import inspect
+import json
+import re
+import sys
+from collections.abc import AsyncIterator
+from datetime import UTC, datetime
+from operator import attrgetter
+from typing import Any
+
+import banyan_live
+
+# The place of the options among the arguments of a step.
+OPTIONS_AT = {"connect": 1, "put": 2, "publish": 2, "queue.put": 2, "delete": 1, "get": 1, "list": 1}
+
+
+@dataclasses.dataclass
+class Plant:
+    water: int
+    unit: str = "l"
+
+
+class Followed:
+    def __init__(self, source: Any, stream: AsyncIterator[Any]) -> None:
+        self.source = source
+        self.items: list[Any] = []
+        self.invalid: list[str] = []
+        self.end: str | None = None
+        self.task = asyncio.create_task(self.read(stream))
+
+    async def read(self, stream: AsyncIterator[Any]) -> None:
+        try:
+            async for item in stream:
+                self.items.append(item)
+            self.end = "ended"
+        except banyan_live.BanyanError as error:
+            self.end = type(error).__name__
+
+
+class Steps:
+    def __init__(self) -> None:
+        self.followed: dict[str, Followed] = {}
+
+    def connect(self, urls: list[str], **options: Any) -> None:
+        self.db = banyan_live.connect(*urls, **options)
+        self.refusals: list[object] = []
+        self.db.on("refused", lambda write: self.refusals.append([write.topic, type(write.error).__name__]))
+
+    async def increment(self, topic: str, times: int) -> None:
+        for _ in range(times):
+            await self.db.update(topic, lambda count: (count or 0) + 1)
+
+    def clear(self, topic: str) -> object:
+        return self.db.update(topic, lambda _: None)
+
+    async def burst(self, topic: str, count: int) -> int:
+        return len(set(await asyncio.gather(*(self.db.put(topic, index) for index in range(count)))))
+
+    def live(self, name: str, filter: str, has_schema: bool = False) -> None:
+        live = self.db.live(filter, schema=Plant if has_schema else None)
+        self.followed[name] = Followed(live, live.changes())
+        live.on("invalid", lambda record: self.followed[name].invalid.append(record.topic))
+
+    def events(self, name: str, filter: str) -> None:
+        events = self.db.events(filter)
+        self.followed[name] = Followed(events, events)
+
+    def ready(self, name: str) -> object:
+        return self.followed[name].source.ready
+
+    def sync(self, name: str) -> object:
+        return self.followed[name].source.sync()
+
+    def end(self, name: str) -> None:
+        self.followed[name].source.close()
+
+    def status(self, name: str) -> object:
+        one = self.followed[name]
+        of_copy = {"state": one.source.state, "size": len(one.source)} if hasattr(one.source, "state") else {}
+        return {**of_copy, "invalid": one.invalid, "stream": one.end}
+
+    def records(self, name: str, filter: str = "#") -> object:
+        return self.followed[name].source.list(filter)
+
+    def values(self, name: str) -> object:
+        return [[topic, record.value] for topic, record in self.followed[name].source.items()]
+
+    def read(self, name: str) -> object:
+        items, self.followed[name].items = self.followed[name].items, []
+        return [[item.topic, getattr(getattr(item, "record", item), "value", None)] for item in items]
+
+    async def put_and_get(self, name: str, topic: str, value: object) -> object:
+        await (self.db.delete(topic) if value is None else self.db.put(topic, value))
+        return getattr(self.followed[name].source.get(topic), "value", None)
+
+
+def snake(name: str) -> str:
+    return re.sub("([A-Z])", r"_\1", name).lower()
+
+
+def revive(fields: dict[str, Any]) -> object:
+    if isinstance(fields.get("timestamp"), int):
+        fields["timestamp"] = datetime.fromtimestamp(fields["timestamp"] / 1000, UTC)
+    if "timeout" in fields:
+        fields["timeout"] /= 1000
+    match fields:
+        case {"$bytes": numbers}:
+            return bytes(numbers)
+        case {"$inTurn": answers}:
+            return lambda: answers.pop(0)
+        case {"$length": length}:
+            return "x" * length
+        case {"$nan": _}:
+            return float("nan")
+    return fields
+
+
+def plain(value: Any) -> object:
+    if isinstance(value, Exception):
+        revision = getattr(value, "current_revision", None)
+        return {"error": type(value).__name__, "message": str(value), "currentRevision": revision}
+    if isinstance(value, bytes):
+        return {"$bytes": list(value)}
+    if isinstance(value, datetime):
+        return value.isoformat()
+    names = (field.name for field in dataclasses.fields(value))
+    return {re.sub("_(.)", lambda found: found[1].upper(), name): getattr(value, name) for name in names}
+
+
+async def perform(steps: Steps, name: str, *given: Any) -> object:
+    at = OPTIONS_AT.get(name, len(given))
+    options = {snake(key): value for fields in given[at:] for key, value in fields.items()}
+    step = attrgetter(snake(name))(steps if hasattr(steps, snake(name)) else steps.db)
+    result = step(*given[:at], **options) if callable(step) else step
+    return await result if inspect.isawaitable(result) else result
+
+
+async def main() -> None:
+    steps = Steps()
+    while line := await asyncio.to_thread(sys.stdin.readline):
+        try:
+            result = await perform(steps, *json.loads(line, object_hook=revive))
+        except banyan_live.BanyanError as error:
+            result = error
+        print(json.dumps(result, default=plain), flush=True)
+
+
+asyncio.run(main())
