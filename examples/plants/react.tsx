@@ -12,7 +12,7 @@ function Garden() {
       <p role="status">
         {STATES[state]} {all.filter((plant) => plant.pending).length} pending.
       </p>
-      <p>{fern ? `The fern has ${litresOf(fern)} litres.` : 'Add a fern.'}</p>
+      <p>{fern ? `The fern has ${litresOf(fern)} L of water.` : 'Add a fern.'}</p>
       <form
         onSubmit={(event) => {
           event.preventDefault()

@@ -43,7 +43,7 @@ async function duringFaults(work) {
 const message = (fields) => ['publish', { topic: anyTopic(), retain: true, ...fields }]
 const WRITES = [
   () => message({ json: [below(1e6)] }),
-  () => message({ json: [below(1e6)], properties: { message_expiry_interval: 1 } }),
+  () => message({ json: [below(1e6)], expiry_s: 1 }),
   () => message({ payload: '' }),
   () => [
     'transactions',

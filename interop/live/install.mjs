@@ -57,14 +57,14 @@ async function editOffline(framework, origin) {
   await see('2-offline', 'sent later. 20 pending.')
   await page.reload()
   await see('3-reloaded', 'sent later. 20 pending.')
-  await page.getByText('The fern has 2 litres.').waitFor()
+  await page.getByText('The fern has 2 L of water.').waitFor()
 
   await call('PUT', `${topics}/garden/pot 11`, { water: 8 })
   const { revision } = await call('PUT', `${topics}/garden/fern`, { water: 9 })
   relay.online()
   await page.evaluate(() => dispatchEvent(new Event('online')))
   await see('4-online', 'Up to date. 0 pending.')
-  await page.getByText('The fern has 9 litres.').waitFor()
+  await page.getByText('The fern has 9 L of water.').waitFor()
   const stored = await call('GET', `${topics}?prefix=garden`)
   assert.deepEqual(
     stored.items.map(({ json }) => json.water),

@@ -5,6 +5,7 @@ import contextlib
 import queue
 import socket
 import threading
+import time
 from collections.abc import Callable
 from functools import partial
 from typing import Any, NamedTuple
@@ -20,6 +21,9 @@ DEFAULT_PORTS = {"mqtt": 1883, "mqtts": 8883, "ws": 80, "wss": 443}
 KEEP_ALIVE_S = 20
 # The thread stops reading while the event loop is this far behind.
 BACKLOG_MAX = 10_000
+# Messages that follow each other this closely are collected, since a change of thread costs as much as reading one.
+BURST_GAP_S = 0.001
+BURST_S = 0.01
 
 _paho: Any = paho.mqtt.properties
 _read_strictly = _paho.readUTF
@@ -86,7 +90,9 @@ class Connection(Client):
         self._received = received
         self._inbox: queue.SimpleQueue[Callable[[], object]] = queue.SimpleQueue()
         self._has_room = threading.Event()
-        self._is_scheduled = False
+        self._scheduled: set[float] = set()
+        """The delays with which `_drain` is about to be called."""
+        self._received_at = 0.0
         self.max_inflight_messages = 0
         self.ws_set_options((url.path if len(url.path) > 1 else "/mqtt") + (url.query and f"?{url.query}"))
         self.on_connect = lambda _, __, flags, code, properties: self._answer(0, code, properties)
@@ -144,21 +150,24 @@ class Connection(Client):
             found("MessageExpiryInterval"),
             found("UserProperty", []),
         )
-        self._pass(partial(self._received, received))
+        former, self._received_at = self._received_at, time.monotonic()
+        is_in_burst = message.retain and self._received_at - former < BURST_GAP_S
+        self._pass(partial(self._received, received), BURST_S if is_in_burst else 0)
         while self._inbox.qsize() >= BACKLOG_MAX and not self.ended.done():
             self._has_room.wait()
             self._has_room.clear()
 
-    def _pass(self, action: Callable[[], object]) -> None:
+    def _pass(self, action: Callable[[], object], delay: float = 0) -> None:
         self._inbox.put(action)
-        if not self._is_scheduled:
-            self._is_scheduled = True
+        if delay not in self._scheduled:
+            self._scheduled.add(delay)
+            loop = self.ended.get_loop()
             # The event loop may be closed.
             with contextlib.suppress(RuntimeError):
-                self.ended.get_loop().call_soon_threadsafe(self._drain)
+                loop.call_soon_threadsafe(loop.call_later, delay, self._drain, delay)
 
-    def _drain(self) -> None:
-        self._is_scheduled = False
+    def _drain(self, delay: float) -> None:
+        self._scheduled.discard(delay)
         for _ in range(self._inbox.qsize()):
             action = self._inbox.get()
             if not self.ended.done():
