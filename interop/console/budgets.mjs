@@ -7,7 +7,7 @@ import { becomes, eventually, range, report, ticks } from '../support/check.mjs'
 import { leaderOf } from '../support/cluster.mjs'
 import { call } from '../support/http.mjs'
 import { kill, launch } from '../support/sandbox.mjs'
-import { browser, closePages, fullyLoaded, openPage, see } from './support/browser.mjs'
+import { closePages, fullyLoaded, openPage, see } from './support/browser.mjs'
 import { startNodes } from './support/data.mjs'
 import { record, replay } from './support/replay.mjs'
 

@@ -99,7 +99,7 @@ export class Copy extends Emitter {
     const timer = setTimeout(() => this.sync(() => {}).catch(() => {}), DELIVERY_MS)
     await this.until('step', () => {
       const shown = this.records.get(topic) ?? (isDeletion ? this.position : undefined)
-      return this.error || this.#answered >= needed || (this.isCurrent && shown && shown.revision >= revision)
+      return this.error || this.#answered >= needed || (revision && this.isCurrent && shown && shown.revision >= revision)
     })
     clearTimeout(timer)
   }

@@ -11,8 +11,10 @@ import { byTopic, checkTopic, matches } from './topics.js'
 import { controlsOf, Writer } from './writer.js'
 
 /** @import * as api from '../index.js' */
+/** @import { Draft } from './records.js' */
 
-const EVENT_OPTIONS = [...VALUE_OPTIONS, 'timeout', 'signal']
+const CALL_OPTIONS = ['timeout', 'signal']
+const EVENT_OPTIONS = [...VALUE_OPTIONS, ...CALL_OPTIONS]
 const WRITE_OPTIONS = [...EVENT_OPTIONS, 'ifRevision', 'ifAbsent', 'ifPresent', 'timestamp']
 const UNREAD_EVENTS_MAX = 100_000
 /** Keeps the position of a quiet copy within the time for which the cluster stores deletions. */
@@ -51,7 +53,7 @@ export class Database extends Emitter {
       // A Date has no microseconds.
       latest: (topic) =>
         Math.max(
-          this.#writer.writtenUntil,
+          this.#writer.writtenUntil.get(topic) ?? 0,
           ...this.#copiesOf(topic).map(({ records }) => +(records.get(topic)?.timestamp ?? 0) + 1),
         ),
       write: (draft, timestamp) => this.#write(draft, { timeout: Infinity }, { timestamp }),
@@ -142,7 +144,8 @@ export class Database extends Emitter {
   }
 
   /** @type {(filter: string, options?: api.CallOptions) => Promise<api.TopicRecord<any>[]>} */
-  async list(filter, options) {
+  async list(filter, options = {}) {
+    checkOptions(options, CALL_OPTIONS)
     const [copy, release] = this.#acquire(filter)
     return this.#link
       .wait(
@@ -154,20 +157,26 @@ export class Database extends Emitter {
 
   /** @type {api.Database['put']} */
   async put(topic, value, options = {}) {
-    return this.#write(draftOf('put', topic, value, options), options)
+    return this.#writeAfterQueue(draftOf('put', topic, value, options), options)
   }
 
   /** @type {api.Database['delete']} */
   async delete(topic, options = {}) {
-    return this.#write(draftOf('delete', topic, '', options), options)
+    return this.#writeAfterQueue(draftOf('delete', topic, '', options), options)
   }
 
-  /**
-   * @param {import('./records.js').Draft} draft
-   * @param {api.WriteOptions} options
-   */
-  async #write(draft, options, controls = controlsOf(options)) {
+  /** @type {(draft: Draft, options: api.WriteOptions) => Promise<api.Written>} */
+  async #writeAfterQueue(draft, options) {
     checkOptions(options, WRITE_OPTIONS)
+    const { queue } = this
+    const isFree = () => !queue.entries.has(draft.topic) || this.#link.error
+    await queue.settled
+    if (!isFree()) await this.#link.wait(queue.until('step', isFree), options)
+    return this.#write(draft, options, controlsOf(options))
+  }
+
+  /** @type {(draft: Draft, options: api.CallOptions, controls: ReturnType<controlsOf>) => Promise<api.Written>} */
+  async #write(draft, options, controls) {
     const written = await this.#writer.write(draft, true, controls, options)
     const shown = this.#copiesOf(draft.topic).map((copy) =>
       copy.show(draft.topic, written.revision, written.applied && !draft.bytes.length),
@@ -181,9 +190,11 @@ export class Database extends Emitter {
   async update(topic, change, options = {}) {
     checkOptions(options, EVENT_OPTIONS)
     for (let round = 1; ; round++) {
-      const record = await this.get(topic, options)
+      const record = await this.get(topic, { timeout: options.timeout, signal: options.signal })
       // Decoded again, because `change` may modify its argument.
-      const value = await change(record && decode({ ...record, bytes: record.bytes.slice() }))
+      const former = record && decode({ ...record, bytes: record.bytes.slice() })
+      const value = await change(former)
+      check(value !== undefined || JSON.stringify(former) === JSON.stringify(record?.value), 'the function must return the value')
       const conditional = { ...options, ifRevision: record?.revision ?? 0 }
       try {
         return await (value === undefined ? this.delete(topic, conditional) : this.put(topic, value, conditional))
@@ -197,7 +208,10 @@ export class Database extends Emitter {
   /** @type {api.Database['publish']} */
   async publish(topic, value, options = {}) {
     checkOptions(options, EVENT_OPTIONS)
-    await this.#writer.write(draftOf('event', topic, value, options), false, {}, options)
+    const draft = draftOf('event', topic, value, options)
+    // Keeps its place among the writes.
+    await this.queue.settled
+    await this.#writer.write(draft, false, {}, options)
   }
 
   /** @type {api.Database['events']} */

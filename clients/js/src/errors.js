@@ -42,8 +42,10 @@ export function check(condition, message) {
 /**
  * Refuses unknown options: a misspelt condition would make a write unconditional.
  *
- * @type {(options: object, known: string[]) => void}
+ * @type {(options: object & { timeout?: any }, known: string[]) => void}
  */
 export function checkOptions(options, known) {
+  check(typeof options === 'object', 'options must be an object')
+  check((options.timeout ?? 1) > 0, 'timeout must be a positive number of ms')
   for (const name in options) check(known.includes(name), `${name} is not an option: use ${known.join(', ')}`)
 }

@@ -26,6 +26,8 @@ const PAUSE_MS_MAX = 30_000
 const CONNECT_TIMEOUT_MS = 6000
 /** A shorter silence is no reason to leave a node. */
 const SILENCE_MS_MIN = 1000
+/** Writes of this size can explain a silence. */
+const UPLOAD_BYTES = 65_536
 const KEEP_ALIVE_S = 20
 /** Reason codes: of brokers without MQTT 5, of refused logins, and of nodes that drain. */
 const OLD_BROKER = [0x01, 0x84]
@@ -35,8 +37,8 @@ const FOREIGN = 'this broker is not Banyan 0.2 or later: check the address'
 
 export const randomName = () => crypto.getRandomValues(new BigUint64Array(2)).reduce((name, part) => name + part.toString(36), '')
 
-/** @param {string} address */
-function urlOf(address) {
+/** @type {(address: string, options: ConnectOptions) => URL} */
+function urlOf(address, { mqtt: further }) {
   const text = /:\/\//.test(address) ? address : `mqtt://${address ?? ''}`
   const schemes = globalThis.process?.versions?.node ? /^(mqtt|ws)s?:..[^/]/ : /^wss?:/
   check(
@@ -44,6 +46,9 @@ function urlOf(address) {
     `${text.replace(/[^/]*@/, '')} is not an address: use ws://HOST:8080/mqtt, in Node.js also mqtt://HOST:1883`,
   )
   const url = new URL(text)
+  // A store belongs to `username`.
+  check(!url.username && !further?.username, 'use the options username and password')
+  check(!(further?.ca || further?.cert) || /^(mqtt|ws)s/.test(text), 'TLS needs mqtts:// or wss://')
   if (url.pathname === '/') url.pathname = '/mqtt'
   return url
 }
@@ -71,7 +76,9 @@ export class Link extends Emitter {
   #awaited = new Map()
   /** @type {Map<string, string>} the last failure of each address */
   #problems = new Map()
-  /** Counts packets and attempts to connect. */
+  /** The size of the writes in flight, bytes. */
+  uploading = 0
+  /** Counts received chunks and attempts to connect. */
   #activity = 0
   /**
    * Ends the present connection or pause.
@@ -87,7 +94,7 @@ export class Link extends Emitter {
   constructor(addresses, options) {
     super()
     this.#options = options
-    this.#run((addresses.length ? addresses : ['']).map(urlOf))
+    this.#run((addresses.length ? addresses : ['']).map((address) => urlOf(address, options)))
   }
 
   /** @param {URL[]} urls */
@@ -124,7 +131,12 @@ export class Link extends Emitter {
   async #attempt(url) {
     this.#activity++
     const { password: given, username = given && '', mqtt: further } = this.#options
-    const password = await (typeof given === 'function' ? given() : given)
+    const password = await new Promise((resolve, reject) => {
+      const asked = Promise.resolve(typeof given === 'function' ? given() : given)
+      const timer = setTimeout(reject, CONNECT_TIMEOUT_MS, 'timeout of password()')
+      asked.then(resolve, reject).then(() => clearTimeout(timer))
+    })
+    check(typeof (password ?? '') === 'string', 'password must be a string')
     if (this.error) throw this.error
     const start = performance.now()
     const client = (this.#client = mqtt.connect(url.href, {
@@ -149,12 +161,12 @@ export class Link extends Emitter {
         resolve({ code, reason })
       }
       this.interrupt = end
+      client.stream.on('data', () => this.#activity++)
       client.on('error', (error) => end(error.message || String(Object(error).code)))
       client.on('close', () => end(this.session ? 'connection lost' : 'closed without an answer (wrong port, or no quorum)'))
       // The callbacks of MQTT.js omit the PUBACK, and report a SUBACK only after the messages that follow it.
       client.on('packetreceive', (packet) => {
         if (this.#client !== client) return
-        this.#activity++
         if (packet.cmd === 'publish') return this.emit('message', packet)
         const [answer, id] = [answerOf(packet), packet.messageId ?? 0]
         if (packet.cmd === 'disconnect' || (packet.cmd === 'connack' && answer.code)) end(answer.reason, answer.code)
@@ -216,8 +228,8 @@ export class Link extends Emitter {
       }
       const abort = () => finish(signal?.reason)
       const tick = () => {
-        if (activity === this.#activity && (this.session || !this.#client) && timeout / 3 >= SILENCE_MS_MIN)
-          this.interrupt('timeout')
+        const isSilent = activity === this.#activity && this.uploading < UPLOAD_BYTES
+        if (isSilent && (this.session || !this.#client) && timeout / 3 >= SILENCE_MS_MIN) this.interrupt('timeout')
         if (++thirds > 2 && !(this.session && activity !== this.#activity && isInLine())) {
           finish(new Unavailable(`no node has answered: ${this.problem}: check the addresses and the cluster`))
         }

@@ -55,9 +55,10 @@ export function draftOf(kind, topic, value, { expiresIn, contentType, properties
   for (const [name] of pairs) check(!RESERVED.test(name), `the property ${name} is reserved: use another name`)
   check(
     pairs.length <= PROPERTIES_MAX &&
+      !(Symbol.iterator in Object(properties)) &&
       texts.every((text) => typeof text === 'string' && !/\p{Cc}/u.test(text)) &&
       sizeOf(texts) < METADATA_BYTES_MAX,
-    `properties must be at most ${PROPERTIES_MAX} strings and 15 kB, without control characters`,
+    `properties must be an object of at most ${PROPERTIES_MAX} strings and 15 kB, without control characters`,
   )
   return { topic, bytes, contentType, properties: JSON.parse(JSON.stringify(properties)), expiresIn }
 }

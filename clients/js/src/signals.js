@@ -54,8 +54,8 @@ export class Emitter {
 export class Stream extends Emitter {
   /** @type {Map<unknown, T>} */
   items = new Map()
-  /** Never exhausted, so it also visits the items that are added later. */
-  #oldest = this.items.entries()
+  /** @type {Iterator<[unknown, T]> | undefined} never exhausted, so it also visits the items that are added later */
+  #oldest
   /** @type {{ error?: Error } | undefined} */
   #ended
   #release
@@ -68,7 +68,8 @@ export class Stream extends Emitter {
 
   /** @type {(item: T, key?: unknown) => void} replaces an unread item with the same key */
   push(item, key = item) {
-    this.items.delete(key)
+    // An idle iterator would keep all former tables of the map in memory.
+    if (this.items.delete(key)) this.#oldest = undefined
     this.items.set(key, item)
     this.emit('moved', undefined)
   }
@@ -88,7 +89,7 @@ export class Stream extends Emitter {
       if (this.#ended) return { done: true, value: undefined }
       await this.until('moved', () => this.items.size || this.#ended)
     }
-    const [key, value] = /** @type {[unknown, T]} */ (this.#oldest.next().value)
+    const [key, value] = /** @type {[unknown, T]} */ ((this.#oldest ??= this.items.entries()).next().value)
     this.items.delete(key)
     return { done: false, value }
   }

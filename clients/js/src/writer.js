@@ -27,10 +27,12 @@ const failureOf = ({ first, draft }, cause) =>
   first ? new OutcomeUnknown(`${draft.topic} may have been written: ${cause.message}`, { cause }) : cause
 
 /** @type {(options: WriteOptions) => Write['controls']} */
-export function controlsOf({ ifRevision, ifAbsent, ifPresent, timestamp }) {
+export function controlsOf(options) {
+  const { ifRevision, ifAbsent, ifPresent, timestamp } = options
   check(timestamp === undefined || (timestamp instanceof Date && +timestamp >= 0), 'timestamp must be a Date')
   return {
-    'if-revision': ifRevision !== undefined && String(ifRevision),
+    // The node refuses `undefined`, which must not make the write unconditional.
+    'if-revision': 'ifRevision' in options && String(ifRevision),
     'if-absent': ifAbsent && 'on',
     'if-present': ifPresent && 'on',
     timestamp: timestamp && (+timestamp / 1000).toFixed(6),
@@ -38,8 +40,8 @@ export function controlsOf({ ifRevision, ifAbsent, ifPresent, timestamp }) {
 }
 
 export class Writer {
-  /** No answered write has a later time of the cluster, ms. */
-  writtenUntil = 0
+  /** @type {Map<string, number>} the latest time that a write of each topic can have got, until the session's clock passes it */
+  writtenUntil = new Map()
   #link
   #name = randomName()
   #number = 0
@@ -52,7 +54,7 @@ export class Writer {
   constructor(link) {
     this.#link = link
     link.on('state', () => {
-      this.#inFlight = 0
+      this.#inFlight = link.uploading = 0
       this.#send()
     })
   }
@@ -100,6 +102,7 @@ export class Writer {
       ...(expiresIn && { messageExpiryInterval: Math.ceil(expiresIn) }),
     }
     this.#inFlight++
+    this.#link.uploading += bytes.length
     this.#link.request(
       (client) => client.publish(topic, /** @type {Buffer} */ (bytes), { qos: 1, retain, properties: packet }),
       (answer) => this.#settle(write, session, answer),
@@ -110,7 +113,14 @@ export class Writer {
   #settle(write, session, answer) {
     const { code, annotations } = answer
     this.#writes.delete(write)
-    this.writtenUntil = session.now() + session.lag
+    this.#link.uploading -= write.draft.bytes.length
+    const now = session.now()
+    for (const [topic, time] of this.writtenUntil) {
+      if (time > now) break
+      this.writtenUntil.delete(topic)
+    }
+    this.writtenUntil.delete(write.draft.topic)
+    this.writtenUntil.set(write.draft.topic, now + session.lag)
     if (code < 0x80) write.resolve({ revision: Number(annotations.revision ?? 0), applied: !annotations.superseded })
     else {
       // A node checks rights and room before it finds the answer to an earlier attempt.

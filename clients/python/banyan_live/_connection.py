@@ -83,7 +83,7 @@ class Connection(Client):
             transport="websockets" if url.scheme.startswith("ws") else "tcp",
         )
         self.url = url
-        self.packet_count = 0
+        self.received_bytes = 0
         self.awaited: dict[int | None, Callable[[Answer], object]] = {}
         """By packet identifier; 0 for CONNACK."""
         self.ended: asyncio.Future[Answer] = asyncio.get_running_loop().create_future()
@@ -124,6 +124,11 @@ class Connection(Client):
         self._has_room.set()
         # Beneath TLS, whose state belongs to the thread.
         self._with_socket(lambda raw: socket.socket.shutdown(raw, socket.SHUT_RDWR))
+
+    def _sock_recv(self, bufsize: int) -> bytes:
+        received = super()._sock_recv(bufsize)
+        self.received_bytes += len(received)
+        return received
 
     def _with_socket(self, action: Callable[[socket.socket], object]) -> None:
         outer = self.socket()
@@ -171,6 +176,5 @@ class Connection(Client):
         for _ in range(self._inbox.qsize()):
             action = self._inbox.get()
             if not self.ended.done():
-                self.packet_count += 1
                 action()
         self._has_room.set()

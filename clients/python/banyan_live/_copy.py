@@ -104,7 +104,8 @@ class Copy:
 
         def is_done() -> object:
             shown = self.records.get(topic) or (self.position if is_deletion else None)
-            return self.error or self._answered >= needed or (self.is_current and shown and shown.revision >= revision)
+            has_arrived = self.is_current and shown and shown.revision >= revision > 0
+            return has_arrived or self.error or self._answered >= needed
 
         # The write may have changed nothing, or a topic that the user cannot read.
         timer = asyncio.get_running_loop().call_later(DELIVERY_S, self.request_marker)

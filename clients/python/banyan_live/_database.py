@@ -118,10 +118,10 @@ class Database:
 
         Strings are written as text, bytes as they are, and all else as JSON.
         """
-        return await self._write(draft_of("put", topic, value, options), options)
+        return await self._write_after_queue(draft_of("put", topic, value, options), options)
 
     async def delete(self, topic: str, **options: Unpack[WriteOptions]) -> Written:
-        return await self._write(draft_of("delete", topic, "", options), options)
+        return await self._write_after_queue(draft_of("delete", topic, "", options), options)
 
     async def update(self, topic: str, change: Callable[[Any], object], **options: Unpack[EventOptions]) -> Written:
         """Writes the result of `change`, and starts again if another write came first. `None` stands for no value."""
@@ -130,9 +130,12 @@ class Database:
         while True:
             record = await self.get(topic, timeout=options.get("timeout"))
             # Decoded again, because `change` may modify its argument.
-            value = change(record and decode(record.bytes, record.content_type))
+            former = record and decode(record.bytes, record.content_type)
+            value = change(former)
             if inspect.isawaitable(value):
                 value = await value
+            if value is None and record and former != record.value:
+                raise Refused("the function must return the value; None would delete it")
             revision = record.revision if record else 0
             with contextlib.suppress(ConditionFailed):
                 if value is None:
@@ -144,7 +147,9 @@ class Database:
     async def publish(self, topic: str, value: object, **options: Unpack[EventOptions]) -> None:
         """Sends an event: it is delivered, but not stored as a value."""
         check_options(options, EventOptions)
-        await self._writer.write(draft_of("event", topic, value, options), cast(WriteOptions, options), retain=False)
+        draft = draft_of("event", topic, value, options)
+        await self.queue.let_pass(None, None)
+        await self._writer.write(draft, cast(WriteOptions, options), retain=False)
 
     def events(self, filter: str) -> Events:
         copy, buffer = self._acquire(filter, needs_records=False), Buffer[Message[Any]]()
@@ -183,8 +188,12 @@ class Database:
         if self._store:
             await self._store.close()
 
-    async def _write(self, draft: Draft, options: WriteOptions) -> Written:
+    async def _write_after_queue(self, draft: Draft, options: WriteOptions) -> Written:
         check_options(options, WriteOptions)
+        await self.queue.let_pass(draft.topic, options.get("timeout"))
+        return await self._write(draft, options)
+
+    async def _write(self, draft: Draft, options: WriteOptions) -> Written:
         written = await self._writer.write(draft, options, retain=True)
         is_deletion = written.applied and not draft.payload
         # The write has succeeded even if the connection is lost now. The copies are stale then.
@@ -199,7 +208,9 @@ class Database:
     def _latest(self, topic: str) -> float:
         """The newest time that the program may have seen for a topic."""
         records = (copy.records.get(topic) for copy in self._copies.values())
-        return max([self._writer.written_until, *(record.timestamp.timestamp() for record in records if record)])
+        return max(
+            [self._writer.written_until.get(topic, 0), *(record.timestamp.timestamp() for record in records if record)]
+        )
 
     def _acquire(self, filter: str, *, needs_records: bool = True) -> Copy:
         check_topic(filter, is_filter=True)

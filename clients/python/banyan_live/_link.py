@@ -11,7 +11,7 @@ import secrets
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Literal, TypeVar
-from urllib.parse import SplitResult, unquote, urlsplit
+from urllib.parse import SplitResult, urlsplit
 
 from ._connection import DEFAULT_PORTS, Answer, Connection, Received
 from ._errors import BanyanError, NotAllowed, Refused, Unavailable
@@ -27,6 +27,8 @@ PAUSE_S_MAX = 30
 CONNECT_TIMEOUT_S = 6
 # A shorter silence is no reason to leave a node.
 SILENCE_S_MIN = 1
+# Writes of this size can explain a silence.
+UPLOAD_BYTES = 65_536
 # Reason codes: of brokers without MQTT 5, of refused logins, and of nodes that drain.
 OLD_BROKER = 0x84
 LOGIN_REFUSED = (0x83, 0x85, 0x86, 0x87, 0x8C, 0x90)
@@ -37,16 +39,15 @@ FOREIGN = "this broker is not Banyan 0.2 or later: check the address"
 def _url_of(address: str, has_tls: bool) -> SplitResult:
     with contextlib.suppress(ValueError):
         url = urlsplit(address if "://" in str(address) else f"{'mqtts' if has_tls else 'mqtt'}://{address}")
+        if "@" in url.netloc:
+            # A store belongs to `username`.
+            raise Refused("an address cannot have credentials: use the options username and password")
         if has_tls and url.scheme in ("mqtt", "ws"):
             raise Refused(f"tls has no effect with {url.scheme}://: use {url.scheme}s://")
         if isinstance(address, str) and url.scheme in DEFAULT_PORTS and url.hostname and url.port != 0:
             return url
     shown = re.sub("[^/]*@", "", str(address))
     raise Refused(f"{shown} is not an address: use HOST:1883, mqtts://HOST:8883 or ws://HOST:8080/mqtt")
-
-
-def _host_of(url: SplitResult) -> str:
-    return url.netloc.rpartition("@")[2]
 
 
 class Session:
@@ -56,6 +57,8 @@ class Session:
         annotations = connack.annotations
         window = int(annotations.get("sequence-window", 0))
         self.connection = connection
+        self.uploading = 0
+        """The size of the writes in flight, bytes."""
         self.cluster = annotations["cluster"]
         self.prefix = "banyan-" if "sequence-window" in annotations else ""
         """Of control properties; empty at a node of 0.2."""
@@ -73,7 +76,7 @@ class Session:
 
 class Link:
     def __init__(self, addresses: Sequence[str], options: ConnectOptions) -> None:
-        urls = [_url_of(address, "tls" in options) for address in addresses or [""]]
+        urls = [_url_of(address, bool(options.get("tls"))) for address in addresses or [""]]
         self.state: DatabaseState = "connecting"
         self.session: Session | None = None
         self.error: BanyanError | None = None
@@ -95,14 +98,14 @@ class Link:
             except Exception as error:  # noqa: BLE001 - the function for the password may need a network too
                 code, reason = 0, repr(error)
             self.session = None
-            self._problems[_host_of(url)] = FOREIGN if code == OLD_BROKER else reason
+            self._problems[url.netloc] = FOREIGN if code == OLD_BROKER else reason
             if self.state == "online":
                 pause, refusals = FIRST_PAUSE_S, 0
             elif code in LOGIN_REFUSED:
                 refusals += 1
                 if refusals > 1 or not callable(self._options.get("password")):
-                    self._enter("refused", NotAllowed(f"{_host_of(url)}: {reason}: check username and password"))
-            if all(self._problems.get(_host_of(url)) == FOREIGN for url in urls):
+                    self._enter("refused", NotAllowed(f"{url.netloc}: {reason}: check username and password"))
+            if all(self._problems.get(url.netloc) == FOREIGN for url in urls):
                 self._enter("refused", Refused(self._problem))
             if self.error:
                 return
@@ -140,10 +143,14 @@ class Link:
             connection.end(Answer(0, "closed"))
 
     async def _prepare(self, url: SplitResult) -> Connection:
-        given = self._options.get("password", url.password and unquote(url.password))
+        given = self._options.get("password")
         returned = given() if callable(given) else given
-        password = await returned if inspect.isawaitable(returned) else returned
-        username = self._options.get("username") or unquote(url.username or "")
+        try:
+            async with asyncio.timeout(CONNECT_TIMEOUT_S):
+                password = await returned if inspect.isawaitable(returned) else returned
+        except TimeoutError:
+            raise TimeoutError("password() has not returned") from None
+        username = self._options.get("username") or ""
         connection = Connection(url, self._client_id, self.messages.emit)
         if username or password:
             connection.username_pw_set(username, password)
@@ -159,7 +166,7 @@ class Link:
 
     @property
     def _activity(self) -> tuple[int, int]:
-        return self._attempts, self.session.connection.packet_count if self.session else 0
+        return self._attempts, self.session.connection.received_bytes if self.session else 0
 
     def interrupt(self, problem: str) -> None:
         """Ends the present connection or pause."""
@@ -173,7 +180,7 @@ class Link:
         The timeout does not end while the link is online and `is_in_line`: a large load, or a write behind many others,
         is no failure.
         """
-        third = (self._options.get("timeout", 10) if timeout is None else timeout) / 3
+        third = (timeout or self._options.get("timeout") or 10) / 3
         task = asyncio.ensure_future(work)
         try:
             for thirds in itertools.count(1):
@@ -181,7 +188,8 @@ class Link:
                 await asyncio.wait([task], timeout=None if third == math.inf else third)
                 if task.done():
                     break
-                if activity == self._activity and third >= SILENCE_S_MIN:
+                is_uploading = self.session and self.session.uploading >= UPLOAD_BYTES
+                if activity == self._activity and third >= SILENCE_S_MIN and not is_uploading:
                     self.interrupt("timeout")
                 if thirds > 2 and not (self.session and activity != self._activity and is_in_line()):
                     raise Unavailable(f"no node has answered: {self._problem}: check the addresses and the cluster")

@@ -54,3 +54,8 @@ def check_options(options: Mapping[str, object], kind: type) -> None:
     for name in options:
         if name not in kind.__annotations__:
             raise Refused(f"{name} is not an option: use {', '.join(kind.__annotations__)}")
+    timeout = options.get("timeout")
+    if timeout is not None and not (isinstance(timeout, int | float) and timeout > 0):
+        raise Refused("timeout must be a positive number of seconds")
+    if not isinstance(options.get("tls"), ssl.SSLContext | None):
+        raise Refused("tls must be an ssl.SSLContext; for the authorities of the system, use mqtts:// alone")

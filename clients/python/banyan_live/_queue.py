@@ -71,7 +71,7 @@ class Queue:
         self.steps = Signal[list[str]]()
         self._link, self._store, self._latest, self._write, self._report = link, store, latest, write, report
         self._made_at = 0.0
-        self._adding = asyncio.Lock()
+        self._adding, self._passing = asyncio.Lock(), asyncio.Lock()
         self._tasks: set[asyncio.Future[None]] = set()
         self.restored = self._spawn(self._restore())
         link.states.on(lambda _: link.error and self.steps.emit([]))
@@ -95,6 +95,13 @@ class Queue:
         await self.steps.until(lambda: not self.size or self._link.error)
         if self.size and self._link.error:
             raise self._link.error
+
+    async def let_pass(self, topic: str | None, timeout: float | None) -> None:
+        """Returns when `topic` has no queued write. The calls for other topics return in their order."""
+        async with self._passing:
+            await asyncio.shield(self.restored)
+        if topic in self.entries:
+            await self._link.wait(self.steps.until(lambda: topic not in self.entries or self._link.error), timeout)
 
     async def finish(self) -> None:
         """Follows the end of the link."""

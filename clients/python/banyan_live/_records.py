@@ -95,7 +95,7 @@ def draft_of(kind: Literal["put", "delete", "event"], topic: str, value: object,
     if expires_in is not None and not (isinstance(expires_in, int | float) and 0 < expires_in < 2**31):
         raise Refused("expires_in must be a positive number of seconds")
     pairs: list[tuple[str, Any]] = []
-    for name, values in options.get("properties", {}).items():
+    for name, values in dict(options.get("properties") or {}).items():
         if RESERVED.fullmatch(str(name)):
             raise Refused(f"the property {name} is reserved: use another name")
         pairs.extend((name, one) for one in (values if isinstance(values, list | tuple) else [values]))

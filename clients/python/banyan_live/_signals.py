@@ -1,10 +1,12 @@
-"""Listeners, conditions and streams."""
+"""Listeners, conditions, streams and threads."""
 
 import asyncio
 import inspect
 import logging
+import threading
 from collections import OrderedDict
 from collections.abc import Callable, Mapping
+from concurrent.futures import Future
 from typing import Any, Generic, Self, TypeVar
 
 from ._errors import Refused
@@ -106,3 +108,25 @@ def listen(signals: Mapping[str, Signal[Any]], event: str, listener: Callable[[A
     if inspect.iscoroutinefunction(listener):
         raise Refused("a listener cannot be async: let a plain function create a task, or use changes()")
     return signals[event].on(listener)
+
+
+async def in_thread(action: Callable[[], T]) -> T:
+    """Unlike `asyncio.to_thread`, this also works after the main thread has returned."""
+    result = Future[T]()
+    result.set_running_or_notify_cancel()
+
+    def run() -> None:
+        try:
+            result.set_result(action())
+        except (StopIteration, SystemExit) as error:
+            # asyncio cannot pass these on.
+            result.set_exception(RuntimeError(f"the function has raised {error!r}"))
+        except Exception as error:  # noqa: BLE001 - raised again by `await`
+            result.set_exception(error)
+
+    try:
+        threading.Thread(target=run, daemon=True).start()
+    except RuntimeError:
+        # Python 3.12 starts no threads while it exits.
+        run()
+    return await asyncio.wrap_future(result)

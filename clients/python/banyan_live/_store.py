@@ -5,7 +5,6 @@ import json
 import os
 import sqlite3
 from collections.abc import Callable, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict
 from datetime import datetime
 from typing import Any
@@ -13,6 +12,7 @@ from typing import Any
 from ._copy import Copy, Position
 from ._errors import Refused
 from ._records import TopicRecord, decode
+from ._signals import in_thread
 
 # Fields as JSON, and a payload.
 Row = tuple[Any, bytes]
@@ -26,11 +26,11 @@ OF_SPACE = "FROM banyan_live WHERE user = ? AND space = ?"
 
 
 class Store:
-    """Rows by space and key. Calls run in one thread, in their order."""
+    """Rows by space and key. Calls run one after another."""
 
     def __init__(self, path: str | os.PathLike[str], user: str) -> None:
         self._user = user
-        self._thread = ThreadPoolExecutor(1, "banyan-live-store")
+        self._turn = asyncio.Lock()
         try:
             if not os.path.exists(path):
                 os.close(os.open(path, os.O_CREAT, 0o600))
@@ -44,7 +44,8 @@ class Store:
             rows = self._database.execute(f"SELECT key, fields, payload {OF_SPACE}", (self._user, space))
             return {key: (json.loads(fields), payload) for key, fields, payload in rows}
 
-        return await asyncio.wrap_future(self._thread.submit(read))
+        async with self._turn:
+            return await in_thread(read)
 
     async def write(self, space: str, rows: Mapping[str, Row | None], version: int | None = None) -> bool:
         """Atomic; `None` removes a row. With `version`, it takes effect only if that is the version in the row `""`."""
@@ -64,11 +65,12 @@ class Store:
                         execute(f"DELETE {OF_SPACE} AND key = ?", (*place, key))
             return True
 
-        return await asyncio.wrap_future(self._thread.submit(write))
+        async with self._turn:
+            return await in_thread(write)
 
     async def close(self) -> None:
-        await asyncio.wrap_future(self._thread.submit(self._database.close))
-        self._thread.shutdown()
+        async with self._turn:
+            await in_thread(self._database.close)
 
 
 def _row_of(record: TopicRecord[Any] | None) -> Row | None:

@@ -58,8 +58,8 @@ def _controls_of(options: WriteOptions) -> dict[str, str]:
 
 class Writer:
     def __init__(self, link: Link) -> None:
-        self.written_until = 0.0
-        """No answered write has a later time of the cluster."""
+        self.written_until: OrderedDict[str, float] = OrderedDict()
+        """The latest time that a write of each topic can have got, until the session's clock passes it."""
         self._link = link
         self._name = secrets.token_hex(16)
         self._numbers = itertools.count(1)
@@ -109,6 +109,7 @@ class Writer:
             MessageExpiryInterval=math.ceil(draft.expires_in or 0),
         )
         self._in_flight.append(write)
+        session.uploading += len(draft.payload)
         sent = session.connection.publish(draft.topic, draft.payload, 1, write.retain, properties)
         session.connection.awaited[sent.mid] = partial(self._settle, write, session)
 
@@ -116,7 +117,11 @@ class Writer:
         if session is not self._link.session:
             return
         self._in_flight.remove(write)
-        self.written_until = session.now() + session.lag
+        session.uploading -= len(write.draft.payload)
+        while next(iter(self.written_until.values()), math.inf) < session.now():
+            self.written_until.popitem(last=False)
+        self.written_until[write.draft.topic] = session.now() + session.lag
+        self.written_until.move_to_end(write.draft.topic)
         if answer.code >= FAILURE_MIN:
             # A node checks rights and room before it finds the answer to an earlier attempt.
             if write.first is session or answer.code == IMPLEMENTATION_SPECIFIC:

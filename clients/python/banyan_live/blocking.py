@@ -1,9 +1,11 @@
 """The same calls without `await`, for scripts and notebooks. Any thread may use them.
 
-One background thread keeps all copies current. Listeners run there, and may read copies but make no calls that wait.
+One background thread keeps all copies current. Listeners and the function for the password run there. They may read
+copies, but make no calls that wait. A forked process must connect again.
 """
 
 import asyncio
+import atexit
 import functools
 import os
 import threading
@@ -16,6 +18,7 @@ import banyan_live as aio
 from ._link import DatabaseState
 from ._live import LiveState
 from ._options import ConnectOptions, EventOptions
+from ._signals import in_thread
 
 T = TypeVar("T")
 P = ParamSpec("P")
@@ -165,13 +168,15 @@ class Database:
     def __init__(self, inner: aio.Database) -> None:
         self._inner = inner
         self.queue = Queue(inner.queue)
+        self._process = os.getpid()
+        # Saves the copies, and reports queued writes that are lost.
+        atexit.register(self.close)
 
     get = _waiting(aio.Database.get)
     list = _waiting(aio.Database.list)
     put = _waiting(aio.Database.put)
     delete = _waiting(aio.Database.delete)
     publish = _waiting(aio.Database.publish)
-    close = _waiting(aio.Database.close)
     on = _calling(aio.Database.on)
 
     @property
@@ -188,13 +193,19 @@ class Database:
 
     def update(self, topic: str, change: Callable[[Any], object], **options: Unpack[EventOptions]) -> aio.Written:
         """Writes the result of `change`, and starts again if another write came first. `None` stands for no value."""
-        return _wait(lambda: self._inner.update(topic, lambda value: asyncio.to_thread(change, value), **options))
+        return _wait(lambda: self._inner.update(topic, lambda value: in_thread(lambda: change(value)), **options))
 
     def events(self, filter: str) -> Stream[aio.Message[Any]]:
         """Returns when it has subscribed."""
         events = _call(lambda: self._inner.events(filter))
         _wait(lambda: events.ready)
         return Stream(events)
+
+    def close(self) -> None:
+        """Calls that have no answer yet fail. Queued writes remain only in a store: call `queue.flushed()` first."""
+        atexit.unregister(self.close)
+        if self._process == os.getpid():
+            _wait(self._inner.close)
 
     def __enter__(self) -> Self:
         return self

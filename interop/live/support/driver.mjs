@@ -47,6 +47,7 @@ const steps = {
     while (times--) await db.update(topic, (count = 0) => count + 1)
   },
   clear: (topic) => db.update(topic, () => undefined),
+  modify: (topic) => db.update(topic, (list) => void list.pop()),
   burst: async (topic, count) =>
     new Set(
       (await Promise.all(Array.from({ length: count }, (_, index) => db.put(topic, index)))).map(({ revision }) => revision),

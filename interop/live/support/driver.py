@@ -56,6 +56,9 @@ class Steps:
     def clear(self, topic: str) -> object:
         return self.db.update(topic, lambda _: None)
 
+    def modify(self, topic: str) -> object:
+        return self.db.update(topic, list.clear)
+
     async def burst(self, topic: str, count: int) -> int:
         return len(set(await asyncio.gather(*(self.db.put(topic, index) for index in range(count)))))
 
