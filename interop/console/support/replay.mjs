@@ -39,7 +39,7 @@ export async function replay({ ms, requests }, url, offset) {
     const body = await buffer(response)
     assert.equal(response.statusCode, 200, path)
     if (!path.startsWith('/v1/changes')) return
-    const { next } = JSON.parse(String(response.headers['content-encoding'] ? gunzipSync(body) : body))
+    const { next } = JSON.parse(String(response.headers['content-encoding'] ? gunzipSync(new Uint8Array(body)) : body))
     positions.set(feed, `&since=${encodeURIComponent(next)}`)
   })
   await Promise.all(answers)
