@@ -35,7 +35,7 @@ const LOGIN_REFUSED = [0x83, 0x85, 0x86, 0x87, 0x8c, 0x90]
 const REDIRECTED = [0x9c, 0x9d]
 const FOREIGN = 'this broker is not Banyan 0.2 or later: check the address'
 
-export const randomName = () => crypto.getRandomValues(new BigUint64Array(2)).reduce((name, part) => name + part.toString(36), '')
+export const randomName = () => crypto.getRandomValues(new Uint32Array(4)).join('-')
 
 /** @type {(address: string, options: ConnectOptions) => URL} */
 function urlOf(address, { mqtt: further }) {
@@ -161,7 +161,14 @@ export class Link extends Emitter {
         resolve({ code, reason })
       }
       this.interrupt = end
-      client.stream.on('data', () => this.#activity++)
+      const stream = Object(client.stream)
+      stream.on('data', () => {
+        this.#activity++
+        // Over TCP, the acknowledgements of one chunk leave together, and at once.
+        if (!stream.setNoDelay?.()) return
+        stream.cork()
+        setImmediate(() => stream.uncork())
+      })
       client.on('error', (error) => end(error.message || String(Object(error).code)))
       client.on('close', () => end(this.session ? 'connection lost' : 'closed without an answer (wrong port, or no quorum)'))
       // The callbacks of MQTT.js omit the PUBACK, and report a SUBACK only after the messages that follow it.
@@ -178,7 +185,6 @@ export class Link extends Emitter {
         const { cluster, time, 'sequence-window': window } = annotations
         if (!cluster || !time) end(FOREIGN)
         if (this.#client !== client) return
-        Object(client.stream).setNoDelay?.()
         const [wall, steady] = [Date.now(), performance.now()]
         this.session = {
           cluster,
