@@ -227,6 +227,12 @@ await becomes(async () => (await nodes[0].get('views/values')).state, 'active')
 const busyRoute = `topics/${(await nodes[0].get('topics?limit=1')).items[0].topic}`
 
 await measureFailover()
+const quiet = await repeat(() => coldStart('topics', '#row-20'))
+for (const [index, name] of ['first paint', 'first rows'].entries())
+  report(
+    `${name} without changes, ms`,
+    quiet.map((times) => times[index]),
+  )
 const changes = startChanges(86_400)
 const [first, start] = [await nodes[0].get('children?limit=1'), performance.now()]
 await measureFiles()

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 
 import { connect } from '../../clients/js/src/index.js'
-import { becomes, range, ticks } from '../support/check.mjs'
+import { becomes, range, report, ticks } from '../support/check.mjs'
 import { leaderOf } from '../support/cluster.mjs'
 import { call } from '../support/http.mjs'
 import { startNodes } from './support/nodes.mjs'
@@ -12,6 +12,8 @@ const WRITERS = 1000
 const RATE = Number(process.env.RATE ?? 10_000)
 const DURATION_S = Number(process.env.DURATION ?? 900)
 const TICKS_PER_S = 20
+/** Messages that a writer sends at once. */
+const BURST = 5
 /** Of 15 steps. One leader lasts long enough between them to drop old receipts. */
 const KILL_AFTER = [1, 13]
 
@@ -31,7 +33,8 @@ let answered = 0
 
 /** A refusal ends the program. */
 async function write(number) {
-  const { revision } = await writers[number % WRITERS].put(`meters/${number % WRITERS}`, number)
+  const index = Math.floor(number / BURST) % WRITERS
+  const { revision } = await writers[index].put(`meters/${index}/${number % BURST}`, number)
   answers[revision - first - 1]++
   answered++
 }
@@ -63,5 +66,6 @@ async function watch() {
 const [seconds] = await Promise.all([writeAll(), watch()])
 assert.equal((await revisionNow()) - first, total)
 assert(answers.every((count) => count === 1))
-console.log(`ok  ${total} writes took ${total} revisions, one each, in ${seconds.toFixed(1)} s`)
+console.log(`ok    ${total} writes took ${total} revisions, one each`)
+report('seconds', [seconds], DURATION_S + 5)
 process.exit()
