@@ -7,6 +7,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
+# interop/live runs it.
+EXAMPLE = Path(__file__).resolve().parents[2] / "examples/quickstart/live.mjs"
 FENCE = re.compile(r"^ *```.*?^ *```$", re.MULTILINE | re.DOTALL)
 STEP = re.compile(
     r"^(?:<!-- check: (?P<marks>[^\n]*) -->\n)?```sh\n(?P<commands>.*?)^```$(?:\s*```text\n(?P<output>.*?)^```$)?",
@@ -44,7 +46,8 @@ def blank(match: re.Match[str]) -> str:
 
 
 def steps(name: str, text: str) -> list[Step]:
-    """Every fenced block must belong to a step, so that none goes unchecked."""
+    """Every fenced block must belong to a step or be the tested example, so that none goes unchecked."""
+    text = re.sub(re.escape(f"```js\n{EXAMPLE.read_text()}```"), blank, text)
     if stray := FENCE.search(STEP.sub(blank, text)):
         raise CheckError(f"{name}:{line_of(stray)}: expected an `sh` block, or a `text` block directly after one")
     found = []
