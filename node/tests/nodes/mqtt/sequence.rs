@@ -50,7 +50,7 @@ fn repetitions_at_other_nodes_get_the_first_answers() {
         assert!(names(&reader.expect("t", payload)).is_empty());
     }
     assert_eq!(names(&reader.expect("t", "end")), ["sequence"]);
-    assert!(nodes[1].get("/metrics").1.contains("\nbanyan_receipts 2\n"));
+    assert!(nodes[1].get("/metrics").1.contains("\nbanyan_receipts 2.0\n"));
 }
 
 #[test]
