@@ -42,7 +42,7 @@ function modesOf(status) {
     const isCurrent = mode === status.mode
     const action = isCurrent
       ? badge(mode === 'enforce' ? 'good' : 'warn', 'current mode')
-      : button(`Set ${mode}…`, () => setMode(mode, effect, status.mode), WRITES)
+      : button(`Set ${mode}…`, () => setMode(mode, effect), WRITES)
     return h(
       'div',
       `card stack${isCurrent ? ' current' : ''}`,
@@ -62,8 +62,10 @@ function modesOf(status) {
   return [h('div', 'charts', cards), h('div', 'card', counts)]
 }
 
-/** @type {(mode: string, effect: string, former: string) => Promise<void>} */
-async function setMode(mode, effect, former) {
+/** @type {(mode: string, effect: string) => Promise<void>} */
+async function setMode(mode, effect) {
+  // The screen may not show the last change yet.
+  const { mode: former } = await get('/v1/security', {})
   const consequences = mode === 'enforce' && [
     former === 'open'
       ? h('p', 'note warn', 'An open cluster records no refusals. Set observe first to see which clients would lose access.')
