@@ -86,3 +86,9 @@ export const equalDigests = (nodes, seconds) =>
     assert(digests[0] && new Set(digests).size === 1, `digests differ: ${digests}`)
     return digests[0]
   }, seconds)
+
+/** @type {(nodes: Node[]) => Promise<void>} */
+export const untilUpgraded = (nodes) =>
+  eventually(async () => {
+    for (const member of (await nodes[0].get('cluster')).members) assert.equal(member.feature_level, member.feature_level_max)
+  })

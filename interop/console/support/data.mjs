@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 
 import { becomes, eventually, range } from '../../support/check.mjs'
-import { startCluster } from '../../support/cluster.mjs'
+import { startCluster, untilUpgraded } from '../../support/cluster.mjs'
 import { call } from '../../support/http.mjs'
 import { freePort, launch } from '../../support/sandbox.mjs'
 
@@ -19,9 +19,7 @@ export const untilAcquainted = (nodes) =>
 export async function startNodes() {
   const nodes = await startCluster('console', 3)
   await untilAcquainted(nodes)
-  await eventually(async () => {
-    for (const member of (await nodes[0].get('cluster')).members) assert.equal(member.feature_level, member.feature_level_max)
-  })
+  await untilUpgraded(nodes)
   return nodes
 }
 

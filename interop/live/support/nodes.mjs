@@ -2,17 +2,14 @@
 
 import assert from 'node:assert/strict'
 
-import { eventually } from '../../support/check.mjs'
-import { startCluster } from '../../support/cluster.mjs'
+import { startCluster, untilUpgraded } from '../../support/cluster.mjs'
 
 export const PASSWORD = 'a long password'
 
 /** Returns when the cluster has its highest feature level. */
 export async function startNodes(...settings) {
   const nodes = await startCluster(...settings)
-  await eventually(async () => {
-    for (const member of (await nodes[0].get('cluster')).members) assert.equal(member.feature_level, member.feature_level_max)
-  })
+  await untilUpgraded(nodes)
   return nodes
 }
 
