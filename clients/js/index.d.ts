@@ -12,8 +12,8 @@ export interface ConnectOptions {
   store?: string
   /** The default of all calls, ms: 10,000. */
   timeout?: number
-  /** Further options of MQTT.js, such as `ca`, `clientId` and `will`. */
-  mqtt?: IClientOptions
+  /** Further options of MQTT.js, such as `ca`, `clientId` and `will`. The library sets the omitted ones itself. */
+  mqtt?: Omit<IClientOptions, 'protocolVersion' | 'clean' | 'reconnectPeriod' | 'resubscribe' | 'properties'>
 }
 
 export type DatabaseState = 'connecting' | 'online' | 'offline' | 'refused' | 'closed'

@@ -168,11 +168,13 @@ export class Database extends Emitter {
   /** @type {(draft: Draft, options: api.WriteOptions) => Promise<api.Written>} */
   async #writeAfterQueue(draft, options) {
     checkOptions(options, WRITE_OPTIONS)
+    // Now, because the caller may reuse the object.
+    const controls = controlsOf(options)
     const { queue } = this
     const isFree = () => !queue.entries.has(draft.topic) || this.#link.error
     await queue.settled
     if (!isFree()) await this.#link.wait(queue.until('step', isFree), options)
-    return this.#write(draft, options, controlsOf(options))
+    return this.#write(draft, options, controls)
   }
 
   /** @type {(draft: Draft, options: api.CallOptions, controls: ReturnType<controlsOf>) => Promise<api.Written>} */
