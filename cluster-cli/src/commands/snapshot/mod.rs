@@ -2,6 +2,7 @@
 
 mod restore;
 mod save;
+mod series;
 mod verify;
 
 use banyan_api::timestamp::format_utc;

@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
+use std::num::NonZero;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
@@ -10,7 +11,7 @@ use banyan_runtime::files::private;
 use clap::Args;
 use serde::Serialize;
 
-use super::Summary;
+use super::{Summary, series};
 use crate::client::{Call, Client};
 use crate::commands::ReadOptions;
 use crate::complain;
@@ -29,6 +30,9 @@ pub(crate) struct Save {
     /// Replace the file if it exists
     #[arg(long)]
     overwrite: bool,
+    /// FILE is a directory: name the snapshot by its time (UTC), and then delete all but the newest COUNT of such names
+    #[arg(long, value_name = "COUNT")]
+    keep: Option<NonZero<usize>>,
     #[command(flatten)]
     read: ReadOptions,
 }
@@ -46,8 +50,11 @@ struct Saved {
 
 impl Save {
     pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
-        if self.file.exists() && !self.overwrite {
-            let name = self.file.display();
+        let file = self
+            .keep
+            .map_or_else(|| self.file.clone(), |_| series::next_file(&self.file));
+        if file.exists() && !self.overwrite {
+            let name = file.display();
             return Err(CliError::Usage(format!(
                 "{name} exists already: choose another name, or replace it with --overwrite"
             )));
@@ -60,7 +67,7 @@ impl Save {
             ],
             ..Call::default()
         };
-        let part = Part::create(&self.file)?;
+        let part = Part::create(&file)?;
         let incoming = client.send_for_stream(&call)?;
         let started = Instant::now();
         let tee = Tee {
@@ -74,7 +81,7 @@ impl Save {
             BackupError::Cut(_) => CliError::Unavailable("the snapshot is incomplete; nothing was saved".to_owned()),
             error => CliError::Failed(format!("the received data {error}; nothing was saved")),
         })?;
-        let summary = Summary::of(&self.file, &reader);
+        let summary = Summary::of(&file, &reader);
         let newer = reader.newer();
         drop(reader);
         part.keep()?;
@@ -84,6 +91,16 @@ impl Save {
             ));
         }
         let duration = started.elapsed();
+        let earlier = self
+            .keep
+            .map(|count| series::keep_newest(&self.file, &file, count.get()))
+            .transpose();
+        let earlier = earlier.map_err(|error| {
+            CliError::Failed(format!(
+                "{} is saved, but older snapshots cannot be deleted: {error}",
+                file.display()
+            ))
+        })?;
         let saved = Saved {
             rate: (summary.bytes as f64 / duration.as_secs_f64()) as u64,
             duration_s: duration.as_secs_f64(),
@@ -92,9 +109,13 @@ impl Save {
         if output.is_json() {
             return output.json(&saved);
         }
-        let (file, rate) = (self.file.display(), bytes_text(saved.rate));
+        let (file, rate) = (file.display(), bytes_text(saved.rate));
         output.line(&format!("saved to {file} in {:.1} s, {rate}/s", saved.duration_s))?;
-        saved.summary.print(output)
+        saved.summary.print(output)?;
+        earlier
+            .iter()
+            .flatten()
+            .try_for_each(|name| output.line(&format!("also kept: {name}")))
     }
 }
 
