@@ -30,6 +30,6 @@ EXPOSE 1883 8080 7400
 # Ready means that the node is in touch with a quorum; a node that is not is kept running, for it can do nothing better.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s --retries=3 \
     CMD ["banyanctl", "--endpoint", "http://127.0.0.1:8080", "status"]
-# SIGTERM stops a node in order: clients are told, the leadership is handed over. It takes up to 10 s.
+# SIGTERM stops a node in order: clients are told, the leadership is handed over. It takes up to 10 s, after `drain_on_stop_s`.
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["banyan"]

@@ -9,8 +9,8 @@ x-node: &node
   image: banyan
   build: .
   restart: unless-stopped
-  # Longer than a node takes to stop in order.
-  stop_grace_period: 15s
+  # Longer than a node takes to drain and to stop in order.
+  stop_grace_period: 25s
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
@@ -21,9 +21,10 @@ x-settings: &settings
   BANYAN_MQTT: 0.0.0.0:1883
   BANYAN_HTTP: 0.0.0.0:8080
   BANYAN_PEER: 0.0.0.0:7400
-  # The three found a cluster once each has answered that it has none. A node whose volume is emptied later stops, and logs what to do.
-  BANYAN_BOOTSTRAP: "true"
-  BANYAN_MEMBERS: 1@banyan1:7400,2@banyan2:7400,3@banyan3:7400
+  # The listed nodes found a cluster. Later, a node with an empty volume joins it, and a node that is taken off the list leaves.
+  BANYAN_NODES: banyan1:7400,banyan2:7400,banyan3:7400
+  BANYAN_JOIN_SECRET: ${BANYAN_JOIN_SECRET:-only for trying it out}
+  BANYAN_DRAIN_ON_STOP_S: "10"
   # There are no users yet, and this network is the containers' own: whoever reaches a port may do everything.
   BANYAN_ALLOW_ANONYMOUS: "true"
   BANYAN_INSECURE_PEERS: "true"
@@ -31,17 +32,17 @@ x-settings: &settings
 services:
   banyan1:
     <<: *node
-    environment: { <<: *settings, BANYAN_NODE_ID: "1", BANYAN_PEER_ADVERTISE: "banyan1:7400" }
+    environment: { <<: *settings, BANYAN_PEER_ADVERTISE: "banyan1:7400" }
     volumes: [data1:/var/lib/banyan]
     ports: ["127.0.0.1:1883:1883", "127.0.0.1:8080:8080"]
   banyan2:
     <<: *node
-    environment: { <<: *settings, BANYAN_NODE_ID: "2", BANYAN_PEER_ADVERTISE: "banyan2:7400" }
+    environment: { <<: *settings, BANYAN_PEER_ADVERTISE: "banyan2:7400" }
     volumes: [data2:/var/lib/banyan]
     ports: ["127.0.0.1:1884:1883", "127.0.0.1:8081:8080"]
   banyan3:
     <<: *node
-    environment: { <<: *settings, BANYAN_NODE_ID: "3", BANYAN_PEER_ADVERTISE: "banyan3:7400" }
+    environment: { <<: *settings, BANYAN_PEER_ADVERTISE: "banyan3:7400" }
     volumes: [data3:/var/lib/banyan]
     ports: ["127.0.0.1:1885:1883", "127.0.0.1:8082:8080"]
 

@@ -11,6 +11,7 @@
 use std::fmt::Display;
 use std::io::{Read, Write};
 use std::num::NonZero;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use banyan_core::state::TombstoneBounds;
 use banyan_core::store::seed_key_hashes;
 use banyan_function::ChildProcesses;
 use banyan_node::playground::{self, STOP_WHEN_STDIN_CLOSES};
+use banyan_node::server::Ending;
 use banyan_node::{logging, server};
 use banyan_runtime::clock::SystemClock;
 use banyan_runtime::files::private;
@@ -190,6 +192,8 @@ fn run_node(matches: &ArgMatches) -> Result<(), Failure> {
     };
     let runtime = runtime.enable_all().build().map_err(no_threads)?;
     blocking::start_aside().map_err(no_threads)?;
+    // Now, because an upgrade may replace the file while the node runs.
+    let program = std::env::current_exe().unwrap_or_else(|_| "banyan".into());
     let result = runtime.block_on(async {
         let shutdown = CancellationToken::new();
         watch_signals(shutdown.clone()).map_err(Failure::other)?;
@@ -197,13 +201,27 @@ fn run_node(matches: &ArgMatches) -> Result<(), Failure> {
         if matches.get_flag(STOP_WHEN_STDIN_CLOSES) {
             watch_stdin(shutdown.clone());
         }
-        Box::pin(server::run(settings, components, reload, shutdown))
-            .await
-            .map_err(|error| Failure::new(error.exit_code(), error))
+        match Box::pin(server::run(settings, components, reload, shutdown)).await {
+            Ok(Ending::Stopped) => Ok(()),
+            Ok(Ending::Restart) => Err(restart(&program)),
+            Err(error) => Err(Failure::new(error.exit_code(), error)),
+        }
     });
     runtime.shutdown_timeout(LAST_TASKS_TIMEOUT);
     drop(data_dir); // releases the lock last
     result
+}
+
+/// Replaces this process by a new start of `program`. It keeps its pid, so a supervisor sees no exit. Returns only if that fails.
+fn restart(program: &Path) -> Failure {
+    tracing::info!("restarting with the same settings");
+    let error = std::process::Command::new(program)
+        .args(std::env::args_os().skip(1))
+        .exec();
+    Failure::other(format_args!(
+        "cannot run {}: {error}; start the node again",
+        program.display()
+    ))
 }
 
 fn load_settings(file: Option<&Path>, matches: &ArgMatches) -> Result<banyan_settings::Draft, Failure> {

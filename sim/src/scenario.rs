@@ -123,6 +123,11 @@ pub const SCENARIOS: &[Scenario] = &[
         turn: founding,
     },
     Scenario {
+        name: "listed",
+        about: "nodes with one list found a cluster, which grows, shrinks, loses disks, restarts and is recovered",
+        turn: listed,
+    },
+    Scenario {
         name: "fleet",
         about: "devices sleep while commands wait, and readings for workers overflow the storage",
         turn: fleet,
@@ -166,6 +171,14 @@ pub(crate) fn founding(plan: &mut Plan) {
     plan.classes.clear();
     plan.tick = Duration::from_millis(5);
     plan.knobs.heartbeat_ms = 200;
+}
+
+/// The events bring their own faults.
+pub(crate) fn listed(plan: &mut Plan) {
+    founding(plan);
+    plan.clients = ClientSet::Listed;
+    plan.node_count = 5;
+    plan.minutes = 1.0;
 }
 
 /// Every seed has crashes. Clocks do not jump, since messages would then be dropped by age.

@@ -85,6 +85,7 @@ impl Rights {
             Operation::Blind(operation) => self.authorize(operation, user),
             Operation::Disconnect(_)
             | Operation::Unsubscribe(_)
+            | Operation::Redirect(_)
             | Operation::Release(_)
             | Operation::Progress(_)
             | Operation::CaughtUp(_) => Ok(Sight::Full),

@@ -36,7 +36,7 @@ pub const LEVELS: [LevelInfo; 4] = [
     LevelInfo {
         level: FeatureLevel(4),
         version: "0.3",
-        what: "members refuse nodes of earlier versions, which can found a cluster of the same id again; a new password takes rights away and deletes sign-in tokens; fast members of shared groups get more messages at a time; retention of messages by filter; notices of dropped messages are repeated until acknowledged; certificate authorities as issuers; a write can refuse the default expiry of its subtree; writers can number their messages",
+        what: "members refuse nodes of earlier versions, which can found a cluster of the same id again; a new password takes rights away and deletes sign-in tokens; fast members of shared groups get more messages at a time; retention of messages by filter; notices of dropped messages are repeated until acknowledged; certificate authorities as issuers; a write can refuse the default expiry of its subtree; writers can number their messages; a drain can delay wills",
     },
 ];
 
@@ -93,6 +93,9 @@ pub const HAS_NEVER_EXPIRES: FeatureLevel = FeatureLevel(4);
 
 /// A key may name a writer and the number of its message.
 pub const HAS_SEQUENCES: FeatureLevel = FeatureLevel(4);
+
+/// A node may delay the will of a client that it redirects.
+pub const DELAYS_WILLS: FeatureLevel = FeatureLevel(4);
 
 /// The changes of a level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -22,6 +22,8 @@ pub enum Bug {
     P17,
     /// A node that has lost its data is readmitted under its id.
     P20,
+    /// Listed nodes found a cluster although one of them has not answered.
+    Unanswered,
     /// A request to another node has no deadline.
     P28,
     /// A client still receives messages that were queued before it lost the right to read them.

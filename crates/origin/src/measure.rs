@@ -319,6 +319,7 @@ pub(crate) fn describe(operation: &Operation) -> (&'static str, String) {
         Operation::Disconnect(_) => ("disconnect", String::new()),
         Operation::Subscribe(subscribe) => ("subscribe", format!("{} filters", subscribe.subscriptions.len())),
         Operation::Unsubscribe(_) => ("unsubscribe", String::new()),
+        Operation::Redirect(_) => ("redirect", String::new()),
         Operation::Release(_) => ("release", String::new()),
         Operation::Progress(_) => ("progress", String::new()),
         Operation::CaughtUp(_) => ("caught up", String::new()),

@@ -88,7 +88,7 @@ pub fn command_bytes(command: &Command) -> usize {
         Operation::CaughtUp(caught_up) => caught_up.fences.len() * 8,
         // At most some hundred rules.
         Operation::Security(_) => 16 * 1024,
-        Operation::Disconnect(_) | Operation::Release(_) | Operation::Kick(_) => 0,
+        Operation::Disconnect(_) | Operation::Redirect(_) | Operation::Release(_) | Operation::Kick(_) => 0,
     };
     FIXED_BYTES + held
 }

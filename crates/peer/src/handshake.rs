@@ -307,7 +307,8 @@ pub(crate) async fn answer(
     let founding_id = identity.ids().map(|ids| ids.founding_id);
     let checked = hello.and_then(|(hello, version)| match hello {
         hello if hello.purpose != Purpose::Founding && Some(hello.cluster_id) != founding_id => {
-            if matches!(hello.purpose, Purpose::Lane(_)) && hello.to == local {
+            // A node without a cluster may have had another id before it lost its data.
+            if matches!(hello.purpose, Purpose::Lane(_)) && (hello.to == local || founding_id.is_none()) {
                 identity.note_stranger(hello.from);
             }
             Err(founding_id.map_or(HandshakeRefusal::NotFounded, |_| HandshakeRefusal::Cluster))

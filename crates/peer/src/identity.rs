@@ -126,7 +126,8 @@ impl ClusterIdentity {
         strangers.keys().copied().collect()
     }
 
-    pub(crate) fn note_stranger(&self, node_id: u64) {
+    /// Adds one of the [`strangers`](Self::strangers).
+    pub fn note_stranger(&self, node_id: u64) {
         let mut strangers = self.0.strangers.lock();
         if strangers.len() < STRANGERS_MAX || strangers.contains_key(&node_id) {
             strangers.insert(node_id, Instant::now());

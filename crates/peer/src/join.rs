@@ -12,8 +12,8 @@ use crate::frame::{FRAME_HEADER_BYTES, Frame, FrameType, Status};
 use crate::handshake::{HandshakeError, HandshakeRefusal, Hello, Purpose, Welcome};
 use crate::{PeerHandler, handshake};
 
-/// Largest request and response, bytes.
-const FRAME_BYTES_MAX: usize = FRAME_HEADER_BYTES + 4096;
+/// Largest request and response, bytes: room for two lists of nodes.
+const FRAME_BYTES_MAX: usize = FRAME_HEADER_BYTES + 32 * 1024;
 /// Time for the request to arrive after the hello.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(2);
 /// Longest time until the response.

@@ -144,7 +144,7 @@ pub trait PeerHandler: Send + Sync + 'static {
         )))
     }
 
-    /// Handles the question of a node that is about to found a cluster with this one ([`Topic::Founding`]).
+    /// Handles a question about the cluster of this node, from a node of any cluster or none ([`Topic::Founding`]).
     fn on_founding(&self, from: u64, body: Bytes) -> Response {
         let _ = (from, body);
         Box::pin(std::future::ready(Err("this node founds no cluster".to_owned())))

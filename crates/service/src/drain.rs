@@ -186,5 +186,8 @@ pub(crate) fn addresses(neighbours: &[Neighbour], transport: ClientTransport) ->
         ClientTransport::Mqtts => neighbour.mqtts.as_str(),
         ClientTransport::WebSocket => "",
     });
-    addresses.filter(|address| !address.is_empty()).collect()
+    let mut addresses: Vec<_> = addresses.filter(|address| !address.is_empty()).collect();
+    // Nodes behind a load balancer advertise the same one.
+    addresses.dedup();
+    addresses
 }

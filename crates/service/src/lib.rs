@@ -103,6 +103,8 @@ pub struct ServiceSettings {
     pub data_dir: PathBuf,
     /// Counts client connections.
     pub connections: ConnectionGauges,
+    /// Whether requests are refused until this node has copied the state for the first time.
+    pub hides_partial_state: bool,
     /// How clients are let in.
     pub authenticator: AuthenticatorSettings,
     /// The user properties that have a meaning.
@@ -180,7 +182,13 @@ impl Service {
         let authenticator = Arc::new(new_authenticator(&settings, layers));
         let drain = Arc::default();
         let reader = Arc::new(Reader::new(layers, settings.read_timeout, tasks));
-        let readiness = Arc::new(Readiness::new(layers, &authenticator, &drain, tasks));
+        let readiness = Arc::new(Readiness::new(
+            layers,
+            &authenticator,
+            &drain,
+            settings.hides_partial_state,
+            tasks,
+        ));
         let status = Arc::new(Status::new(layers, &readiness, settings.identity.clone()));
         let levels = Arc::new(Levels::new(layers, &status));
         let views = new_views(&settings, layers);

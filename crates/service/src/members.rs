@@ -202,10 +202,9 @@ impl Members {
         lifetime: Duration,
         dry_run: bool,
     ) -> Result<(MemberPlan, Option<IssuedToken>), MemberRequestError> {
-        let random = u128::from(self.random.next_u64()) << 64 | u128::from(self.random.next_u64());
         let token = JoinToken {
             cluster_id: self.peers.identity().ids().map_or(0, |ids| ids.founding_id),
-            secret: random.to_be_bytes(),
+            secret: self.new_secret(),
         };
         let lifetime_us = u64::try_from(lifetime.as_micros()).unwrap_or(u64::MAX);
         let request = MemberRequest::IssueToken {
@@ -250,10 +249,20 @@ impl Members {
 
     /// Reserves nothing: of two nodes that request the same id, one is refused and asks again.
     async fn offer_ids(&self, nonce: u64) -> JoinAnswer {
-        let replica = &self.replica;
-        if let Err(error) = replica.catch_up(Instant::now() + REQUEST_TIMEOUT).await {
+        if let Err(error) = self.replica.catch_up(Instant::now() + REQUEST_TIMEOUT).await {
             return JoinAnswer::Unavailable(error.to_string());
         }
+        let joined = self.replica.member_goals().joined_with(nonce);
+        JoinAnswer::Ids {
+            node_id: joined.unwrap_or_else(|| self.unused_id(&[])),
+            cluster_id: self.peers.identity().cluster_id(),
+        }
+    }
+
+    /// The lowest id that no node has had according to this node's state, and that is not `reserved`.
+    #[must_use]
+    pub fn unused_id(&self, reserved: &[u64]) -> u64 {
+        let replica = &self.replica;
         let (snapshot, goals, members) = (replica.snapshot(), replica.member_goals(), replica.members());
         let was_used = |id: u64| {
             goals.get(id).is_some()
@@ -261,16 +270,43 @@ impl Members {
                 || members.iter().any(|member| member.node_id == id)
         };
         let mut unused = 1;
-        while was_used(unused) {
+        while was_used(unused) || reserved.contains(&unused) {
             unused += 1;
         }
-        let joined = goals
-            .rows()
-            .find(|(id, row)| row.nonce == nonce && !goals.is_leaving(*id));
-        JoinAnswer::Ids {
-            node_id: joined.map_or(unused, |(id, _)| id),
-            cluster_id: self.peers.identity().cluster_id(),
-        }
+        unused
+    }
+
+    /// Admits a node that has no token, as a future voter. `nonce` identifies its data directory.
+    ///
+    /// # Errors
+    /// As [`change`](Self::change).
+    pub async fn add(
+        &self,
+        node_id: u64,
+        nonce: u64,
+        address: String,
+        replaces: Option<u64>,
+    ) -> Result<(), MemberRequestError> {
+        // With a token that is never shown, the log entries are those that earlier versions can apply.
+        let token = hash_of(&self.new_secret());
+        let issue = MemberRequest::IssueToken {
+            token,
+            lifetime_us: REQUEST_TIMEOUT.as_micros() as u64,
+            voter: true,
+            replaces,
+        };
+        self.change(issue, false).await?;
+        let enter = MemberRequest::Enter {
+            token,
+            node_id,
+            nonce,
+            address,
+        };
+        self.change(enter, false).await.map(drop)
+    }
+
+    fn new_secret(&self) -> [u8; 16] {
+        (u128::from(self.random.next_u64()) << 64 | u128::from(self.random.next_u64())).to_be_bytes()
     }
 
     async fn admit(&self, from: u64, secret: [u8; 16], nonce: u64, address: String) -> JoinAnswer {

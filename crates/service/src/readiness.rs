@@ -1,6 +1,7 @@
 //! Decides whether this node can serve clients.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use banyan_alarms::{AlarmKind, Alarms};
@@ -30,10 +31,18 @@ pub struct Readiness {
     drain: Arc<Drain>,
     /// When this node was last in contact with the cluster, and had applied everything committed by then.
     heard: watch::Receiver<Option<Instant>>,
+    /// Cleared once the state shows this node as a member.
+    is_hidden: AtomicBool,
 }
 
 impl Readiness {
-    pub(crate) fn new(layers: &Layers, authenticator: &Arc<Authenticator>, drain: &Arc<Drain>, tasks: &Tasks) -> Self {
+    pub(crate) fn new(
+        layers: &Layers,
+        authenticator: &Arc<Authenticator>,
+        drain: &Arc<Drain>,
+        hides_partial_state: bool,
+        tasks: &Tasks,
+    ) -> Self {
         let (sender, heard) = watch::channel(None);
         tasks.spawn("readiness", follow_readiness(Arc::clone(&layers.replica), sender));
         Self {
@@ -45,7 +54,22 @@ impl Readiness {
             authenticator: Arc::clone(authenticator),
             drain: Arc::clone(drain),
             heard,
+            is_hidden: AtomicBool::new(hides_partial_state),
         }
+    }
+
+    /// Whether clients may use the state of this node. While a new member copies it, its access rules are missing or outdated.
+    ///
+    /// # Errors
+    /// The reason why they may not, as readable text.
+    pub fn check_state(&self) -> Result<(), String> {
+        if self.is_hidden.load(Ordering::Acquire) {
+            if self.replica.snapshot().origin(self.replica.node_id()).is_none() {
+                return self.check();
+            }
+            self.is_hidden.store(false, Ordering::Release);
+        }
+        Ok(())
     }
 
     /// Greatest possible age of this node's state: time since it was last in contact with the cluster and had applied
@@ -98,7 +122,7 @@ impl Readiness {
             return Err("this node is leaving the cluster".to_owned());
         }
         if let Some(reason) = self.peers.identity().wait_reason() {
-            return Err(format!("the cluster is not founded yet: {reason}"));
+            return Err(format!("this node has no cluster yet: {reason}"));
         }
         if !*self.origin.is_open().borrow() {
             return Err("this node has not joined the cluster yet".to_owned());

@@ -120,6 +120,12 @@ settings! {
         DRAIN_RATE = drain_rate: u32, number(500, 0..=1_000_000), example 500,
             "MQTT clients redirected to other nodes per second while this node drains, unless the drain command sets a \
              rate; 0: all at once";
+        DRAIN_ON_STOP_S = drain_on_stop_s: u32, number(0, 0..=3_600), example 30,
+            "Longest time for a drain after SIGTERM, seconds; exceeds `drain_rate` if necessary. 0: all clients are \
+             disconnected at once";
+        DRAIN_WILL_DELAY_S = drain_will_delay_s: u16, number(0, 0..=3_600), example 30,
+            "Time in which a client of a draining or stopping node can reconnect without causing its will, seconds; 0: \
+             wills are published as MQTT specifies";
         SERVER_REFERENCE = server_reference: Option<String>, text(None),
             example "node2.example.org:1883 node3.example.org:1883",
             "Server Reference for MQTT 5.0 clients when this node stops: the server to use instead; if not set, they \
@@ -130,7 +136,7 @@ settings! {
             "Clients without credentials: true accepts them, false accepts valid credentials only; required for listeners \
              that other machines can reach";
         ADMIN_PASSWORD_FILE = admin_password_file, text(None), example "/run/secrets/banyan-admin",
-            "First start only, with `bootstrap`: file with the password of the user `admin`; the rules then apply from the \
+            "First start only, with `bootstrap` or `nodes`: file with the password of the user `admin`; the rules then apply from the \
              beginning: reads and writes require credentials";
         PASSWORD_CHECKS_MAX = password_checks_max: usize, number(0, 0..=1_024), example 2,
             "Number of passwords checked at a time, each with 19 MiB of memory; 0: half the processors";
@@ -143,6 +149,13 @@ settings! {
             "Serve the web console at /console/; it has only the rights of its user";
     }
     group "Founding and joining" {
+        NODES = nodes, list(&[]), example ["node1.example.org:7400", "node2.example.org:7400", "node3.example.org:7400"],
+            "Peer addresses of all nodes that the cluster should have, the same on every node: they found, join and \
+             leave it by this list. Replaces `node_id`, `bootstrap`, `members` and `join`";
+        NODES_FILE = nodes_file, text(None), example "/etc/banyan/nodes",
+            "Same as `nodes`, from a file with one address on each line; reloaded when it changes";
+        JOIN_SECRET = join_secret, text(None), example "at least 16 random characters",
+            "Secret that all of `nodes` share; required if they have no `peer_certificate` and are not on loopback";
         BOOTSTRAP = bootstrap, switch(), example true,
             "Create a new cluster from `members` if `data_dir` is empty, once all of them have answered that they have none";
         BOOTSTRAP_MAJORITY = bootstrap_majority: bool, switch(), example true,
@@ -251,7 +264,7 @@ settings! {
             "Largest total size of the messages queued for one client; one message may exceed it";
         CHANGE_RING_BYTES = change_ring_bytes: usize, bytes(64 * MIB, MIB..=64 * GIB), example "64 MiB",
             "Memory for applied changes that are not yet dispatched to subscribers; if it overflows, clean sessions \
-             are disconnected";
+             are disconnected. The default shrinks with less than 1 GiB of memory";
         VIEW_LEASE_S = view_lease_s: u64, number(60, 1..=86_400), example 60,
             "Time that an unused list cursor or a stalled delivery of retained messages keeps its snapshot of the \
              data, seconds";
@@ -286,7 +299,9 @@ settings! {
             "Raft log kept after a checkpoint for nodes that lag behind; a checkpoint starts when the log has grown by \
              half of this";
         CHECKPOINT_BYTES = checkpoint_bytes: usize, bytes(64 * MIB, MIB..=GIB), example "64 MiB",
-            "Amount of changed data in memory that starts a checkpoint";
+            "Amount of changed data in memory that starts a checkpoint. The default shrinks with less than 1 GiB of memory";
+        BLOCK_CACHE_BYTES = block_cache_bytes: u64, bytes(64 * MIB, MIB..=64 * GIB), example "64 MiB",
+            "Memory for recently read parts of the stored state. The default shrinks with less than 1 GiB of memory";
         TOPIC_CACHE_BYTES = topic_cache_bytes: Option<usize>,
             Kind::Number { default: None, min: 0, max: 64 * GIB, bytes: true }, example "128 MiB",
             "Most memory for writes to replace values without reading them from storage; a topic takes 80 bytes and its \
@@ -360,8 +375,7 @@ settings! {
         http_advertise: Option<PageOrigin>,
         /// Certificates with which nodes authenticate each other: `peer_certificate`, `peer_key`, `peer_ca`.
         peer_tls: Option<TlsFiles>,
-        /// How the node enters a cluster at its first start. Ignored on later starts, when the log contains the
-        /// membership.
+        /// How the node enters a cluster.
         entry: Entry,
         /// Whether `heartbeat_ms` or an election timeout was set. If so, none of them grows with the round trip to the
         /// other members.

@@ -20,6 +20,8 @@
 //! | `field` | from the value of a key to a field of [`Settings`] |
 //! | `validate` | the rules that concern several settings |
 //! | [`join_token`] | what lets a node into a cluster |
+//! | [`node_list`] | the nodes that a cluster should have |
+//! | `memory` | smaller defaults for little memory |
 //! | [`address`] | `host:port`, and `id@host:port` |
 //! | `page_origin` | origins of web pages |
 //! | `nearest` | "did you mean" |
@@ -33,12 +35,15 @@ pub mod flags;
 pub mod join_token;
 mod key;
 pub mod keys;
+mod memory;
 mod nearest;
+pub mod node_list;
 mod page_origin;
 mod remotes;
 mod validate;
 mod value;
 
+use banyan_runtime::metrics::process;
 use std::path::{Path, PathBuf};
 
 use banyan_runtime::net::tls::TlsFiles;
@@ -48,6 +53,7 @@ pub use self::address::{Address, InitialMember};
 pub use self::error::{Problem, SettingsError};
 use self::join_token::JoinToken;
 pub use self::keys::Settings;
+use self::node_list::ListSettings;
 pub use self::page_origin::PageOrigin;
 pub use self::remotes::Remotes;
 pub use self::value::parse_bytes;
@@ -100,6 +106,8 @@ pub enum Entry {
     Bootstrap(Vec<InitialMember>),
     /// Sends a join request with a token to these members.
     Join(Vec<Address>, JoinToken),
+    /// Founds or joins the cluster of the listed nodes. The list also applies after the first start.
+    Listed(ListSettings),
 }
 
 /// Format of the log lines.
@@ -194,6 +202,9 @@ pub fn load(
     }
     environment::read(environment, &mut values, &mut problems);
     flags::read(matches, &mut values, &mut problems);
+    if let Some(memory_bytes) = process::memory_bytes_max() {
+        memory::shrink_defaults(memory_bytes, &mut values);
+    }
     validated(values, problems)
 }
 

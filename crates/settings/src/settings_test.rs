@@ -482,3 +482,20 @@ fn a_file_can_be_checked_alone() {
     fs::write(&path, b"a = \"\xff\"").unwrap();
     assert_says(&check_file(&path).unwrap_err().to_string(), &["cannot be read"]);
 }
+
+#[test]
+fn a_list_of_nodes_replaces_the_other_ways_to_enter() {
+    assert!(matches!(settings("nodes = ['127.0.0.1:7400']").entry, Entry::Listed(_)));
+    for (text, expected) in [
+        ("nodes = ['a:1']\nnode_id = 1", "remove `node_id`"),
+        ("nodes = ['a:1']\nbootstrap = true", "remove `bootstrap`"),
+        ("nodes = ['a:1']\nnodes_file = 'list'", "remove `nodes`"),
+        ("nodes = ['a:1']\npeer_advertise = 'a:1'", "needs a credential"),
+        ("nodes = ['a:1']\njoin_secret = 'short'", "at least 16 characters"),
+        ("nodes = []", "has 0 addresses"),
+        ("nodes_file = '/nowhere'", "`nodes_file`: /nowhere: "),
+        ("join_secret = 'sixteen characters'", "used only with `nodes`"),
+    ] {
+        assert_says(&refused(text), &[expected]);
+    }
+}

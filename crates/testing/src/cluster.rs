@@ -189,7 +189,31 @@ impl Cluster {
     /// # Panics
     /// If it runs already.
     pub fn spawn_without_id(&self, index: usize, settings: &[(&str, &str)]) {
-        let usual = self.command_with(index, settings);
+        self.spawn_command(index, Self::without_id(&self.command_with(index, settings)));
+    }
+
+    /// Writes the file that lists the first `count` nodes.
+    pub fn list_nodes(&self, count: usize) {
+        let lines: Vec<_> = (0..count).map(|index| self.peer(index).to_string()).collect();
+        fs::write(self.nodes_file(), lines.join("\n")).expect("the list is written");
+    }
+
+    /// The file of [`list_nodes`](Self::list_nodes).
+    pub fn nodes_file(&self) -> PathBuf {
+        self.dir.path().join("nodes")
+    }
+
+    /// Starts node `index` with that file and `join_secret` instead of an id and members, and does not wait for it.
+    pub fn spawn_listed(&self, index: usize, join_secret: &str) {
+        let mut command = Self::without_id(&self.command_at(index, &self.peer(index).to_string(), false));
+        command
+            .arg("--nodes-file")
+            .arg(self.nodes_file())
+            .env("BANYAN_JOIN_SECRET", join_secret);
+        self.spawn_command(index, command);
+    }
+
+    fn without_id(usual: &Command) -> Command {
         let mut command = Command::new(usual.get_program());
         command.args(
             usual
@@ -199,7 +223,7 @@ impl Cluster {
         for (removed, _) in usual.get_envs() {
             command.env_remove(removed);
         }
-        self.spawn_command(index, command);
+        command
     }
 
     fn command_with(&self, index: usize, settings: &[(&str, &str)]) -> Command {

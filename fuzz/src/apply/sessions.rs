@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use banyan_core::command::{
-    CaughtUp, Command, Connect, Disconnect, Item, Kick, Operation, Progress, Release, ReplayFrom, Sender, Sent,
-    SessionSubscription, StoredOptions, Subscribe, Unsubscribe, Will,
+    CaughtUp, Command, Connect, Disconnect, Item, Kick, Operation, Progress, Redirect, Release, ReplayFrom, Sender,
+    Sent, SessionSubscription, StoredOptions, Subscribe, Unsubscribe, Will,
 };
 use banyan_core::keyspace::Session;
 use banyan_core::metadata::Metadata;
@@ -99,6 +99,10 @@ impl Run {
     fn sent(&mut self, kind: u8, client: usize, choices: &mut Choices<'_>) -> Command {
         let fence = self.fences[client][usize::from(choices.below(8) == 0)].max(1);
         let operation: Operation = match kind {
+            6 if choices.below(4) == 3 => Redirect {
+                will_grace_s: choices.u8().into(),
+            }
+            .into(),
             6 => disconnect(choices).into(),
             7 => {
                 let count = 1 + choices.below(2);

@@ -1,12 +1,17 @@
-//! The checks of a data directory at the start: whether it fits the settings, and may still be used.
+//! How a node enters its cluster: the checks of its data directory at the start, and the search for a cluster if it has none.
 
+use std::sync::Arc;
+
+use banyan_runtime::net::Net;
 use banyan_service::components::Components;
 use banyan_settings::{Entry, Settings};
 use banyan_storage::disk::Disk;
 use banyan_storage::diverged;
+use banyan_storage::fatal::{Fatal, FatalError};
 
-use super::founding::{Founding, Record};
-use super::{RunError, files, join};
+use super::founding::{Founder, Founding, Record};
+use super::listed::ListedNode;
+use super::{RunError, files, join, listed};
 
 /// Checks that the data directory fits the settings, and joins the cluster of the settings at the first start. Returns the
 /// node's id.
@@ -17,7 +22,10 @@ use super::{RunError, files, join};
 pub(super) async fn enter(settings: &Settings, components: &Components) -> Result<u64, RunError> {
     let (disk, data_dir) = (&*components.disk, &settings.data_dir);
     if files::read(disk, &data_dir.join(files::REMOVED))?.is_some() {
-        return Err(removed(settings));
+        let Entry::Listed(_) = settings.entry else {
+            return Err(removed(settings));
+        };
+        listed::set_aside(disk, data_dir, components.random.next_u64())?;
     }
     let founding_id = match Record::read(disk, data_dir)?.as_ref().and_then(Record::founding) {
         Some(founding) => Some(founding.ids().founding_id),
@@ -35,6 +43,8 @@ pub(super) async fn enter(settings: &Settings, components: &Components) -> Resul
             data_dir.display()
         ))),
         (Some(_), _) | (None, Entry::Bootstrap(_)) => Ok(settings.node_id),
+        // The id is not stored, because it only stays if the node becomes a founder.
+        (None, Entry::Listed(list)) => Ok(list.nodes.first_id(settings.peer_advertise.as_str())),
         (None, Entry::Join(addresses, token)) => {
             let (node_id, ids) = join::request_admission(settings, components, addresses, token).await?;
             files::write_number(disk, &data_dir.join(files::NODE_ID), node_id)?;
@@ -42,10 +52,31 @@ pub(super) async fn enter(settings: &Settings, components: &Components) -> Resul
             Ok(node_id)
         }
         (None, Entry::None) => Err(RunError::Settings(format!(
-            "{} contains no node yet; configure how it enters a cluster: `join` and `join_token` (from `banyanctl member add`) to \
-             join one, or `bootstrap = true` with `members` to create one",
+            "{} contains no node yet; configure how it enters a cluster: `nodes` with the addresses of all its nodes, `join` and \
+             `join_token` (from `banyanctl member add`) to join one, or `bootstrap = true` with `members` to create one",
             data_dir.display()
         ))),
+    }
+}
+
+/// Founds or enters a cluster while the node runs, unless it has one. A failure stops the node.
+pub(super) async fn find_cluster(
+    founder: Arc<Founder>,
+    listed: Option<Arc<ListedNode>>,
+    net: Arc<dyn Net>,
+    fatal: Fatal,
+) {
+    let find = async {
+        if let Some(listed) = listed {
+            listed.wait_for_cluster().await?;
+        }
+        founder.run(&*net).await
+    };
+    match find.await {
+        Ok(()) => {}
+        Err(RunError::Fatal(error)) => fatal.stop(error),
+        Err(RunError::DataDirectory(error)) => fatal.stop(FatalError::Storage(error)),
+        Err(error) => fatal.stop(FatalError::Consensus(error.to_string())),
     }
 }
 

@@ -6,7 +6,8 @@
 //! | `cluster-id` | the cluster, decimal |
 //! | `founding` | the founding of the cluster, as JSON (`founding/record.rs`) |
 //! | `entry-nonce` | identifies the directory to the cluster that it joined with a token, decimal |
-//! | `removed` | present once the node was removed from the cluster: it never starts again |
+//! | `removed` | present once the node was removed from the cluster: it never starts on this data again |
+//! | `begins-with-rules` | present if the node has had `admin_password_file` since its cluster was new |
 
 use std::path::Path;
 
@@ -21,6 +22,8 @@ pub(super) const CLUSTER_ID: &str = "cluster-id";
 pub(super) const FOUNDING: &str = "founding";
 pub(super) const NONCE: &str = "entry-nonce";
 pub(super) const REMOVED: &str = "removed";
+/// The state cannot show this, because a member without the setting accepts writes before there is an administrator.
+pub(super) const BEGINS_WITH_RULES: &str = "begins-with-rules";
 
 /// The contents of the file; `None` if it does not exist.
 pub(super) fn read(disk: &dyn Disk, path: &Path) -> Result<Option<Vec<u8>>, RunError> {

@@ -12,16 +12,15 @@ use banyan_runtime::files::secret::{password_in, surprise_in};
 use banyan_security::{Access, hash_now};
 use banyan_service::Service;
 use banyan_service::components::Components;
-use banyan_settings::{Entry, Settings};
+use banyan_settings::Settings;
+
+use super::files;
 
 /// Its name.
 const NAME: &str = "admin";
-/// An empty file in the data directory: the node has had `admin_password_file` since its cluster was new. The state cannot show
-/// this, because a member without the setting accepts writes before there is an administrator.
-const MARK: &str = "begins-with-rules";
 const RETRY: Duration = Duration::from_millis(200);
 
-/// The hash of the password in `admin_password_file`, if this node must wait for the first administrator. The setting has no effect
+/// The hash of the password in `admin_password_file`, if this founder must wait for the first administrator. The setting has no effect
 /// on a cluster that began without it, or whose rules have applied once.
 ///
 /// # Errors
@@ -32,10 +31,10 @@ pub fn awaited_password(
     snapshot: &StateSnapshot,
     directory: &Directory,
 ) -> Result<Option<Arc<str>>, String> {
-    let (Entry::Bootstrap(_), Some(path)) = (&settings.entry, &settings.admin_password_file) else {
+    let Some(path) = &settings.admin_password_file else {
         return Ok(None);
     };
-    let (disk, mark) = (&components.disk, settings.data_dir.join(MARK));
+    let (disk, mark) = (&components.disk, settings.data_dir.join(files::BEGINS_WITH_RULES));
     let is_marked = || match disk.read(&mark) {
         Ok(_) => Ok(true),
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),

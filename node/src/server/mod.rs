@@ -19,6 +19,7 @@ mod files;
 mod first_administrator;
 mod founding;
 mod join;
+mod listed;
 mod listeners;
 mod lost_administrator;
 mod membership;
@@ -52,13 +53,16 @@ use tokio_util::sync::CancellationToken;
 
 use self::clients::Serving;
 use self::founding::Founder;
+use self::listed::ListedNode;
 use self::listeners::{Addresses, ClientListeners, Listeners};
 use self::part_settings::{alarm_settings, replica_settings, service_settings, telemetry_settings, write_timeout};
 use self::peer_requests::PeerRequests;
-pub use self::run::{RunError, run};
+pub use self::run::{Ending, RunError, run};
 
 /// Time limit for disconnecting the clients when the node stops.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(4);
+/// Time limit for the drain of a node that is being removed: the leader waits 10 s for its clients.
+const LEAVING_DRAIN_MAX: Duration = Duration::from_secs(7);
 /// Time limit for recording the disconnects in the cluster when the node stops.
 const FAREWELL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time limit for handing over the leadership when the node stops.
@@ -205,6 +209,7 @@ impl Replicating {
             ..
         } = layers;
         let founder = Founder::open(settings, components, replica, peers).await?;
+        let listed = ListedNode::new(settings, layers, &founder, &listeners.peer_net);
         let stop_peers = CancellationToken::new();
         let requests = Arc::new(PeerRequests {
             replica: ReplicaRequests::new(Arc::clone(replica), settings.catch_up_rate_max),
@@ -212,6 +217,7 @@ impl Replicating {
             events: Arc::new(Events::new(layers)),
             service: ServiceRequests::new(layers.alarms.clone()),
             founder: Arc::clone(&founder),
+            listed: listed.clone(),
         });
         let reload = watch::Sender::new(());
         listeners.certificates.follow(&reload, tasks);
@@ -235,10 +241,19 @@ impl Replicating {
             let announce = membership::announce_address(Arc::clone(replica), peers.clone(), address);
             tasks.spawn("address", announce);
         }
-        tasks.spawn_finite(founder.run_or_stop(Arc::clone(&listeners.peer_net), fatal.clone()));
-        let first_password =
-            first_administrator::awaited_password(settings, components, &replica.snapshot(), &replica.directory())
-                .map_err(RunError::Settings)?;
+        let first_password = match founder.is_first_member() {
+            true => {
+                first_administrator::awaited_password(settings, components, &replica.snapshot(), &replica.directory())
+                    .map_err(RunError::Settings)?
+            }
+            false => None,
+        };
+        tasks.spawn_finite(enter::find_cluster(
+            founder,
+            listed,
+            Arc::clone(&listeners.peer_net),
+            fatal.clone(),
+        ));
         pending.start(Arc::clone(replica), peers.clone(), &components.random, tasks);
         Ok(Connected {
             parts,
@@ -283,11 +298,15 @@ impl Connected {
             &tasks,
         );
         requests.service.set_service(service.clone());
+        if let Some(listed) = &requests.listed {
+            tasks.spawn("list of nodes", Arc::clone(listed).keep_members(service.clone()));
+        }
         if let Some(password) = first_password {
             tasks.spawn_finite(first_administrator::create_administrator(service.clone(), password));
         }
         Server {
             addresses: listeners.addresses(),
+            listed: requests.listed.clone(),
             clients: clients::serve_clients(&service, &settings, disk, listeners, &fatal),
             service,
             settings,
@@ -310,6 +329,7 @@ pub struct Server {
     addresses: Addresses,
     reload: watch::Sender<()>,
     clients: Serving,
+    listed: Option<Arc<ListedNode>>,
     stop_peers: CancellationToken,
 }
 
@@ -386,18 +406,41 @@ impl Server {
             node = self.layers.replica.node_id(),
             "leaving the cluster: disconnecting clients"
         );
+        self.drain_within(LEAVING_DRAIN_MAX).await;
         self.part_with_clients().await;
         membership::removed(&self.layers.replica, &self.layers.peers).await;
     }
 
-    /// Marks the data directory as removed from the cluster; returns the error to exit with.
-    #[must_use]
-    pub fn mark_removed(&self) -> RunError {
-        let removed = enter::removed(&self.settings);
+    /// Marks the data directory as removed from the cluster. A node with a list of nodes then restarts, and waits to join again.
+    ///
+    /// # Errors
+    /// The node has no such list, or the directory cannot be written.
+    pub fn mark_removed(&self) -> Result<Ending, RunError> {
         tracing::warn!(node = self.settings.node_id, "removed from the cluster; the node stops");
-        match enter::mark_removed(&self.settings, &*self.layers.components.disk) {
-            Ok(()) => removed,
-            Err(error) => error,
+        enter::mark_removed(&self.settings, &*self.layers.components.disk)?;
+        match self.listed {
+            Some(_) => Ok(Ending::Restart),
+            None => Err(enter::removed(&self.settings)),
+        }
+    }
+
+    /// Waits until a cluster has assigned an id to this node, which takes effect at its next start.
+    pub async fn needs_restart(&self) {
+        match &self.listed {
+            Some(listed) => listed.restart.cancelled().await,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Hands the clients over to other nodes gradually, if `drain_on_stop_s` is set.
+    pub async fn drain_before_stop(&self) {
+        self.drain_within(Duration::MAX).await;
+    }
+
+    async fn drain_within(&self, limit: Duration) {
+        let limit = limit.min(Duration::from_secs(self.settings.drain_on_stop_s.into()));
+        if !limit.is_zero() {
+            self.service.drainer().drain_within(limit).await;
         }
     }
 

@@ -14,13 +14,11 @@ use banyan_runtime::metrics::process;
 use banyan_runtime::trace::TelemetrySettings;
 use banyan_security::AuthenticatorSettings;
 use banyan_service::{Identity, ServiceSettings};
-use banyan_settings::{Address, Settings};
+use banyan_settings::{Address, Entry, Settings};
 use banyan_storage::log::LogSettings;
 
 use super::listeners::{Addresses, ClientListeners};
 
-/// Block cache of the state store.
-const CACHE_BYTES: u64 = 64 * 1024 * 1024;
 /// By default the topic cache may grow to this fraction of the memory.
 const TOPIC_CACHE_SHARE: u64 = 8;
 /// Longest time that a linearizable read waits.
@@ -40,6 +38,7 @@ pub(super) fn service_settings(
         data_dir: settings.data_dir.clone(),
         connections: listeners.connections.clone(),
         control_names: settings.control_names,
+        hides_partial_state: matches!(settings.entry, Entry::Listed(_)),
         authenticator: AuthenticatorSettings {
             requires_credentials: settings.requires_credentials,
             awaits_administrator,
@@ -144,7 +143,7 @@ pub(super) fn replica_settings(settings: &Settings, random: u64) -> ReplicaSetti
         checkpoint_bytes: settings.checkpoint_bytes,
         topic_cache_bytes: settings.topic_cache_bytes.unwrap_or_else(default_topic_cache_bytes),
         change_ring_bytes: settings.change_ring_bytes,
-        cache_bytes: CACHE_BYTES,
+        cache_bytes: settings.block_cache_bytes,
         timings: Timings {
             heartbeat: Duration::from_millis(settings.heartbeat_ms),
             election_min: Duration::from_millis(settings.election_timeout_min_ms),

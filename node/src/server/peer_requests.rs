@@ -19,6 +19,7 @@ use banyan_service::peer_requests::ServiceRequests;
 use bytes::Bytes;
 
 use super::founding::Founder;
+use super::listed::{ListedNode, Poll};
 
 /// The layers of a node that other nodes communicate with.
 pub(super) struct PeerRequests {
@@ -27,6 +28,7 @@ pub(super) struct PeerRequests {
     pub(super) events: Arc<Events>,
     pub(super) service: ServiceRequests,
     pub(super) founder: Arc<Founder>,
+    pub(super) listed: Option<Arc<ListedNode>>,
 }
 
 impl PeerHandler for PeerRequests {
@@ -57,11 +59,20 @@ impl PeerHandler for PeerRequests {
     }
 
     fn on_join(&self, from: u64, body: Bytes) -> Response {
-        self.service.on_join(from, body)
+        match self.listed.as_ref().and_then(|listed| listed.refuse_unlisted(&body)) {
+            Some(refusal) => Box::pin(std::future::ready(Ok(refusal))),
+            None => self.service.on_join(from, body),
+        }
     }
 
     fn on_founding(&self, from: u64, body: Bytes) -> Response {
-        let founder = Arc::clone(&self.founder);
-        Box::pin(async move { founder.answer(from, &body).await })
+        let (founder, listed) = (Arc::clone(&self.founder), self.listed.clone());
+        Box::pin(async move {
+            match (Poll::parse(&body), listed) {
+                (Some(poll), Some(listed)) => listed.answer(from, &poll).await,
+                (Some(_), None) => Err("it has neither `nodes` nor `nodes_file`".to_owned()),
+                (None, _) => founder.answer(from, &body).await,
+            }
+        })
     }
 }

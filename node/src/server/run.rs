@@ -12,6 +12,15 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Server, enter};
 
+/// How a node has ended without an error.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ending {
+    /// It has stopped on request.
+    Stopped,
+    /// It must start again with the same settings, because its id changes. Every part of a running node depends on that id.
+    Restart,
+}
+
 /// The reason why a node did not start, or stopped by itself.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
@@ -93,9 +102,9 @@ pub async fn run(
     components: Components,
     mut reload: watch::Receiver<()>,
     shutdown: CancellationToken,
-) -> Result<(), RunError> {
+) -> Result<Ending, RunError> {
     let entered = tokio::select! {
-        () = shutdown.cancelled() => return Ok(()),
+        () = shutdown.cancelled() => return Ok(Ending::Stopped),
         entered = enter::enter(&settings, &components) => entered,
     };
     settings.node_id = entered?;
@@ -107,21 +116,22 @@ pub async fn run(
         // All senders are dropped: no further reloads.
         std::future::pending::<()>().await;
     };
-    tokio::select! {
-        () = reloading => Ok(()),
-        () = shutdown.cancelled() => {
-            let fatal = server.fatal.clone();
-            server.stop().await;
-            match fatal.error() {
-                Some(error) => Err(error.into()),
-                None => Ok(()),
-            }
-        }
-        error = server.fatal.wait() => Err(error.into()),
-        () = server.removed() => {
-            let removed = server.mark_removed();
-            server.stop().await;
-            Err(removed)
-        }
+    let drained = async {
+        shutdown.cancelled().await;
+        server.drain_before_stop().await;
+    };
+    let ending = tokio::select! {
+        () = reloading => Ok(Ending::Stopped),
+        () = drained => Ok(Ending::Stopped),
+        () = server.needs_restart() => Ok(Ending::Restart),
+        () = server.removed() => server.mark_removed(),
+        error = server.fatal.wait() => return Err(error.into()),
+    };
+    let fatal = server.fatal.clone();
+    server.stop().await;
+    match (ending?, fatal.error()) {
+        (_, Some(error)) => Err(error.into()),
+        _ if shutdown.is_cancelled() => Ok(Ending::Stopped),
+        (ending, None) => Ok(ending),
     }
 }

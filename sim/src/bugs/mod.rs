@@ -85,6 +85,7 @@ impl PlantedBug {
             [bank::ID] => plan.clients = ClientSet::Bank,
             ["I-70" | "I-71" | "I-72" | "I-73" | "I-74" | "I-75", ..] => scenario::views(plan),
             ["I-30", ..] => scenario::fleet(plan),
+            ["I-48", ..] => scenario::listed(plan),
             ["I-47", ..] => scenario::founding(plan),
             _ if self.is_of_sync() => scenario::mesh(plan),
             _ => {}
@@ -266,7 +267,7 @@ pub const BUGS: &[PlantedBug] = &[
         what: "a connection continues after another one has taken its session over",
         // A restarted node does not know the replaced connection: what that connection still sends changes the state
         // there only. Its end may also end its successor, whose will is then published.
-        invariants: &["I-25", "I-21", "I-7", "I-26"],
+        invariants: &["I-25", "I-21", "I-7", "I-18", "I-26"],
         budget: 200,
         needs: &[],
     },
@@ -332,6 +333,14 @@ pub const BUGS: &[PlantedBug] = &[
         needs: &[],
     },
     PlantedBug {
+        id: "unanswered",
+        planted_in: &[PlantedIn::Code(Bug::Unanswered)],
+        what: "listed nodes found a cluster although one of them has not answered",
+        invariants: &["I-48", "I-47"],
+        budget: 50,
+        needs: &[],
+    },
+    PlantedBug {
         id: "P21",
         planted_in: &[PlantedIn::Disks(DiskBug::LogSyncRepeated)],
         what: "a failed sync is retried",
@@ -352,7 +361,8 @@ pub const BUGS: &[PlantedBug] = &[
         id: "P24",
         planted_in: &[PlantedIn::Simulator(Part::Network)],
         what: "a follower behind the purged log gets no snapshot",
-        invariants: &["I-63"],
+        // A new member needs a snapshot too.
+        invariants: &["I-63", "goals"],
         budget: 100,
         needs: &[Class::Crash],
     },

@@ -15,14 +15,18 @@ use super::node::peer_address;
 impl Cluster {
     /// Stops the nodes of `cluster`, and replaces their data by `backup`. They keep their ids and addresses.
     pub(crate) fn restore(&mut self, cluster: usize, backup: &StateSnapshot) {
-        let members = self.initial_members[cluster].clone();
+        self.restore_to(&self.initial_members[cluster].clone(), backup);
+    }
+
+    /// Stops `members`, and gives them the data of a new cluster with the state `backup`.
+    pub(crate) fn restore_to(&mut self, members: &[u64], backup: &StateSnapshot) {
         self.note(format!(
             "{members:?} are restored from a backup of revision {}",
             backup.revision
         ));
-        let rows = founding_rows(backup, &members).expect("the state of a node is a valid image");
+        let rows = founding_rows(backup, members).expect("the state of a node is a valid image");
         let cluster_id: u64 = self.random.random();
-        for id in members {
+        for &id in members {
             self.stop_now(id);
             let node = &self.nodes[&id];
             node.wipe();

@@ -174,6 +174,8 @@ pub enum ClientSet {
     Mesh(MeshPlan),
     /// One writer and reader at each node, while disks are emptied.
     Founding,
+    /// The same, while the nodes follow a changing list.
+    Listed,
     /// Devices and workers with persistent sessions, and more readings than can be stored.
     Fleet,
 }

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,14 +11,27 @@ use serde_json::{Value, json};
 use super::Ledger;
 use crate::client::Login;
 use crate::client::http::{HttpClient, elements};
+use crate::cluster::Cluster;
 use crate::cluster::node::http_address;
 use crate::components::net::{SimNet, Wire};
 
 const TIMEOUT: Duration = Duration::from_secs(1);
-const PAUSE: Duration = Duration::from_millis(200);
 
-/// Runs until the simulation ends.
-pub(crate) async fn write_and_read(wire: Arc<Wire>, node: u64, ledger: &RefCell<Ledger>) {
+/// Starts a client at each node, which waits for `pause` after each write. They run until the simulation ends.
+pub(crate) fn start_clients(cluster: &mut Cluster, pause: Duration) -> Rc<RefCell<Ledger>> {
+    let ledger = Rc::new(RefCell::new(Ledger::default()));
+    let nodes: Vec<u64> = cluster.nodes().keys().copied().collect();
+    let (wire, shared) = (Arc::clone(cluster.wire()), Rc::clone(&ledger));
+    cluster.start_clients(async move {
+        let clients = nodes
+            .iter()
+            .map(|node| write_and_read(Arc::clone(&wire), *node, pause, &shared));
+        futures_util::future::join_all(clients).await;
+    });
+    ledger
+}
+
+async fn write_and_read(wire: Arc<Wire>, node: u64, pause: Duration, ledger: &RefCell<Ledger>) {
     let mut http = HttpClient::new(Arc::new(SimNet::new(wire)), &http_address(node), &Login::default());
     loop {
         let request = ledger.borrow_mut().begin(node);
@@ -34,7 +48,7 @@ pub(crate) async fn write_and_read(wire: Arc<Wire>, node: u64, ledger: &RefCell<
         if let Some(found) = list(&mut http, "local").await {
             ledger.borrow_mut().on_local_read(request, &found);
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(pause).await;
     }
 }
 

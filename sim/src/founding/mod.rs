@@ -7,10 +7,10 @@
 //! | `ledger` | acknowledged writes, the disks that have them, and the check of reads |
 //! | `client` | writes and reads at one node |
 //!
-//! `run/founding.rs` stops, empties and starts the nodes.
+//! `run/founding.rs` stops, empties and starts the nodes. The scenario `listed` (`run/listed`) has the same clients.
 
 mod client;
 mod ledger;
 
-pub(crate) use self::client::write_and_read;
+pub(crate) use self::client::start_clients;
 pub(crate) use self::ledger::Ledger;

@@ -108,6 +108,20 @@ pub const REQUIRED_OF_FOUNDING: &[&str] = &[
     FOUNDING_DIRECTORIES_OF_0_2,
 ];
 
+/// The same for the scenario `listed`: the names of its events.
+pub const REQUIRED_OF_LISTED: &[&str] = &[
+    LISTED_FOUNDINGS,
+    LISTED_ADOPTIONS,
+    LISTED_GROWTHS,
+    LISTED_SHRINKS,
+    LISTED_OLD_DISKS,
+    LISTED_OVERLAPS,
+    LISTED_REPLACEMENTS,
+    LISTED_ABSENCES,
+    LISTED_ROLLING_RESTARTS,
+    LISTED_RECOVERIES,
+];
+
 /// The same for the scenario `fleet`.
 pub const REQUIRED_OF_FLEET: &[&str] = &[FLEET_RECEIPTS, FLEET_DROPPED, FLEET_SESSION_GAPS, FLEET_GROUP_GAPS];
 
@@ -130,6 +144,27 @@ pub const FOUNDING_MINORITIES_EMPTIED: &str = "minorities emptied";
 pub const FOUNDING_MAJORITIES_EMPTIED: &str = "majorities emptied";
 /// Clusters whose directories had the form of version 0.2 at that time.
 pub const FOUNDING_DIRECTORIES_OF_0_2: &str = "directories of 0.2";
+
+/// Clusters that listed nodes have founded.
+pub const LISTED_FOUNDINGS: &str = "foundings from a list";
+/// Clusters with `bootstrap` whose nodes got a list one at a time.
+pub const LISTED_ADOPTIONS: &str = "changes to a list";
+/// Lists that gained nodes.
+pub const LISTED_GROWTHS: &str = "longer lists";
+/// Lists that lost nodes.
+pub const LISTED_SHRINKS: &str = "shorter lists";
+/// Removed nodes that started on their old data.
+pub const LISTED_OLD_DISKS: &str = "returns with old data";
+/// Lists that changed again before the members had followed.
+pub const LISTED_OVERLAPS: &str = "overlapping lists";
+/// Minorities that lost their disks.
+pub const LISTED_REPLACEMENTS: &str = "replaced minorities";
+/// Listed members that were down for long.
+pub const LISTED_ABSENCES: &str = "long absences";
+/// Restarts of all nodes with a drain, one at a time.
+pub const LISTED_ROLLING_RESTARTS: &str = "rolling restarts";
+/// Clusters that were recovered after a majority had lost its disks.
+pub const LISTED_RECOVERIES: &str = "recoveries";
 
 /// Acknowledged values without expiry.
 pub const MESH_VALUES: &str = "mesh values";
@@ -428,6 +463,8 @@ impl Coverage {
             REQUIRED_OF_VIEWS
         } else if self.get(MESH_OFFLINE_EDITS) > 0 {
             REQUIRED_OF_MESH
+        } else if self.get(LISTED_FOUNDINGS) + self.get(LISTED_ADOPTIONS) > 0 {
+            REQUIRED_OF_LISTED
         } else if self.get(FOUNDING_READS) > 0 {
             REQUIRED_OF_FOUNDING
         } else if self.get(FLEET_RECEIPTS) > 0 {

@@ -40,6 +40,7 @@
 //! | I-45 | a damaged log is refused, never treated as a shorter one | every moment, disks |
 //! | I-46 | a failed sync ends the process | every moment |
 //! | I-47 | a linearizable read has every acknowledged write that some disk still has | the scenario [`founding`](crate::founding) |
+//! | I-48 | listed nodes become the voters, an absent one stays, and ready ones have one cluster | the scenario `listed` |
 //! | I-50 | no byte that a client receives shows what it may not read | history, every moment, the log |
 //! | I-51 | nothing is delivered against the rules that a node has applied | history, every moment, the log |
 //! | I-52 | every write in the log was permitted at its index, wills included | the log, history |

@@ -7,7 +7,7 @@
 
 use std::cell::RefCell;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::time::Duration;
 
 use rand::Rng;
 use rand::rngs::StdRng;
@@ -16,7 +16,7 @@ use rand::seq::{IndexedRandom, SliceRandom};
 use super::{LIVENESS_US, Run};
 use crate::cluster::links::{Links, host};
 use crate::components::random::stream;
-use crate::founding::{Ledger, write_and_read};
+use crate::founding::{Ledger, start_clients};
 use crate::history::{Time, Violation};
 use crate::invariants::coverage::{
     BLANK_RETURNS, FOUNDING_DIRECTORIES_OF_0_2, FOUNDING_MAJORITIES_EMPTIED, FOUNDING_MINORITIES_EMPTIED,
@@ -33,18 +33,8 @@ struct Episodes<'a, 'b> {
 }
 
 pub(super) fn whole(run: &mut Run<'_>) -> Result<(), Violation> {
-    let ledger = Rc::new(RefCell::new(Ledger::default()));
+    let ledger = start_clients(&mut run.cluster, Duration::from_millis(200));
     let nodes: Vec<u64> = run.cluster.nodes().keys().copied().collect();
-    let clients = {
-        let (wire, nodes, ledger) = (Arc::clone(run.cluster.wire()), nodes.clone(), Rc::clone(&ledger));
-        async move {
-            let clients = nodes
-                .iter()
-                .map(|node| write_and_read(Arc::clone(&wire), *node, &ledger));
-            futures_util::future::join_all(clients).await;
-        }
-    };
-    run.cluster.start_clients(clients);
     let mut episodes = Episodes {
         random: stream(run.config.plan.seed, "founding"),
         run,

@@ -4,6 +4,7 @@
 pub mod clients;
 mod fleet;
 mod founding;
+mod listed;
 mod mesh;
 mod thread;
 
@@ -278,6 +279,7 @@ impl<'a> Run<'a> {
         match self.config.plan.clients {
             ClientSet::Mesh(plan) => return mesh::whole(self, plan),
             ClientSet::Founding => return founding::whole(self),
+            ClientSet::Listed => return listed::whole(self),
             ClientSet::Fleet => return fleet::whole(self),
             ClientSet::Mixed | ClientSet::Bank | ClientSet::Views => {}
         }

@@ -16,7 +16,8 @@ use std::sync::Arc;
 
 use banyan_storage::disk::Disk;
 
-const FILE: &str = "checkpoint";
+/// Its name in the data directory.
+pub const FILE: &str = "checkpoint";
 const FILE_NEW: &str = "checkpoint.new";
 const BYTES: usize = 12;
 

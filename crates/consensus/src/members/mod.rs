@@ -200,10 +200,18 @@ impl Replica {
         while self.feature_level() < MemberChange::FEATURE_LEVEL && Instant::now() < deadline {
             tokio::time::sleep(STEP_INTERVAL).await;
         }
-        if let Err(error) = self.change_members(goal(node_id, MemberGoal::Leaves)).await {
+        if let Err(error) = self.mark_removed(node_id).await {
             tracing::warn!(node = node_id, %error, "could not mark the node as removed; do not restart it");
         }
         Ok(())
+    }
+
+    /// Records, as leader, that `node_id` is removed. It must not be a member any more.
+    ///
+    /// # Errors
+    /// The feature level is too low, or this node is no longer the leader.
+    pub async fn mark_removed(&self, node_id: NodeId) -> Result<(), MemberRequestError> {
+        self.change_members(goal(node_id, MemberGoal::Leaves)).await
     }
 
     /// Writes a change of the desired membership to the log and waits until it is applied here. All such changes go

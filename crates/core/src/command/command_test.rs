@@ -397,6 +397,7 @@ fn session_operations() -> Vec<Operation> {
             filters: vec![filter("a/+"), filter("$share/g/a/#")],
         }),
         Operation::Release(Release { packet_id: 1 }),
+        Operation::Redirect(Redirect { will_grace_s: 30 }),
         Operation::Progress(Progress::default()),
         Operation::Progress(Progress {
             reads: Some(7),

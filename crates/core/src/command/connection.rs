@@ -111,6 +111,27 @@ impl Disconnect {
     }
 }
 
+/// The sender's node is about to redirect it. The will is discarded if the client connects again in time, also with a clean start.
+///
+/// This is no part of [`Disconnect`], which the client's next [`Connect`] may overtake.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Redirect {
+    /// That time, seconds from the end of the connection.
+    pub will_grace_s: u16,
+}
+
+impl Redirect {
+    pub(super) fn encode(self, out: &mut Vec<u8>) {
+        out.extend_from_slice(&self.will_grace_s.to_be_bytes());
+    }
+
+    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        let will_grace_s = reader.u16()?;
+        reader.finish()?;
+        Ok(Self { will_grace_s })
+    }
+}
+
 /// Ends a session and its connection, as requested by an operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Kick {

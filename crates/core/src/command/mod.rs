@@ -18,7 +18,7 @@
 //!                                                        1 Put, 2 Delete, 3 DeleteFilter, 4 Event, 5 Connect, 6 Disconnect,
 //!                                                        7 Subscribe, 8 Unsubscribe, 9 Release, 10 Progress, 11 CaughtUp,
 //!                                                        12 Kick, 13 Security, 14 Blind, 15 DeleteUnchanged,
-//!                                                        16 Transaction, 17 SetDefaults, 18 ChangeView, 19 Sync (see `sync.rs`)
+//!                                                        16 Transaction, 17 SetDefaults, 18 ChangeView, 19 Sync, 20 Redirect (see `sync.rs`)
 //! key        0x21 u8 | id u128 | request u128
 //!            or 0x22 u8 | id u128 | request u128 | number u64, not 0: only with Put, Delete and Event, also Blind
 //! sender     0x20 u8 | fence u64 | packet_id u16         packet_id 0: none
@@ -39,6 +39,7 @@
 //! will       flags u8: bits 0-1 QoS, bit 2 retain, bit 3 expires | delay_s u32 | expiry_s u32 if bit 3
 //!            | topic | metadata | payload, to the end
 //! Disconnect flags u8: bit 0 publishes the will, bit 1 expiry | expiry_s u32 if bit 1
+//! Redirect   will_grace_s u16
 //! Subscribe  count u16 | subscription*
 //! subscription  flags u8: bits 0-1 QoS, bit 2 no local, bit 3 retain as published, bit 4 latest, bit 5 identifier,
 //!            bits 6-7 replay | filter | identifier u32 if bit 5 | replay
@@ -100,7 +101,7 @@ mod write;
 
 pub use batch::{Batch, BatchBuilder, BatchId, Commands};
 pub use catalog::{ChangeView, ViewChange};
-pub use connection::{Connect, Disconnect, Kick};
+pub use connection::{Connect, Disconnect, Kick, Redirect};
 pub use defaults::{Defaults, SetDefaults};
 pub use entry::{Entry, EntryBuilder, Item, Items};
 pub use header::Condition;

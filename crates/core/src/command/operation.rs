@@ -3,10 +3,10 @@
 use super::header::{DELETE_FLAGS, Header, PUT_FLAGS};
 use super::{
     CaughtUp, ChangeSecurity, ChangeSync, ChangeView, Connect, Delete, DeleteFilter, Disconnect, Event, Kick, Progress,
-    Put, Release, SetDefaults, Step, Subscribe, Transaction, Unsubscribe,
+    Put, Redirect, Release, SetDefaults, Step, Subscribe, Transaction, Unsubscribe,
 };
 use crate::feature::{
-    DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_GROUP_WINDOWS, HAS_NEVER_EXPIRES, HAS_SECURITY, HAS_SYNC,
+    DELAYS_WILLS, DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_GROUP_WINDOWS, HAS_NEVER_EXPIRES, HAS_SECURITY, HAS_SYNC,
     HAS_TRANSACTIONS, HAS_VIEWS, STORES_GAPS,
 };
 use crate::wire::{DecodeError, FieldReader};
@@ -30,6 +30,7 @@ const TRANSACTION: u8 = 16;
 const SET_DEFAULTS: u8 = 17;
 const CHANGE_VIEW: u8 = 18;
 const SYNC: u8 = 19;
+const REDIRECT: u8 = 20;
 
 /// One request of a client, or of a node on behalf of its clients. Each operation has its own outcome: a batch is not
 /// atomic.
@@ -47,6 +48,8 @@ pub enum Operation {
     Connect(Connect),
     /// A connection ends.
     Disconnect(Disconnect),
+    /// A connection is about to be redirected to another node.
+    Redirect(Redirect),
     /// A session subscribes.
     Subscribe(Subscribe),
     /// A session unsubscribes.
@@ -99,6 +102,7 @@ impl Operation {
             Self::SetDefaults(_) => HAS_TRANSACTIONS,
             Self::ChangeView(_) => HAS_VIEWS,
             Self::Sync(_) => HAS_SYNC,
+            Self::Redirect(_) => DELAYS_WILLS,
             Self::DeleteFilter(delete) if delete.unchanged_since.is_some() => HAS_TRANSACTIONS,
             Self::Progress(progress) if progress.window.is_some() => HAS_GROUP_WINDOWS,
             Self::Progress(progress) if progress.gap.or(progress.noticed).is_some() => STORES_GAPS,
@@ -151,6 +155,7 @@ impl Operation {
             | Self::Release(_)
             | Self::CaughtUp(_)
             | Self::Kick(_)
+            | Self::Redirect(_)
             | Self::Security(_)
             | Self::SetDefaults(_)
             | Self::ChangeView(_)
@@ -210,6 +215,7 @@ impl Operation {
             Self::Progress(progress) => progress.encode(out),
             Self::CaughtUp(caught_up) => caught_up.encode(out),
             Self::Kick(kick) => kick.encode(out),
+            Self::Redirect(redirect) => redirect.encode(out),
             Self::Security(change) => change.encode(out),
             Self::Blind(operation) => operation.encode(out),
             Self::Transaction(transaction) => transaction.encode(out),
@@ -234,6 +240,7 @@ impl Operation {
             Self::Progress(_) => PROGRESS,
             Self::CaughtUp(_) => CAUGHT_UP,
             Self::Kick(_) => KICK,
+            Self::Redirect(_) => REDIRECT,
             Self::Security(_) => SECURITY,
             Self::Blind(_) => BLIND,
             Self::Transaction(_) => TRANSACTION,
@@ -270,6 +277,7 @@ impl Operation {
             RELEASE => Release::decode(&mut reader).map(Self::Release),
             PROGRESS => Progress::decode(&mut reader).map(Self::Progress),
             CAUGHT_UP => CaughtUp::decode(&mut reader).map(Self::CaughtUp),
+            REDIRECT => Redirect::decode(&mut reader).map(Self::Redirect),
             KICK => Kick::decode(&mut reader).map(Self::Kick),
             SECURITY => ChangeSecurity::decode(&mut reader).map(|change| Self::Security(Box::new(change))),
             BLIND => match reader.u8()? {
@@ -294,7 +302,7 @@ macro_rules! from_operations {
     };
 }
 
-from_operations!(Put Delete DeleteFilter Event Connect Disconnect Subscribe Unsubscribe Release Progress CaughtUp Kick SetDefaults ChangeView);
+from_operations!(Put Delete DeleteFilter Event Connect Disconnect Redirect Subscribe Unsubscribe Release Progress CaughtUp Kick SetDefaults ChangeView);
 
 impl From<Transaction> for Operation {
     fn from(transaction: Transaction) -> Self {

@@ -206,6 +206,7 @@ const fn is_allowed(sender: Option<Sender>, operation: &Operation) -> bool {
         Operation::Disconnect(_)
         | Operation::Subscribe(_)
         | Operation::Unsubscribe(_)
+        | Operation::Redirect(_)
         | Operation::Release(_)
         | Operation::Progress(_) => fence.is_some() && packet_id.is_none(),
     }

@@ -4,7 +4,8 @@
 //!
 //! | bytes | field |
 //! |---|---|
-//! | 1 | format version, 1 |
+//! | 1 | format version: 2 if the will has a grace period, otherwise 1 |
+//! | 2 | in version 2: the grace period, seconds |
 //! | 1 | flags: bit 0 connected, bit 1 has a will, bit 2 the will has a due time, bit 3 connected, but only the end of the connection is still accepted, bit 4 has a credential, bit 5 may read a part only, bit 6 has a wider window, bit 7 has a gap |
 //! | 4 | session expiry interval, seconds |
 //! | ≥ 11 | if bit 4: the credential, as in [`security`](super::security) |
@@ -33,6 +34,8 @@ use crate::security::Credential;
 use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_position};
 
 const VERSION: u8 = 1;
+/// The flags have no bit left.
+const VERSION_WITH_GRACE: u8 = 2;
 
 const CONNECTED: u8 = 0b001;
 const HAS_WILL: u8 = 0b010;
@@ -74,6 +77,8 @@ pub struct Session {
     pub has_will: bool,
     /// Log time at which the will is published, microseconds; `None` while connected.
     pub will_due_us: Option<u64>,
+    /// Time after the end of a [redirected](crate::command::Redirect) connection in which a new one discards the will, seconds; otherwise 0.
+    pub will_grace_s: u16,
     /// Subscriptions by the text of their filters. For a session that has never outlived a connection, only the shared
     /// ones.
     pub subscriptions: Subscriptions,
@@ -142,6 +147,7 @@ impl Session {
             disconnected_at_us: None,
             has_will: false,
             will_due_us: None,
+            will_grace_s: 0,
             subscriptions: Subscriptions::default(),
             waits: false,
             cursor,
@@ -166,6 +172,8 @@ impl Session {
     pub fn due_us(&self) -> Option<u64> {
         // `None` is less than any time.
         match (self.will_due_us, self.expires_at_us()) {
+            // The row stays for its will, even if the session has expired.
+            (Some(will_due_us), _) if self.will_grace_s > 0 => Some(will_due_us),
             (Some(will_due_us), Some(expires_at_us)) => Some(will_due_us.min(expires_at_us)),
             (one, other) => one.or(other),
         }
@@ -193,7 +201,13 @@ impl Session {
             | flag(self.reads != 0, READS)
             | flag(self.window != GROUP_WINDOW_MIN, WINDOW)
             | flag(self.gap.is_some(), GAP);
-        out.extend_from_slice(&[VERSION, flags]);
+        if self.will_grace_s == 0 {
+            out.push(VERSION);
+        } else {
+            out.push(VERSION_WITH_GRACE);
+            out.extend_from_slice(&self.will_grace_s.to_be_bytes());
+        }
+        out.push(flags);
         out.extend_from_slice(&self.expiry_s.to_be_bytes());
         if let Some(credential) = &self.credential {
             credential.encode(&mut out);
@@ -244,14 +258,16 @@ impl Session {
     /// # Errors
     /// The bytes are not a session: storage is damaged, or a newer version wrote it.
     pub fn parse(client_id: Bytes, bytes: &Bytes) -> Result<Self, FormatError> {
-        if bytes.first() != Some(&VERSION) {
-            return Err(FormatError::new("session", "has an unknown version"));
-        }
-        let mut reader = FieldReader::new(bytes, 1..bytes.len());
-        Self::read(client_id, &mut reader).map_err(|_| FormatError::new("session", "is malformed"))
+        let (will_grace_s, start) = match bytes[..] {
+            [VERSION, ..] => (0, 1),
+            [VERSION_WITH_GRACE, high, low, ..] if [high, low] != [0, 0] => (u16::from_be_bytes([high, low]), 3),
+            _ => return Err(FormatError::new("session", "has an unknown version")),
+        };
+        let mut reader = FieldReader::new(bytes, start..bytes.len());
+        Self::read(client_id, will_grace_s, &mut reader).map_err(|_| FormatError::new("session", "is malformed"))
     }
 
-    fn read(client_id: Bytes, reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+    fn read(client_id: Bytes, will_grace_s: u16, reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let flags = reader.flags(CONNECTED | HAS_WILL | WILL_DUE | LATE | CREDENTIAL | READS | WINDOW | GAP)?;
         let is_connected = flags & CONNECTED != 0;
         let has_will = flags & HAS_WILL != 0;
@@ -311,6 +327,7 @@ impl Session {
             disconnected_at_us,
             has_will,
             will_due_us,
+            will_grace_s,
             in_flight,
             inbound: inbound.into_iter().collect(),
             assigned,

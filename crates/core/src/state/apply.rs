@@ -235,6 +235,7 @@ impl State {
         }
         match (operation, packet_id) {
             (Operation::Disconnect(disconnect), _) => self.disconnect(&client_id, disconnect, applied),
+            (Operation::Redirect(redirect), _) => Ok(self.redirect(&client_id, redirect)),
             (Operation::Subscribe(subscribe), _) => self.subscribe(&client_id, &subscribe),
             (Operation::Unsubscribe(unsubscribe), _) => self.unsubscribe(&client_id, &unsubscribe),
             (Operation::Release(release), _) => self.release_inbound(&client_id, release),

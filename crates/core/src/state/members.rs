@@ -92,6 +92,15 @@ impl Members {
         self.rows.get(&node_id).map(|row| row.goal)
     }
 
+    /// The id with which the data directory of `nonce` has joined, unless that node is leaving or has left.
+    #[must_use]
+    pub fn joined_with(&self, nonce: u64) -> Option<u64> {
+        let joined = self
+            .rows()
+            .find(|(id, row)| nonce != 0 && row.nonce == nonce && !self.is_leaving(*id));
+        joined.map(|(id, _)| id)
+    }
+
     /// Decides whether the node `node_id`, whose data directory has `nonce`, may join with `token` at log time
     /// `now_us`.
     ///

@@ -65,7 +65,7 @@
 //!    that reconnects later gets a new session, even if the old one was not removed yet.
 //! 10. A will is published at most once: when its session ends, or when its delay passes before the client reconnects.
 //!     A will without delay is published when its connection ends, also by a takeover. A clean DISCONNECT discards the
-//!     will.
+//!     will. So does a connection within the grace period of a redirect, which also delays the will.
 //! 11. A QoS 2 message is published once for each packet identifier, until the identifier is released. A refused
 //!     message leaves the identifier free.
 //! 12. A message with QoS 1 or 2 is stored while the cursor of a subscribed session is before it, or while a delivery

@@ -18,10 +18,50 @@ use crate::status::{MemberRole, MemberStatus};
 const PACE: Duration = Duration::from_millis(50);
 /// Interval at which the nodes that can take clients and the leadership are checked.
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
+/// No member is ready during an election, which takes less than this.
+const ELECTION_TIME: Duration = Duration::from_secs(2);
+/// Share of a time limit in which clients are redirected. The last of them need the rest to finish.
+const PACED_SHARE: f64 = 0.75;
 /// Time limit for handing over the leadership.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Drainer {
+    /// Drains this node because it is about to stop. Returns within `limit`, and early if no other node can take the clients.
+    pub async fn drain_within(self: &Arc<Self>, limit: Duration) {
+        let drain = async {
+            let give_up_at = Instant::now() + self.replica.stretched(ELECTION_TIME);
+            let remaining = loop {
+                let remaining = RemainingCluster::new(self.replica.node_id(), &self.status.of_cluster().await);
+                if !remaining.neighbours.is_empty() {
+                    break remaining;
+                }
+                if Instant::now() >= give_up_at {
+                    return tracing::info!("stopping without a drain: no other member is ready to take the clients");
+                }
+                tokio::time::sleep(PACE).await;
+            };
+            let under_way = self.drain.state.borrow().as_ref().map(|draining| draining.options);
+            let options = under_way.unwrap_or_default();
+            let needed = self.broker.client_count() as f64 / (limit.as_secs_f64() * PACED_SHARE);
+            let rate = Some(match self.drain_rate(&options) {
+                0 => 0,
+                rate => rate.max(needed.ceil() as u32),
+            });
+            self.begin_drain(DrainOptions { rate, ..options }, &remaining);
+            // Recording the disconnects needs a quorum, so the stop has a shorter limit for that.
+            while self.has_clients() {
+                tokio::time::sleep(PACE).await;
+            }
+        };
+        if self.has_clients() && tokio::time::timeout(limit, drain).await.is_err() {
+            tracing::warn!(clients = self.broker.client_count(), "the drain did not end in time");
+        }
+    }
+
+    fn has_clients(&self) -> bool {
+        self.broker.client_count() > 0 || self.drain.streams.load(Ordering::Relaxed) > 0
+    }
+
     /// Starts a drain, or changes the options of the current one.
     pub(super) fn begin_drain(self: &Arc<Self>, options: DrainOptions, remaining: &RemainingCluster) {
         let mut begun = None;
@@ -72,10 +112,8 @@ impl Drainer {
                 updated_at = Some(Instant::now());
             }
             handing.hand_over(self.drain_rate(&options), || self.broker.connections());
-            let is_empty = self.broker.client_count() == 0
-                && self.drain.streams.load(Ordering::Relaxed) == 0
-                && self.registry.is_settled()
-                && !(self.replica.is_leader() && has_heirs);
+            let is_empty =
+                !self.has_clients() && self.registry.is_settled() && !(self.replica.is_leader() && has_heirs);
             self.drain.state.send_if_modified(|state| match state {
                 Some(draining) if draining.number == number && draining.is_ready != is_empty => {
                     draining.is_ready = is_empty;

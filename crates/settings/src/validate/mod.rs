@@ -1,17 +1,17 @@
 //! Checks of the meaning of settings, and of settings that depend on each other.
 
+mod entry;
 mod listeners;
 
 use std::path::PathBuf;
 
 use tracing_subscriber::EnvFilter;
 
-use crate::address::{Address, InitialMember};
+use crate::address::Address;
 use crate::error::{Problem, SettingsError};
-use crate::join_token::JoinToken;
 use crate::keys::{Derived, Key};
 use crate::value::Values;
-use crate::{Draft, Entry, Settings, keys};
+use crate::{Draft, Settings, keys};
 
 /// Converts values that are valid one by one into settings that are valid together.
 ///
@@ -163,127 +163,6 @@ impl Validation<'_> {
             self.problem(&keys::PEER, message);
         }
         Some(peer.clone())
-    }
-
-    /// How the node enters a cluster, and its id if the settings contain it.
-    fn entry(&mut self, own_address: Option<&Address>) -> (Entry, Option<u64>) {
-        let node_id = self.values.number(&keys::NODE_ID);
-        let bootstrap = self.values.switch(&keys::BOOTSTRAP);
-        let members = self.members();
-        let join = self.listeners(&keys::JOIN);
-        let join_token = self.join_token();
-        if join.is_empty() && self.values.is_given(&keys::JOIN_TOKEN) && !bootstrap {
-            let message = format!(
-                "`join_token` needs `join`, the addresses of members; for example: {}",
-                keys::JOIN.example
-            );
-            self.problem(&keys::JOIN_TOKEN, message);
-        }
-        match (bootstrap, !join.is_empty()) {
-            (true, true) => {
-                let message = "`join` contradicts `bootstrap = true`: a node either creates a new cluster or joins \
-                 one; remove one of the two";
-                self.problem(&keys::JOIN, message.to_owned());
-                (Entry::None, node_id)
-            }
-            (false, true) => match join_token {
-                Some(token) => (Entry::Join(join, token), node_id),
-                None => {
-                    if !self.values.is_given(&keys::JOIN_TOKEN) {
-                        let message =
-                            "`join` needs `join_token`: run `banyanctl member add` on a member, which prints both";
-                        self.problem(&keys::JOIN, message.to_owned());
-                    }
-                    (Entry::None, node_id)
-                }
-            },
-            (true, false) => {
-                let node_id = self.own_member(&members, node_id, own_address);
-                (Entry::Bootstrap(members), node_id)
-            }
-            (false, false) => {
-                if !members.is_empty() {
-                    let message =
-                        "`members` is used only to create a cluster: add `bootstrap = true`, or remove `members`";
-                    self.problem(&keys::MEMBERS, message.to_owned());
-                }
-                (Entry::None, node_id)
-            }
-        }
-    }
-
-    fn join_token(&mut self) -> Option<JoinToken> {
-        let parsed = JoinToken::parse(self.values.text(&keys::JOIN_TOKEN)?);
-        parsed
-            .map_err(|error| self.problem(&keys::JOIN_TOKEN, format!("`join_token`: {error}")))
-            .ok()
-    }
-
-    fn members(&mut self) -> Vec<InitialMember> {
-        let mut members: Vec<InitialMember> = Vec::new();
-        for text in self.values.list(&keys::MEMBERS) {
-            match InitialMember::parse(&text) {
-                Ok(member)
-                    if members
-                        .iter()
-                        .any(|other| other.node_id == member.node_id || other.address == member.address) =>
-                {
-                    let message = format!("`members`: `{member}` has the id or the address of another member");
-                    self.problem(&keys::MEMBERS, message);
-                }
-                Ok(member) => members.push(member),
-                Err(error) => self.problem(&keys::MEMBERS, format!("`members`: {error}")),
-            }
-        }
-        members
-    }
-
-    /// Finds this node among the members of the new cluster, by its id or, without one, by its address.
-    fn own_member(
-        &mut self,
-        members: &[InitialMember],
-        node_id: Option<u64>,
-        own_address: Option<&Address>,
-    ) -> Option<u64> {
-        let own_address = own_address?; // reported already
-        if !self.values.is_given(&keys::MEMBERS) || members.is_empty() {
-            let message = format!(
-                "`bootstrap = true` needs the members of the new cluster; for this node alone: members = [\"{}@{own_address}\"]",
-                node_id.unwrap_or(1)
-            );
-            self.problem(&keys::BOOTSTRAP, message);
-            return node_id;
-        }
-        let by_address = members.iter().find(|member| member.address == *own_address);
-        let own = match node_id {
-            Some(id) => members.iter().find(|member| member.node_id == id),
-            None => by_address,
-        };
-        match (own, node_id) {
-            (Some(member), _) if member.address == *own_address => Some(member.node_id),
-            (Some(member), _) => {
-                let message = format!(
-                    "`members` contains `{member}`, but this node {} advertises `{own_address}`; set `peer_advertise` \
-                     to the address in `members`",
-                    member.node_id
-                );
-                self.problem(&keys::MEMBERS, message);
-                node_id
-            }
-            (None, Some(id)) => {
-                let message = format!("`members` does not contain this node; add \"{id}@{own_address}\"");
-                self.problem(&keys::MEMBERS, message);
-                node_id
-            }
-            (None, None) => {
-                let message = format!(
-                    "`members` does not contain this node: none has its address `{own_address}`; add it, and set its \
-                     id with `node_id`"
-                );
-                self.problem(&keys::MEMBERS, message);
-                None
-            }
-        }
     }
 
     /// Returns whether one of the timings was set.

@@ -9,12 +9,14 @@
 use std::time::Duration;
 
 use banyan_core::store::{SortedChanges, StoreError};
-use fjall::{Database, Keyspace};
+use fjall::{AbstractTree, Database, Keyspace};
 
 use super::error::store_error;
 
-/// Smallest [size](SortedChanges::bytes) of a batch that is ingested.
+/// A batch of this [size](SortedChanges::bytes) is always ingested.
 pub(super) const BATCH_BYTES_MIN: usize = 16 * 1024 * 1024;
+/// The lowest limit of the memtable, and the size at which fjall flushes it by itself.
+const MEMTABLE_BYTES: (u64, u64) = (4 * 1024 * 1024, 64 * 1024 * 1024);
 /// Nothing is ingested at this many uncompacted tables, since a range reads all of them. At 30, fjall would halt the journal.
 const UNCOMPACTED_TABLES_MAX: usize = 25;
 /// Interval at which a waiting batch checks the compaction.
@@ -22,9 +24,12 @@ const COMPACTION_INTERVAL: Duration = Duration::from_millis(20);
 /// The most intervals that it waits: half a minute, which also delays a shutdown.
 const COMPACTION_INTERVALS_MAX: usize = 1_500;
 
-/// Whether `changes` should be ingested.
-pub(super) fn is_worthwhile(changes: &dyn SortedChanges) -> bool {
-    changes.bytes() >= BATCH_BYTES_MIN
+/// Whether `changes` should be ingested. A small block cache stands for little memory: the memtable then stays about as small, because an
+/// ingestion flushes it. fjall's own limit cannot change once a store exists.
+pub(super) fn is_worthwhile(database: &Database, lsm: &Keyspace, changes: &dyn SortedChanges) -> bool {
+    let memtable_bytes_max = database.cache_capacity().max(MEMTABLE_BYTES.0);
+    let overflows = lsm.tree.active_memtable().size() + changes.bytes() as u64 >= memtable_bytes_max;
+    changes.bytes() >= BATCH_BYTES_MIN || (overflows && memtable_bytes_max < MEMTABLE_BYTES.1)
 }
 
 /// Waits, within a limit, while a compaction runs and `lsm` has no room for more tables. Returns whether it has room now. Otherwise the batch
@@ -81,16 +86,16 @@ mod tests {
 
     use banyan_core::store::{Direction, SortedBatch, Store, StoreSnapshot, WriteBatch};
     use bytes::Bytes;
-    use fjall::KeyspaceCreateOptions;
     use fjall::compaction::Leveled;
     use fjall::compaction::filter::{CompactionFilter, Context, Factory, ItemAccessor, Verdict};
+    use fjall::{AbstractTree, KeyspaceCreateOptions};
     use tokio::time::Instant;
 
     use super::*;
     use crate::lsm::{LsmSnapshot, LsmStore, state_name};
 
     fn open(directory: &Path) -> LsmStore {
-        LsmStore::open(directory, 1 << 20).expect("opens")
+        LsmStore::open(directory, 64 << 20).expect("opens")
     }
 
     /// Rows with keys of one letter, in the given order; `-` removes.
@@ -291,6 +296,17 @@ mod tests {
         while directory.path().join("0.jnl").exists() {
             assert!(Instant::now() < deadline, "the first journal is still there");
             std::thread::yield_now();
+        }
+    }
+
+    #[test]
+    fn a_small_cache_keeps_the_memtable_small() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = LsmStore::open(directory.path(), 1 << 20).expect("opens");
+        for number in 0..12_u8 {
+            let row = (Bytes::from(vec![number]), Some(Bytes::from(vec![number; 1 << 20])));
+            store.write(vec![row]).unwrap();
+            assert!(store.lsm().tree.active_memtable().size() <= super::MEMTABLE_BYTES.0);
         }
     }
 }

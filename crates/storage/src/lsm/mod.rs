@@ -203,7 +203,7 @@ impl Store for LsmStore {
         self.remove_abandoned()?;
         let generation = self.current.read().generation;
         let lsm = self.lsm();
-        if ingest::is_worthwhile(changes) && ingest::wait_for_room(&self.database, &lsm) {
+        if ingest::is_worthwhile(&self.database, &lsm, changes) && ingest::wait_for_room(&self.database, &lsm) {
             ingest::write(&lsm, changes)?;
         } else {
             self.write_to_journal(&lsm, changes)?;

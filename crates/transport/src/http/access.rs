@@ -320,6 +320,10 @@ fn presented(headers: &HeaderMap) -> Credentials {
 }
 
 async fn admit(http: &Http, login: &Login) -> Result<Arc<Access>, Failure> {
+    http.service
+        .readiness()
+        .check_state()
+        .map_err(|reason| Failure::unavailable(&reason))?;
     let authenticator = http.service.authenticator();
     let admitted = match authenticator.admit_now(login) {
         Some(admitted) => admitted,

@@ -68,6 +68,8 @@ pub struct MqttSettings {
     refusals: Arc<RefusalLog>,
     /// The transport of the listener, which selects the address that clients are redirected to.
     pub transport: ClientTransport,
+    /// The setting `drain_will_delay_s`.
+    will_grace_s: u16,
     /// Limits for the messages to each client.
     pub delivery: DeliverySettings,
 }
@@ -117,6 +119,7 @@ impl MqttSettings {
             progress_turns: Turns::new(PROGRESS_PENDING_MAX),
             refusals: Arc::default(),
             transport: ClientTransport::Mqtt,
+            will_grace_s: settings.drain_will_delay_s,
             delivery: DeliverySettings {
                 outbox_bytes_max: settings.outbound_bytes_max,
                 queued: Budget::new(settings.outbound_bytes_max.saturating_mul(4).max(QUEUED_BYTES_MIN)),

@@ -2,7 +2,8 @@
 
 use std::io;
 
-use banyan_core::command::{Command, Connect, Disconnect, Event, Operation, Sender};
+use banyan_core::command::{Command, Connect, Disconnect, Event, Operation, Redirect, Sender};
+use banyan_core::feature::DELAYS_WILLS;
 use banyan_core::state::Outcome;
 use banyan_mqtt::codec;
 use banyan_mqtt::connection::effect::{
@@ -30,6 +31,7 @@ pub(super) enum SessionRequest {
     /// Removes shared subscriptions that the client may not have any more.
     Lost,
     Progress(Option<Turn>),
+    Redirect,
 }
 
 impl Task {
@@ -121,6 +123,14 @@ impl Task {
         );
     }
 
+    /// Gives a client that is about to be redirected time to reconnect before its will is published, if the settings allow that.
+    pub(super) fn delay_will(&mut self) {
+        let will_grace_s = self.settings.will_grace_s;
+        if will_grace_s > 0 && self.driver.is_some() && self.service.levels().current() >= DELAYS_WILLS {
+            self.request(Redirect { will_grace_s }.into(), SessionRequest::Redirect);
+        }
+    }
+
     /// Handles the result of a proposed operation.
     ///
     /// # Errors
@@ -151,6 +161,7 @@ impl Task {
                 let unsubscribed = self.unsubscribed(token);
                 unsubscribed.map_err(|error| io::Error::other(error.to_string()))?;
             }
+            (SessionRequest::Redirect, Ok(_)) => {}
             (SessionRequest::Lost, Ok(_)) => {
                 let read = self.driver.as_ref().map_or(Ok(()), |driver| driver.read_assigned());
                 read.map_err(|error| io::Error::other(error.to_string()))?;

@@ -152,7 +152,10 @@ impl Task {
         loop {
             if !self.closing {
                 if draining.is_none() && self.is_handed_over() {
-                    let until = *settling.get_or_insert_with(|| Instant::now() + SETTLE);
+                    let until = *settling.get_or_insert_with(|| {
+                        self.delay_will();
+                        Instant::now() + SETTLE
+                    });
                     if self.is_settled() || Instant::now() >= until {
                         draining = Some(Instant::now() + DRAIN);
                     }
@@ -253,7 +256,10 @@ impl Task {
                     self.check_stalled()?;
                     self.carry_out();
                 }
-                () = &mut stopped, if draining.is_none() => draining = Some(Instant::now() + DRAIN),
+                () = &mut stopped, if draining.is_none() => {
+                    self.delay_will();
+                    draining = Some(Instant::now() + DRAIN);
+                }
             }
         }
     }

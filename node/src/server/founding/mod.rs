@@ -28,7 +28,7 @@ use banyan_runtime::blocking;
 use banyan_runtime::net::Net;
 use banyan_service::components::Components;
 use banyan_settings::{Entry, InitialMember, Settings};
-use banyan_storage::fatal::{Fatal, FatalError};
+use banyan_storage::fatal::FatalError;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -87,6 +87,7 @@ impl Founder {
                 waiting(plan, parse_members(members)?, true)
             }
             (_, _, Entry::Bootstrap(members)) if !has_log => waiting(plan_of(members), members.clone(), false),
+            (_, None, Entry::Listed(_)) if !has_log => (Record::Waiting { nonce, claimed_by }, None),
             (_, Some(cluster_id), _) => of_earlier_version(cluster_id),
             (_, None, Entry::Bootstrap(members)) => of_earlier_version(plan_of(members)),
             (_, None, _) => return Err(files::unreadable(&data_dir.join(files::CLUSTER_ID), &"it is missing")),
@@ -106,7 +107,9 @@ impl Founder {
             (Record::HasData(founding), _) => founder.activate(&founding).await?,
             (Record::Founded(founding), _) => founder.enter(founding).await?,
             (Record::Waiting { claimed_by: None, .. }, Some(candidate))
-                if candidate.others.is_empty() && founder.listening_time(candidate).is_zero() =>
+                if candidate.others.is_empty()
+                    && !matches!(settings.entry, Entry::Listed(_))
+                    && founder.listening_time(candidate).is_zero() =>
             {
                 let founders = BTreeMap::from([(candidate.node_id, nonce)]);
                 let keeps_plan = candidate.is_restored && candidate.permits_downgrade;
@@ -117,17 +120,29 @@ impl Founder {
         Ok(founder)
     }
 
-    /// Founds or enters the cluster if the node has none, and then records that the node has data. A failure stops the node.
-    pub(super) async fn run_or_stop(self: Arc<Self>, net: Arc<dyn Net>, fatal: Fatal) {
-        match self.run(&*net).await {
-            Ok(()) => {}
-            Err(RunError::Fatal(error)) => fatal.stop(error),
-            Err(RunError::DataDirectory(error)) => fatal.stop(FatalError::Storage(error)),
-            Err(error) => fatal.stop(FatalError::Consensus(error.to_string())),
+    /// The contents of the file `founding`.
+    pub(super) fn record(&self) -> Record {
+        self.record.lock().clone()
+    }
+
+    /// The plan of the restored or recovered data that this node has started with, and the other members of that plan.
+    pub(super) fn restored(&self) -> Option<(u64, &[InitialMember])> {
+        let candidate = self.candidate.as_ref().filter(|candidate| candidate.is_restored)?;
+        Some((candidate.plan, &candidate.others))
+    }
+
+    /// Whether this node is, or may become, one of the first members of its cluster.
+    pub(super) fn is_first_member(&self) -> bool {
+        let is_founder = |founding: &Founding| founding.founders.contains_key(&self.settings.node_id);
+        match self.settings.entry {
+            Entry::Bootstrap(_) => true,
+            Entry::Listed(_) => self.record.lock().founding().is_none_or(is_founder),
+            Entry::Join(..) | Entry::None => false,
         }
     }
 
-    async fn run(&self, net: &dyn Net) -> Result<(), RunError> {
+    /// Founds or enters the cluster if the node has none, and then records that the node has data.
+    pub(super) async fn run(&self, net: &dyn Net) -> Result<(), RunError> {
         if let (Some(candidate), None) = (&self.candidate, self.peers.identity().ids()) {
             self.agree(candidate, net).await?;
         }
@@ -238,6 +253,7 @@ impl Founder {
             cluster_id: if candidate.is_restored { plan } else { id },
             plan,
             founders,
+            addresses: BTreeMap::new(),
         };
         let cluster = format!("{:016x}", founding.cluster_id);
         let members: Vec<u64> = founding.founders.keys().copied().collect();
@@ -246,13 +262,14 @@ impl Founder {
         Ok(())
     }
 
-    async fn enter(&self, founding: Founding) -> Result<(), RunError> {
+    /// Stores the founding, and opens the node to its peers.
+    pub(super) async fn enter(&self, founding: Founding) -> Result<(), RunError> {
         self.store(Record::Founded(founding.clone())).await?;
         self.activate(&founding).await
     }
 
     /// Replaces the record. It changes in memory first, so that the node stops answering that it has no cluster.
-    async fn store(&self, record: Record) -> Result<(), RunError> {
+    pub(super) async fn store(&self, record: Record) -> Result<(), RunError> {
         *self.record.lock() = record.clone();
         let (disk, data_dir) = (Arc::clone(&self.components.disk), self.settings.data_dir.clone());
         blocking::run(move || record.write(&*disk, &data_dir)).await
@@ -261,12 +278,15 @@ impl Founder {
     /// Opens the node to its peers, and gives Raft its first membership if it has none.
     async fn activate(&self, founding: &Founding) -> Result<(), RunError> {
         self.peers.identity().set_founded(founding.ids());
-        let Entry::Bootstrap(members) = &self.settings.entry else {
-            return Ok(());
-        };
         if self.replica.is_initialized().await? {
             return Ok(());
         }
+        if founding.addresses.contains_key(&self.settings.node_id) {
+            return Ok(self.replica.bootstrap(founding.addresses.clone()).await?);
+        }
+        let Entry::Bootstrap(members) = &self.settings.entry else {
+            return Ok(());
+        };
         if plan_of(members) != founding.plan {
             return Err(RunError::Settings(format!(
                 "{} belongs to cluster {:016x}, which has other `members`; restore the former settings of this node",

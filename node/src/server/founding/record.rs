@@ -13,14 +13,17 @@ use crate::server::{RunError, files};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::server) struct Founding {
     /// The id that nodes compare in the handshake.
-    pub(super) id: u64,
+    pub(in crate::server) id: u64,
     /// The id that clients see.
-    pub(super) cluster_id: u64,
+    pub(in crate::server) cluster_id: u64,
     /// Identifies what was to be founded: a hash of the listed members, and of the backup if there was one. Foundings with the same
     /// settings have the same plan.
-    pub(super) plan: u64,
+    pub(in crate::server) plan: u64,
     /// The nonce of each founder's data directory, by node id. Empty where the founders are not known.
-    pub(super) founders: BTreeMap<u64, u64>,
+    pub(in crate::server) founders: BTreeMap<u64, u64>,
+    /// The peer address of each founder, if they had a list of nodes. That list may change before they have Raft's first membership.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(in crate::server) addresses: BTreeMap<u64, String>,
 }
 
 impl Founding {
@@ -33,12 +36,13 @@ impl Founding {
     }
 
     /// A founding without an id of its own, as versions before 0.3 make it.
-    pub(super) fn of_plan(plan: u64) -> Self {
+    pub(in crate::server) fn of_plan(plan: u64) -> Self {
         Self {
             id: plan,
             cluster_id: plan,
             plan,
             founders: BTreeMap::new(),
+            addresses: BTreeMap::new(),
         }
     }
 
@@ -58,7 +62,8 @@ pub(in crate::server) enum Record {
     Waiting {
         /// Random, so an emptied directory gets another one.
         nonce: u64,
-        /// A node that is not listed, and has taken this one for a member of its cluster. It stays after that node has stopped.
+        /// A node that is not listed, and has taken this one for a member of its cluster. It stays after that node has stopped. With a list of
+        /// nodes: any node that was seen with data.
         claimed_by: Option<u64>,
     },
     /// The node belongs to a cluster.

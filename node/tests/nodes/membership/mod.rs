@@ -10,6 +10,7 @@
 
 mod entering;
 mod leaving;
+mod listed;
 mod session;
 
 use std::time::Duration;

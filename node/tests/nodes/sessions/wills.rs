@@ -3,12 +3,14 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
+use banyan_core::feature::FeatureLevel;
 use banyan_core::metadata::Metadata;
 use banyan_mqtt::packet::{QoS, Will};
 use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{Client, ConnectOptions};
-use banyan_testing::cluster::Cluster;
+use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::packets::{payload_of, topic_of};
+use banyan_testing::wait;
 use bytes::Bytes;
 
 use super::{expect_silence, leave, lose, resume, session};
@@ -116,4 +118,41 @@ fn will_is_published_after_node_shutdown() {
     witness.expect("will/c", "gone");
     drop(client);
     stopping.join().unwrap();
+}
+
+#[test]
+fn sigterm_drains_and_spares_the_wills_of_clients_that_return() {
+    let settings = [
+        ("drain_on_stop_s", "15"),
+        ("drain_rate", "1"),
+        ("drain_will_delay_s", "8"),
+    ];
+    let cluster = Cluster::start(3, &settings);
+    wait::until("the last feature level", READY_TIMEOUT, || {
+        (cluster.member(0)?.feature_level? == FeatureLevel::KNOWN.number()).then_some(())
+    });
+    let devices = [
+        ConnectOptions::v5("new"),
+        ConnectOptions::v3("old"),
+        ConnectOptions::v5("away"),
+    ]
+    .map(|options| with_will(options, 0, true));
+    let [mut new, mut old, _away] = devices
+        .each_ref()
+        .map(|options| Client::connect_soon(cluster.mqtt(0), options));
+    cluster.terminate(0);
+    let _returned = [(&mut new, &devices[0]), (&mut old, &devices[1])].map(|(client, options)| {
+        while client.receive(READY_TIMEOUT).is_ok() {}
+        Client::connect_soon(cluster.mqtt(1), options)
+    });
+    assert!(cluster.wait_for_end(0).success());
+    let status = |name: &str| {
+        cluster
+            .get(2, &format!("/v1/topics/will/{name}"))
+            .map(|(status, _)| status)
+    };
+    wait::until("the will of the last client", READY_TIMEOUT, || {
+        status("away").filter(|status| *status == 200)
+    });
+    assert_eq!(["new", "old"].map(status), [Some(404); 2]);
 }

@@ -16,7 +16,7 @@ use crate::topic::SubscriptionFilter;
 
 impl State {
     /// Connects a client to the node that sends the batch. An older connection is closed at its node; its will is
-    /// published unless the session continues and the will has a delay.
+    /// published unless the session continues and the will has a delay, or the client was redirected.
     pub(in crate::state) fn connect(
         &mut self,
         connect: &Connect,
@@ -44,7 +44,11 @@ impl State {
             }
             (None, former) => {
                 if let Some(former) = former {
-                    self.end_session(former, applied)?;
+                    let is_spared = self.is_back_in_time(former) && self.is_owned(former, connect);
+                    if is_spared {
+                        self.take_will(&former.client_id)?;
+                    }
+                    self.end_session_as(former, former.has_will && !is_spared, applied)?;
                 }
                 // A copy, which does not keep the log entry in memory.
                 let client_id = session_key(&connect.client_id).slice(1..);
@@ -68,6 +72,7 @@ impl State {
         session.expiry_s = connect.expiry_s;
         session.disconnected_at_us = None;
         session.will_due_us = None;
+        session.will_grace_s = 0;
         session.has_will = connect.will.is_some();
         if let Some(will) = &connect.will {
             self.put_will(&session.client_id, will);
@@ -127,7 +132,7 @@ impl State {
         let now_us = self.position.log_time_us;
         let is_due = match session.will_due_us {
             Some(due_us) => due_us <= now_us,
-            None => will.delay_s == 0,
+            None => will.delay_s == 0 && session.will_grace_s == 0,
         };
         Ok(is_due.then_some(will))
     }

@@ -78,11 +78,25 @@ impl State {
     /// Ends the connection of `session`; `old` is the session before the change. The session ends too, or starts to
     /// expire; its will is published, or its delay starts.
     fn end_connection(&mut self, old: &Session, session: Session, applied: &mut Applied) -> Result<(), ApplyError> {
+        let now_us = self.position.log_time_us;
+        let grace_s = u32::from(session.will_grace_s);
+        if session.expiry_s == 0 && session.has_will && grace_s > 0 {
+            // The session ends now. An empty one, which has expired already, keeps the will.
+            let keeper = Session {
+                credential: session.credential,
+                disconnected_at_us: Some(now_us),
+                has_will: true,
+                will_due_us: Some(seconds_after(now_us, grace_s)),
+                will_grace_s: session.will_grace_s,
+                ..Session::new(session.client_id, session.cursor)
+            };
+            self.replace_session(Some(old), None)?;
+            return self.replace_session(None, Some(keeper));
+        }
         if session.expiry_s == 0 {
             // With or without its will, according to the current state.
             return self.end_session_as(old, session.has_will, applied);
         }
-        let now_us = self.position.log_time_us;
         let mut session = Session {
             connection: None,
             disconnected_at_us: Some(now_us),
@@ -95,12 +109,16 @@ impl State {
             .retain(|message| message.shared.is_none() || message.qos == 2);
         let mut published = None;
         if session.has_will {
-            let will = self.will(&session.client_id)?;
-            if will.delay_s == 0 {
+            let delay_s = self
+                .will(&session.client_id)?
+                .delay_s
+                .min(session.expiry_s)
+                .max(grace_s);
+            if delay_s == 0 {
                 published = Some(self.take_will(&session.client_id)?);
                 session.has_will = false;
             } else {
-                session.will_due_us = Some(seconds_after(now_us, will.delay_s.min(session.expiry_s)));
+                session.will_due_us = Some(seconds_after(now_us, delay_s));
             }
         }
         let client_id = session.client_id.clone();
@@ -116,7 +134,12 @@ impl State {
         self.end_session_as(session, session.has_will, applied)
     }
 
-    fn end_session_as(&mut self, session: &Session, has_will: bool, applied: &mut Applied) -> Result<(), ApplyError> {
+    pub(super) fn end_session_as(
+        &mut self,
+        session: &Session,
+        has_will: bool,
+        applied: &mut Applied,
+    ) -> Result<(), ApplyError> {
         let will = if has_will {
             Some(self.take_will(&session.client_id)?)
         } else {

@@ -2,15 +2,31 @@
 
 use bytes::Bytes;
 
-use crate::command::{Condition, Delete, Event, Operation, Put, Will};
+use crate::command::{Condition, Delete, Event, Operation, Put, Redirect, Will};
 use crate::feature::DELIVERS_EMPTY_RETAINED;
-use crate::keyspace::FormatError;
+use crate::keyspace::session::seconds_after;
 use crate::keyspace::will::{encode_will, parse_will, will_key};
+use crate::keyspace::{FormatError, Session};
 use crate::planted::{Bug, planted};
 use crate::security::{Action, Credential, Mode};
-use crate::state::{Applied, ApplyError, State};
+use crate::state::{Applied, ApplyError, Outcome, State};
 
 impl State {
+    /// Gives the will of a connected client a grace period.
+    pub(in crate::state) fn redirect(&mut self, client_id: &Bytes, redirect: Redirect) -> Outcome {
+        self.touch_session(client_id);
+        if let Some(session) = self.sessions.get_mut(client_id).filter(|session| session.has_will) {
+            session.will_grace_s = redirect.will_grace_s;
+        }
+        Outcome::SessionChanged
+    }
+
+    /// Whether a new connection of the session's client arrives within the grace period of its will.
+    pub(super) fn is_back_in_time(&self, session: &Session) -> bool {
+        let is_recent = |at_us| self.position.log_time_us < seconds_after(at_us, session.will_grace_s.into());
+        session.has_will && session.will_grace_s > 0 && session.disconnected_at_us.is_none_or(is_recent)
+    }
+
     /// The will of a session, which must have one.
     pub(super) fn will(&self, client_id: &[u8]) -> Result<Will, ApplyError> {
         Ok(parse_will(&self.will_row(client_id)?)?)

@@ -1,6 +1,7 @@
 //! Wills are published at most once.
 
 use super::*;
+use crate::command::Redirect;
 
 fn will(delay_s: u32) -> Will {
     Will {
@@ -152,4 +153,48 @@ fn it_may_be_for_the_very_session_that_is_taken_over() {
     assert_eq!(applied.assigned[0].fence, connection.fence);
     assert_eq!(node.session("a").unwrap().assigned.len(), 1);
     verify_interest(&mut node.state);
+}
+
+#[test]
+fn a_redirected_client_that_returns_in_time_causes_no_will() {
+    for (clean_start, expiry_s) in [(true, 0), (false, 0), (true, 60), (false, 60), (false, 2)] {
+        // Without a time, the new connection overtakes the end of the old one.
+        for (away_s, expected) in [(None, 0), (Some(0), 0), (Some(9), 0), (Some(10), 1)] {
+            let mut node = Harness::new();
+            let connection = node.connect_as("a", clean_start, expiry_s, Some(will(0))).0;
+            node.send(connection, Redirect { will_grace_s: 10 });
+            if let Some(away_s) = away_s {
+                assert_eq!(lost(&mut node, connection, true), 0);
+                node.now_us += away_s * 1_000_000;
+            }
+            let (again, applied) = node.connect_as("a", clean_start, expiry_s, Some(will(0)));
+            let case = (clean_start, expiry_s, away_s);
+            assert_eq!(published(&applied), expected, "{case:?}");
+            assert_eq!(
+                again.present,
+                !clean_start && away_s.unwrap_or(0) < expiry_s.into(),
+                "{case:?}"
+            );
+            assert_eq!(
+                lost(&mut node, again, true),
+                1,
+                "the next connection has no grace period"
+            );
+        }
+    }
+}
+
+#[test]
+fn the_will_of_a_redirected_client_that_stays_away_is_published_once() {
+    for (delay_s, expiry_s, due_s) in [(0, 0, 10), (30, 0, 10), (0, 2, 10), (0, 60, 10), (30, 60, 30)] {
+        let mut node = Harness::new();
+        let connection = node.connect_as("a", false, expiry_s, Some(will(delay_s))).0;
+        node.send(connection, Redirect { will_grace_s: 10 });
+        assert_eq!(lost(&mut node, connection, true), 0);
+        for (step_us, expected) in [(due_s * 1_000_000 - 1, 0), (1, 1), (0, 0)] {
+            node.now_us += step_us;
+            assert_eq!(published(&node.items(&[Item::EndDue { limit: 9 }])), expected);
+        }
+        assert_eq!(node.session("a").is_some(), expiry_s == 60);
+    }
 }

@@ -97,7 +97,7 @@ fn verify_sessions(state: &State, snapshot: &StateSnapshot) {
                 .connection
                 .is_none_or(|connection| connection.fence <= state.fence())
         );
-        assert!(session.connection.is_some() || session.expiry_s > 0);
+        assert!(session.connection.is_some() || session.expiry_s > 0 || session.will_due_us.is_some());
     }
 }
 

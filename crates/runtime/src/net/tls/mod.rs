@@ -36,7 +36,9 @@ pub enum TlsError {
         error: io::Error,
     },
     /// Other users of this machine can access the key.
-    #[error("all users of this machine can access {path}; run `chmod o-rwx {path}`")]
+    #[error(
+        "all users of this machine can access {path}; run `chmod o-rwx {path}`, or in Kubernetes give the volume `defaultMode: 0440` and the pod an `fsGroup`"
+    )]
     Permissions {
         /// The file.
         path: PathBuf,

@@ -1,18 +1,21 @@
 //! One node over all its restarts.
 
+mod listed;
+
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
 
 use banyan_consensus::replica::ReplicaOpenError;
 use banyan_core::state::TombstoneBounds;
-use banyan_node::server::{RunError, Server};
+use banyan_node::server::{Ending, RunError, Server};
 use banyan_service::components::Components;
 use banyan_settings::join_token::JoinToken;
 use banyan_settings::{Address, Entry, InitialMember, Settings};
 use banyan_storage::fatal::FatalError;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
+use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 
 use super::ClusterSettings;
@@ -101,6 +104,8 @@ pub struct SimNode {
     /// Number of starts that ended because the node was removed.
     removals: AtomicU32,
     admission_refused: AtomicBool,
+    /// Stands for SIGTERM.
+    terminate: Notify,
 }
 
 impl SimNode {
@@ -145,6 +150,7 @@ impl SimNode {
             refused: Mutex::default(),
             removals: AtomicU32::new(0),
             admission_refused: AtomicBool::new(false),
+            terminate: Notify::new(),
             name,
         }
     }
@@ -215,6 +221,11 @@ impl SimNode {
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> Option<AbortHandle> {
         let runtime = self.runtime.lock();
         runtime.as_ref().map(|runtime| runtime.spawn(task).abort_handle())
+    }
+
+    /// Requests an orderly stop, if it is running.
+    pub fn terminate(&self) {
+        self.terminate.notify_waiters();
     }
 
     /// Deletes all stored data while it is down.
@@ -306,10 +317,11 @@ impl SimNode {
             functions: Arc::clone(&self.functions) as _,
             tombstone_bounds: self.tombstone_bounds,
         };
-        let settings = Settings {
+        let mut settings = Settings {
             entry: self.entry.lock().clone(),
             ..self.settings.clone()
         };
+        self.prepare_listed_start(&mut settings);
         let was_removed = self.removals() > 0;
         let exit = match Server::start(settings, components).await {
             Ok(_) if was_removed => panic!("node {} was removed, but starts again", self.id),
@@ -333,20 +345,31 @@ impl SimNode {
     async fn serve(&self, server: Server) -> Exit {
         let server = Arc::new(server);
         *self.server.lock() = Arc::downgrade(&server);
-        tokio::select! {
-            error = server.fatal().wait() => Exit {
+        let drained = async {
+            self.terminate.notified().await;
+            server.drain_before_stop().await;
+        };
+        let ending = tokio::select! {
+            error = server.fatal().wait() => return Exit {
                 is_refusal: matches!(error, FatalError::DataGone(_) | FatalError::Removed(_)),
                 reason: error.to_string(),
                 membership: MembershipOnExit::Unchanged,
             },
-            () = server.removed() => {
-                let exit = self.exit_of(&server.mark_removed());
-                // Between two steps there is no other reference.
-                if let Ok(server) = Arc::try_unwrap(server) {
-                    server.stop().await;
-                }
-                exit
-            }
+            () = server.removed() => server.mark_removed(),
+            () = server.needs_restart() => Ok(Ending::Restart),
+            () = drained => Ok(Ending::Stopped),
+        };
+        // Between two steps there is no other reference.
+        if let Ok(server) = Arc::try_unwrap(server) {
+            server.stop().await;
+        }
+        match ending {
+            Ok(ending) => Exit {
+                reason: format!("{ending:?}"),
+                is_refusal: false,
+                membership: MembershipOnExit::Unchanged,
+            },
+            Err(error) => self.exit_of(&error),
         }
     }
 

@@ -1,0 +1,46 @@
+//! Smaller defaults for a machine or container with little memory.
+
+use crate::keys::{self, Kind};
+use crate::value::{Source, Value, Values};
+
+const MIB: u64 = 1024 * 1024;
+/// The defaults need this much memory.
+const FULL_BYTES: u64 = 1024 * MIB;
+/// Memory that a node needs whatever its settings.
+const FIXED_BYTES: u64 = 128 * MIB;
+/// Smaller checkpoints and caches would save little, and cost much speed.
+const SIZE_BYTES_MIN: u64 = 4 * MIB;
+
+/// Lowers the sizes of caches and checkpoints that are not set, for a node with `memory_bytes`.
+pub(crate) fn shrink_defaults(memory_bytes: u64, values: &mut Values) {
+    let spare_bytes = memory_bytes.clamp(FIXED_BYTES, FULL_BYTES) - FIXED_BYTES;
+    for key in [
+        &keys::CHECKPOINT_BYTES,
+        &keys::CHANGE_RING_BYTES,
+        &keys::BLOCK_CACHE_BYTES,
+    ] {
+        if let Kind::Number {
+            default: Some(default), ..
+        } = key.kind
+        {
+            let bytes = default * spare_bytes / (FULL_BYTES - FIXED_BYTES);
+            values.put_if_absent(key, Value::Number(bytes.max(SIZE_BYTES_MIN)), Source::Default);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn defaults_follow_the_memory_and_given_sizes_stay() {
+        for (memory_mib, expected_mib) in [(64, 4), (256, 9), (512, 27), (1024, 64), (1 << 30, 64)] {
+            let mut values = Values::default();
+            values.put(&keys::BLOCK_CACHE_BYTES, Value::Number(100 * MIB), Source::Environment);
+            shrink_defaults(memory_mib * MIB, &mut values);
+            assert_eq!(values.number(&keys::CHECKPOINT_BYTES).unwrap() / MIB, expected_mib);
+            assert_eq!(values.number(&keys::BLOCK_CACHE_BYTES), Some(100 * MIB));
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! A cluster that follows a list of nodes (`nodes`, `nodes_file`). ADR 22 gives the reasons.
+//!
+//! Nodes poll the listed addresses for reports. A node without a cluster decides from them whether to found one or to apply to one.
+//! The leader decides from them which node to admit or to remove. No node acts on a request of another.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `report` | the poll and its answer |
+//! | `entry_rules`, `entry` | the next step of a node without a cluster, and its execution |
+//! | `member_rules`, `members` | the next change of the members, and its execution |
+//! | `aside` | moves the data of a removed node aside |
+
+mod aside;
+mod entry;
+mod entry_rules;
+mod member_rules;
+mod members;
+mod report;
+#[cfg(test)]
+mod rules_test;
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use banyan_peer::wire;
+use banyan_runtime::blocking;
+use banyan_runtime::files::text;
+use banyan_runtime::net::Net;
+use banyan_service::Layers;
+use banyan_service::drain::Drain;
+use banyan_service::members::{JoinAnswer, JoinQuestion};
+use banyan_settings::node_list::{ListSettings, NodeList};
+use banyan_settings::{Entry, Settings};
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+pub(super) use self::aside::set_aside;
+pub(super) use self::report::Poll;
+use super::founding::Founder;
+
+/// A problem is logged once it has lasted this long.
+const LOG_AFTER: Duration = Duration::from_secs(2);
+
+/// This node, if it has a list.
+pub(super) struct ListedNode {
+    /// Cancelled once the data directory contains an id that the running node does not have.
+    pub(super) restart: CancellationToken,
+    settings: Settings,
+    list: ListSettings,
+    layers: Layers,
+    founder: Arc<Founder>,
+    net: Arc<dyn Net>,
+    /// Changes only between two rounds of polls, so this node never reports another list than it acts on.
+    nodes: Mutex<NodeList>,
+    file_problem: Mutex<Lasting>,
+    /// The id of the founding that this node wants to join.
+    applies_to: Mutex<Option<u64>>,
+    drain: OnceLock<Arc<Drain>>,
+}
+
+impl ListedNode {
+    pub(super) fn new(
+        settings: &Settings,
+        layers: &Layers,
+        founder: &Arc<Founder>,
+        net: &Arc<dyn Net>,
+    ) -> Option<Arc<Self>> {
+        let Entry::Listed(list) = &settings.entry else {
+            return None;
+        };
+        Some(Arc::new(Self {
+            restart: CancellationToken::new(),
+            settings: settings.clone(),
+            list: list.clone(),
+            layers: layers.clone(),
+            founder: Arc::clone(founder),
+            net: Arc::clone(net),
+            nodes: Mutex::new(list.nodes.clone()),
+            file_problem: Mutex::default(),
+            applies_to: Mutex::default(),
+            drain: OnceLock::new(),
+        }))
+    }
+
+    /// Refuses the join `request` of a node that has a token, but is not listed: the leader would remove it at once.
+    pub(super) fn refuse_unlisted(&self, request: &Bytes) -> Option<Bytes> {
+        let Ok(JoinQuestion::Enter { address, .. }) = wire::decode(request) else {
+            return None;
+        };
+        let reason = "the cluster follows a list of nodes that lacks this address; add it to `nodes` on all of them, and give this \
+                      node the same list instead of `join` and `join_token`";
+        (!self.nodes.lock().contains(&address)).then(|| wire::encode(&JoinAnswer::Refused(reason.to_owned())))
+    }
+
+    fn address(&self) -> &str {
+        self.settings.peer_advertise.as_str()
+    }
+
+    /// Reads `nodes_file` again, and returns the list. While the file is invalid, the last valid list stays.
+    async fn reload(&self) -> NodeList {
+        let Some(path) = &self.list.file else {
+            return self.list.nodes.clone();
+        };
+        let (disk, file) = (Arc::clone(&self.layers.components.disk), path.clone());
+        let read = blocking::run(move || {
+            let bytes = disk.read(&file).map_err(|error| error.to_string())?;
+            let text = text::read_from(&bytes[..], text::SMALL_BYTES_MAX).map_err(|error| error.to_string())?;
+            NodeList::from_lines(&text).map_err(|error| error.to_string())
+        });
+        let read = read.await;
+        if let Some(error) = self.file_problem.lock().update(read.clone().err()) {
+            tracing::warn!(file = %path.display(), error, "cannot reload `nodes_file`; keeping the previous list");
+        }
+        let mut nodes = self.nodes.lock();
+        if let Some(new) = read.ok().filter(|new| *new != *nodes) {
+            tracing::info!(nodes = %new, "list of nodes changed");
+            *nodes = new;
+        }
+        nodes.clone()
+    }
+}
+
+/// Selects the problems that last, for the log.
+#[derive(Default)]
+struct Lasting {
+    problem: Option<String>,
+    /// Since when there is any problem.
+    since: Option<Instant>,
+}
+
+impl Lasting {
+    /// Records the current problem. Returns it if it is to be logged now.
+    fn update(&mut self, problem: Option<String>) -> Option<&str> {
+        if problem.is_none() {
+            *self = Self::default();
+            return None;
+        }
+        if self.since.get_or_insert_with(Instant::now).elapsed() < LOG_AFTER || problem == self.problem {
+            return None;
+        }
+        self.problem = problem;
+        self.problem.as_deref()
+    }
+}
