@@ -1,0 +1,71 @@
+// Lints and renders the Helm chart, without a cluster.
+
+import assert from 'node:assert/strict'
+import { readdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+
+import { step } from '../support/check.mjs'
+import { directory, run } from '../support/sandbox.mjs'
+
+const CHART = fileURLToPath(new URL('../../ops/helm/banyan', import.meta.url))
+const KUBERNETES = '--kube-version=1.30.0'
+
+/** @type {(values: string, file?: string) => Promise<string>} */
+const render = (values, file = 'secrets-values.yaml') =>
+  run('helm', ['template', 'plant', CHART, KUBERNETES, `--values=${CHART}/ci/${file}`, `--set=${values}`])
+
+/** @type {(manifests: string, pattern: RegExp) => string} */
+const find = (manifests, pattern) => pattern.exec(manifests)?.[1] ?? assert.fail(`the chart contains no ${pattern}`)
+
+for (const file of readdirSync(join(CHART, 'ci'))) {
+  await step(`${file} passes the lint, and gives valid settings`, async () => {
+    await run('helm', ['lint', '--strict', CHART, KUBERNETES, `--values=${CHART}/ci/${file}`])
+    const manifests = await render('', file)
+    const [settings, nodes] = [/banyan.toml: \|\n((?: {4}.*\n)+)/, /nodes: \|\n((?: {4}.*\n)+)/].map((key) =>
+      find(manifests, key),
+    )
+    const address = `plant-banyan-0${find(manifests, /\$\(POD_NAME\)(.*)/)}`
+    assert.ok(nodes.includes(address))
+    writeFileSync(join(directory, 'nodes'), nodes)
+    writeFileSync(join(directory, 'banyan.toml'), `peer_advertise = "${address}"\n${settings.replace('/etc/banyan/config/', '')}`)
+    await run('banyan', ['config', 'check', 'banyan.toml'])
+  })
+}
+
+await step('the chart has the version of the program, and its alert rules', async () => {
+  const manifests = await render('', 'everything-values.yaml')
+  assert.equal(await run('banyan', ['--version']), `banyan ${find(manifests, /version: "(.*)"/)}\n`)
+  assert.match(manifests, /banyan_ready\{job="plant-banyan", namespace=/)
+})
+
+await step('new settings restart the pods, and scaling does not', async () => {
+  const rendered = await Promise.all(['', 'replicas=5,members=4', 'settings.drain_rate=9'].map((values) => render(values)))
+  const [usual, scaled, changed] = rendered.map((manifests) => find(manifests, /checksum\/pod: (.*)/))
+  assert.deepEqual([scaled === usual, changed === usual], [true, false])
+})
+
+await step('a recovery changes nothing unless it is confirmed, and a restored claim is kept', async () => {
+  assert.match(await render('stopped=true,recover.pod=plant-banyan-2'), /--dry-run[^]*claimName: data-plant-banyan-2/)
+  assert.match(await render('stopped=true,restore.file=a,backup.claim=b'), /resource-policy: keep/)
+})
+
+await step('wrong values are refused with their remedy', async () => {
+  for (const [values, reason] of Object.entries({
+    'replica=5': /dditional propert/,
+    'replicas=0': /schema/,
+    'members=4': /must not exceed/,
+    'image.repository=': /set image.repository/,
+    'admin.secret=': /set admin.secret/,
+    'tls.peerSecret=': /need certificates/,
+    'settings.data_dir=/x': /the chart determines/,
+    'settings.tls_client_certificates=required': /set plaintext.http/,
+    'backup.enabled=true': /set backup.claim/,
+    'monitoring.enabled=true': /set monitoring.tokenSecret/,
+    'restore.file=a,backup.claim=b': /need stopped=true/,
+    'stopped=true,recover.pod=plant-banyan-3': /would not be a member/,
+    'stopped=true,recover.pod=other-2': /the name of a pod/,
+  })) {
+    await assert.rejects(render(values), { stderr: reason })
+  }
+})

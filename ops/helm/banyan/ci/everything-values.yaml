@@ -1,0 +1,26 @@
+# Every optional part of a running cluster.
+image: { repository: registry.example.org/banyan, tag: "1" }
+imagePullSecrets: [{ name: registry }]
+replicas: 5
+admin: { secret: banyan-admin }
+tls:
+  serverName: mqtt.example.org
+  clientCaSecret: devices
+  certManager: { enabled: true, dnsNames: [banyan.example.org] }
+plaintext: { mqtt: true, http: true }
+service:
+  type: LoadBalancer
+  annotations: { example.org/internal: "true" }
+  spec: { externalTrafficPolicy: Local }
+settings: { connections_max: 1000000, proxy_protocol: [mqtts], console: false, checkpoint_bytes: 128 MiB }
+storage: { className: fast }
+nodeSelector: { disk: ssd }
+tolerations: [{ key: dedicated, operator: Exists }]
+priorityClassName: high
+podLabels: { team: plant }
+podAnnotations: { example.org/owner: plant }
+extraEnv: [{ name: TOKIO_WORKER_THREADS, value: "2" }]
+extraVolumes: [{ name: sites, configMap: { name: sites-ca } }]
+extraVolumeMounts: [{ name: sites, mountPath: /etc/sites }]
+monitoring: { enabled: true, tokenSecret: banyan-monitor, labels: { release: prometheus } }
+backup: { enabled: true, claim: backups, tokenSecret: banyan-backup }

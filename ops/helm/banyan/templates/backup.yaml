@@ -1,0 +1,54 @@
+{{- if .Values.backup.enabled }}
+apiVersion: batch/v1
+kind: CronJob
+{{ include "banyan.metadata" (list . "-backup") }}
+spec:
+  schedule: {{ quote .Values.backup.schedule }}
+  suspend: {{ .Values.stopped }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 3
+      # A pod that stays pending would block all later backups.
+      activeDeadlineSeconds: 21600
+      template:
+        metadata:
+          labels: {{- include "banyan.labels" . | nindent 12 }}
+        spec:
+          {{- include "banyan.commonPod" . | nindent 10 }}
+          restartPolicy: Never
+          containers:
+            - name: backup
+              {{- include "banyan.commonContainer" . | nindent 14 }}
+              command: [banyanctl, snapshot, save, /backups]
+              args:
+                - --keep={{ int .Values.backup.keep }}
+                - --token-file=/etc/banyan/token/token
+                {{- if eq (include "banyan.internalListener" .) "https" }}
+                - --endpoint={{ include "banyan.origin" . }}
+                - --ca=/etc/banyan/ca/ca.crt
+                {{- else }}
+                - --endpoint=http://{{ include "banyan.name" . }}-peers:8080
+                {{- end }}
+              resources:
+                requests: { cpu: 100m }
+                limits: { memory: 256Mi }
+              volumeMounts:
+                - { name: backups, mountPath: /backups }
+                - { name: token, mountPath: /etc/banyan/token, readOnly: true }
+                - { name: ca, mountPath: /etc/banyan/ca, readOnly: true }
+          volumes:
+            - name: backups
+              persistentVolumeClaim:
+                claimName: {{ required "set backup.claim to a PersistentVolumeClaim for the snapshots" .Values.backup.claim | quote }}
+            - name: token
+              secret:
+                secretName: {{ required "set backup.tokenSecret to a Secret whose key `token` has the right `admin`" .Values.backup.tokenSecret | quote }}
+                defaultMode: 288 # 0440
+            - name: ca
+              secret:
+                secretName: {{ include "banyan.serverCaSecret" . | quote }}
+                items: [{ key: ca.crt, path: ca.crt }]
+                # Without the key, the Job fails at once and names the file.
+                optional: true
+{{- end }}

@@ -1,0 +1,143 @@
+# docs/kubernetes.md shows how to install and operate this chart.
+
+image:
+  # Required. Build the image from the repository's Dockerfile, and push it to your registry.
+  repository: ""
+  # If empty, the appVersion of the chart.
+  tag: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+# If empty, resources are named after the release. It cannot change later, like clusterDomain.
+fullnameOverride: ""
+clusterDomain: cluster.local
+# Set true if pods have IPv6 addresses.
+ipv6: false
+
+# Number of pods. Change it with Helm: `kubectl scale` does not change the members.
+replicas: 3
+# Number of pods that are members; 0: all. Lets the last pods leave the cluster before they stop.
+members: 0
+# Stops all pods, and keeps their volumes and the members.
+stopped: false
+
+admin:
+  # Required. A Secret with the first password of the user `admin`, under `key`.
+  secret: ""
+  key: password
+
+# Required: either certManager.enabled, or peerSecret and serverSecret.
+tls:
+  # A Secret with tls.crt, tls.key and ca.crt for connections between nodes. Its CA must sign nothing else.
+  peerSecret: ""
+  # A Secret with tls.crt and tls.key that nodes present to clients.
+  serverSecret: ""
+  # A Secret with the ca.crt by which backups and Prometheus verify that certificate. If empty, the same Secret.
+  serverCaSecret: ""
+  # The name under which clients reach the Service; the certificate must contain it. If empty, NAME.NAMESPACE.svc.
+  serverName: ""
+  # A Secret with the ca.crt of device certificates. Clients may then present a certificate.
+  clientCaSecret: ""
+  certManager:
+    # Creates each of the two Secrets that is not given, with a private CA for each.
+    enabled: false
+    # The issuer of the server certificate instead of a private CA, as in {kind: ClusterIssuer, name: company}.
+    issuerRef: {}
+    # More names for the server certificate.
+    dnsNames: []
+
+# Listeners without TLS, for a proxy that terminates it. They also require credentials.
+plaintext:
+  mqtt: false
+  http: false
+
+service:
+  type: ClusterIP
+  annotations: {}
+  # http: 0 leaves that listener out of the Service.
+  ports: { mqtts: 8883, https: 8443, mqtt: 1883, http: 8080 }
+  # More fields of the Service, as in {externalTrafficPolicy: Local}.
+  spec: {}
+
+# Settings of the nodes (docs/settings.md), as in {drain_will_delay_s: 30}. A change restarts one pod after the other.
+settings: {}
+# Longest time in which a stopping pod hands its clients over. The pod's grace period is 20 s longer.
+drainSeconds: 30
+
+# For 10,000 devices. 100,000 need 2Gi; a million need 8Gi and 4 cores (docs/operations.md, "Size").
+# There is no CPU limit, because throttling delays heartbeats.
+resources:
+  requests: { cpu: 2 }
+  limits: { memory: 1Gi }
+
+# The claim of each pod. Kubernetes permits no later change here: enlarge the claims themselves.
+storage:
+  size: 10Gi
+  className: ""
+
+# Set false for a test cluster with fewer machines than pods.
+onePodPerHost: true
+# DoNotSchedule enforces an even spread over zones, but needs a zone label on every machine.
+zoneSpread: ScheduleAnyway
+disruptionBudget: true
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podLabels: {}
+podAnnotations: {}
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+
+# On OpenShift, set the three ids to null.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  # Otherwise each start would make all data files readable for the group.
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ALL] }
+
+probes:
+  # A node answers only once it has opened its storage.
+  startup: { periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 300 }
+  # Does not depend on a quorum, which a restart cannot bring back.
+  liveness: { periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6 }
+  # Outlasts an election.
+  readiness: { periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 3 }
+
+# A ServiceMonitor and the alert rules, for the Prometheus Operator.
+monitoring:
+  enabled: false
+  # A Secret whose key `token` has the right `monitor`.
+  tokenSecret: ""
+  interval: 15s
+  rules: true
+  # Labels by which your Prometheus selects both.
+  labels: {}
+
+# A CronJob that saves snapshots.
+backup:
+  enabled: false
+  schedule: "0 3 * * *"
+  # Number of snapshots to keep.
+  keep: 7
+  # A PersistentVolumeClaim of yours for the snapshots of this release alone. A restore also reads from it.
+  claim: ""
+  # A Secret whose key `token` has the right `admin`.
+  tokenSecret: ""
+
+# With `stopped`: a Job restores this file of backup.claim into a new volume for the first pod.
+restore:
+  file: ""
+  # More arguments of `banyanctl snapshot restore`, as in [--drop-tokens, --admin-password-file=/etc/banyan/admin/password].
+  args: []
+
+# With `stopped`: a Job examines the volume of this pod, as in banyan-2. With `confirm`, it makes a new cluster of that data.
+recover:
+  pod: ""
+  confirm: false
