@@ -128,12 +128,25 @@ async function measureStarts() {
       link ? 2500 : 500,
     )
   }
+  report('first paint of one line of text from the node, for comparison, ms', await repeat(paintText))
   const times = await repeat(() => coldStart('views/values', 'tbody tr:nth-child(200)'))
   report(
     '200 rows of a view, with the start of the page, ms',
     times.map(([, rows]) => rows),
   )
   report('200 rows of a view, in an open page, ms', await repeat(openView), 500)
+}
+
+async function paintText() {
+  const page = await openPage('about:blank')
+  await page.goto(`${nodes[0].url}/health/live`)
+  const time = await page.evaluate(async () => {
+    const read = () => performance.getEntriesByName('first-contentful-paint')[0]?.startTime
+    while (!read()) await new Promise((resolve) => setTimeout(resolve, 200))
+    return read()
+  })
+  await closePages()
+  return time
 }
 
 async function openView() {

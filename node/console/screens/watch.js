@@ -48,6 +48,8 @@ export function open(root, { query }, signal) {
   const messages = []
   /** @type {Content} */
   let status = 'Connecting…'
+  /** @type {Received | undefined} the message of the first row */
+  let drawn
   let paused = new AbortController()
   const [problem, rate, list] = [h('div', 'contents'), h('p', 'muted'), h('div', 'messages')]
   const choice = form(
@@ -69,6 +71,10 @@ export function open(root, { query }, signal) {
 
   function draw() {
     render(rate, paused.signal.aborted ? 'Paused. Messages that arrive now are not shown.' : status)
+    // The oldest rows move to the top for the new messages. The others keep their text, and need no new layout.
+    const [body, added] = [list.querySelector('tbody'), drawn ? messages.indexOf(drawn) : 0]
+    if (body?.rows.length === RATE && added > 0) body.prepend(...[...body.rows].slice(-added))
+    drawn = messages[0]
     render(list, tableOf(messages, filter))
   }
 
