@@ -9,7 +9,8 @@
 use std::time::Duration;
 
 use banyan_core::store::{SortedChanges, StoreError};
-use fjall::{AbstractTree, Database, Keyspace};
+use fjall::{Database, Keyspace};
+use lsm_tree::AbstractTree;
 
 use super::error::store_error;
 
@@ -86,9 +87,10 @@ mod tests {
 
     use banyan_core::store::{Direction, SortedBatch, Store, StoreSnapshot, WriteBatch};
     use bytes::Bytes;
+    use fjall::KeyspaceCreateOptions;
     use fjall::compaction::Leveled;
     use fjall::compaction::filter::{CompactionFilter, Context, Factory, ItemAccessor, Verdict};
-    use fjall::{AbstractTree, KeyspaceCreateOptions};
+    use lsm_tree::AbstractTree;
     use tokio::time::Instant;
 
     use super::*;
