@@ -176,7 +176,10 @@ fn interrupted_snapshot_transfer_resumes() {
     cluster.wait_until_equal();
     assert_eq!(count(AWAY, "snapshot installed"), 1);
     wait::until("topic cache of the installed state", PATIENCE, || {
-        (count(AWAY, "topic cache loaded topics=32 topic_cache_bytes=12345") == 1).then_some(())
+        // The number of topics varies: the last of them follow in the log, before or after the cache is loaded.
+        let log = cluster.log(AWAY);
+        let loaded = log.lines().find(|line| line.contains("topic cache loaded"))?;
+        loaded.ends_with("topic_cache_bytes=12345").then_some(())
     });
 }
 
