@@ -176,10 +176,7 @@ fn interrupted_snapshot_transfer_resumes() {
     cluster.wait_until_equal();
     assert_eq!(count(AWAY, "snapshot installed"), 1);
     wait::until("topic cache of the installed state", PATIENCE, || {
-        // The number of topics varies: the last of them follow in the log, before or after the cache is loaded.
-        let log = cluster.log(AWAY);
-        let loaded = log.lines().find(|line| line.contains("topic cache loaded"))?;
-        loaded.ends_with("topic_cache_bytes=12345").then_some(())
+        (count(AWAY, "topic cache loaded topics=32 topic_cache_bytes=12345") == 1).then_some(())
     });
 }
 
@@ -230,15 +227,17 @@ fn the_log_is_purged_beyond_a_follower_that_is_too_slow() {
     cluster.wait_until_equal();
 }
 
-/// Stops node 3, and writes `value` to as many `topics` until the others have purged the log that it needs. Returns the writer.
+/// Stops node 3, and writes `value` to as many `topics` until the others have purged a write to each, so that
+/// their snapshots contain all of them. Returns the writer.
 fn leave_behind(cluster: &Cluster, topics: usize, value: &[u8]) -> Client {
     assert!(cluster.stop(AWAY).success(), "node 3 stops cleanly");
-    let held = cluster.member(0).and_then(|member| member.last_log_index);
     let mut writer = Client::connect_soon(cluster.mqtt(0), &ConnectOptions::v5("writer"));
-    wait::until("log purged beyond the position of node 3", CATCH_UP_TIMEOUT, || {
-        (0..topics).for_each(|number| write_large(&mut writer, number, value));
+    (0..topics).for_each(|number| write_large(&mut writer, number, value));
+    let written = cluster.member(0).expect("node 1 answers").last_log_index;
+    wait::until("log purged beyond the last new topic", CATCH_UP_TIMEOUT, || {
+        write_large(&mut writer, 0, value);
         let purged = |index| cluster.member(index).and_then(|member| member.purged_index);
-        (purged(0) > held && purged(1) > held).then_some(())
+        (purged(0) > written && purged(1) > written).then_some(())
     });
     writer
 }

@@ -8,9 +8,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use banyan_sim::apart;
 use banyan_sim::invariants::coverage::{
-    BANK_TRANSFERS, Coverage, LEADER_CHANGES, LISTED_GROWTHS, LISTED_SHRINKS, MESH_CONFLICTS, MESH_RESTORES,
-    MESH_RESUMED_SYNCS, MESH_TRANSFERS, ORIGIN_RESENDS, REFUSED_CORRUPTIONS, REFUSED_READS, REQUIRED_OF_FLEET,
-    REQUIRED_OF_FOUNDING, SNAPSHOT_INSTALLS, VIEW_CHANGE_OVERS, VIEW_COPIES, VIEW_PAIRS, VIEW_QUERIES,
+    BANK_TRANSFERS, Coverage, LEADER_CHANGES, LISTED_GROWTHS, LISTED_RECOVERIES, LISTED_REPLACEMENTS, LISTED_SHRINKS,
+    MESH_CONFLICTS, MESH_RESTORES, MESH_RESUMED_SYNCS, MESH_TRANSFERS, ORIGIN_RESENDS, REFUSED_CORRUPTIONS,
+    REFUSED_READS, REQUIRED_OF_FLEET, REQUIRED_OF_FOUNDING, SNAPSHOT_INSTALLS, VIEW_CHANGE_OVERS, VIEW_COPIES,
+    VIEW_PAIRS, VIEW_QUERIES,
 };
 
 /// Together these contain every event in [`MUST_SEE`]. Rarer events are required of a set of a hundred seeds
@@ -104,8 +105,9 @@ fn emptied_disks_found_no_second_cluster() {
 
 #[test]
 fn a_cluster_follows_its_list() {
-    let coverage = run_scenario("listed", 0..2);
-    for name in [LISTED_GROWTHS, LISTED_SHRINKS] {
+    let mut coverage = run_scenario("listed", 0..2);
+    coverage.merge(&run_scenario("listed", 7..8));
+    for name in [LISTED_GROWTHS, LISTED_SHRINKS, LISTED_REPLACEMENTS, LISTED_RECOVERIES] {
         assert!(coverage.get(name) > 0, "these seeds contain no {name}");
     }
 }

@@ -146,6 +146,7 @@ fn sigterm_drains_and_spares_the_wills_of_clients_that_return() {
         Client::connect_soon(cluster.mqtt(1), options)
     });
     assert!(cluster.wait_for_end(0).success());
+    assert!(cluster.log(0).contains("drain started"), "SIGTERM started no drain");
     let status = |name: &str| {
         cluster
             .get(2, &format!("/v1/topics/will/{name}"))

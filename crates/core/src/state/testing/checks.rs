@@ -97,7 +97,8 @@ fn verify_sessions(state: &State, snapshot: &StateSnapshot) {
                 .connection
                 .is_none_or(|connection| connection.fence <= state.fence())
         );
-        assert!(session.connection.is_some() || session.expiry_s > 0 || session.will_due_us.is_some());
+        let is_in_grace = session.will_grace_s > 0 && session.will_due_us.is_some();
+        assert!(session.connection.is_some() || session.expiry_s > 0 || is_in_grace);
     }
 }
 
