@@ -79,6 +79,17 @@ pub(super) struct Membership {
 }
 
 impl Report {
+    /// Refuses the id 0, because a log entry that contains it cannot be decoded.
+    pub(super) fn parse(json: &[u8]) -> Result<Self, String> {
+        let report: Self = serde_json::from_slice(json).map_err(|error| error.to_string())?;
+        match report.membership() {
+            Some(membership) if report.node_id == 0 || membership.assigned_id == Some(0) => {
+                Err("a node id is 0".to_owned())
+            }
+            _ => Ok(report),
+        }
+    }
+
     pub(super) fn membership(&self) -> Option<&Membership> {
         match &self.stage {
             Stage::Member(membership) => Some(membership),
@@ -129,8 +140,7 @@ impl ListedNode {
         if !self.list.secret.has_signed(&poll.signed_bytes(report), signature) {
             return Err("has another `join_secret`: set the same on every node".to_owned());
         }
-        let report: Report =
-            serde_json::from_slice(report).map_err(|error| format!("has sent an invalid answer: {error}"))?;
+        let report = Report::parse(report).map_err(|error| format!("has sent an invalid answer: {error}"))?;
         if report.address != address {
             return Err(format!(
                 "has `peer_advertise = {:?}`: write the same address in the list",

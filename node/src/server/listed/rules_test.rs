@@ -158,3 +158,19 @@ fn an_unlisted_member_leaves_once_the_listed_ones_and_a_majority_agree() {
         assert!(reason.contains(expected), "{words}: {reason}");
     }
 }
+
+#[test]
+fn a_report_with_the_id_0_is_refused() {
+    let report = reports("m1")["1:1"].clone().unwrap();
+    let json = serde_json::to_string(&report).unwrap();
+    assert_eq!(Report::parse(json.as_bytes()), Ok(report));
+    for (valid, invalid) in [
+        (r#""node_id":1"#, r#""node_id":0"#),
+        (r#""assigned_id":null"#, r#""assigned_id":0"#),
+    ] {
+        assert_eq!(
+            Report::parse(json.replace(valid, invalid).as_bytes()),
+            Err("a node id is 0".to_owned())
+        );
+    }
+}
