@@ -64,7 +64,7 @@ impl Readiness {
     /// The reason why they may not, as readable text.
     pub fn check_state(&self) -> Result<(), String> {
         if self.is_hidden.load(Ordering::Acquire) {
-            if self.replica.snapshot().origin(self.replica.node_id()).is_none() {
+            if !self.replica.has_own_origin() {
                 return self.check();
             }
             self.is_hidden.store(false, Ordering::Release);

@@ -95,6 +95,12 @@ impl Replica {
         self.shared.snapshot()
     }
 
+    /// Whether that state contains the origin of this node. Takes no snapshot.
+    #[must_use]
+    pub fn has_own_origin(&self) -> bool {
+        matches!(self.shared.state.origin(self.node_id()), Ok(Some(_)))
+    }
+
     /// The databases in that state.
     #[must_use]
     pub fn databases(&self) -> Databases {
