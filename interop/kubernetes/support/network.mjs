@@ -1,5 +1,6 @@
 // Addresses of pods, their names, and the Service. The suite runs in network and mount namespaces of its own.
 
+import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { connect, createServer } from 'node:net'
 import { join } from 'node:path'
@@ -20,6 +21,7 @@ let readyAddresses = []
 const shell = (script) => run('sh', ['-ec', script])
 
 export async function startNetwork() {
+  assert.equal(process.pid, 1, 'this suite changes /run and the network: start it with `interop/run kubernetes`')
   await shell(`mount -t tmpfs tmpfs /run
     ip link set lo up
     ip link add pods address 02:00:00:00:00:01 up type bridge
