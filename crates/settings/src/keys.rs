@@ -15,7 +15,7 @@ use crate::value::Values;
 use crate::{Address, ClientListener, Entry, LogFormat, PageOrigin, Remotes, TlsSettings};
 
 const KIB: u64 = 1024;
-const MIB: u64 = 1024 * KIB;
+pub(crate) const MIB: u64 = 1024 * KIB;
 const GIB: u64 = 1024 * MIB;
 const TIB: u64 = 1024 * GIB;
 

@@ -43,9 +43,9 @@ mod remotes;
 mod validate;
 mod value;
 
-use banyan_runtime::metrics::process;
 use std::path::{Path, PathBuf};
 
+use banyan_runtime::metrics::process;
 use banyan_runtime::net::tls::TlsFiles;
 use banyan_runtime::net::tls::clients::ClientCertificates;
 

@@ -1,9 +1,8 @@
 //! Smaller defaults for a machine or container with little memory.
 
-use crate::keys::{self, Kind};
+use crate::keys::{self, Kind, MIB};
 use crate::value::{Source, Value, Values};
 
-const MIB: u64 = 1024 * 1024;
 /// The defaults need this much memory.
 const FULL_BYTES: u64 = 1024 * MIB;
 /// Memory that a node needs whatever its settings.

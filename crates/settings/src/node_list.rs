@@ -32,7 +32,7 @@ pub enum NodeListError {
     /// It has too few or too many entries.
     #[error("the list has {0} addresses: write 1 to {NODES_MAX}, as in `node1.example.org:7400`")]
     Count(usize),
-    /// An entry is no address.
+    /// An entry is not a valid address.
     #[error(transparent)]
     Address(#[from] AddressError),
     /// An entry is written as in `members`.

@@ -18,7 +18,7 @@
 //!                                                        1 Put, 2 Delete, 3 DeleteFilter, 4 Event, 5 Connect, 6 Disconnect,
 //!                                                        7 Subscribe, 8 Unsubscribe, 9 Release, 10 Progress, 11 CaughtUp,
 //!                                                        12 Kick, 13 Security, 14 Blind, 15 DeleteUnchanged,
-//!                                                        16 Transaction, 17 SetDefaults, 18 ChangeView, 19 Sync, 20 Redirect (see `sync.rs`)
+//!                                                        16 Transaction, 17 SetDefaults, 18 ChangeView, 19 Sync (see `sync.rs`), 20 Redirect
 //! key        0x21 u8 | id u128 | request u128
 //!            or 0x22 u8 | id u128 | request u128 | number u64, not 0: only with Put, Delete and Event, also Blind
 //! sender     0x20 u8 | fence u64 | packet_id u16         packet_id 0: none

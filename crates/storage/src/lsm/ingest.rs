@@ -14,7 +14,7 @@ use lsm_tree::AbstractTree;
 
 use super::error::store_error;
 
-/// A batch of this [size](SortedChanges::bytes) is always ingested.
+/// A batch of this [size](SortedChanges::bytes) is worth ingesting, whatever the size of the memtable.
 pub(super) const BATCH_BYTES_MIN: usize = 16 * 1024 * 1024;
 /// The lowest limit of the memtable, and the size at which fjall flushes it by itself.
 const MEMTABLE_BYTES: (u64, u64) = (4 * 1024 * 1024, 64 * 1024 * 1024);

@@ -149,7 +149,7 @@ impl Founder {
         while !self.replica.has_data() {
             tokio::time::sleep(PAUSE_MAX).await;
         }
-        let record = self.record.lock().clone();
+        let record = self.record();
         if let Record::Founded(founding) = record {
             self.store(Record::HasData(founding)).await?;
         }
@@ -159,7 +159,7 @@ impl Founder {
 
     /// Answers the question of node `from`, which has no cluster.
     pub(super) async fn answer(&self, from: u64, request: &[u8]) -> Result<Bytes, String> {
-        let record = self.record.lock().clone();
+        let record = self.record();
         if record.founding().is_some() && self.peers.identity().ids().is_none() {
             return Err("it is storing the founding".to_owned());
         }

@@ -35,7 +35,7 @@ impl Founding {
         }
     }
 
-    /// A founding without an id of its own, as versions before 0.3 make it.
+    /// A founding whose id is its plan, as with every founding by a version before 0.3.
     pub(in crate::server) fn of_plan(plan: u64) -> Self {
         Self {
             id: plan,

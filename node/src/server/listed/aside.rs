@@ -35,7 +35,7 @@ pub(in crate::server) fn set_aside(disk: &dyn Disk, data_dir: &Path, nonce: u64)
     let move_all = |names: &[&str]| {
         move_durably(disk, data_dir, &aside, names).map_err(|error| {
             RunError::DataDirectory(format!(
-                "this node was removed from its cluster, and cannot move its data to {}: {error}{}; or give it an empty data directory",
+                "this node was removed from its cluster, and cannot move its data to {}: {error}{}; alternatively, give the node an empty data directory",
                 aside.display(),
                 remedy(&error, data_dir)
             ))

@@ -116,7 +116,7 @@ fn emptied_nodes_wait_for_the_data_and_join_its_recovery() {
     wait_for_reason(&cluster, 0, "no quorum to admit it");
     assert_eq!(cluster.get(0, "/v1/topics/kept?consistency=local").unwrap().0, 503);
 
-    // Not even if the last disk is missing for a while.
+    // They found no new cluster, even if the last disk is missing for a while.
     cluster.kill(2);
     let (data_dir, detached) = (cluster.data_dir(2), cluster.data_dir(2).with_extension("detached"));
     fs::rename(&data_dir, &detached).unwrap();
