@@ -155,14 +155,16 @@ fn a_cluster_changes_to_a_list_one_node_at_a_time() {
         cluster.spawn_listed(0, SECRET);
         wait_for_voters(&cluster, &[2, 3, 4]);
     });
-    wait::until("a demotion", READY_TIMEOUT, || {
-        (banyanctl::run(&cluster, &[0], "member demote 3").code == 0).then_some(())
+    // The node is a learner so briefly that a waiting command can miss it.
+    wait::until("accepted demotion", READY_TIMEOUT, || {
+        (banyanctl::run(&cluster, &[0], "member demote 3 --no-wait").code == 0).then_some(())
     });
-    wait::until("a promotion", READY_TIMEOUT, || {
-        cluster
-            .indexes()
-            .find(|index| cluster.log(*index).contains("promote node 3"))
-    });
+    for step in ["demote node 3 to a learner", "promote node 3 to a voter"] {
+        wait::until(step, READY_TIMEOUT, || {
+            cluster.indexes().find(|index| cluster.log(*index).contains(step))
+        });
+    }
+    wait_for_voters(&cluster, &[2, 3, 4]);
 }
 
 #[test]
