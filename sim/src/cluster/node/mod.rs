@@ -262,6 +262,16 @@ impl SimNode {
         self.server.lock().upgrade()
     }
 
+    /// Whether it is ready. Outside its runtime, the age of its state would be measured by the real clock.
+    ///
+    /// # Errors
+    /// The reason why it is not.
+    pub fn check_readiness(&self) -> Result<(), String> {
+        let (server, runtime) = self.server().zip(self.runtime.lock().clone()).ok_or("it is down")?;
+        let _simulated_clock = runtime.enter();
+        server.service().readiness().check()
+    }
+
     /// Number of tasks in its process.
     #[must_use]
     pub fn task_count(&self) -> u64 {

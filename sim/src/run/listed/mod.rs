@@ -120,10 +120,8 @@ impl Platform<'_, '_> {
             .collect();
         let expected: BTreeSet<_> = ids.values().map(|id| (*id, true)).collect();
         for (host, server) in (1..).zip(&servers) {
-            server
-                .service()
-                .readiness()
-                .check()
+            cluster.nodes()[&host]
+                .check_readiness()
                 .map_err(|reason| format!("n{host}: {reason}"))?;
             let members: BTreeSet<_> = server
                 .replica()
@@ -173,8 +171,10 @@ impl Platform<'_, '_> {
     }
 
     fn ready_clusters(&self) -> BTreeSet<u64> {
-        let servers = self.run.cluster.nodes().values().filter_map(|node| node.server());
-        let ready = servers.filter(|server| server.service().readiness().check().is_ok());
-        ready.map(|server| server.service().cluster_id()).collect()
+        let nodes = self.run.cluster.nodes().values();
+        let ready = nodes.filter(|node| node.check_readiness().is_ok());
+        ready
+            .filter_map(|node| Some(node.server()?.service().cluster_id()))
+            .collect()
     }
 }
