@@ -1,18 +1,19 @@
 # syntax=docker/dockerfile:1
-# Banyan in an image that holds nothing else: two static programs, no shell, no root.
+# Banyan in an image that holds nothing else: two static programs and the public CAs, no shell, no root.
 #
 #   docker build -t banyan .
 #   docker compose up        # three nodes, compose.yaml
 
 FROM rust:1.95-alpine AS build
 # For the C and assembler parts of the allocator, of TLS and of QuickJS. On Alpine programs are linked with musl, statically.
-RUN apk add --no-cache build-base
+RUN apk add --no-cache build-base ca-certificates
 WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/target \
     cargo build --release --locked -p banyan-node -p banyan-cli \
     && install -d -m 0755 /out/root/usr/local/bin /out/root/var/lib /out/data \
+    && install -D -m 0644 /etc/ssl/certs/ca-certificates.crt /out/root/etc/ssl/certs/ca-certificates.crt \
     && cp target/release/banyan target/release/banyanctl /out/root/usr/local/bin/
 
 FROM scratch

@@ -13,7 +13,7 @@ import { promisify } from 'node:util'
 export const directory = mkdtempSync(join(tmpdir(), 'banyan-interop-'))
 
 // The user's settings and token are for another cluster.
-const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('BANYAN')))
+export const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('BANYAN')))
 /** @type {ChildProcess[]} */
 const children = []
 let nextPort = Number(process.env.PORT ?? 30000)

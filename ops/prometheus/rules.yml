@@ -150,6 +150,15 @@ groups:
             A session was told by `$SYS/gap/CLIENT_ID` that messages are gone. `message_keep_bytes` and `message_keep_s` say how
             much is kept.
 
+      - alert: BanyanIssuerKeysOutdated
+        expr: sum by (job) (increase(banyan_issuer_fetch_failures_total{job="banyan"}[10m]) + increase(banyan_issuer_unknown_keys_total{job="banyan"}[10m])) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: The keys of an identity provider cannot be fetched, or tokens name unknown keys
+          description: >-
+            Logins fail once the provider signs with a new key. The log of the leader and `banyanctl security refusals` name the issuer and the cause.
+
       - alert: BanyanLoginsFail
         expr: sum by (job) (rate(banyan_login_failures_total{job="banyan"}[10m])) > 1
         for: 10m

@@ -79,7 +79,14 @@ pub(crate) enum Command {
     /// Write values to a file or standard output, one JSON object per line
     Export(export::Export),
     /// Copy values from an export, or the retained messages of an MQTT broker, into the cluster
-    Import(Box<import::Import>),
+    #[command(args_conflicts_with_subcommands = true, disable_help_subcommand = true)]
+    #[group(skip)]
+    Import {
+        #[command(flatten)]
+        values: Box<import::Import>,
+        #[command(subcommand)]
+        accounts: Option<security::Import>,
+    },
     /// Save the whole state to a file, verify such a file, and restore a new cluster from it
     #[command(subcommand)]
     Snapshot(snapshot::Snapshot),
@@ -151,7 +158,11 @@ impl Command {
             Self::Sync(sync) => sync.run(client, output),
             Self::Defaults(defaults) => defaults.run(client, output),
             Self::Export(export) => export.run(client, output),
-            Self::Import(import) => import.run(client, output),
+            Self::Import {
+                accounts: Some(security::Import::Mosquitto(mosquitto)),
+                ..
+            } => mosquitto.run(client, output),
+            Self::Import { values, .. } => values.run(client, output),
             Self::Snapshot(snapshot) => snapshot.run(client, output),
             Self::Recover(_) | Self::Cert(_) | Self::Completion(_) | Self::Man(_) => Ok(()),
             Self::Node(node) => node.run(client, output),

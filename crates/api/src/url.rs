@@ -1,4 +1,4 @@
-//! The address of a database on another server.
+//! The address of a database or a document on another server.
 
 use http::Uri;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -14,25 +14,43 @@ pub struct RemoteUrl {
     pub host: String,
     /// The given port, or the default of the scheme.
     pub port: u16,
-    /// Without a last `/`.
+    /// Of a database: without a last `/`. Of a document: with the query.
     pub path: String,
 }
 
 impl RemoteUrl {
+    /// Parses the URL of a database.
+    ///
     /// # Errors
     /// What to write instead. It does not repeat the text, which may contain a password.
     pub fn parse(text: &str) -> Result<Self, &'static str> {
         const FORM: &str = "write the URL of a database, such as https://b.example:8443/couch/home";
-        let uri: Uri = text.parse().map_err(|_| FORM)?;
-        let (authority, path) = (uri.authority().ok_or(FORM)?, uri.path().trim_end_matches('/'));
+        let mut url = Self::parse_or(text, FORM)?;
+        url.path.truncate(url.path.trim_end_matches('/').len());
+        Some(url)
+            .filter(|url| !url.path.is_empty() && !text.contains('?'))
+            .ok_or(FORM)
+    }
+
+    /// Parses the URL of a document.
+    ///
+    /// # Errors
+    /// As [`parse`](Self::parse).
+    pub fn parse_document(text: &str) -> Result<Self, &'static str> {
+        Self::parse_or(text, "write a URL such as https://id.example.org/jwks.json")
+    }
+
+    fn parse_or(text: &str, form: &'static str) -> Result<Self, &'static str> {
+        let uri: Uri = text.parse().map_err(|_| form)?;
+        let (authority, path) = (uri.authority().ok_or(form)?, uri.path_and_query().ok_or(form)?);
         if authority.as_str().contains('@') {
             return Err("the URL is shown to others, so give user and password apart from it");
         }
         let (has_tls, default_port) = match uri.scheme_str() {
-            _ if path.is_empty() || authority.host().is_empty() || text.contains(['?', '#']) => return Err(FORM),
+            _ if authority.host().is_empty() || text.contains('#') => return Err(form),
             Some("http") => (false, 80),
             Some("https") => (true, 443),
-            _ => return Err(FORM),
+            _ => return Err(form),
         };
         let has_port = authority.as_str() != authority.host();
         Ok(Self {
@@ -40,11 +58,11 @@ impl RemoteUrl {
             authority: authority.to_string(),
             host: authority.host().to_owned(),
             port: if has_port {
-                authority.port_u16().ok_or(FORM)?
+                authority.port_u16().ok_or(form)?
             } else {
                 default_port
             },
-            path: path.to_owned(),
+            path: path.to_string(),
         })
     }
 }

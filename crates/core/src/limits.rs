@@ -220,6 +220,9 @@ pub const SECURITY_ISSUERS_MAX: usize = 100;
 /// Longest text with the keys or certificates of an issuer, bytes.
 pub const ISSUER_KEYS_BYTES_MAX: usize = 8 * 1024;
 
+/// Maximum size of the keys that are fetched for an issuer, bytes: about 70 RSA keys. Their number is the provider's choice.
+pub const FETCHED_KEYS_BYTES_MAX: usize = 32 * 1024;
+
 /// Maximum number of rules in a role.
 pub const RULES_PER_ROLE_MAX: usize = 256;
 

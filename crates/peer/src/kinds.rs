@@ -47,6 +47,8 @@ kinds! {
     INDEXES = 0x54,
     /// Requests items of a view.
     CHUNK = 0x55,
+    /// Requests the leader to fetch the keys of an issuer.
+    ISSUER_KEYS = 0x56,
     /// Requests the status of a node, for alarms.
     VITALS = 0x60,
     /// A node announces that it stops, because its state differs from that of the others.

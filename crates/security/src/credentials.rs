@@ -3,6 +3,8 @@
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 
+use crate::{TokenText, is_jwt};
+
 /// What a client shows to prove who it is.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Credentials {
@@ -27,11 +29,25 @@ impl Credentials {
         }
     }
 
+    /// The password, if it is meant as a JSON Web Token.
+    pub(crate) fn jwt(&self) -> Option<&str> {
+        str::from_utf8(self.password.as_ref()?).ok().filter(|text| is_jwt(text))
+    }
+
     /// Their size, bytes.
     #[must_use]
     pub fn content_bytes(&self) -> usize {
         self.user.as_ref().map_or(0, String::len) + self.password.as_ref().map_or(0, Vec::len)
     }
+}
+
+/// The beginning of the names under which sync jobs write.
+pub const JOB_USER_PREFIX: &str = "sync:";
+
+/// Whether no stored user may have this name, because it would be taken for a token or a sync job.
+#[must_use]
+pub fn is_reserved_name(name: &str) -> bool {
+    TokenText::is_meant(name) || is_jwt(name) || name.starts_with(JOB_USER_PREFIX)
 }
 
 fn parse(header: &str) -> Option<Credentials> {

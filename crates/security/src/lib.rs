@@ -11,6 +11,7 @@
 //! | `login` | from credentials to an access |
 //! | `proof` | the result of a login, and whether it still holds |
 //! | `password` | hashes of passwords, a few at a time |
+//! | `imported_hash`, `rehash` | the hashes of Mosquitto, and their replacement |
 //! | `rebinding` | the names under which browsers may reach an open node on loopback |
 //! | [`recovery`] | a way in through the data directory |
 //! | `refusals` | what was refused in the last hour |
@@ -29,6 +30,7 @@ mod attempts;
 mod authorities;
 pub mod certificates;
 mod credentials;
+mod imported_hash;
 mod jwt;
 mod keyed_semaphore;
 mod login;
@@ -38,6 +40,7 @@ mod proof;
 mod rebinding;
 pub mod recovery;
 mod refusals;
+mod rehash;
 mod rules;
 pub mod sign_in;
 mod token;
@@ -45,9 +48,10 @@ mod uses;
 
 pub use access::{Access, Ended, Permissions, Readable, Refused};
 pub use authorities::usable_authorities;
-pub use credentials::Credentials;
+pub use credentials::{Credentials, JOB_USER_PREFIX, is_reserved_name};
+pub use imported_hash::is_usable_hash;
 pub use jwt::{is_jwt, usable_keys, verify as verify_jwt};
-pub use login::{Authenticator, AuthenticatorSettings, Login, LoginError};
+pub use login::{Authenticator, AuthenticatorSettings, Cluster, Login, LoginError};
 pub use password::{hash_now, hash_successor, hash_with_salt};
 pub use rebinding::OwnNames;
 pub use refusals::{Occurrence, Refusal, Refusals};

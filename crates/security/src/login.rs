@@ -4,7 +4,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use banyan_core::security::{Credential, Directory, EVERYONE, Mode, NAME_BYTES_MAX, Token, is_name};
+use banyan_api::security::CheckedJwt;
+use banyan_core::command::Rehash;
+use banyan_core::security::{
+    Credential, Directory, EVERYONE, Mode, Token, USER_NAME_BYTES_MAX, is_imported_hash, is_name,
+};
 use banyan_runtime::log_limit::LogLimit;
 use banyan_runtime::net::tls::certificate::ClientCertificate;
 use banyan_runtime::random::Random;
@@ -14,11 +18,13 @@ use tokio::time::Instant;
 
 use crate::access::{Access, Principal};
 use crate::attempts::Attempts;
+use crate::jwt::{Cause, Verdict};
 use crate::keyed_semaphore::KeyedSemaphore;
 use crate::password::{Passwords, Presented};
 use crate::proof::{Means, Proved};
+use crate::rehash::RehashQueue;
 use crate::uses::Uses;
-use crate::{Credentials, PasswordCacheCursor, Refusal, Rules, TokenText, authorities, is_jwt, jwt};
+use crate::{Credentials, PasswordCacheCursor, Refusal, Rules, TokenText, authorities, is_jwt};
 
 /// A client that connects, or sends a request.
 #[derive(Debug, Clone)]
@@ -67,8 +73,14 @@ pub struct AuthenticatorSettings {
     pub are_peers_private: bool,
 }
 
-/// Waits until this node has applied everything that is committed, as far as that is possible.
-pub type CatchUp = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
+/// The cluster, which may have newer information than this node about credentials that seem wrong.
+pub trait Cluster: Send + Sync {
+    /// Waits until this node has applied everything that is committed, as far as that is possible.
+    fn catch_up(&self) -> BoxFuture<'_, ()>;
+
+    /// Waits until this node has the keys that the provider of `issuer` publishes. The error is a text for operators.
+    fn renew_keys(&self, issuer: Arc<str>) -> BoxFuture<'_, Result<(), String>>;
+}
 
 /// Lets clients in.
 pub struct Authenticator {
@@ -80,15 +92,17 @@ pub struct Authenticator {
     /// out, the others need not compute.
     pairs: KeyedSemaphore<(IpAddr, String)>,
     failures: AtomicU64,
+    unknown_keys: AtomicU64,
     uses: Uses,
     exposed: LogLimit,
-    catch_up: CatchUp,
+    rehashes: RehashQueue,
+    cluster: Arc<dyn Cluster>,
 }
 
 impl Authenticator {
-    /// Lets clients in by `rules`. `catch_up` is called before credentials are refused that this node may not know yet.
+    /// Lets clients in by `rules`. `cluster` is consulted before credentials are refused that this node may not know yet.
     #[must_use]
-    pub fn new(rules: Rules, settings: AuthenticatorSettings, random: &dyn Random, catch_up: CatchUp) -> Self {
+    pub fn new(rules: Rules, settings: AuthenticatorSettings, random: &dyn Random, cluster: Arc<dyn Cluster>) -> Self {
         Self {
             rules,
             settings,
@@ -96,9 +110,11 @@ impl Authenticator {
             attempts: Attempts::default(),
             pairs: KeyedSemaphore::new(1),
             failures: AtomicU64::new(0),
+            unknown_keys: AtomicU64::new(0),
             uses: Uses::default(),
             exposed: LogLimit::fading(),
-            catch_up,
+            rehashes: RehashQueue::default(),
+            cluster,
         }
     }
 
@@ -131,10 +147,45 @@ impl Authenticator {
     pub async fn admit_later(&self, login: &Login) -> Result<Arc<Access>, LoginError> {
         let mut proved = self.prove(login, Attempt::First).await;
         if self.may_be_new(&proved, login, &self.rules.directory()) {
-            (self.catch_up)().await;
+            self.cluster.catch_up().await;
+            if let Some(text) = login.credentials.jwt() {
+                // The leader logs a failure.
+                let _ = self.renew_keys_for(text).await;
+            }
             proved = self.prove(login, Attempt::Again).await;
         }
         self.admit(proved, login, &self.rules.directory())
+    }
+
+    async fn renew_keys_for(&self, jwt: &str) -> Result<(), String> {
+        let outdated = |directory: &Directory| Verdict::of(jwt, directory, self.rules.log_time_us()).outdated_issuer();
+        let mut changes = self.rules.follow();
+        let Some(issuer) = outdated(&self.rules.directory()) else {
+            return Ok(());
+        };
+        // An earlier request may bring the key.
+        let arrives = async { while changes.changed().await.is_ok() && outdated(&self.rules.directory()).is_some() {} };
+        tokio::select! {
+            renewed = self.cluster.renew_keys(issuer) => renewed,
+            () = arrives => Ok(()),
+        }
+    }
+
+    /// Checks a JSON Web Token as a login does, and explains the result.
+    pub async fn explain_jwt(&self, text: &str) -> CheckedJwt {
+        self.cluster.catch_up().await;
+        let renewed = self.renew_keys_for(text).await;
+        let directory = self.rules.directory();
+        let mut checked = Verdict::of(text, &directory, self.rules.log_time_us()).explain(&directory);
+        checked
+            .warnings
+            .extend(renewed.err().map(|error| format!("Cannot fetch the keys: {error}.")));
+        checked
+    }
+
+    /// Waits until users with imported hashes have logged in, and returns the hashes to store instead.
+    pub async fn next_rehashes(&self, random: &dyn Random) -> Vec<Rehash> {
+        self.rehashes.next(&self.rules, &self.passwords, random).await
     }
 
     /// Whether another node may know what the client has presented.
@@ -147,19 +198,33 @@ impl Authenticator {
         is_unknown && self.must_catch_up(login, directory)
     }
 
-    fn record(&self, login: &Login, error: LoginError) {
+    fn record(&self, login: &Login, error: LoginError, directory: &Directory) {
         if error != LoginError::Required {
             self.failures.fetch_add(1, Ordering::Relaxed);
         }
+        let verdict = login
+            .credentials
+            .jwt()
+            .map(|text| Verdict::of(text, directory, self.rules.log_time_us()));
+        if verdict
+            .as_ref()
+            .is_some_and(|verdict| verdict.result == Err(Cause::UnknownKey))
+        {
+            self.unknown_keys.fetch_add(1, Ordering::Relaxed);
+        }
         // Only what can be a name: others may be secrets in the wrong place.
-        let is_plain = |user: &&String| is_name(user) && !TokenText::is_meant(user) && !is_jwt(user);
+        let is_plain = |user: &&String| {
+            directory.user(user).is_some() || is_name(user) && !TokenText::is_meant(user) && !is_jwt(user)
+        };
         self.rules.refuse(Refusal {
             address: login.address.to_string(),
             client: login.client_id.clone(),
             user: login.credentials.user.as_ref().filter(is_plain).cloned(),
             action: "connect".to_owned(),
             topic: None,
-            reason: error.to_string(),
+            reason: verdict
+                .and_then(|verdict| verdict.refusal())
+                .unwrap_or_else(|| error.to_string()),
         });
     }
 
@@ -167,6 +232,12 @@ impl Authenticator {
     #[must_use]
     pub fn failure_count(&self) -> u64 {
         self.failures.load(Ordering::Relaxed)
+    }
+
+    /// Number of those with a JSON Web Token whose key the issuer does not have.
+    #[must_use]
+    pub fn unknown_key_count(&self) -> u64 {
+        self.unknown_keys.load(Ordering::Relaxed)
     }
 
     /// Whether `login` shows the password of `user`.
@@ -237,6 +308,11 @@ impl Authenticator {
                         "credentials have arrived without TLS from another machine: others may have read them; use mqtts and https"
                     );
                 }
+                if let (Means::Password(hash), Some(password)) = (&proved.means, &login.credentials.password)
+                    && is_imported_hash(hash)
+                {
+                    self.rehashes.add(&proved.credential.user, hash, password);
+                }
                 Principal::User(proved)
             }
             Err(LoginError::Required) if !self.is_strict(directory) => Principal::Unproven,
@@ -250,7 +326,7 @@ impl Authenticator {
                 Principal::Anonymous
             }
             Err(error) => {
-                self.record(login, error);
+                self.record(login, error, directory);
                 return Err(error);
             }
         };
@@ -311,15 +387,19 @@ impl Authenticator {
         {
             return Proof::Settled(self.user_of_token(text, directory).map(Proved::by_token));
         }
-        if let Some(text) = as_text.filter(|text| is_jwt(text)) {
-            return Proof::Settled(jwt::verify(text, directory, self.rules.log_time_us()).map(Proved::by_token));
+        if let Some(text) = credentials.jwt() {
+            match Verdict::of(text, directory, self.rules.log_time_us()).result {
+                // An imported password may begin like a token.
+                Err(Cause::Malformed) => {}
+                result => return Proof::Settled(result.ok().map(Proved::by_token)),
+            }
         }
         match (user, password) {
             (None, None) => login
                 .certificate
                 .as_ref()
                 .map_or(Proof::None, |certificate| self.proof_of(certificate, directory)),
-            (Some(name), Some(password)) if name.len() <= NAME_BYTES_MAX => {
+            (Some(name), Some(password)) if name.len() <= USER_NAME_BYTES_MAX => {
                 let user = directory.user(name).filter(|user| !user.disabled);
                 let presented = Presented {
                     address: login.address,

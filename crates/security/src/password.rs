@@ -11,6 +11,7 @@ use banyan_runtime::blocking;
 use banyan_runtime::random::Random;
 use tokio::sync::Semaphore;
 
+use crate::imported_hash::ImportedHash;
 use crate::keyed_semaphore::KeyedSemaphore;
 use crate::password_cache::{Fingerprint, PasswordCache};
 
@@ -39,11 +40,17 @@ pub async fn hash_successor(
     let salt = salt(random);
     blocking::compute(move || {
         let continued = former.filter(|former| keeps_connections || is_right(password.as_bytes(), former));
-        let continued = continued.map(|former| format!("{}{salt}", password_series(&former)));
-        let continued = continued.and_then(|salt| SaltString::from_b64(&salt).ok());
-        hash(&password, &continued.unwrap_or(salt))
+        hash(
+            &password,
+            &continued.and_then(|former| continuing(&former, &salt)).unwrap_or(salt),
+        )
     })
     .await
+}
+
+/// A salt in the series of the hash `former`.
+fn continuing(former: &str, salt: &SaltString) -> Option<SaltString> {
+    SaltString::from_b64(&format!("{}{salt}", password_series(former))).ok()
 }
 
 /// The hash of `password` in a new series, computed on this thread.
@@ -66,13 +73,17 @@ fn encoded(salt: &[u8; 16]) -> SaltString {
     SaltString::encode_b64(salt).expect("16 bytes are a salt")
 }
 
-fn hash(password: &str, salt: &SaltString) -> Arc<str> {
-    let hash = argon2().hash_password(password.as_bytes(), salt);
+fn hash(password: impl AsRef<[u8]>, salt: &SaltString) -> Arc<str> {
+    let hash = argon2().hash_password(password.as_ref(), salt);
     hash.expect("the parameters are valid").to_string().into()
 }
 
 fn is_right(password: &[u8], hash: &str) -> bool {
-    PasswordHash::new(hash).is_ok_and(|hash| argon2().verify_password(password, &hash).is_ok())
+    match ImportedHash::parse(hash) {
+        // A wrong guess takes as long as for any other name.
+        Some(imported) => imported.is_of(password) || is_right(password, NOBODY),
+        None => PasswordHash::new(hash).is_ok_and(|hash| argon2().verify_password(password, &hash).is_ok()),
+    }
 }
 
 /// A password that a client has sent.
@@ -118,6 +129,22 @@ impl Passwords {
     /// What has turned out before.
     pub(crate) fn verdicts(&self) -> &PasswordCache {
         &self.verdicts
+    }
+
+    /// Another hash in the series of `former`, which is that of `password`. The next login need not compute it again.
+    pub(crate) async fn rehash(
+        &self,
+        name: &str,
+        password: Vec<u8>,
+        former: &str,
+        random: &dyn Random,
+    ) -> Option<Arc<str>> {
+        let salt = continuing(former, &salt(random))?;
+        // Behind the logins that wait.
+        let _permit = self.room.acquire().await;
+        let (hash, password) = blocking::run_in_background(move || (hash(&password, &salt), password)).await;
+        self.verdicts.note(Fingerprint::new(name, &password, &hash), true);
+        Some(hash)
     }
 
     /// Whether the password is right. Without a hash it is not, after the same time. Drops `held` at the end of the work, which

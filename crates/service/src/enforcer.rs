@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_broker::{Broker, Outbox};
-use banyan_core::command::{ChangeSecurity, Condition, Operation, SecurityChange};
+use banyan_core::command::{Operation, SecurityChange};
 use banyan_core::limits::SECURITY_LIST_MAX;
 use banyan_core::security::Mode;
 use banyan_core::topic::SubscriptionFilter;
@@ -126,14 +126,8 @@ impl Enforcer {
         let connections = self.broker.connections().into_iter();
         let credentials = connections.filter_map(|outbox| outbox.access().credential());
         for ids in self.authenticator.take_uses(credentials).chunks(SECURITY_LIST_MAX) {
-            let change = ChangeSecurity {
-                condition: Condition::None,
-                change: SecurityChange::UseTokens(ids.to_vec()),
-            };
-            let recorded = self
-                .writer
-                .write(&Access::free(), Operation::Security(Box::new(change)))
-                .await;
+            let change = SecurityChange::UseTokens(ids.to_vec());
+            let recorded = self.writer.write(&Access::free(), Operation::from(change)).await;
             if let Err(error) = recorded {
                 // They are noted again when they are used again.
                 tracing::debug!(%error, "the use of tokens was not recorded");

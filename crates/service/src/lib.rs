@@ -12,6 +12,7 @@
 //! | [`documents`], [`jobs`] | revising the documents that clients read; the choice of a node for each job |
 //! | [`clients`], [`sessions`] | MQTT clients; the messages that wait for sessions and groups |
 //! | [`logins`], `enforcer` | refusals and password checks of all members; changed rules for open connections |
+//! | [`issuer_keys`] | fetching the keys of identity providers |
 //! | [`readiness`], [`status`], [`history`] | the condition of this node and its cluster, now and in the last minutes |
 //! | [`metrics`], [`sys_topics`] | the same for Prometheus, and below `$SYS` |
 //! | [`members`], [`feature`] | membership changes; the feature level |
@@ -29,6 +30,7 @@ pub mod events;
 pub mod feature;
 pub mod feeds;
 pub mod history;
+pub mod issuer_keys;
 pub mod jobs;
 mod layers;
 pub mod lists;
@@ -59,8 +61,6 @@ use banyan_runtime::tasks::Tasks;
 use banyan_runtime::trace::Telemetry;
 use banyan_security::{Authenticator, AuthenticatorSettings, Rules};
 use banyan_views::{ViewParts, Views};
-use futures_util::future::BoxFuture;
-use tokio::time::Instant;
 
 use self::clients::Clients;
 pub use self::clients::Connecting;
@@ -72,6 +72,7 @@ use self::events::Events;
 use self::feature::Levels;
 use self::feeds::Feeds;
 use self::history::History;
+use self::issuer_keys::IssuerKeys;
 use self::jobs::Scheduler;
 pub use self::layers::Layers;
 use self::lists::Lists;
@@ -157,6 +158,8 @@ parts! {
     inspector: Inspector,
     /// Checks credentials.
     authenticator: Arc<Authenticator>,
+    /// The keys of identity providers.
+    issuer_keys: IssuerKeys,
     /// The logins at all members.
     logins: Arc<Logins>,
     /// Whether this node can serve clients.
@@ -179,7 +182,8 @@ impl Service {
     /// Creates the service. `tasks` must run as long as it answers requests.
     #[must_use]
     pub fn new(settings: ServiceSettings, layers: &Layers, events: Arc<Events>, tasks: &Tasks) -> Self {
-        let authenticator = Arc::new(new_authenticator(&settings, layers));
+        let issuer_keys = IssuerKeys::new(layers, settings.read_timeout);
+        let authenticator = Arc::new(new_authenticator(&settings, layers, &issuer_keys));
         let drain = Arc::default();
         let reader = Arc::new(Reader::new(layers, settings.read_timeout, tasks));
         let readiness = Arc::new(Readiness::new(
@@ -208,6 +212,7 @@ impl Service {
             events,
             views,
             authenticator,
+            issuer_keys,
             readiness,
             status,
             levels,
@@ -231,6 +236,7 @@ impl Service {
         tasks.spawn_finite(Arc::clone(&parts.levels).raise());
         tasks.spawn("rules", enforcer.follow_rules());
         tasks.spawn("password cache", Arc::clone(&parts.logins).follow_password_checks());
+        tasks.spawn("imported hashes", Arc::clone(&parts.logins).replace_imported_hashes());
         tasks.spawn("ended groups", Arc::clone(&parts.events).remove_ended_groups());
         tasks.spawn("load history", Arc::clone(&parts.history).keep_recording());
         tasks.spawn("documents", Arc::clone(&parts.documents).wake_readers());
@@ -317,18 +323,17 @@ impl Service {
     }
 }
 
-fn new_authenticator(settings: &ServiceSettings, layers: &Layers) -> Authenticator {
+fn new_authenticator(settings: &ServiceSettings, layers: &Layers, keys: &IssuerKeys) -> Authenticator {
     let replica = Arc::clone(&layers.replica);
     let rules = Rules::new(replica.follow_directory(), replica.enforced_revision(), move || {
         replica.log_time_us()
     });
-    let (replica, timeout) = (Arc::clone(&layers.replica), settings.read_timeout);
-    let catch_up = Arc::new(move || -> BoxFuture<'static, ()> {
-        let replica = Arc::clone(&replica);
-        // Without a quorum the rules of this node decide.
-        Box::pin(async move { drop(replica.catch_up(Instant::now() + timeout).await) })
-    });
-    Authenticator::new(rules, settings.authenticator, &*layers.components.random, catch_up)
+    Authenticator::new(
+        rules,
+        settings.authenticator,
+        &*layers.components.random,
+        Arc::new(keys.clone()),
+    )
 }
 
 fn new_views(settings: &ServiceSettings, layers: &Layers) -> Arc<Views> {

@@ -1,17 +1,20 @@
-//! Exchanges refusals and the results of password checks with the other members.
+//! Exchanges refusals and the results of password checks with the other members, and stores new hashes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_consensus::Replica;
+use banyan_core::command::{Operation, SecurityChange};
 use banyan_peer::wire::WireError;
 use banyan_peer::{Codec, Peers, Request, kinds};
-use banyan_security::{Authenticator, Occurrence, PasswordCacheCursor, Refusal};
+use banyan_runtime::random::Random;
+use banyan_security::{Access, Authenticator, Occurrence, PasswordCacheCursor, Refusal};
 use bytes::Bytes;
 use tokio::time::MissedTickBehavior;
 
 use crate::layers::Layers;
+use crate::writer::Writer;
 
 const REFUSALS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval and time limit of the requests for password checks.
@@ -35,6 +38,8 @@ type Refusals = Vec<(Refusal, Occurrence)>;
 pub struct Logins {
     replica: Arc<Replica>,
     peers: Peers,
+    writer: Writer,
+    random: Arc<dyn Random>,
     authenticator: Arc<Authenticator>,
 }
 
@@ -43,6 +48,8 @@ impl Logins {
         Self {
             replica: Arc::clone(&layers.replica),
             peers: layers.peers.clone(),
+            writer: Writer::new(layers),
+            random: Arc::clone(&layers.components.random),
             authenticator: Arc::clone(authenticator),
         }
     }
@@ -72,6 +79,16 @@ impl Logins {
             return Some(self.authenticator.rules().refusals().recent());
         }
         REFUSALS.send(&self.peers, node_id, &(), REFUSALS_TIMEOUT).await.ok()
+    }
+
+    /// Replaces the imported hashes of the users who log in at this node; never returns.
+    pub(crate) async fn replace_imported_hashes(self: Arc<Self>) {
+        loop {
+            let change = SecurityChange::Rehash(self.authenticator.next_rehashes(&*self.random).await);
+            if let Err(error) = self.writer.write(&Access::free(), Operation::from(change)).await {
+                tracing::info!(%error, "imported password hashes stay until their next login");
+            }
+        }
     }
 
     /// Copies the password checks of the other members, while there are users; never returns.

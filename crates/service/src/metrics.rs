@@ -306,6 +306,16 @@ impl Service {
             "Logins with wrong credentials that were refused.",
             self.authenticator().failure_count(),
         );
+        families.counter(
+            "banyan_issuer_unknown_keys",
+            "JSON Web Tokens that were refused because their issuer has no such key.",
+            self.authenticator().unknown_key_count(),
+        );
+        families.counter(
+            "banyan_issuer_fetch_failures",
+            "Failed attempts to fetch the keys of an issuer.",
+            self.issuer_keys().failure_count(),
+        );
         let traffic = self.0.layers.broker.traffic();
         let counts = traffic.counts();
         families.counter("banyan_mqtt_connects", "CONNECTs accepted.", counts.connections);

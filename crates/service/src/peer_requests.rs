@@ -10,6 +10,7 @@ use bytes::Bytes;
 
 use crate::Service;
 use crate::drainer::DRAIN;
+use crate::issuer_keys::ISSUER_KEYS;
 use crate::lists::PAGE;
 use crate::logins::{PASSWORD_CHECKS, REFUSALS};
 use crate::members::{ADDRESS, MEMBERS};
@@ -67,6 +68,9 @@ impl ServiceRequests {
                         .password_checks_after(cursor)
                         .unwrap_or_default())
                 })
+            }),
+            kinds::ISSUER_KEYS => self.ask(|service| {
+                ISSUER_KEYS.answer(body, async move |name| Ok(service.issuer_keys().answer(&name).await))
             }),
             kinds::PAGE => {
                 self.ask(|service| PAGE.answer(body, async move |page| Ok(service.lists().answer_page(page).await)))

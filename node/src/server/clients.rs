@@ -15,7 +15,7 @@ use banyan_storage::disk::Disk;
 use banyan_storage::fatal::Fatal;
 use banyan_transport::http::{HttpSettings, ServeMqtt};
 use banyan_transport::jobs::JobParts;
-use banyan_transport::{http, jobs, mqtt};
+use banyan_transport::{http, jobs, mqtt, provider};
 use futures_util::FutureExt;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -55,6 +55,8 @@ pub(super) fn serve_clients(
     let (chores, accepting) = (fatal.tasks(), fatal.tasks());
     let (stop, clients) = (CancellationToken::new(), TaskTracker::new());
     service.start_chores(&chores);
+    let keys = service.issuer_keys().clone().follow(provider::fetcher(service.clone()));
+    chores.spawn("keys of issuers", keys);
     let recovery = lost_administrator::follow_requests(service.clone(), Arc::clone(disk), settings.data_dir.clone());
     chores.spawn("administrator recovery", recovery);
     if settings.sys_interval_s > 0 {

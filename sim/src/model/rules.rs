@@ -188,7 +188,11 @@ impl Rules {
             SecurityChange::AddToken { id, .. } | SecurityChange::DeleteToken(id) => {
                 next.tokens.get(&**id).map(|token| token.revision)
             }
-            SecurityChange::PutIssuer { .. } | SecurityChange::DeleteIssuer(_) | SecurityChange::UseTokens(_) => None,
+            SecurityChange::PutIssuer { .. }
+            | SecurityChange::DeleteIssuer(_)
+            | SecurityChange::UseTokens(_)
+            | SecurityChange::SetKeys { .. }
+            | SecurityChange::Rehash(_) => None,
         };
         let is_met = match request.condition {
             Condition::None => true,
@@ -314,7 +318,7 @@ impl Rules {
                 Some(true)
             }
             // It takes no revision.
-            SecurityChange::UseTokens(_) => None,
+            SecurityChange::UseTokens(_) | SecurityChange::SetKeys { .. } | SecurityChange::Rehash(_) => None,
             SecurityChange::PutIssuer { .. } | SecurityChange::DeleteIssuer(_) => {
                 unreachable!("no client of the simulator uses issuers")
             }

@@ -2,6 +2,7 @@
 
 pub(super) mod acl;
 pub(super) mod issuer;
+mod mosquitto;
 pub(super) mod role;
 pub(super) mod token;
 pub(super) mod user;
@@ -40,6 +41,13 @@ pub(crate) enum Security {
         #[arg(long)]
         yes: bool,
     },
+}
+
+/// Subcommands of `import`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Import {
+    /// Take over the users, passwords and rights of a Mosquitto, and print the matching settings
+    Mosquitto(mosquitto::Mosquitto),
 }
 
 impl Security {

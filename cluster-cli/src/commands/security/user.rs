@@ -260,7 +260,12 @@ fn fetch(client: &Client, name: &str) -> Result<User, CliError> {
 
 fn row(user: &User) -> [String; 6] {
     let settings = &user.settings;
-    let ways = [(user.has_password, "password"), (settings.certificate, "certificate")];
+    let password = if user.has_imported_hash {
+        "imported password"
+    } else {
+        "password"
+    };
+    let ways = [(user.has_password, password), (settings.certificate, "certificate")];
     let ways: Vec<_> = ways
         .iter()
         .filter(|(is_so, _)| *is_so)

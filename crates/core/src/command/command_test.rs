@@ -286,7 +286,7 @@ fn sync_changes() -> impl Iterator<Item = SyncChange> {
     others.into_iter().chain(writes).chain(jobs)
 }
 
-fn security_changes() -> [SecurityChange; 11] {
+fn security_changes() -> [SecurityChange; 13] {
     let user = User {
         roles: ["plant".into()].into(),
         password: Some("hash".into()),
@@ -336,6 +336,16 @@ fn security_changes() -> [SecurityChange; 11] {
         },
         SecurityChange::DeleteIssuer("idp".into()),
         SecurityChange::UseTokens(vec!["t".into()]),
+        SecurityChange::SetKeys {
+            name: "idp".into(),
+            url: "https://id.example.org".to_owned(),
+            keys: "{}".to_owned(),
+        },
+        SecurityChange::Rehash(vec![Rehash {
+            name: "ann".into(),
+            revision: 3,
+            hash: "hash".into(),
+        }]),
     ]
 }
 

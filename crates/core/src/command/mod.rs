@@ -109,7 +109,7 @@ pub use job::{ChangeJob, JobChange};
 pub use member::{MemberChange, MemberGoal, TokenHash};
 pub use operation::Operation;
 pub use progress::{CaughtUp, Progress, Release, Sent};
-pub use security::{ChangeSecurity, SecurityChange};
+pub use security::{ChangeSecurity, Rehash, SecurityChange};
 pub use sender::{Command, RequestKey, Sender};
 pub use subscribe::{ReplayFrom, SessionSubscription, StoredOptions, Subscribe, Unsubscribe};
 pub use sync::{ChangeSync, DocumentWrite, IncomingRev, SyncChange};

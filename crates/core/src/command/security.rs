@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
-use super::Condition;
-use crate::feature::{FeatureLevel, HAS_CA_ISSUERS, HAS_SECURITY};
-use crate::limits::{ISSUER_DENIED_MAX, ISSUER_KEYS_BYTES_MAX, SECURITY_LIST_MAX, SECURITY_TEXT_BYTES_MAX};
-use crate::security::{Bounds, Issuer, Mode, Rule, Token, User};
+use super::{Condition, Operation};
+use crate::feature::{FeatureLevel, HAS_CA_ISSUERS, HAS_IMPORTED_USERS, HAS_PROVIDERS, HAS_SECURITY};
+use crate::limits::{
+    FETCHED_KEYS_BYTES_MAX, ISSUER_DENIED_MAX, ISSUER_KEYS_BYTES_MAX, SECURITY_LIST_MAX, SECURITY_TEXT_BYTES_MAX,
+};
+use crate::security::{Bounds, Issuer, Mode, Rule, Token, User, is_imported_hash, is_name};
 use crate::wire::{DecodeError, FieldReader, put_count, put_field};
 
 const SET_MODE: u8 = 1;
@@ -20,6 +22,8 @@ const PUT_ISSUER: u8 = 9;
 const DELETE_ISSUER: u8 = 10;
 const USE_TOKENS: u8 = 11;
 const PUT_ISSUER_CLEARING: u8 = 12;
+const SET_KEYS: u8 = 13;
+const REHASH: u8 = 14;
 
 /// A change of security, with a condition on what it changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -75,7 +79,7 @@ pub enum SecurityChange {
     PutIssuer {
         /// Its name.
         name: Arc<str>,
-        /// The issuer; its revisions are ignored.
+        /// The issuer; its revisions are ignored. With a URL and no keys, an existing issuer of the same `iss` keeps its keys.
         issuer: Issuer,
         /// Whether an existing issuer forgets its denied names if `issuer` has none. Otherwise it keeps them.
         clears_denied: bool,
@@ -84,6 +88,28 @@ pub enum SecurityChange {
     DeleteIssuer(Arc<str>),
     /// Records that these tokens are in use. Takes no revision.
     UseTokens(Vec<Arc<str>>),
+    /// Stores the keys that were fetched for an issuer, if it still has this URL. Takes no revision.
+    SetKeys {
+        /// The name of the issuer.
+        name: Arc<str>,
+        /// The URL of its keys.
+        url: String,
+        /// The text of a JSON Web Key Set.
+        keys: String,
+    },
+    /// Replaces imported hashes by stronger ones of the same passwords. Takes no revision.
+    Rehash(Vec<Rehash>),
+}
+
+/// Another hash for the password of a user.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Rehash {
+    /// The name of the user.
+    pub name: Arc<str>,
+    /// The user stays unchanged unless this is still its revision.
+    pub revision: u64,
+    /// The new hash.
+    pub hash: Arc<str>,
 }
 
 impl SecurityChange {
@@ -95,6 +121,13 @@ impl SecurityChange {
                 clears_denied: true, ..
             } => HAS_CA_ISSUERS,
             Self::PutIssuer { issuer, .. } => issuer.feature_level(),
+            Self::SetKeys { .. } => HAS_PROVIDERS,
+            Self::PutUser { name, user, .. }
+                if !is_name(name) || user.password.as_deref().is_some_and(is_imported_hash) =>
+            {
+                HAS_IMPORTED_USERS
+            }
+            Self::Rehash(_) => HAS_IMPORTED_USERS,
             _ => HAS_SECURITY,
         }
     }
@@ -139,9 +172,25 @@ impl SecurityChange {
                     && texts.all(is_short)
                     && issuer.keys.len().max(issuer.ca.as_ref().map_or(0, String::len)) <= ISSUER_KEYS_BYTES_MAX
                     && issuer.denied.len() <= ISSUER_DENIED_MAX
+                    && issuer.claims.texts().count() <= SECURITY_LIST_MAX
+                    && issuer.claims.texts().chain(issuer.keys_url.as_deref()).all(is_short)
+            }
+            Self::SetKeys { name, url, keys } => {
+                is_short(name) && is_short(url) && keys.len() <= FETCHED_KEYS_BYTES_MAX
+            }
+            Self::Rehash(users) => {
+                users.len() <= SECURITY_LIST_MAX
+                    && users.iter().all(|user| is_short(&user.name) && is_short(&user.hash))
             }
             Self::UseTokens(ids) => ids.len() <= SECURITY_LIST_MAX && ids.iter().all(|id| is_short(id)),
         }
+    }
+}
+
+impl From<SecurityChange> for Operation {
+    fn from(change: SecurityChange) -> Self {
+        let condition = Condition::None;
+        Self::Security(Box::new(ChangeSecurity { condition, change }))
     }
 }
 
@@ -207,6 +256,20 @@ impl ChangeSecurity {
                 put_count(out, ids.len());
                 ids.iter().for_each(|id| put_field(out, id.as_bytes()));
             }
+            SecurityChange::SetKeys { name, url, keys } => {
+                put_name(SET_KEYS, name, out);
+                put_field(out, url.as_bytes());
+                put_field(out, keys.as_bytes());
+            }
+            SecurityChange::Rehash(users) => {
+                out.push(REHASH);
+                put_count(out, users.len());
+                for user in users {
+                    put_field(out, user.name.as_bytes());
+                    out.extend_from_slice(&user.revision.to_be_bytes());
+                    put_field(out, user.hash.as_bytes());
+                }
+            }
         }
     }
 
@@ -241,6 +304,18 @@ impl ChangeSecurity {
             },
             DELETE_ISSUER => SecurityChange::DeleteIssuer(reader.text()?.into()),
             USE_TOKENS => SecurityChange::UseTokens(reader.list(|reader| reader.text().map(Into::into))?),
+            SET_KEYS => SecurityChange::SetKeys {
+                name: reader.text()?.into(),
+                url: reader.text()?,
+                keys: reader.text()?,
+            },
+            REHASH => SecurityChange::Rehash(reader.list(|reader| {
+                Ok(Rehash {
+                    name: reader.text()?.into(),
+                    revision: reader.u64()?,
+                    hash: reader.text()?.into(),
+                })
+            })?),
             other => return Err(DecodeError::Kind(other)),
         };
         reader.finish()?;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::Rule;
-use crate::feature::{FeatureLevel, HAS_CA_ISSUERS, HAS_SECURITY};
+use crate::feature::{FeatureLevel, HAS_CA_ISSUERS, HAS_PROVIDERS, HAS_SECURITY};
 
 /// Whether the rules apply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -32,7 +32,7 @@ pub struct User {
     pub certificate: bool,
     /// Whether it may not do anything at present.
     pub disabled: bool,
-    /// The hash of its password, as text in the PHC format.
+    /// The hash of its password, as text in the PHC format, or [imported](is_imported_hash).
     pub password: Option<Arc<str>>,
     /// Revision at which it was created.
     pub created: u64,
@@ -90,7 +90,11 @@ pub struct Issuer {
     pub audience: String,
     /// Its public keys, as the text of a JSON Web Key Set.
     pub keys: String,
-    /// Instead of these three: the certificates of its CAs, as PEM.
+    /// The URL of that set, or of a discovery document, from which the leader renews the keys.
+    pub keys_url: Option<String>,
+    /// The claims that have a meaning.
+    pub claims: ClaimPaths,
+    /// Instead of all these: the certificates of its CAs, as PEM.
     pub ca: Option<String>,
     /// The subjects or common names that are refused.
     pub denied: BTreeSet<Arc<str>>,
@@ -106,13 +110,37 @@ pub struct Issuer {
     pub revision: u64,
 }
 
+/// Paths to the claims in the tokens of an issuer.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct ClaimPaths {
+    /// One of these contains the audience; none: `aud`.
+    pub audience: Vec<String>,
+    /// These contain roles; none: `roles`.
+    pub roles: Vec<String>,
+    /// Roles by the values that stand for them, besides their names.
+    pub role_values: BTreeMap<String, String>,
+    /// Paths by the names of attributes.
+    pub attributes: BTreeMap<String, String>,
+}
+
+impl ClaimPaths {
+    /// All paths, names and values.
+    pub fn texts(&self) -> impl Iterator<Item = &str> {
+        let pairs = self.role_values.iter().chain(&self.attributes).flat_map(<[_; 2]>::from);
+        self.audience.iter().chain(&self.roles).chain(pairs).map(String::as_str)
+    }
+}
+
 impl Issuer {
     /// The level at which members can read it.
     #[must_use]
     pub fn feature_level(&self) -> FeatureLevel {
-        match self.ca.is_some() || !self.denied.is_empty() {
-            true => HAS_CA_ISSUERS,
-            false => HAS_SECURITY,
+        if self.keys_url.is_some() || self.claims != ClaimPaths::default() {
+            HAS_PROVIDERS
+        } else if self.ca.is_some() || !self.denied.is_empty() {
+            HAS_CA_ISSUERS
+        } else {
+            HAS_SECURITY
         }
     }
 }
@@ -144,11 +172,21 @@ impl Mode {
 /// Characters of a salt that are its [series](password_series): 9 bytes in Base64.
 const SERIES_CHARACTERS: usize = 12;
 
-/// The *series* of a password hash in the PHC format: the beginning of its salt. A connection lasts while its user's password is of
+/// Whether `hash` is one of Mosquitto, which the next login replaces. Those with Argon2id have longer salts than the PHC format permits.
+#[must_use]
+pub fn is_imported_hash(hash: &str) -> bool {
+    hash.starts_with("$6$") || hash.starts_with("$7$") || hash.rsplit('$').nth(1).is_some_and(|salt| salt.len() > 64)
+}
+
+/// The *series* of a password hash: the beginning of its salt. A connection lasts while its user's password is of
 /// the series with which it has logged in. A new password begins a new series; one that is only rotated continues the former one.
 #[must_use]
 pub fn password_series(hash: &str) -> &str {
-    let salt = hash.split('$').nth(4);
+    let salt = if is_imported_hash(hash) {
+        hash.rsplit('$').nth(1)
+    } else {
+        hash.split('$').nth(4)
+    };
     salt.and_then(|salt| salt.get(..SERIES_CHARACTERS)).unwrap_or(hash)
 }
 

@@ -57,10 +57,19 @@ impl Credential {
     }
 }
 
-/// Longest name of a user, role or attribute, and longest identifier of a token, bytes.
+/// Longest name of a role, issuer or attribute, and longest identifier of a token, bytes.
 pub const NAME_BYTES_MAX: usize = 128;
 
-/// Whether `text` can be the name of a user or role: one level of a topic, which no wildcard matches by accident.
+/// Longest name of a user, bytes: values are stored with the name of their writer.
+pub const USER_NAME_BYTES_MAX: usize = 256;
+
+/// Whether `text` can be the name of a user. It need not fit into a topic; `%u` then has no value.
+#[must_use]
+pub fn is_user_name(text: &str) -> bool {
+    !text.is_empty() && text.len() <= USER_NAME_BYTES_MAX && !text.contains(char::is_control)
+}
+
+/// Whether `text` can be the name of a role, issuer or attribute: one level of a topic, which no wildcard matches by accident.
 #[must_use]
 pub fn is_name(text: &str) -> bool {
     let is_refused = |character: char| character.is_control() || matches!(character, '/' | '+' | '#' | ':');

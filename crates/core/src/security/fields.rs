@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::security::{Bounds, Claims, Credential, Issuer, Mode, Role, Rule, Token, User};
+use crate::security::{Bounds, ClaimPaths, Claims, Credential, Issuer, Mode, Role, Rule, Token, User};
 use crate::wire::{DecodeError, FieldReader, put_count, put_field};
 
 const CERTIFICATE: u8 = 0b001;
@@ -19,6 +19,8 @@ const NETWORKS: u8 = 0b10;
 const NOT_BEFORE: u8 = 0b1;
 const CA: u8 = 0b010;
 const DENIED: u8 = 0b100;
+const KEYS_URL: u8 = 0b0_1000;
+const CLAIM_PATHS: u8 = 0b1_0000;
 const BY_TOKEN: u8 = 0b01;
 const BY_CLAIMS: u8 = 0b10;
 
@@ -132,7 +134,9 @@ impl Issuer {
         out.push(
             flag(self.not_before_us.is_some(), NOT_BEFORE)
                 | flag(self.ca.is_some(), CA)
-                | flag(!self.denied.is_empty(), DENIED),
+                | flag(!self.denied.is_empty(), DENIED)
+                | flag(self.keys_url.is_some(), KEYS_URL)
+                | flag(self.claims != ClaimPaths::default(), CLAIM_PATHS),
         );
         out.extend_from_slice(&self.created.to_be_bytes());
         out.extend_from_slice(&self.revision.to_be_bytes());
@@ -148,10 +152,16 @@ impl Issuer {
         if !self.denied.is_empty() {
             put_texts(out, &self.denied);
         }
+        if let Some(url) = &self.keys_url {
+            put_field(out, url.as_bytes());
+        }
+        if self.claims != ClaimPaths::default() {
+            self.claims.encode(out);
+        }
     }
 
     pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        let flags = reader.flags(NOT_BEFORE | CA | DENIED)?;
+        let flags = reader.flags(NOT_BEFORE | CA | DENIED | KEYS_URL | CLAIM_PATHS)?;
         Ok(Self {
             created: reader.u64()?,
             revision: reader.u64()?,
@@ -168,6 +178,31 @@ impl Issuer {
                     .filter(|names| !names.is_empty())
                     .ok_or(DecodeError::Flags(flags))?,
             },
+            keys_url: (flags & KEYS_URL != 0).then(|| reader.text()).transpose()?,
+            claims: match flags & CLAIM_PATHS {
+                0 => ClaimPaths::default(),
+                _ => Some(ClaimPaths::decode(reader)?)
+                    .filter(|claims| *claims != ClaimPaths::default())
+                    .ok_or(DecodeError::Flags(flags))?,
+            },
+        })
+    }
+}
+
+impl ClaimPaths {
+    fn encode(&self, out: &mut Vec<u8>) {
+        put_texts(out, &self.audience);
+        put_texts(out, &self.roles);
+        put_attributes(out, &self.role_values);
+        put_attributes(out, &self.attributes);
+    }
+
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        Ok(Self {
+            audience: reader.list(FieldReader::text)?,
+            roles: reader.list(FieldReader::text)?,
+            role_values: reader.attributes()?,
+            attributes: reader.attributes()?,
         })
     }
 }

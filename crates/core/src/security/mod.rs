@@ -33,8 +33,10 @@ mod rights;
 mod rule;
 mod warnings;
 
-pub use account::{Bounds, COMMON_NAME, Issuer, Mode, Role, Token, User, password_series};
-pub use credential::{Claims, Credential, NAME_BYTES_MAX, is_name};
+pub use account::{
+    Bounds, COMMON_NAME, ClaimPaths, Issuer, Mode, Role, Token, User, is_imported_hash, password_series,
+};
+pub use credential::{Claims, Credential, NAME_BYTES_MAX, USER_NAME_BYTES_MAX, is_name, is_user_name};
 pub use directory::{ADMIN, Directory, EVERYONE};
 pub use overlap::{is_covered, meet};
 pub use pattern::{FilterPattern, Subject};

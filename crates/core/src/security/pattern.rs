@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::{Effect, RuleError};
+use super::{Effect, RuleError, is_name};
 use crate::planted::{Bug, planted};
 use crate::topic::{LEVEL_SEPARATOR, TopicFilter};
 
@@ -56,6 +56,18 @@ impl FilterPattern {
     #[must_use]
     pub fn has_placeholders(&self) -> bool {
         self.has_placeholders
+    }
+
+    /// The name in the first placeholder that never has a value, because no attribute can have that name.
+    #[must_use]
+    pub fn impossible_attribute(&self) -> Option<&str> {
+        self.filter
+            .as_str()
+            .split(LEVEL_SEPARATOR)
+            .find_map(|level| match placeholder(level)? {
+                Placeholder::Attribute(name) if !is_name(name) => Some(name),
+                _ => None,
+            })
     }
 
     /// The filter for `subject`. Without a usable value, an `allow` matches nothing, which is `None`, and a `deny` matches

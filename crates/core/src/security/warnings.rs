@@ -3,7 +3,7 @@
 //! Nearly every text is a topic filter, so a list of filters, or the wildcards of another system, make a rule about one odd topic.
 //! Such rules stay valid, because such topics can exist. Each [`Respelling`] recognizes one mistake and corrects it.
 
-use super::{Action, ClusterRight, Effect, Rule, is_name};
+use super::{Action, ClusterRight, Effect, Rule};
 
 /// Corrects a filter; `None` if it does not have the mistake.
 type Respelling = fn(&str) -> Option<Vec<String>>;
@@ -58,13 +58,10 @@ fn misspelling(rule: &Rule) -> Option<String> {
         Effect::Deny => ("deny", "denies"),
     };
     let written = filter.to_string();
-    let mut attributes = written
-        .split('/')
-        .filter_map(|level| level.strip_prefix("%{")?.strip_suffix('}'));
-    if let Some(name) = attributes.find(|name| !is_name(name)) {
+    if let Some(name) = filter.impossible_attribute() {
         return Some(format!(
-            "has a placeholder that never has a value: `{name}` cannot be the name of an attribute or claim. Use a name \
-             without `:` and a leading `$`."
+            "has a placeholder that never has a value: `{name}` cannot be the name of an attribute. Use a name \
+             without `:` and a leading `$`; `banyanctl issuer set --attribute NAME=CLAIM` gives one to a claim."
         ));
     }
     let (mut head, mut rest, mut reasons) = (format!("{word} {actions}"), written.as_str(), Vec::new());

@@ -9,7 +9,7 @@
 //! | `copy` | copies the revisions that the target lacks |
 //! | `checkpoint` | where a direction continues |
 //! | `side` | requests to one database, repeated while it is busy |
-//! | `remote`, `url` | connections to another server, and its address |
+//! | `remote` | connections to another server |
 //!
 //! No response of the other side may cause a panic: the lints deny unwrapping and indexing here.
 #![cfg_attr(

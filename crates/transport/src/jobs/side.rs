@@ -89,7 +89,7 @@ impl Side {
         Self {
             parts: Arc::clone(parts),
             // Names of users contain no colon.
-            server: Server::Own(format!("sync:{job}")),
+            server: Server::Own(format!("{}{job}", banyan_security::JOB_USER_PREFIX)),
             path: format!("/couch/{}", encode(database.as_str())),
             label: "this cluster".to_owned(),
             is_banyan: true,

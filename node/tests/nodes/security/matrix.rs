@@ -162,6 +162,7 @@ const REQUESTS: &[Request] = &[
     to("POST", "/v1/security/check")
         .with(r#"{"user":"other","action":"read","topic":"plant/1"}"#)
         .note("about others"),
+    to("POST", "/v1/security/check-jwt").with(r#"{"token":""}"#),
     to("GET", "/v1/security/refusals"),
     to("GET", "/v1/security/users"),
     to("GET", "/v1/security/users/{name}").at("/v1/security/users/other"),

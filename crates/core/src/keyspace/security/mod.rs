@@ -15,8 +15,9 @@
 //! role    revision u64 | rule*
 //! token   flags u8: bit 0 expires, 1 parent, 2 minted, 3 ends by disuse, 4 was used | hash, 32 bytes | revision u64 | created_at_us u64
 //!         | expires_at_us u64 if bit 0 | parent if bit 1 | idle_us u64 if bit 3 | last_used_us u64 if bit 4 | bounds | user | note | rule*
-//! issuer  flags u8: bit 0 not_before, 1 CA, 2 denies | created u64 | revision u64 | not_before_us u64 if bit 0 | issuer | audience | keys | role*
-//!         | claimed role* | CA if bit 1 | denied name* if bit 2
+//! issuer  flags u8: bit 0 not_before, 1 CA, 2 denies, 3 URL, 4 paths | created u64 | revision u64 | not_before_us u64 if bit 0 | issuer
+//!         | audience | keys | role* | claimed role* | CA if bit 1 | denied name* if bit 2 | URL of the keys if bit 3 | paths if bit 4
+//! paths   of the audience* | of roles* | (value | role)* | (attribute | path)*
 //! credential  flags u8: bit 0 token, 1 claims | created u64 | user | token if bit 0 | claims if bit 1
 //! claims  issued_at_us u64 | expires_at_us u64 | role* | (attribute | value)*
 //! bounds  flags u8: bit 0 client identifiers, 1 networks | client_id* if bit 0 | network* if bit 1
@@ -172,6 +173,13 @@ mod tests {
             revision: 3,
         };
         let issuer = Issuer {
+            keys_url: Some("https://id.example.org/keys".to_owned()),
+            claims: crate::security::ClaimPaths {
+                audience: vec!["azp".to_owned()],
+                roles: vec!["a.b".to_owned()],
+                role_values: [("7".to_owned(), "plant".to_owned())].into(),
+                attributes: [("site".to_owned(), "c:d".to_owned())].into(),
+            },
             issuer: "https://id.example.org".to_owned(),
             audience: "banyan".to_owned(),
             keys: "{}".to_owned(),

@@ -1,14 +1,15 @@
 //! Changes of users, roles, tokens, issuers and the mode of security.
 //!
-//! Each change takes a revision. Writes that follow it in the log are checked against it: a batch carries the revision of the
+//! Each change takes a revision, except those of `upkeep`. Writes that follow it in the log are checked against it: a batch carries the revision of the
 //! last change that took rights away, as of its authorization, and goes back if the state has a later one.
 
 mod plan;
+mod upkeep;
 
 use std::sync::Arc;
 
 use super::{OpenError, Outcome, State};
-use crate::command::{ChangeSecurity, SecurityChange};
+use crate::command::ChangeSecurity;
 use crate::keyspace::KeyKind;
 use crate::keyspace::security::{SecurityRow, SecuritySettings};
 use crate::limits::{
@@ -16,7 +17,7 @@ use crate::limits::{
     SECURITY_ROLES_MAX, SECURITY_TEXT_BYTES_MAX, SECURITY_TOKENS_MAX, SECURITY_USERS_MAX,
 };
 use crate::planted::{Bug, planted};
-use crate::security::{Directory, Mode, Token};
+use crate::security::{Directory, Mode};
 use crate::store::Direction;
 
 /// Why a change of security is not possible.
@@ -55,6 +56,11 @@ pub enum SecurityRefusal {
          issuers, {RULES_PER_ROLE_MAX} rules in a role and {RULES_PER_TOKEN_MAX} in a token"
     )]
     TooMany,
+    /// A stored user would have the name of an issuer's user.
+    #[error(
+        "the users of an issuer are called ISSUER:SUBJECT, so no other user's name may begin like that; choose another name"
+    )]
+    NameOfIssuer,
 }
 
 impl State {
@@ -65,8 +71,8 @@ impl State {
     }
 
     pub(super) fn change_security(&mut self, request: &ChangeSecurity) -> Outcome {
-        if let SecurityChange::UseTokens(ids) = &request.change {
-            return self.use_tokens(ids);
+        if let Some(rows) = self.directory.upkeep(&request.change, self.position.log_time_us) {
+            return self.keep_up(&rows);
         }
         let current = self.directory.revision_of(&request.change);
         if !request.condition.is_met(current) {
@@ -117,28 +123,6 @@ impl State {
         self.position.revision = revision;
         self.directory = Arc::new(next);
         Outcome::SecurityChanged { revision, revokes }
-    }
-
-    /// Records that tokens are in use. No right depends on it until the next login, so it takes no revision.
-    fn use_tokens(&mut self, ids: &[Arc<str>]) -> Outcome {
-        let mut next = Directory::clone(&self.directory);
-        for id in ids {
-            let Some(token) = self.directory.token(id) else {
-                continue;
-            };
-            let token = Token {
-                last_used_us: Some(self.position.log_time_us),
-                ..Token::clone(token)
-            };
-            let row = SecurityRow::Token(Arc::clone(id), Some(Arc::new(token)));
-            self.replace_row(row.key(), next.row(&row), row.value());
-            next.set_row(&row);
-        }
-        self.directory = Arc::new(next);
-        Outcome::SecurityChanged {
-            revision: self.directory.revision(),
-            revokes: false,
-        }
     }
 
     /// Reads the rows when a state is opened.

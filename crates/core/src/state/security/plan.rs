@@ -50,7 +50,10 @@ impl Directory {
     /// The revision that the condition of `change` is compared with.
     pub(super) fn revision_of(&self, change: &SecurityChange) -> Option<u64> {
         match change {
-            SecurityChange::SetMode(_) | SecurityChange::UseTokens(_) => Some(self.revision()),
+            SecurityChange::SetMode(_)
+            | SecurityChange::UseTokens(_)
+            | SecurityChange::SetKeys { .. }
+            | SecurityChange::Rehash(_) => Some(self.revision()),
             SecurityChange::PutUser { name, .. }
             | SecurityChange::SetPassword { name, .. }
             | SecurityChange::DeleteUser(name) => self.user(name).map(|user| user.revision),
@@ -194,7 +197,9 @@ impl Directory {
                 }
                 Planned::from(SecurityRow::Issuer(Arc::clone(name), None)).revoking(true)
             }
-            SecurityChange::UseTokens(_) => return Ok(None),
+            SecurityChange::UseTokens(_) | SecurityChange::SetKeys { .. } | SecurityChange::Rehash(_) => {
+                return Ok(None);
+            }
         };
         Ok(Some(match level >= ENDS_LOGINS {
             true => self.end_logins(planned),
@@ -241,6 +246,12 @@ impl Directory {
         if former.is_none() && self.users().len() >= SECURITY_USERS_MAX {
             return Err(SecurityRefusal::TooMany);
         }
+        if name
+            .split_once(':')
+            .is_some_and(|(issuer, _)| self.issuer(issuer).is_some())
+        {
+            return Err(SecurityRefusal::NameOfIssuer);
+        }
         let kept = former
             .filter(|_| keeps_password)
             .and_then(|former| former.password.clone());
@@ -278,8 +289,19 @@ impl Directory {
         if former.is_none() && self.issuers().len() >= SECURITY_ISSUERS_MAX {
             return Err(SecurityRefusal::TooMany);
         }
+        let prefix = Arc::<str>::from(format!("{name}:"));
+        if self
+            .users()
+            .get_next(&prefix)
+            .is_some_and(|(user, _)| user.starts_with(&*prefix))
+        {
+            return Err(SecurityRefusal::NameOfIssuer);
+        }
+        let awaits_keys = issuer.keys_url.is_some() && issuer.keys.is_empty();
+        let with_keys = former.filter(|former| awaits_keys && former.issuer == issuer.issuer);
         let kept = former.filter(|_| issuer.denied.is_empty() && !clears_denied);
         let issuer = Issuer {
+            keys: with_keys.map_or(&issuer.keys, |former| &former.keys).clone(),
             denied: kept.map_or(&issuer.denied, |former| &former.denied).clone(),
             created: former.map_or(revision, |former| former.created),
             revision,

@@ -1,7 +1,7 @@
 //! Users, roles and tokens, and what follows from them in `apply`.
 
 use super::*;
-use crate::command::{ChangeSecurity, Connect, SecurityChange};
+use crate::command::{ChangeSecurity, Connect, Rehash, SecurityChange};
 use crate::security::{Bounds, Claims, Credential, Issuer, Mode, Token, User};
 
 impl Harness {
@@ -392,4 +392,77 @@ fn users_and_tokens_are_stored() {
     assert!(directory.token("t").is_some() && directory.administrators().len() == 1);
     node.restore();
     assert_eq!(node.state.directory().mode(), Mode::Enforce, "a backup contains them");
+}
+
+fn put_issuer(name: &str, url: &str) -> SecurityChange {
+    let issuer = Issuer {
+        keys_url: Some(url.to_owned()),
+        ..Issuer::default()
+    };
+    SecurityChange::PutIssuer {
+        name: name.into(),
+        issuer,
+        clears_denied: false,
+    }
+}
+
+fn put_imported(name: &str) -> SecurityChange {
+    let user = User {
+        password: Some("$6$salt$hash".into()),
+        ..User::default()
+    };
+    SecurityChange::PutUser {
+        name: name.into(),
+        user,
+        keeps_password: false,
+    }
+}
+
+#[test]
+fn stored_users_cannot_have_the_names_of_an_issuer() {
+    let mut node = Harness::new();
+    for change in [put_issuer("idp", "a"), put_imported("a4:cf:12"), put_issuer("a", "a")] {
+        node.secure(change);
+    }
+    for change in [put_imported("idp:ann"), put_issuer("a4", "a")] {
+        assert_eq!(
+            node.change_security(change),
+            Outcome::SecurityRefused(SecurityRefusal::NameOfIssuer)
+        );
+    }
+}
+
+#[test]
+fn upkeep_never_undoes_a_later_change() {
+    let mut node = Harness::new();
+    for change in [put_imported("ann"), put_imported("ann"), put_issuer("idp", "new")] {
+        node.secure(change);
+    }
+    let before = Arc::clone(node.state.directory());
+    let current = before.user("ann").unwrap().revision;
+    for (revision, url, expected) in [
+        (current - 1, "old", ("$6$salt$hash", "")),
+        (current, "new", ("strong", "keys")),
+    ] {
+        let rehash = SecurityChange::Rehash(vec![Rehash {
+            name: "ann".into(),
+            revision,
+            hash: "strong".into(),
+        }]);
+        let keys = SecurityChange::SetKeys {
+            name: "idp".into(),
+            url: url.to_owned(),
+            keys: "keys".to_owned(),
+        };
+        node.batch(&[rehash.into(), keys.into()]);
+        let after = node.state.directory();
+        assert_eq!(
+            (
+                after.user("ann").unwrap().password.as_deref().unwrap(),
+                &*after.issuer("idp").unwrap().keys
+            ),
+            expected
+        );
+        assert_eq!(after.rights_revision(), before.rights_revision());
+    }
 }

@@ -14,7 +14,7 @@ use crate::http::security::{self, check, issuers, me, roles, sign_in, tokens, us
 const NAME: Parameter = path(
     "name",
     Text,
-    "1 to 128 bytes, without `/`, `+`, `#`, `:` and a leading `$`.",
+    "Of a user: 1 to 256 bytes. Otherwise 1 to 128 bytes, without `/`, `+`, `#`, `:` and a leading `$`.",
 );
 const ID: Parameter = path("id", Text, "The identifier of the token.");
 const KEEP_CONNECTIONS: Parameter = query(
@@ -43,9 +43,13 @@ fn checks() -> Vec<Route> {
         .body::<Check>(r#"{"user":"ana","action":"read","topic":"plants/fern"}"#)
         .returns::<Checked>()
         .fails(&[InvalidTopic, AccountNotFound]);
+    let check_jwt = call("check_jwt", "Explain a JSON Web Token")
+        .body::<CheckJwt>(r#"{"token":"JWT"}"#)
+        .returns::<CheckedJwt>();
     let refusals = call("list_refusals", "List recent refusals").returns::<Refusals>();
     vec![
         route(POST, "/v1/security/check", ByHandler, check::post).is(check),
+        route(POST, "/v1/security/check-jwt", Security, issuers::check_jwt).is(check_jwt),
         route(GET, "/v1/security/refusals", Security, security::refusals).is(refusals),
     ]
 }

@@ -3,17 +3,20 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use axum::Json;
 use axum::body::Body;
 use axum::http::{HeaderMap, Uri};
+use axum::response::IntoResponse;
 use banyan_api::security as api;
+use banyan_api::url::RemoteUrl;
 use banyan_core::command::SecurityChange;
 use banyan_core::limits::ISSUER_DENIED_MAX;
-use banyan_core::security::{Directory, Issuer};
+use banyan_core::security::{ClaimPaths, Directory, Issuer, is_name};
 use banyan_runtime::tasks;
-use banyan_security::{usable_authorities, usable_keys};
+use banyan_security::{Cluster, usable_authorities, usable_keys};
 
 use super::users::end_sessions;
-use super::{change, invalid, list_of, name_of_path, one_of, read};
+use super::{answer, apply, change, invalid, list_of, name_of_path, one_of, read};
 use crate::http::access::{Caller, sentence};
 use crate::http::extract::query::Query;
 use crate::http::respond::problem::{Answer, Failure};
@@ -33,6 +36,9 @@ pub(in crate::http) async fn put(caller: Caller, uri: Uri, headers: HeaderMap, b
     let name: Arc<str> = Arc::from(name_of_path(&uri)?);
     let settings: api::IssuerSettings = read(&caller, &headers, body).await?;
     let (keys, ca) = trust_of(&settings)?;
+    let claims = claims_of(&settings)?;
+    let url = settings.keys_url.as_deref().map(RemoteUrl::parse_document).transpose();
+    let url = url.map_err(|error| invalid(&format!("keys_url: {error}.")))?;
     if settings
         .deny
         .as_ref()
@@ -48,6 +54,8 @@ pub(in crate::http) async fn put(caller: Caller, uri: Uri, headers: HeaderMap, b
         issuer: settings.issuer,
         audience: settings.audience,
         keys,
+        keys_url: settings.keys_url,
+        claims,
         ca,
         denied: settings.deny.as_deref().map(names).unwrap_or_default(),
         roles: names(&settings.roles),
@@ -56,16 +64,70 @@ pub(in crate::http) async fn put(caller: Caller, uri: Uri, headers: HeaderMap, b
         created: 0,
         revision: 0,
     };
-    change(
-        &caller,
-        &headers,
-        SecurityChange::PutIssuer {
-            name,
-            issuer,
-            clears_denied,
-        },
-    )
-    .await
+    let put = SecurityChange::PutIssuer {
+        name: Arc::clone(&name),
+        issuer,
+        clears_denied,
+    };
+    let changed = apply(&caller, &headers, put).await?;
+    let warnings = match url {
+        Some(url) => fetch_keys(&caller, name, &url).await,
+        None => Vec::new(),
+    };
+    answer(&caller, &changed, warnings).await
+}
+
+/// Returns warnings. The issuer stays if its provider is down: users must be denied during an outage too.
+async fn fetch_keys(caller: &Caller, name: Arc<str>, url: &RemoteUrl) -> Vec<String> {
+    let failure = caller.service.issuer_keys().renew_keys(name).await.err();
+    let mut warnings = Vec::from_iter(failure.map(|error| format!("Cannot fetch the keys: {error}.")));
+    if !url.has_tls && !["localhost", "127.0.0.1", "[::1]"].contains(&url.host.as_str()) {
+        warnings.push(
+            "The keys are fetched without TLS, so the network in between can forge any user. Use https.".to_owned(),
+        );
+    }
+    warnings
+}
+
+/// `POST /v1/security/check-jwt`
+pub(in crate::http) async fn check_jwt(caller: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
+    Query::parse(uri.query(), &[])?;
+    let api::CheckJwt { token } = read(&caller, &headers, body).await?;
+    Ok(Json(caller.service.authenticator().explain_jwt(&token).await).into_response())
+}
+
+fn claims_of(settings: &api::IssuerSettings) -> Result<ClaimPaths, Failure> {
+    let claims = ClaimPaths {
+        audience: settings.audience_from.clone(),
+        roles: settings.roles_from.clone(),
+        role_values: settings.role_values.clone(),
+        attributes: settings.attributes.clone(),
+    };
+    let mut paths = claims
+        .audience
+        .iter()
+        .chain(&claims.roles)
+        .chain(claims.attributes.values());
+    let mistake = if settings.ca.is_some() && (claims != ClaimPaths::default() || settings.keys_url.is_some()) {
+        "ca: an issuer of certificates has no `keys_url` and no claims; set another issuer for tokens.".to_owned()
+    } else if let Some(path) = paths.find(|path| path.is_empty() || path.starts_with(['$', '/', '.'])) {
+        format!("`{path}` is not a claim: write its name, or a path such as `realm_access.roles`.")
+    } else if let Some(name) = claims
+        .attributes
+        .keys()
+        .find(|name| !is_name(name) || name.contains(['{', '}']))
+    {
+        format!("attributes: `{name}` cannot be the name of a placeholder; use letters and digits.")
+    } else if let Some(role) = claims
+        .role_values
+        .values()
+        .find(|role| !settings.claim_roles.contains(role))
+    {
+        format!("role_values: add `{role}` to `claim_roles`.")
+    } else {
+        return Ok(claims);
+    };
+    Err(invalid(&mistake))
 }
 
 /// The keys and the CAs of an issuer, as the cluster stores them.
@@ -75,6 +137,8 @@ fn trust_of(settings: &api::IssuerSettings) -> Result<(String, Option<String>), 
         None if claims.contains(&true) => Err(invalid(
             "issuer, audience: write the claims `iss` and `aud` of the tokens; for client certificates, give `ca` instead.",
         )),
+        // Those in the request are from an earlier fetch, and may have been withdrawn since.
+        None if settings.keys_url.is_some() => Ok((String::new(), None)),
         None => usable_keys(&settings.keys)
             .map(|keys| (keys, None))
             .map_err(|error| invalid(&format!("keys: {}", sentence(&error)))),
@@ -110,6 +174,11 @@ fn render(name: &str, issuer: &Issuer) -> api::Issuer {
             issuer: issuer.issuer.clone(),
             audience: issuer.audience.clone(),
             keys: serde_json::from_str(&issuer.keys).unwrap_or_default(),
+            keys_url: issuer.keys_url.clone(),
+            audience_from: issuer.claims.audience.clone(),
+            roles_from: issuer.claims.roles.clone(),
+            role_values: issuer.claims.role_values.clone(),
+            attributes: issuer.claims.attributes.clone(),
             ca: issuer.ca.clone(),
             deny: Some(names(&issuer.denied)).filter(|deny| !deny.is_empty()),
             roles: names(&issuer.roles),

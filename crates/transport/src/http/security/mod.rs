@@ -9,6 +9,7 @@ pub(super) mod sign_in;
 pub(super) mod tokens;
 pub(super) mod users;
 
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,7 +22,7 @@ use banyan_api::problem::ProblemKind;
 use banyan_api::security::{LIMIT_MAX, Refusal, Refusals, SecurityChanged, SecurityPage, SecurityStatus, SetMode};
 use banyan_core::command::{ChangeSecurity, Condition, Operation, SecurityChange};
 use banyan_core::feature::HAS_SECURITY;
-use banyan_core::security::{Directory, Mode, Rule, is_name};
+use banyan_core::security::{Directory, Mode, Rule, is_name, is_user_name};
 use banyan_core::state::{Outcome, SecurityRefusal};
 use imbl::OrdMap;
 use serde::Serialize;
@@ -115,10 +116,10 @@ async fn apply(caller: &Caller, headers: &HeaderMap, change: SecurityChange) -> 
 
 async fn apply_if(caller: &Caller, condition: Condition, change: SecurityChange) -> Result<Changed, Failure> {
     let needed = change.feature_level();
-    let what = if needed > HAS_SECURITY {
-        "an issuer with `ca` or `deny`"
-    } else {
-        "security"
+    let what = match change {
+        _ if needed == HAS_SECURITY => "security",
+        SecurityChange::PutUser { .. } => "a user with such a name, or with `password_hash`",
+        _ => "an issuer with `ca`, `deny`, `keys_url` or its own claims",
     };
     let level = caller.service.levels().require(needed, what).await;
     level.map_err(|error| Failure::new(ProblemKind::UnsafeChange, sentence(&error)))?;
@@ -162,6 +163,8 @@ fn describe(change: &SecurityChange) -> String {
         SecurityChange::PutIssuer { name, issuer, .. } => format!("issuer {name} set: {}", issuer.issuer),
         SecurityChange::DeleteIssuer(name) => format!("issuer {name} deleted"),
         SecurityChange::UseTokens(ids) => format!("{} tokens used", ids.len()),
+        SecurityChange::SetKeys { name, .. } => format!("keys of issuer {name} set"),
+        SecurityChange::Rehash(users) => format!("{} hashes replaced", users.len()),
     }
 }
 
@@ -173,9 +176,10 @@ fn refused(refusal: SecurityRefusal) -> Failure {
         | SecurityRefusal::UnknownUser
         | SecurityRefusal::Everyone
         | SecurityRefusal::TooLong => ProblemKind::InvalidBody,
-        SecurityRefusal::FixedRole | SecurityRefusal::TokenExists | SecurityRefusal::TooMany => {
-            ProblemKind::UnsafeChange
-        }
+        SecurityRefusal::FixedRole
+        | SecurityRefusal::TokenExists
+        | SecurityRefusal::NameOfIssuer
+        | SecurityRefusal::TooMany => ProblemKind::UnsafeChange,
     };
     Failure::new(kind, sentence(&refusal))
 }
@@ -216,8 +220,17 @@ fn not_found() -> Failure {
 
 fn rules(texts: &[String]) -> Result<Vec<Rule>, Failure> {
     let parse = |(at, text): (usize, &String)| {
-        let parsed = text.parse();
-        parsed.map_err(|error| invalid(&format!("Rule {} (`{text}`): {error}.", at + 1)))
+        let refuse = |error: &dyn Display| invalid(&format!("Rule {} (`{text}`): {error}.", at + 1));
+        let rule = text.parse().map_err(|error| refuse(&error))?;
+        if let Rule::Topics { filter, .. } = &rule
+            && let Some(name) = filter.impossible_attribute()
+        {
+            return Err(refuse(&format_args!(
+                "`%{{{name}}}` never has a value. Use a name without `:` and a leading `$`, and give it to the claim with \
+                 `banyanctl issuer set --attribute NAME={name}`"
+            )));
+        }
+        Ok(rule)
     };
     texts.iter().enumerate().map(parse).collect()
 }
@@ -226,11 +239,18 @@ fn rules(texts: &[String]) -> Result<Vec<Rule>, Failure> {
 fn name_of_path(uri: &Uri) -> Result<String, Failure> {
     let raw = uri.path().rsplit('/').next().unwrap_or_default();
     let name = query::percent_decode(raw).and_then(|name| String::from_utf8(name).ok());
-    name.filter(|name| is_name(name)).ok_or_else(|| {
-        let detail =
-            "A name has 1 to 128 bytes, does not begin with $, and contains none of / + # : nor control characters.";
-        Failure::new(ProblemKind::InvalidParameter, detail)
-    })
+    let (is_valid, detail): (fn(&str) -> bool, _) = match uri.path().starts_with("/v1/security/users/") {
+        true => (
+            is_user_name,
+            "The name of a user has 1 to 256 bytes, and no control characters.",
+        ),
+        false => (
+            is_name,
+            "A name has 1 to 128 bytes, does not begin with $, and contains none of / + # : nor control characters.",
+        ),
+    };
+    name.filter(|name| is_valid(name))
+        .ok_or_else(|| Failure::new(ProblemKind::InvalidParameter, detail))
 }
 
 /// An answer with the entity tag for `If-Match`.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::http::{HeaderMap, Uri};
-use banyan_core::command::{ChangeSecurity, Condition, Operation, SecurityChange};
+use banyan_core::command::{Condition, Operation, SecurityChange};
 use banyan_core::security::User;
 use banyan_security::{Access, TokenText, hash_successor, is_jwt};
 use banyan_service::Consistency;
@@ -73,10 +73,7 @@ impl<'a> PasswordChange<'a> {
         let directory = service.authenticator().rules().directory();
         let tokens = directory.sign_ins_of(&self.name);
         for (id, _) in tokens.filter(|(_, token)| token.revision < changed.number) {
-            let operation = Operation::Security(Box::new(ChangeSecurity {
-                condition: Condition::None,
-                change: SecurityChange::DeleteToken(Arc::clone(id)),
-            }));
+            let operation = Operation::from(SecurityChange::DeleteToken(Arc::clone(id)));
             let written = service.writer().write(&access, operation).await;
             written.map_err(|error| Failure::not_written(&access, error))?;
         }

@@ -6,10 +6,10 @@ use axum::body::Body;
 use axum::http::{HeaderMap, Uri};
 use banyan_api::security as api;
 use banyan_core::command::{Kick, Operation, SecurityChange};
-use banyan_core::security::{Bounds, Credential, Directory, User, is_name};
+use banyan_core::security::{Bounds, Credential, Directory, User, is_imported_hash, is_name};
 use banyan_runtime::net::network::Network;
 use banyan_runtime::tasks;
-use banyan_security::{Access, TokenText, is_jwt};
+use banyan_security::{Access, is_reserved_name, is_usable_hash};
 use banyan_service::Service;
 
 use super::passwords::PasswordChange;
@@ -34,8 +34,10 @@ pub(in crate::http) async fn get(caller: Caller, uri: Uri) -> Answer {
 pub(in crate::http) async fn put(caller: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
     Query::parse(uri.query(), &["keep_connections"])?;
     let name = Arc::<str>::from(name_of_path(&uri)?);
-    if TokenText::is_meant(&name) || is_jwt(&name) {
-        return Err(invalid("A user name must not begin like a token (bnyn_, eyJ)."));
+    if is_reserved_name(&name) {
+        return Err(invalid(
+            "A user name must not begin like a token (bnyn_, eyJ) or a sync job (sync:).",
+        ));
     }
     let settings: api::UserSettings = read(&caller, &headers, body).await?;
     if let Some(wrong) = settings
@@ -48,10 +50,17 @@ pub(in crate::http) async fn put(caller: Caller, uri: Uri, headers: HeaderMap, b
     }
     let bounds = bounds(settings.client_ids, settings.networks)?;
     let password_change = PasswordChange::begin(&caller, &uri, &name).await?;
-    let (keeps_password, password) = match settings.password {
-        None => (true, None),
-        Some(None) => (false, None),
-        Some(Some(password)) => (false, Some(password_change.hash(password).await?)),
+    let (keeps_password, password) = match (settings.password, settings.password_hash) {
+        (None, None) => (true, None),
+        (Some(None), None) => (false, None),
+        (Some(Some(password)), None) => (false, Some(password_change.hash(password).await?)),
+        (None, Some(hash)) if is_usable_hash(&hash) => (false, Some(hash.into())),
+        (None, Some(_)) => {
+            return Err(invalid(
+                "password_hash: write a whole hash of Mosquitto, with at most a million iterations.",
+            ));
+        }
+        (Some(_), Some(_)) => return Err(invalid("Give either password or password_hash.")),
     };
     let user = User {
         roles: settings.roles.iter().map(|role| Arc::from(role.as_str())).collect(),
@@ -133,8 +142,10 @@ fn render(name: &str, user: &User) -> api::User {
             certificate: user.certificate,
             disabled: user.disabled,
             password: None,
+            password_hash: None,
         },
         has_password: user.password.is_some(),
+        has_imported_hash: user.password.as_deref().is_some_and(is_imported_hash),
         revision: user.revision,
     }
 }

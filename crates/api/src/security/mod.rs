@@ -1,9 +1,13 @@
 //! Users, roles, tokens, issuers, and the mode of security.
 
+mod issuer;
+
 use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
+
+pub use self::issuer::{CheckJwt, CheckedJwt, Issuer, IssuerSettings, Jwk, Jwks};
 
 /// Maximum number of users, roles or tokens per page, and the default.
 pub const LIMIT_MAX: usize = 1_000;
@@ -64,6 +68,9 @@ pub struct UserSettings {
     /// The password. Left out: it stays as it is; `null`: it is removed.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "present")]
     pub password: Option<Option<String>>,
+    /// Instead of `password`: its hash as Mosquitto writes it, beginning with `$6$`, `$7$` or `$argon2id$`. It is never returned.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub password_hash: Option<String>,
 }
 
 /// Distinguishes `null` from an absent member.
@@ -81,6 +88,9 @@ pub struct User {
     pub settings: UserSettings,
     /// Whether it has a password.
     pub has_password: bool,
+    /// Whether its password still has the hash of Mosquitto. The next login replaces that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_imported_hash: bool,
     /// Revision of its last change.
     pub revision: u64,
 }
@@ -193,100 +203,6 @@ pub struct Token {
     /// Rules that are valid but probably do not mean what is intended, each with the right spelling.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
-}
-
-/// An authority whose JSON Web Tokens or client certificates are accepted, as set with `PUT /v1/security/issuers/{name}`. It has either
-/// `issuer`, `audience` and `keys`, or `ca`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct IssuerSettings {
-    /// The claim `iss` of its tokens.
-    #[serde(default)]
-    pub issuer: String,
-    /// A value of their claim `aud`.
-    #[serde(default)]
-    pub audience: String,
-    /// Its public keys, as it publishes them.
-    #[serde(default)]
-    pub keys: Jwks,
-    /// The certificates of its CAs, as PEM. The listeners must trust them too (`tls_client_ca`).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub ca: Option<String>,
-    /// The users that are refused: common names of certificates, or subjects of tokens. A `PUT` without this member keeps
-    /// the list, so that a program that does not know it admits nobody by accident.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub deny: Option<Vec<String>>,
-    /// The roles of all its users.
-    #[serde(default)]
-    pub roles: Vec<String>,
-    /// The roles that its tokens can claim with `roles`.
-    #[serde(default)]
-    pub claim_roles: Vec<String>,
-    /// Tokens and certificates that were issued before this time are refused.
-    #[serde(default)]
-    pub not_before: Option<u64>,
-}
-
-/// An issuer.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Issuer {
-    /// Its name.
-    pub name: String,
-    /// What was set.
-    #[serde(flatten)]
-    pub settings: IssuerSettings,
-    /// Revision of its last change.
-    pub revision: u64,
-}
-
-/// A JSON Web Key Set (RFC 7517 §5).
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Jwks {
-    /// The keys.
-    pub keys: Vec<Jwk>,
-}
-
-/// A public key for signatures. Other members are ignored.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Jwk {
-    /// `RSA`, `EC` or `OKP`.
-    pub kty: String,
-    /// Its identifier.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub kid: Option<String>,
-    /// `sig`, if it says so.
-    #[serde(rename = "use", skip_serializing_if = "Option::is_none")]
-    pub usage: Option<String>,
-    /// Its curve.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub crv: Option<String>,
-    /// Modulus of an RSA key.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub n: Option<String>,
-    /// Exponent of an RSA key.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub e: Option<String>,
-    /// First coordinate of a point.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub x: Option<String>,
-    /// Second coordinate.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub y: Option<String>,
-    /// The private part: a set with one is refused.
-    #[serde(skip_serializing)]
-    pub d: Option<String>,
-    /// A symmetric key: refused too.
-    #[serde(skip_serializing)]
-    pub k: Option<String>,
-}
-
-impl std::fmt::Debug for Jwk {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Jwk")
-            .field("kty", &self.kty)
-            .field("kid", &self.kid)
-            .finish_non_exhaustive()
-    }
 }
 
 /// A page of users, roles, tokens or issuers, in the order of their names.

@@ -1,0 +1,90 @@
+//! Creates the users and roles of a plan. It is safe to repeat, and changes only users that have nothing but imported roles.
+
+use std::collections::BTreeMap;
+
+use banyan_api::security::{Role, RoleSettings, SecurityStatus, User};
+use banyan_core::security::EVERYONE;
+use ureq::http::Method;
+
+use super::differences::Differences;
+use super::plan::Plan;
+use super::roles::PREFIX;
+use crate::client::{Call, Client};
+use crate::commands::security::{change, fetch_all, path, warn};
+use crate::error::CliError;
+use crate::output::{Output, counted};
+use crate::progress::ProgressLine;
+
+pub(super) fn apply(plan: &Plan, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
+    let roles = fetch_all::<Role>(client, "roles", ("", None))?.items;
+    for (name, rules) in &plan.roles {
+        if !roles.iter().any(|role| role.name == *name && role.rules == *rules) {
+            change(
+                client,
+                Method::PUT,
+                &path("roles", name),
+                Some(&RoleSettings { rules: rules.clone() }),
+                None,
+            )?;
+        }
+    }
+    let mut notes = Differences::default();
+    let imported = put_users(plan, client, &mut notes)?;
+    if !plan.roles.contains_key(EVERYONE) && roles.iter().any(|role| role.name == EVERYONE && !role.rules.is_empty()) {
+        notes.add("role everyone", "its rules apply to the imported users too", None);
+    }
+    if client.fetch::<SecurityStatus>(&Call::get("/v1/security"))?.mode != "enforce" {
+        notes.add(
+            "security",
+            "every client may do everything until you run `banyanctl security enforce`",
+            None,
+        );
+    }
+    warn("", &Vec::from_iter(notes.lines()));
+    if !output.is_json() {
+        output.line("")?;
+        output.line(&format!("{} imported", counted(imported as u64, "user")))?;
+    }
+    (imported == plan.users.len())
+        .then_some(())
+        .ok_or(CliError::Reported(1))
+}
+
+/// Returns the number of users that were written.
+fn put_users(plan: &Plan, client: &Client, notes: &mut Differences) -> Result<usize, CliError> {
+    let users = fetch_all::<User>(client, "users", ("", None))?.items;
+    let mut existing: BTreeMap<_, _> = users.iter().map(|user| (&user.name, user)).collect();
+    let is_imported = |user: &User| {
+        !user.settings.roles.is_empty() && user.settings.roles.iter().all(|role| role.starts_with(PREFIX))
+    };
+    let (mut progress, mut count) = (ProgressLine::new("users"), 0);
+    for (name, settings) in &plan.users {
+        let former = existing.remove(name);
+        if former.is_some_and(|user| !is_imported(user)) {
+            notes.add(
+                "users",
+                "not imported, because the cluster has a user of this name with other roles",
+                Some(name),
+            );
+            continue;
+        }
+        let changed = change(
+            client,
+            Method::PUT,
+            &path("users", name),
+            Some(settings),
+            former.map(|user| user.revision),
+        );
+        changed.inspect_err(|_| warn("", &[format!("stopped at the user {name}; the import can be repeated")]))?;
+        count += 1;
+        progress.show(count as u64, Some(plan.users.len() as u64), 0);
+    }
+    for user in existing.into_values().filter(|user| is_imported(user)) {
+        notes.add(
+            "users",
+            "imported earlier, but not in these files; `banyanctl user delete` removes one",
+            Some(&user.name),
+        );
+    }
+    Ok(count)
+}

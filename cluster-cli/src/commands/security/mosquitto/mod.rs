@@ -1,0 +1,62 @@
+//! `banyanctl import mosquitto`: takes over users, passwords and rights.
+//!
+//! Invariant: no user may do more than at Mosquitto. A right that cannot be expressed is left out, and reported.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `config` | `mosquitto.conf`, and the files that it names |
+//! | `settings` | the matching settings of a node |
+//! | `files`, `dynamic` | accounts from the password and ACL files, or from dynamic security |
+//! | `acl` | from lists in which the first match decides to rules |
+//! | `roles` | few roles for many users |
+//! | `differences` | everything that has no counterpart |
+//! | `plan`, `apply` | the users and roles to create, and their creation |
+
+mod acl;
+mod apply;
+mod config;
+mod differences;
+mod dynamic;
+mod files;
+#[cfg(test)]
+mod mosquitto_test;
+mod plan;
+mod roles;
+mod settings;
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+use self::plan::Plan;
+use crate::client::Client;
+use crate::error::CliError;
+use crate::output::Output;
+
+/// Arguments of `import mosquitto`.
+#[derive(Debug, Default, Args)]
+pub(crate) struct Mosquitto {
+    /// Its mosquitto.conf; the files that it names may also lie beside it
+    file: PathBuf,
+    /// Change nothing, and contact no cluster: show settings, roles, and everything that has no counterpart
+    #[arg(long)]
+    dry_run: bool,
+    /// Make the rights of anonymous clients the rules of the role `everyone`, which all users have too
+    #[arg(long)]
+    anonymous: bool,
+    /// With per_listener_settings: the listener whose users and rights are imported
+    #[arg(long, value_name = "PORT")]
+    listener: Option<u16>,
+}
+
+impl Mosquitto {
+    /// Executes the command.
+    pub(in crate::commands) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
+        let plan = Plan::new(self)?;
+        plan.print(output)?;
+        match self.dry_run {
+            true => Ok(()),
+            false => apply::apply(&plan, client, output),
+        }
+    }
+}

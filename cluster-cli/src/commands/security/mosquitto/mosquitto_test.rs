@@ -1,0 +1,116 @@
+//! `interop/mosquitto` compares the rights with those at a real Mosquitto. These tests cover the configurations that it does not.
+
+use serde_json::json;
+
+use super::*;
+
+fn hash() -> String {
+    format!("$7$101${}${}==", "A".repeat(16), "A".repeat(86))
+}
+
+/// The plan for `files`, of which the first is the configuration. `passwd` has the user `ann`.
+fn plan(files: &[(&str, &str)], mut command: Mosquitto) -> Result<Plan, String> {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::create_dir(folder.path().join("conf.d")).unwrap();
+    for (name, text) in [("passwd", format!("ann:{}", hash()).as_str())].iter().chain(files) {
+        std::fs::write(folder.path().join(name), text).unwrap();
+    }
+    command.file = folder.path().join(files[0].0);
+    Plan::new(&command).map_err(|error| error.to_string())
+}
+
+fn rules_of_ann(plan: &Plan) -> &[String] {
+    &plan.roles[&plan.users["ann"].roles[0]]
+}
+
+#[test]
+fn a_copy_from_a_container_is_read() {
+    let tls = "listener 8883 ::1\r\ncertfile /a.crt\r\nkeyfile /a.key\r\npassword_file /mosquitto/config/passwd\r\nremote_password secret";
+    let main = "\u{feff}persistent_client_expiration 2w\nlistener 1883\ninclude_dir /mosquitto/config/conf.d";
+    let plan = plan(
+        &[("m.conf", main), ("conf.d/tls.conf", tls), ("conf.d/README", "?")],
+        Mosquitto::default(),
+    )
+    .unwrap();
+    assert_eq!(rules_of_ann(&plan), ["allow read,write #", "allow read $SYS/#"]);
+    let settings = ["mqtt", "mqtts", "session_expiry_max_s"].map(|name| &plan.settings[name]);
+    assert_eq!(json!(settings), json!([["0.0.0.0:1883"], ["[::1]:8883"], 1_209_600]));
+    let differences: String = plan.differences.lines().collect();
+    assert!(
+        differences.contains("tls.conf:5: remote_password") && !differences.contains("secret"),
+        "{differences}"
+    );
+}
+
+#[test]
+fn limits_that_cannot_be_read_stop_the_import() {
+    for (config, expected) in [
+        ("plugin /usr/lib/go-auth.so", "may limit rights"),
+        ("listener 1883\nmount_point a/", "no mount points"),
+        ("acl_file gone", "does not exist"),
+        ("ACL_FILE acl", "not an option"),
+        ("acl_file acl", "acl:2: `denny` is not"),
+        (
+            "plugin mosquitto_dynamic_security.so\nacl_file acl",
+            "cannot be combined",
+        ),
+        (
+            "per_listener_settings true\nlistener 1\nlistener 2\nacl_file acl",
+            "--listener PORT",
+        ),
+    ] {
+        let error = plan(
+            &[("m.conf", config), ("acl", "user ann\ntopic denny a")],
+            Mosquitto::default(),
+        )
+        .err()
+        .unwrap();
+        assert!(error.contains(expected), "{config}: {error}");
+    }
+}
+
+#[test]
+fn anonymous_rights_are_imported_on_request() {
+    let config = "per_listener_settings true\nlistener 1\nlistener 2\nallow_anonymous true\nacl_file acl";
+    let files = [
+        ("m.conf", config),
+        (
+            "acl",
+            "topic read news/#\ntopic write a/#\ntopic deny a/b\npattern %u/#\npattern c/%c",
+        ),
+    ];
+    let roles = |anonymous| {
+        plan(
+            &files,
+            Mosquitto {
+                anonymous,
+                listener: Some(2),
+                ..Mosquitto::default()
+            },
+        )
+        .unwrap()
+        .roles
+    };
+    assert_eq!(
+        json!([roles(false), roles(true)]),
+        json!([{}, { "everyone": ["allow read news/#"] }])
+    );
+}
+
+#[test]
+fn dynamic_security_has_placeholders_from_version_2_1() {
+    let config = "plugin mosquitto_dynamic_security.so\nplugin_opt_config_file d.json";
+    let mut file = json!({
+        "clients": [{ "username": "ann", "encoded_password": hash(), "roles": [{ "rolename": "own" }] }],
+        "roles": [{ "rolename": "own", "acls": [{ "acltype": "publishClientSend", "topic": "a/%u", "allow": true }] }],
+    });
+    for expected in [&[][..], &["allow write a/%u"]] {
+        let plan = plan(
+            &[("m.conf", config), ("d.json", &file.to_string())],
+            Mosquitto::default(),
+        )
+        .unwrap();
+        assert_eq!(rules_of_ann(&plan), expected);
+        file["roles"][0]["allowwildcardsubs"] = json!(true);
+    }
+}

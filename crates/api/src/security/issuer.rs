@@ -1,0 +1,147 @@
+//! Issuers, their keys and their tokens.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// An authority whose JSON Web Tokens or client certificates are accepted, as set with `PUT /v1/security/issuers/{name}`. It has either
+/// `issuer` and `audience` with `keys` or `keys_url`, or `ca`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct IssuerSettings {
+    /// The claim `iss` of its tokens.
+    #[serde(default)]
+    pub issuer: String,
+    /// A value of their claim `aud`.
+    #[serde(default)]
+    pub audience: String,
+    /// Its public keys, as it publishes them.
+    #[serde(default)]
+    pub keys: Jwks,
+    /// The URL of its keys, or of its OpenID discovery document. The cluster then fetches `keys`, and keeps them current.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keys_url: Option<String>,
+    /// The claims of which one must contain `audience`; by default `aud`. Dots lead into objects: `realm_access.roles`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub audience_from: Vec<String>,
+    /// The claims that contain roles; by default `roles`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub roles_from: Vec<String>,
+    /// Values of these claims that stand for one of `claim_roles`, such as the id of a group: value to role.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub role_values: BTreeMap<String, String>,
+    /// Claims for placeholders in rules: name of the placeholder to claim.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub attributes: BTreeMap<String, String>,
+    /// The certificates of its CAs, as PEM. The listeners must trust them too (`tls_client_ca`).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca: Option<String>,
+    /// The users that are refused: common names of certificates, or subjects of tokens. A `PUT` without this member keeps
+    /// the list, so that a program that does not know it admits nobody by accident.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deny: Option<Vec<String>>,
+    /// The roles of all its users.
+    #[serde(default)]
+    pub roles: Vec<String>,
+    /// The roles that its tokens can claim.
+    #[serde(default)]
+    pub claim_roles: Vec<String>,
+    /// Tokens and certificates that were issued before this time are refused.
+    #[serde(default)]
+    pub not_before: Option<u64>,
+}
+
+/// An issuer.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Issuer {
+    /// Its name.
+    pub name: String,
+    /// What was set.
+    #[serde(flatten)]
+    pub settings: IssuerSettings,
+    /// Revision of its last change.
+    pub revision: u64,
+}
+
+/// Body of `POST /v1/security/check-jwt`.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct CheckJwt {
+    /// The JSON Web Token.
+    pub token: String,
+}
+
+/// Answer to `POST /v1/security/check-jwt`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct CheckedJwt {
+    /// The user that it logs in; `null` if it is refused.
+    pub user: Option<String>,
+    /// Why it is refused.
+    pub cause: Option<String>,
+    /// The name of the issuer that matches its `iss`.
+    pub issuer: Option<String>,
+    /// The key that it names.
+    pub kid: Option<String>,
+    /// The roles of the user.
+    pub roles: Vec<String>,
+    /// The values for placeholders in rules.
+    pub attributes: BTreeMap<String, String>,
+    /// Roles and claims that have no effect, and problems with fetching the keys.
+    pub warnings: Vec<String>,
+    /// Its payload, also if the signature is wrong.
+    pub claims: serde_json::Map<String, serde_json::Value>,
+}
+
+/// A JSON Web Key Set (RFC 7517 §5).
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Jwks {
+    /// The keys.
+    pub keys: Vec<Jwk>,
+}
+
+/// A public key for signatures. Other members are ignored.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Jwk {
+    /// `RSA`, `EC` or `OKP`.
+    pub kty: String,
+    /// Its identifier.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kid: Option<String>,
+    /// `sig`, if it says so.
+    #[serde(rename = "use", skip_serializing_if = "Option::is_none")]
+    pub usage: Option<String>,
+    /// The only algorithm that it verifies.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub alg: Option<String>,
+    /// Its curve.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub crv: Option<String>,
+    /// Modulus of an RSA key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub n: Option<String>,
+    /// Exponent of an RSA key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub e: Option<String>,
+    /// First coordinate of a point.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub x: Option<String>,
+    /// Second coordinate.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub y: Option<String>,
+    /// The private part: a set with one is refused.
+    #[serde(skip_serializing)]
+    pub d: Option<String>,
+    /// A symmetric key: refused too.
+    #[serde(skip_serializing)]
+    pub k: Option<String>,
+}
+
+impl std::fmt::Debug for Jwk {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Jwk")
+            .field("kty", &self.kty)
+            .field("kid", &self.kid)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,64 @@
+//! Replaces imported password hashes after a login. The client does not wait for that, so a fleet connects as fast as before its move.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use banyan_core::command::Rehash;
+use banyan_runtime::random::Random;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use crate::Rules;
+use crate::password::Passwords;
+
+/// Hashes in one command. After each command, all nodes examine their connections.
+const BATCH: usize = 64;
+
+/// The right passwords of users with an imported hash, by user.
+#[derive(Default)]
+pub(crate) struct RehashQueue {
+    waiting: Mutex<BTreeMap<Arc<str>, Verified>>,
+    added: Notify,
+}
+
+struct Verified {
+    hash: Arc<str>,
+    password: Vec<u8>,
+}
+
+impl RehashQueue {
+    pub(crate) fn add(&self, name: &Arc<str>, hash: &Arc<str>, password: &[u8]) {
+        let verified = Verified {
+            hash: Arc::clone(hash),
+            password: password.to_vec(),
+        };
+        self.waiting.lock().insert(Arc::clone(name), verified);
+        self.added.notify_one();
+    }
+
+    /// Waits for passwords, and hashes some of them.
+    pub(crate) async fn next(&self, rules: &Rules, passwords: &Passwords, random: &dyn Random) -> Vec<Rehash> {
+        let mut batch = Vec::<Rehash>::new();
+        while batch.len() < BATCH {
+            let Some((name, Verified { hash, password })) = self.waiting.lock().pop_first() else {
+                if !batch.is_empty() {
+                    break;
+                }
+                self.added.notified().await;
+                continue;
+            };
+            let user = rules.directory().user(&name).cloned();
+            if let Some(user) = user.filter(|user| user.password.as_ref() == Some(&hash))
+                && batch.iter().all(|done| done.name != name)
+                && let Some(hash) = passwords.rehash(&name, password, &hash, random).await
+            {
+                batch.push(Rehash {
+                    name,
+                    revision: user.revision,
+                    hash,
+                });
+            }
+        }
+        batch
+    }
+}
