@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use banyan_api::problem::Problem;
+use banyan_api::problem::{Problem, ProblemKind};
 use banyan_runtime::net::proxies::Proxy;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
@@ -240,6 +240,10 @@ fn answer(response: Response<Body>) -> Result<Result<Answer, Problem>, CliError>
     let body = answer.into_bytes()?;
     match serde_json::from_slice::<Problem>(&body) {
         Ok(problem) => Ok(Err(problem)),
+        Err(_) if parts.status == StatusCode::PAYLOAD_TOO_LARGE => Ok(Err(Problem::new(
+            ProblemKind::PayloadTooLarge,
+            "A proxy in front of the node has refused the request. Raise its limit for bodies.",
+        ))),
         Err(_) => Err(CliError::Failed(format!(
             "answered {}; is this a Banyan node?",
             parts.status
@@ -342,9 +346,9 @@ fn normalise(endpoint: &str) -> Result<String, CliError> {
     let url = url.strip_suffix('/').map(str::to_owned).unwrap_or(url);
     let rest = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"));
     match rest {
-        Some(host) if !host.is_empty() && !host.contains(['/', '?', '#']) => Ok(url),
+        Some(rest) if !rest.is_empty() && !rest.starts_with('/') && !rest.contains(['?', '#']) => Ok(url),
         _ => Err(CliError::Usage(format!(
-            "--endpoint {endpoint}: write http://HOST:PORT"
+            "--endpoint {endpoint}: write http://HOST:PORT, or http://HOST:PORT/PATH behind a proxy"
         ))),
     }
 }
@@ -358,7 +362,8 @@ mod tests {
         assert_eq!(normalise("127.0.0.1:8080").unwrap(), "http://127.0.0.1:8080");
         assert_eq!(normalise("http://node-1:8080/").unwrap(), "http://node-1:8080");
         assert_eq!(normalise("[::1]:8080").unwrap(), "http://[::1]:8080");
-        for wrong in ["", "ftp://x", "http://", "http://x/path", "http://x?y"] {
+        assert_eq!(normalise("https://x/db/banyan/").unwrap(), "https://x/db/banyan");
+        for wrong in ["", "ftp://x", "http://", "http:///path", "http://x?y"] {
             assert_eq!(normalise(wrong).unwrap_err().exit_code(), 2, "{wrong}");
         }
     }

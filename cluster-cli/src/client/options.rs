@@ -18,7 +18,7 @@ use crate::{ask, complain};
 /// Options of every command.
 #[derive(Debug, Default, Args)]
 pub(crate) struct ClientOptions {
-    /// HTTP address of a node; can be repeated: if a node is unreachable, the next one is tried
+    /// HTTP address of a node, or of a proxy with its path; can be repeated: if a node is unreachable, the next one is tried
     #[arg(
         long = "endpoint",
         global = true,
@@ -115,6 +115,7 @@ pub(crate) fn is_exposed(endpoint: &str) -> bool {
     let Some(address) = endpoint.strip_prefix("http://") else {
         return false;
     };
+    let address = address.split('/').next().unwrap_or(address);
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let host = host.trim_matches(['[', ']']);
     let is_loopback = |address: std::net::IpAddr| address.is_loopback();
@@ -173,6 +174,7 @@ mod tests {
             "http://127.0.0.1:8080",
             "http://[::1]:8080",
             "http://localhost",
+            "http://localhost/banyan",
             "https://node:8080",
         ] {
             assert!(!is_exposed(safe), "{safe}");
