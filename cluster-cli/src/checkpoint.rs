@@ -4,12 +4,15 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use banyan_runtime::files::text::{SMALL_BYTES_MAX, TextError};
+use banyan_runtime::files::text::TextError;
 use banyan_runtime::files::{private, text};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::error::CliError;
+
+/// Largest file, bytes. That of an import grows when other clients write between its values.
+const BYTES_MAX: u64 = 1 << 30;
 
 /// The file with the progress of one job.
 pub(crate) struct Checkpoint {
@@ -37,7 +40,7 @@ impl Checkpoint {
                 self.path.display()
             ))
         };
-        let text = match text::read(&self.path, SMALL_BYTES_MAX) {
+        let text = match text::read(&self.path, BYTES_MAX) {
             Ok(text) => text,
             Err(TextError::Io(error)) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(refused(error.to_string())),

@@ -7,6 +7,7 @@
 
 mod ask;
 mod broker;
+mod cell;
 mod checkpoint;
 mod client;
 mod commands;

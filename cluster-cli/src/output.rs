@@ -53,18 +53,18 @@ impl<'a> Output<'a> {
 
     /// Prints a line of text and flushes it.
     pub(crate) fn line(&mut self, text: &str) -> Result<(), CliError> {
-        self.write(text.as_bytes())?;
+        self.write_escaped(text.as_bytes())?;
         self.writer.write_all(b"\n")?;
         Ok(self.writer.flush()?)
     }
 
     /// Prints bytes; unchanged, except on a terminal.
     pub(crate) fn bytes(&mut self, bytes: &[u8]) -> Result<(), CliError> {
-        self.write(bytes)?;
+        self.write_escaped(bytes)?;
         Ok(self.writer.flush()?)
     }
 
-    fn write(&mut self, bytes: &[u8]) -> std::io::Result<()> {
+    fn write_escaped(&mut self, bytes: &[u8]) -> std::io::Result<()> {
         if !self.is_terminal {
             return self.writer.write_all(bytes);
         }
@@ -95,6 +95,17 @@ impl<'a> Output<'a> {
             self.line(line.trim_end().strip_prefix(' ').unwrap_or(line.trim_end()))?;
         }
         Ok(())
+    }
+}
+
+/// As [`Output::bytes`].
+impl Write for Output<'_> {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        self.write_escaped(bytes).map(|()| bytes.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        self.writer.flush()
     }
 }
 

@@ -11,6 +11,7 @@ mod feed;
 mod get;
 mod health;
 mod import;
+mod json_members;
 mod json_mistake;
 mod leader;
 mod list;
@@ -76,9 +77,9 @@ pub(crate) enum Command {
     /// Show and change the default expiry of subtrees
     #[command(subcommand)]
     Defaults(defaults::Commands),
-    /// Write values to a file or standard output, one JSON object per line
+    /// Write values to a file or standard output: as JSON lines, a table or a tree
     Export(export::Export),
-    /// Copy values from an export, or the retained messages of an MQTT broker, into the cluster
+    /// Copy values from an export, a table, a JSON tree or an MQTT broker into the cluster
     #[command(args_conflicts_with_subcommands = true, disable_help_subcommand = true)]
     #[group(skip)]
     Import {

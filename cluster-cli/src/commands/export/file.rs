@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use banyan_runtime::files::private;
 
+use super::format::FileFormat;
 use super::{Export, Progress};
 use crate::checkpoint::{Checkpoint, with_suffix};
 use crate::error::CliError;
@@ -35,7 +36,12 @@ impl PartialFile {
             return refused(final_path, "exists: add --overwrite to replace it");
         }
         let path = with_suffix(final_path, ".partial");
-        let opened = File::options().create(true).append(true).mode(0o600).open(&path);
+        let opened = File::options()
+            .create(true)
+            .read(true)
+            .append(true)
+            .mode(0o600)
+            .open(&path);
         let file = opened.map_err(|error| failed(&path, &error))?;
         if let Err(fs::TryLockError::WouldBlock) = file.try_lock() {
             return refused(&path, "is in use by another export: wait for it, or name another file");
@@ -78,11 +84,26 @@ impl PartialFile {
             .map_err(|error| failed(&self.path, &error))
     }
 
-    /// Gives the file its final name.
-    pub(super) fn finish(self) -> Result<(), CliError> {
-        fs::rename(&self.path, &self.final_path).map_err(|error| failed(&self.final_path, &error))?;
-        self.checkpoint.remove();
-        Ok(())
+    /// Creates the final file with the `count` values of this one, and returns its size.
+    pub(super) fn finish(self, format: FileFormat, count: u64, depth: Option<u8>) -> Result<u64, CliError> {
+        let not_written = |error| failed(&self.final_path, &error);
+        if format == FileFormat::Ndjson {
+            fs::rename(&self.path, &self.final_path).map_err(not_written)?;
+            self.checkpoint.remove();
+            return Ok(self.file.metadata()?.len());
+        }
+        let folder = self.final_path.parent().unwrap_or(Path::new("."));
+        let mut converted = tempfile::NamedTempFile::new_in(folder).map_err(not_written)?;
+        converted
+            .write_all(format.signature().as_bytes())
+            .map_err(not_written)?;
+        format.convert(&self.file, count, depth, &mut converted)?;
+        converted.as_file().sync_data().map_err(not_written)?;
+        let file = converted
+            .persist(&self.final_path)
+            .map_err(|error| not_written(error.error))?;
+        self.discard();
+        Ok(file.metadata()?.len())
     }
 
     /// Removes a file that contains nothing to resume.

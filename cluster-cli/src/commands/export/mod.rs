@@ -1,19 +1,25 @@
-//! `banyanctl export`: one record per line, and a last line with their count.
+//! `banyanctl export`: one record per line, and a last line with their count; or a table or a tree.
 
 mod file;
+mod format;
 mod pages;
+mod table;
+mod tree;
 
-use std::io::IsTerminal;
+use std::io::{IsTerminal, Write};
 use std::path::PathBuf;
 
 use banyan_api::cluster::ClusterStatus;
 use banyan_api::list::ListEnd;
 use banyan_core::topic::TopicFilter;
 use clap::Args;
+use clap::builder::ArgPredicate;
 use serde::{Deserialize, Serialize};
 
 use self::file::PartialFile;
+use self::format::FileFormat;
 use self::pages::{Pages, Position};
+pub(super) use self::tree::OWN_VALUE_KEY;
 use super::ReadOptions;
 use crate::client::{Call, Client, Retrying};
 use crate::complain;
@@ -30,6 +36,12 @@ const PAGE_RECORDS: usize = 2_000;
 pub(crate) struct Export {
     /// The file to create; if it is - or omitted, standard output
     file: Option<PathBuf>,
+    /// The format; by default csv or tsv for a file with that extension, otherwise ndjson
+    #[arg(long, value_enum, default_value_if("depth", ArgPredicate::IsPresent, "tree"))]
+    format: Option<FileFormat>,
+    /// Write a tree from which `import --depth N` restores the same topics
+    #[arg(long, value_name = "N")]
+    depth: Option<u8>,
     /// Only topics that match this topic filter
     #[arg(long, default_value = "#")]
     filter: TopicFilter,
@@ -57,16 +69,13 @@ struct Progress {
 impl Export {
     /// Exports; prints a summary unless the values go to standard output.
     pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
+        if self.depth.is_some() && self.format != Some(FileFormat::Tree) {
+            return Err(CliError::Usage(
+                "--depth applies only to a tree: omit it, or write --format tree".to_owned(),
+            ));
+        }
         let Some(path) = self.file.as_ref().filter(|path| path.as_os_str() != "-") else {
-            if self.resume {
-                return Err(CliError::Usage(
-                    "standard output cannot be resumed: name a file".to_owned(),
-                ));
-            }
-            let shows_progress = !std::io::stdout().is_terminal();
-            return self.copy(client, &mut Progress::default(), shows_progress, |lines, _| {
-                output.bytes(lines)
-            });
+            return self.print(client, output);
         };
         let (mut file, mut progress) = PartialFile::open(path, cluster_id(client)?, self)?;
         if let Err(error) = self.copy(client, &mut progress, true, |lines, progress| {
@@ -78,8 +87,8 @@ impl Export {
             }
             return Err(error);
         }
-        file.finish()?;
-        let Progress { position, count, bytes } = progress;
+        let Progress { position, count, .. } = progress;
+        let bytes = file.finish(self.format.unwrap_or_else(|| FileFormat::of(path)), count, self.depth)?;
         let (revision, latest) = position.revisions.unwrap_or_default();
         if output.is_json() {
             return output.json(&serde_json::json!({
@@ -91,6 +100,25 @@ impl Export {
             "{count} exported to {} ({size}), revision {revision}",
             path.display()
         ))
+    }
+
+    /// Exports to standard output.
+    fn print(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
+        if self.resume {
+            return Err(CliError::Usage(
+                "standard output cannot be resumed: name a file".to_owned(),
+            ));
+        }
+        let (mut progress, shows_progress) = (Progress::default(), !std::io::stdout().is_terminal());
+        let Some(format) = self.format.filter(|format| *format != FileFormat::Ndjson) else {
+            return self.copy(client, &mut progress, shows_progress, |lines, _| output.bytes(lines));
+        };
+        let failed = |error| CliError::Failed(format!("cannot write to a file in TMPDIR: {error}"));
+        let mut file = tempfile::tempfile().map_err(failed)?;
+        self.copy(client, &mut progress, shows_progress, |lines, _| {
+            file.write_all(lines).map_err(failed)
+        })?;
+        format.convert(&file, progress.count, self.depth, output)
     }
 
     /// Passes the lines after `progress` to `write`, a page at a time.

@@ -1,13 +1,12 @@
 //! Imports the retained messages of an MQTT broker.
 
 use banyan_core::metadata::Metadata;
-use banyan_core::timestamp::parse_timestamp_us;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_mqtt::packet::Publish;
 
 use super::Import;
 use super::summary::Summary;
-use super::value::Value;
+use super::value::{Value, timestamp_property_us};
 use super::writer::Writer;
 use crate::broker::{Broker, collect};
 use crate::error::CliError;
@@ -39,11 +38,10 @@ pub(super) fn import(broker: &Broker<'_>, options: &Import, mut writer: Writer<'
 fn to_value(message: &Publish, expires_at_us: Option<u64>) -> Result<Value, String> {
     // The decoder for clients does not apply the limits of a node.
     let metadata = Metadata::from_canonical(message.metadata.as_bytes().clone()).map_err(|error| error.to_string())?;
-    let timestamp_us = metadata.user_property("timestamp").map_or(Ok(None), parse_timestamp_us);
     Ok(Value {
         topic: TopicName::from_utf8(message.topic.clone()).map_err(|error| error.to_string())?,
         payload: message.payload.to_vec(),
-        timestamp_us: timestamp_us.map_err(|error| format!("the user property timestamp is {error}"))?,
+        timestamp_us: timestamp_property_us(&metadata)?,
         metadata,
         expires_at_us,
         never_expires: false,

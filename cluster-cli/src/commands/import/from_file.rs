@@ -1,16 +1,22 @@
-//! Imports NDJSON, records the progress, and detects an export that lacks lines.
+//! Imports a file, records the progress, and detects an export that lacks lines.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use serde::Deserialize;
+use xxhash_rust::xxh3::xxh3_64;
+
 use super::Import;
-use super::line::Line;
+use super::input::Input;
 use super::lines::Lines;
+use super::revisions::Revisions;
+use super::source::{Item, Position, Source};
 use super::summary::Summary;
+use super::table::Table;
+use super::tree::Tree;
 use super::writer::Writer;
 use crate::checkpoint::{Checkpoint, with_suffix};
-use crate::commands::json_mistake::json_mistake;
 use crate::complain;
 use crate::error::CliError;
 use crate::output::or_dash;
@@ -19,9 +25,13 @@ use crate::progress::ProgressLine;
 /// Interval at which the progress is recorded.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Imports `lines`, which come from `path` or standard input.
+/// The recorded progress: a [`Position::count`], and the results up to it. Earlier versions record no revisions.
+#[derive(Deserialize)]
+struct Progress(u64, Summary, #[serde(default)] Revisions);
+
+/// Imports `input`, which comes from `path` or standard input.
 pub(super) fn import(
-    mut lines: Lines,
+    input: Input,
     path: Option<&Path>,
     options: &Import,
     mut writer: Writer<'_>,
@@ -33,7 +43,7 @@ pub(super) fn import(
         .zip(file.as_ref())
         .filter(|_| !options.dry_run)
         .map(|(path, file)| {
-            let job = format!(
+            let mut job = format!(
                 "{} bytes modified at {}.{:09}, cluster {}, filter {}, overwrite {}, if-absent {}",
                 file.len(),
                 file.mtime(),
@@ -43,24 +53,32 @@ pub(super) fn import(
                 options.overwrite,
                 options.if_absent
             );
+            if options.names_format() {
+                let format = format!("{:?} {:?}", options.table, options.tree);
+                job += &format!(
+                    ", digest of the options for tables and trees {:016x}",
+                    xxh3_64(format.as_bytes())
+                );
+            }
             Checkpoint::new(with_suffix(path, ".import-progress"), job)
         });
-    let mut lines_done = 0;
+    let size = file.filter(|_| !input.is_converted).map(|file| file.len());
+    let mut source = open(input, options, &mut writer.summary)?;
+    let mut done = 0;
     if options.resume
         && let Some(checkpoint) = &checkpoint
         && let Some(progress) = checkpoint.load()?
     {
-        (lines_done, writer.summary) = progress;
-        complain(&format_args!("resuming after {} {lines_done}", lines.unit()));
+        Progress(done, writer.summary, writer.written) = progress;
+        complain(&format_args!("resuming after {} {done}", source.unit()));
     }
-    let size = file.filter(|_| !lines.is_converted).map(|file| file.len());
-    let missing = copy(&mut lines, size, lines_done, &mut checkpoint, &mut writer).inspect_err(|_| {
+    let missing = copy(&mut *source, size, done, &mut checkpoint, &mut writer).inspect_err(|_| {
         let advice = if checkpoint.is_some() {
             "add --resume to continue it"
         } else {
             "it is safe to repeat"
         };
-        complain(&format_args!("the import stopped at line {}; {advice}", lines.number));
+        complain(&format_args!("the import stopped at {}; {advice}", source.place()));
     })?;
     if let Some(checkpoint) = checkpoint {
         checkpoint.remove();
@@ -70,41 +88,54 @@ pub(super) fn import(
     Ok(writer.summary)
 }
 
-/// Writes the values after the first `lines_done` texts. Returns the evidence of missing lines, if any.
+/// Selects the reader for the format of `input`.
+fn open(input: Input, options: &Import, summary: &mut Summary) -> Result<Box<dyn Source>, CliError> {
+    if !input.is_table && !options.names_format() {
+        return Ok(Box::new(Lines::new(input)));
+    }
+    summary.first_values = options.dry_run.then(Vec::new);
+    if let Some(depth) = options.tree.depth {
+        return Ok(Box::new(Tree::open(input.reader, depth, options.tree.prefix.as_ref())?));
+    }
+    let table = Table::open(input.reader, &options.table)?;
+    if options.dry_run {
+        summary.columns = table.columns();
+    }
+    Ok(Box::new(table))
+}
+
+/// Writes the values after the position `done`. Returns the evidence of missing lines, if any.
 fn copy(
-    lines: &mut Lines,
+    source: &mut dyn Source,
     size: Option<u64>,
-    lines_done: u64,
+    done: u64,
     checkpoint: &mut Option<Checkpoint>,
     writer: &mut Writer<'_>,
 ) -> Result<Option<String>, CliError> {
     let mut completeness = Completeness::default();
     let mut progress = ProgressLine::new("bytes");
     let mut saved_at = Instant::now();
-    while let Some(text) = lines.next()? {
-        if text.is_empty() {
-            continue;
-        }
-        let mut line = Line::parse(text);
-        if let Line::Value { value: Err(reason), .. } = &mut line
-            && let Some(mistake) = std::str::from_utf8(text).ok().and_then(json_mistake)
-        {
-            *reason = mistake;
-        }
-        let number = lines.number;
-        completeness.record(&line, number);
-        progress.show(lines.bytes, size, lines.bytes);
-        match line {
-            _ if lines.count <= lines_done => continue,
-            Line::Value { value: Ok(value), .. } => writer.add(Some(number), value)?,
-            Line::Value { value: Err(reason), .. } => writer.reject(&format_args!("line {number}"), &reason),
-            Line::End(_) => {}
+    while let Some(item) = source.next()? {
+        let Position { number, count, bytes } = source.position();
+        completeness.record(&item, number);
+        progress.show(bytes, size, bytes);
+        match item {
+            _ if count <= done => continue,
+            Item::Value { value: Ok(value), .. } => writer.add(Some(source.place()), value)?,
+            Item::Value { value: Err(reason), .. } => writer.reject(&source.place(), &reason),
+            Item::Omitted(parts) => {
+                if writer.summary.omitted == 0 {
+                    complain(&format_args!("{}: {parts} are omitted, here and below", source.place()));
+                }
+                writer.summary.omitted += 1;
+            }
+            Item::End(_) => {}
         }
         if saved_at.elapsed() >= CHECKPOINT_INTERVAL {
             writer.flush()?;
             if let Some(Err(error)) = checkpoint
                 .as_ref()
-                .map(|file| file.save(&(lines.count, &writer.summary)))
+                .map(|file| file.save(&(count, &writer.summary, &writer.written)))
             {
                 complain(&format_args!(
                     "warning: cannot record the progress for --resume beside the file: {error}"
@@ -115,7 +146,7 @@ fn copy(
         }
     }
     writer.flush()?;
-    completeness.needs_end |= lines.is_cut_off();
+    completeness.needs_end |= source.is_cut_off();
     Ok(completeness.missing())
 }
 
@@ -130,14 +161,15 @@ struct Completeness {
 }
 
 impl Completeness {
-    fn record(&mut self, line: &Line, number: u64) {
+    fn record(&mut self, item: &Item, number: u64) {
         self.last_line = number;
-        match line {
-            Line::Value { is_listed, .. } => {
+        match item {
+            Item::Value { is_listed, .. } => {
                 self.count += 1;
                 self.needs_end |= is_listed;
             }
-            Line::End(end) => {
+            Item::Omitted(_) => {}
+            Item::End(end) => {
                 let found = std::mem::take(&mut self.count);
                 if let Some(count) = end.count.filter(|count| *count != found) {
                     self.mismatch = Some(format!(

@@ -1,6 +1,5 @@
 //! Parses one line of an export or of a streamed list.
 
-use banyan_api::list::ListEnd;
 use banyan_api::record::decode_base64;
 use banyan_core::metadata::{Metadata, MetadataBuilder};
 use banyan_core::timestamp::{Author, parse_json_time_us};
@@ -9,21 +8,13 @@ use serde::{Deserialize, Deserializer};
 use serde_json::error::Category;
 use serde_json::value::RawValue;
 
+use super::mosquitto_sub;
+use super::source::Item;
 use super::value::Value;
+use crate::commands::json_mistake::json_mistake;
 
 /// An earlier expiry (1973) is a duration.
 const EXPIRES_AT_MIN_US: u64 = 100_000_000_000_000;
-
-/// A line that is not empty.
-pub(super) enum Line {
-    Value {
-        /// The value, or the reason to reject it.
-        value: Result<Value, String>,
-        /// Whether a node has written the line, so that an end must follow.
-        is_listed: bool,
-    },
-    End(ListEnd),
-}
 
 /// The members of a [`banyan_api::record::Record`]. That type requires members that a person does not write, ignores
 /// misspelled ones, and does not keep the text of `json`.
@@ -62,30 +53,35 @@ fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<&'de Raw
     Deserialize::deserialize(deserializer).map(Some)
 }
 
-impl Line {
-    pub(super) fn parse(line: &[u8]) -> Self {
-        let invalid = |reason| Self::Value {
-            value: Err(reason),
-            is_listed: false,
-        };
-        let Ok(line) = std::str::from_utf8(line) else {
-            return invalid("not UTF-8: convert the file, and write binary payloads as payload_base64".to_owned());
-        };
-        match serde_json::from_str::<Members<'_>>(line) {
-            Ok(members) => Self::Value {
-                is_listed: members.revision.is_some(),
-                value: members.into_value(),
+/// Parses a line that is not empty.
+pub(super) fn parse(line: &[u8]) -> Item {
+    let reason = match std::str::from_utf8(line) {
+        Ok(text) => match serde_json::from_str::<Members<'_>>(text) {
+            Ok(members) => {
+                return Item::Value {
+                    is_listed: members.revision.is_some(),
+                    value: members.into_value(),
+                };
+            }
+            Err(error) => match serde_json::from_str(text) {
+                Ok(end) => return Item::End(end),
+                Err(_) => json_mistake(text).unwrap_or_else(|| explain(&error)),
             },
-            Err(error) => serde_json::from_str(line).map_or_else(|_| invalid(explain(&error)), Self::End),
-        }
-    }
+        },
+        Err(_) => "not UTF-8: convert the file, and write binary payloads as payload_base64".to_owned(),
+    };
+    mosquitto_sub::parse(line).unwrap_or_else(|| Err(reason).into())
 }
 
 fn explain(error: &serde_json::Error) -> String {
     let advice = match error.classify() {
         Category::Eof => "the line is cut off; copy or export the file again",
-        Category::Data => r#"write {"topic":"a/b","payload":"text"}, other JSON as "json", times as Unix time"#,
-        Category::Syntax | Category::Io => "write one JSON object per line, and end lines with LF or CRLF",
+        Category::Data => {
+            r#"write {"topic":"a/b","payload":"text"}, other JSON as "json", times as Unix time; for a tree, add --depth"#
+        }
+        Category::Syntax | Category::Io => {
+            "write one JSON object per line, and end lines with LF or CRLF; for a table, add --topic"
+        }
     };
     format!(
         "{}: {advice}",

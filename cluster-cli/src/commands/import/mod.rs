@@ -3,19 +3,27 @@
 //! | module | responsibility |
 //! |---|---|
 //! | `from_file`, `from_broker` | the two sources |
-//! | `lines`, `stream`, `line` | JSON: splitting the input into values, and parsing one |
+//! | `input`, `source` | opening a file, and the interface of its readers |
+//! | `lines`, `stream`, `line`, `mosquitto_sub` | JSON objects: splitting the input into values, and parsing one |
+//! | `table`, `tree` | CSV and TSV; nested JSON |
 //! | `value` | a value, and the requests that write it |
 //! | `target` | version and limits of the cluster |
-//! | `writer` | batches, repetitions and their results |
-//! | `summary` | the counts |
+//! | `writer`, `revisions` | batches, repetitions and their results |
+//! | `summary` | the counts, and the preview of a dry run |
 
 mod from_broker;
 mod from_file;
+mod input;
 mod line;
 mod lines;
+mod mosquitto_sub;
+mod revisions;
+mod source;
 mod stream;
 mod summary;
+mod table;
 mod target;
+mod tree;
 mod value;
 mod writer;
 
@@ -24,7 +32,10 @@ use std::path::PathBuf;
 use banyan_core::topic::TopicFilter;
 use clap::Args;
 
+use self::input::Input;
+use self::table::TableOptions;
 use self::target::Target;
+use self::tree::TreeOptions;
 use self::writer::Writer;
 use crate::broker::{Broker, BrokerOptions};
 use crate::client::Client;
@@ -39,13 +50,14 @@ use crate::pace::parse_rate;
     has none. Exit code 1 if values are rejected or the source is incomplete; all others are imported."
 )]
 pub(crate) struct Import {
-    /// A file of JSON objects, also with gzip, or a broker as mqtt://USER@HOST:PORT or mqtts://…; if it is - or omitted,
-    /// standard input
+    /// A file (JSON objects, CSV, TSV or a JSON tree; also with gzip), or a broker as mqtt://USER@HOST:PORT or mqtts://…; if it
+    /// is - or omitted, standard input
     source: Option<PathBuf>,
     /// Only topics that match this topic filter
     #[arg(long)]
     filter: Option<TopicFilter>,
-    /// Write nothing; report the values that are invalid or too large. Access rules are not checked
+    /// Write nothing; report the values that are invalid or too large, and show the first ones of a table or tree.
+    /// Access rules are not checked
     #[arg(long)]
     dry_run: bool,
     /// Replace newer values and deletions too; all values get the current time as their timestamp
@@ -65,6 +77,10 @@ pub(crate) struct Import {
     partial: bool,
     #[command(flatten)]
     broker: BrokerOptions,
+    #[command(flatten)]
+    table: TableOptions,
+    #[command(flatten)]
+    tree: TreeOptions,
 }
 
 impl Import {
@@ -78,13 +94,22 @@ impl Import {
         }
         let writer = || Target::connect(client).map(|target| Writer::new(target, self));
         let summary = match url {
+            Some(_) if self.names_format() => {
+                let text = "the options for tables and trees need a file as the source; select a broker's topics with --filter";
+                return Err(CliError::Usage(text.to_owned()));
+            }
             Some(url) => from_broker::import(&Broker::new(url, &self.broker)?, self, writer()?)?,
             None if self.broker != BrokerOptions::default() => {
                 let text = "the options for a broker need one as the source: write mqtt://HOST:PORT";
                 return Err(CliError::Usage(text.to_owned()));
             }
-            None => from_file::import(lines::Lines::open(path)?, path, self, writer()?)?,
+            None => from_file::import(Input::open(path)?, path, self, writer()?)?,
         };
         summary.report(output)
+    }
+
+    /// Whether an option declares the input as a table or a tree.
+    fn names_format(&self) -> bool {
+        self.tree.depth.is_some() || self.table != TableOptions::default()
     }
 }

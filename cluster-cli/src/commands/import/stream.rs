@@ -2,7 +2,7 @@
 
 use std::io::{self, BufRead};
 
-use super::lines::BYTE_ORDER_MARK;
+use super::input::BYTE_ORDER_MARK;
 
 /// The position between two values.
 #[derive(Default)]
@@ -51,9 +51,9 @@ impl Stream {
 
 /// The position within a value.
 #[derive(Default)]
-struct Scan {
+pub(super) struct Scan {
     /// The value without white space between its tokens.
-    tokens: Vec<u8>,
+    pub(super) tokens: Vec<u8>,
     depth: u64,
     is_in_string: bool,
     is_escaped: bool,
@@ -61,8 +61,13 @@ struct Scan {
 }
 
 impl Scan {
+    /// Whether no string, object or array is open.
+    pub(super) fn is_outside(&self) -> bool {
+        self.depth == 0 && !self.is_in_string
+    }
+
     /// Adds a byte, and returns whether it is the last of the value. Text that is not an object ends with its line or at a comma.
-    fn ends_with(&mut self, byte: u8) -> bool {
+    pub(super) fn ends_with(&mut self, byte: u8) -> bool {
         let is_space = !self.is_in_string && byte.is_ascii_whitespace();
         if !is_space {
             // `1 2` must not become the valid `12`.

@@ -1,14 +1,18 @@
 //! A value to import, and the two requests that can write it.
 
+use std::sync::LazyLock;
+
 use banyan_api::VERBATIM_HEADER;
 use banyan_api::publish::{Properties, Publish};
 use banyan_api::record::{Payload, encode_base64};
 use banyan_api::timestamp::format_us;
-use banyan_core::metadata::Metadata;
+use banyan_core::metadata::{Metadata, MetadataBuilder};
+use banyan_core::timestamp::parse_timestamp_us;
 use banyan_core::topic::TopicName;
 use ureq::http::Method;
 
 use crate::client::Call;
+use crate::output::shorten;
 
 /// A value of the source. Times are microseconds since the Unix epoch.
 pub(super) struct Value {
@@ -21,7 +25,50 @@ pub(super) struct Value {
     pub(super) qos: u8,
 }
 
+/// The condition of a write.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Condition {
+    None,
+    Absent,
+    Revision(u64),
+}
+
+impl Condition {
+    fn revision(self) -> Option<u64> {
+        match self {
+            Self::Revision(revision) => Some(revision),
+            Self::None | Self::Absent => None,
+        }
+    }
+}
+
 impl Value {
+    /// A value without times, or the reason to reject its topic.
+    pub(super) fn new(topic: &str, payload: Vec<u8>, metadata: Metadata) -> Result<Self, String> {
+        Ok(Self {
+            topic: topic
+                .parse()
+                .map_err(|error| format!("{}: {error}", shorten(topic, 200)))?,
+            payload,
+            metadata,
+            timestamp_us: None,
+            expires_at_us: None,
+            never_expires: false,
+            qos: 1,
+        })
+    }
+
+    /// The same with the content type of JSON.
+    pub(super) fn json(topic: &str, payload: Vec<u8>) -> Result<Self, String> {
+        static METADATA: LazyLock<Metadata> = LazyLock::new(|| {
+            MetadataBuilder::new()
+                .content_type("application/json")
+                .build()
+                .expect("a valid content type")
+        });
+        Self::new(topic, payload, METADATA.clone())
+    }
+
     /// The bytes that count towards the packet size.
     pub(super) fn size(&self) -> usize {
         self.topic.len() + self.metadata.as_bytes().len() + self.payload.len()
@@ -34,7 +81,7 @@ impl Value {
     }
 
     /// The value as a message of `POST /v1/publish`.
-    pub(super) fn to_publish(&self, if_absent: bool, now_us: u64) -> Publish {
+    pub(super) fn to_publish(&self, condition: Condition, now_us: u64) -> Publish {
         let metadata = &self.metadata;
         let user_properties = metadata
             .user_properties()
@@ -45,7 +92,8 @@ impl Value {
             never_expires: self.never_expires,
             retain: true,
             timestamp_us: self.timestamp_us,
-            if_absent,
+            if_absent: condition == Condition::Absent,
+            if_revision: condition.revision(),
             properties: Properties {
                 content_type: metadata.content_type().map(str::to_owned),
                 payload_format: metadata.payload_format(),
@@ -61,7 +109,7 @@ impl Value {
 
     /// The value as a `PUT`, whose body is not encoded and so can be larger. `None` if headers cannot carry its
     /// properties unchanged. It has QoS 1.
-    pub(super) fn to_put(&self, if_absent: bool, now_us: u64) -> Option<Call<'static>> {
+    pub(super) fn to_put(&self, condition: Condition, now_us: u64) -> Option<Call<'static>> {
         let metadata = &self.metadata;
         let is_plain = |text: &str| text.trim() == text && !text.contains(char::is_control);
         // Nodes ignore this type, which HTTP clients send by default.
@@ -91,7 +139,14 @@ impl Value {
                     .map(|seconds| seconds.to_string())
                     .or_else(|| self.never_expires.then(|| "never".to_owned())),
             ),
-            ("If-None-Match", if_absent.then(|| "*".to_owned())),
+            (
+                "If-None-Match",
+                (condition == Condition::Absent).then(|| "*".to_owned()),
+            ),
+            (
+                "If-Match",
+                condition.revision().map(|revision| format!("\"{revision}\"")),
+            ),
         ];
         for (name, value) in metadata.user_properties() {
             headers.push(("Banyan-User-Property", Some(format!("{name}={value}"))));
@@ -104,6 +159,12 @@ impl Value {
             body: self.payload.clone(),
         })
     }
+}
+
+/// The timestamp that a node would take from the user properties of a message.
+pub(super) fn timestamp_property_us(metadata: &Metadata) -> Result<Option<u64>, String> {
+    let timestamp_us = metadata.user_property("timestamp").map_or(Ok(None), parse_timestamp_us);
+    timestamp_us.map_err(|error| format!("the user property timestamp is {error}"))
 }
 
 /// Text, unless its escapes take more than the third that base64 adds.

@@ -1,5 +1,6 @@
 //! Checks values, writes them in batches, and counts the results. A dry run differs only in not sending the writes.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use banyan_api::problem::{Problem, ProblemKind};
@@ -8,11 +9,14 @@ use banyan_core::limits::TIMESTAMP_AHEAD_MAX_US;
 use banyan_core::topic::TopicName;
 use banyan_runtime::clock::{Clock, SystemClock};
 use serde::Deserialize;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::Import;
+use super::revisions::Revisions;
+use super::source::Place;
 use super::summary::Summary;
 use super::target::{Target, publish_call};
-use super::value::Value;
+use super::value::{Condition, Value};
 use crate::client::Retrying;
 use crate::complain;
 use crate::error::CliError;
@@ -23,15 +27,19 @@ use crate::pace::Pace;
 const BATCH_BYTES_MAX: usize = 512 * 1024;
 /// Bytes of a packet that a node reserves for the headers of a PUBLISH.
 const PUBLISH_OVERHEAD_BYTES: usize = 128;
+/// Bytes by which `if_revision` can exceed `if_absent` in a request.
+const CONDITION_BYTES: usize = 20;
+/// Number of topics that are remembered for the warning about a repeated one.
+const SEEN_TOPICS_MAX: usize = 50_000;
 /// Maximum characters of a topic or a reason in a report.
 const REPORT_CHARACTERS: usize = 500;
 
 /// A value that waits for its result.
 struct Pending {
-    /// Its line, if the source has lines.
-    line: Option<u64>,
+    /// `None` for a broker.
+    place: Option<Place>,
     value: Value,
-    if_absent: bool,
+    condition: Condition,
 }
 
 /// The result of one write.
@@ -47,6 +55,9 @@ enum WriteResult {
 pub(super) struct Writer<'a> {
     pub(super) target: Target<'a>,
     pub(super) summary: Summary,
+    pub(super) written: Revisions,
+    /// Hashes of the first topics; `None` after the warning about a repeated one.
+    seen: Option<BTreeSet<u64>>,
     options: &'a Import,
     pace: Pace,
     /// Invariant: its topics differ, so repeating a part of it cannot reorder the writes of a topic.
@@ -63,6 +74,8 @@ impl<'a> Writer<'a> {
                 dry_run: options.dry_run,
                 ..Summary::default()
             },
+            written: Revisions::default(),
+            seen: Some(BTreeSet::new()),
             options,
             pace: Pace::new(options.rate),
             batch: Vec::new(),
@@ -71,7 +84,7 @@ impl<'a> Writer<'a> {
     }
 
     /// Adds a value. It is written by the next [`Self::flush`] at the latest.
-    pub(super) fn add(&mut self, line: Option<u64>, mut value: Value) -> Result<(), CliError> {
+    pub(super) fn add(&mut self, place: Option<Place>, mut value: Value) -> Result<(), CliError> {
         let now_us = SystemClock.now_us();
         if self
             .options
@@ -88,19 +101,27 @@ impl<'a> Writer<'a> {
         }
         value.timestamp_us = value.timestamp_us.filter(|_| !self.options.overwrite);
         if let Some(reason) = self.reason_to_reject(&value, now_us)? {
-            reject_value(&mut self.summary, line, &value.topic, &reason);
+            reject_value(&mut self.summary, place, &value.topic, &reason);
             return Ok(());
         }
         let if_absent = self.options.if_absent || (value.timestamp_us.is_none() && !self.options.overwrite);
-        let bytes = serde_json::to_vec(&[value.to_publish(if_absent, now_us)])?.len();
+        let condition = if if_absent { Condition::Absent } else { Condition::None };
+        let reserve = if if_absent { CONDITION_BYTES } else { 0 };
+        let bytes = serde_json::to_vec(&[value.to_publish(condition, now_us)])?.len() + reserve;
+        self.summary.preview(&value);
+        self.warn_if_repeated(place, &value);
         let total = self.batch_bytes + bytes;
         let is_repeated = self.batch.iter().any(|pending| pending.value.topic == value.topic);
         if is_repeated || total > BATCH_BYTES_MAX || !self.target.accepts(total)? {
             self.flush()?;
         }
-        let pending = Pending { line, value, if_absent };
+        let pending = Pending {
+            place,
+            value,
+            condition,
+        };
         if !self.target.accepts(bytes)? {
-            return self.put(&pending);
+            return self.put(pending);
         }
         self.batch.push(pending);
         self.batch_bytes += bytes;
@@ -126,9 +147,29 @@ impl<'a> Writer<'a> {
             return Ok(());
         }
         self.pace.wait(batch.len());
-        self.target
-            .nodes
-            .repeat(|nodes| publish(nodes, &mut batch, &mut self.summary))
+        while !batch.is_empty() {
+            self.target
+                .nodes
+                .repeat(|nodes| publish(nodes, &mut batch, &mut self.summary, &mut self.written))?;
+        }
+        Ok(())
+    }
+
+    /// A template that lacks a column gives many rows the same topic.
+    fn warn_if_repeated(&mut self, place: Option<Place>, value: &Value) {
+        let (Some(place), Some(seen), None) = (place, &mut self.seen, value.timestamp_us) else {
+            return;
+        };
+        let hash = xxh3_64(value.topic.as_bytes());
+        if seen.contains(&hash) {
+            complain(&format_args!(
+                "warning: {place} repeats the topic {}; the later value wins, here and below",
+                value.topic
+            ));
+            self.seen = None;
+        } else if seen.len() < SEEN_TOPICS_MAX {
+            seen.insert(hash);
+        }
     }
 
     fn reason_to_reject(&mut self, value: &Value, now_us: u64) -> Result<Option<String>, CliError> {
@@ -144,7 +185,7 @@ impl<'a> Writer<'a> {
         } else if !self.target.accepts(packet_bytes)? {
             let bytes = count_text(packet_bytes as u64);
             Some(format!(
-                "it needs a packet of {bytes} bytes: shorten it, or raise packet_bytes_max on all nodes"
+                "it needs a packet of {bytes} bytes: shorten it, or raise packet_bytes_max on all nodes and the limit of a proxy"
             ))
         } else {
             None
@@ -152,11 +193,11 @@ impl<'a> Writer<'a> {
     }
 
     /// Writes a value that exceeds the packet size only as JSON.
-    fn put(&mut self, pending: &Pending) -> Result<(), CliError> {
-        let Some(call) = pending.value.to_put(pending.if_absent, SystemClock.now_us()) else {
+    fn put(&mut self, mut pending: Pending) -> Result<(), CliError> {
+        let Some(call) = pending.value.to_put(pending.condition, SystemClock.now_us()) else {
             let reason = "its properties need a request in JSON, which exceeds the packet size: raise \
                           packet_bytes_max on all nodes by half, or publish this value over MQTT";
-            reject_value(&mut self.summary, pending.line, &pending.value.topic, reason);
+            reject_value(&mut self.summary, pending.place, &pending.value.topic, reason);
             return Ok(());
         };
         if self.options.dry_run {
@@ -168,19 +209,27 @@ impl<'a> Writer<'a> {
             Ok(body) => WriteResult::Answer(serde_json::from_slice(&body)?),
             Err(problem) => WriteResult::Problem(problem),
         };
-        pending.count(result, &mut self.summary)
+        if pending.replaces_earlier(&result, &self.written) {
+            return self.put(pending);
+        }
+        pending.count(result, &mut self.summary, &mut self.written)
     }
 }
 
 /// Sends `batch` once, and leaves in it the values that must be sent again.
-fn publish(nodes: &mut Retrying<'_>, batch: &mut Vec<Pending>, summary: &mut Summary) -> Result<(), CliError> {
+fn publish(
+    nodes: &mut Retrying<'_>,
+    batch: &mut Vec<Pending>,
+    summary: &mut Summary,
+    written: &mut Revisions,
+) -> Result<(), CliError> {
     let now_us = SystemClock.now_us();
     summary.expired += batch
         .extract_if(.., |pending| pending.value.expiry_s(now_us) == Some(0))
         .count() as u64;
     let messages: Vec<_> = batch
         .iter()
-        .map(|pending| pending.value.to_publish(pending.if_absent, now_us))
+        .map(|pending| pending.value.to_publish(pending.condition, now_us))
         .collect();
     let body = nodes.send_once(&publish_call(serde_json::to_vec(&messages)?))??;
     let results: Vec<WriteResult> = serde_json::from_slice(&body)?;
@@ -192,23 +241,39 @@ fn publish(nodes: &mut Retrying<'_>, batch: &mut Vec<Pending>, summary: &mut Sum
         )));
     }
     let mut outcome = Ok(());
-    for (pending, result) in std::mem::take(batch).into_iter().zip(results) {
+    for (mut pending, result) in std::mem::take(batch).into_iter().zip(results) {
         match result {
             WriteResult::Problem(problem) if Retrying::is_transient(&problem) => {
                 outcome = Err(CliError::Unavailable(problem.title));
                 batch.push(pending);
             }
-            result => pending.count(result, summary)?,
+            result if pending.replaces_earlier(&result, written) => batch.push(pending),
+            result => pending.count(result, summary, written)?,
         }
     }
     outcome
 }
 
 impl Pending {
+    /// Whether the write has failed only because of an earlier value of this import. If so, makes that value its condition.
+    fn replaces_earlier(&mut self, result: &WriteResult, written: &Revisions) -> bool {
+        let (WriteResult::Problem(problem), Condition::Absent) = (result, self.condition) else {
+            return false;
+        };
+        let earlier = problem.current_revision.filter(|revision| written.contains(*revision));
+        self.condition = earlier.map_or(self.condition, Condition::Revision);
+        earlier.is_some()
+    }
+
     /// Counts a final result. Fails if later values would have the same problem.
-    fn count(&self, result: WriteResult, summary: &mut Summary) -> Result<(), CliError> {
+    fn count(&self, result: WriteResult, summary: &mut Summary, written: &mut Revisions) -> Result<(), CliError> {
         match result {
-            WriteResult::Answer(answer) if answer.superseded_by.is_none() => self.count_imported(summary),
+            WriteResult::Answer(answer) if answer.superseded_by.is_none() => {
+                if let Some(revision) = answer.revision {
+                    written.insert(revision);
+                }
+                self.count_imported(summary);
+            }
             WriteResult::Answer(_) => summary.skipped += 1,
             WriteResult::Problem(problem) => match problem.status {
                 412 => summary.skipped += 1,
@@ -216,10 +281,10 @@ impl Pending {
                 401 | 500.. => return Err(CliError::Failed(CliError::from(problem).to_string())),
                 _ => {
                     let mut reason = format!("{}: {}", problem.title, problem.detail);
-                    if self.if_absent && problem.kind() == Some(ProblemKind::Forbidden) {
+                    if self.condition != Condition::None && problem.kind() == Some(ProblemKind::Forbidden) {
                         reason.push_str(" This value needs the rights put and read; with --overwrite only put.");
                     }
-                    reject_value(summary, self.line, &self.value.topic, &reason);
+                    reject_value(summary, self.place, &self.value.topic, &reason);
                 }
             },
         }
@@ -232,9 +297,9 @@ impl Pending {
     }
 }
 
-fn reject_value(summary: &mut Summary, line: Option<u64>, topic: &TopicName, reason: &str) {
-    match line {
-        Some(line) => reject(summary, &format_args!("line {line}: {topic}"), reason),
+fn reject_value(summary: &mut Summary, place: Option<Place>, topic: &TopicName, reason: &str) {
+    match place {
+        Some(place) => reject(summary, &format_args!("{place}: {topic}"), reason),
         None => reject(summary, topic, reason),
     }
 }

@@ -7,4 +7,5 @@ mod interruptions;
 mod proxies;
 mod saved_files;
 mod support;
+mod tables;
 mod views;

@@ -1,0 +1,120 @@
+//! Finds the delimiter and the header: the row that contains the columns of the topic.
+
+use std::borrow::Cow;
+
+use csv::ByteRecord;
+use encoding_rs::Encoding;
+
+use super::rows::Rows;
+use super::template::Template;
+use crate::cell::{Type, unmark};
+use crate::error::CliError;
+use crate::output::{printable, shorten};
+
+/// Rows among which the header is searched.
+const ROWS_MAX: usize = 50;
+
+/// The row with the names of the columns.
+pub(super) struct Header {
+    pub(super) delimiter: u8,
+    pub(super) number: u64,
+    /// Number of rows above it that are not empty.
+    pub(super) titles: usize,
+    pub(super) row: ByteRecord,
+    /// The name of each column, and its type if the cell is `NAME:TYPE`.
+    pub(super) columns: Vec<(String, Option<Type>)>,
+}
+
+impl Header {
+    /// Searches the beginning of a file. A title may contain the columns of `template` too, so the widest such row wins.
+    pub(super) fn find(
+        sample: &[u8],
+        template: &Template,
+        encoding: Option<&'static Encoding>,
+    ) -> Result<Self, CliError> {
+        if matches!(sample.trim_ascii_start(), [b'{', ..] | [b'[', b'{' | b'\r' | b'\n', ..]) {
+            return Err(CliError::Usage(
+                "the input is JSON: omit the options for tables; for a tree, use --depth and --prefix".to_owned(),
+            ));
+        }
+        let mut candidates = Vec::new();
+        let mut failure = CliError::Failed("the input is empty".to_owned());
+        for delimiter in *b",;\t|" {
+            let (mut rows, mut row) = (Rows::new(sample, delimiter), ByteRecord::new());
+            for titles in 0..ROWS_MAX {
+                if rows.read(&mut row).map_err(|error| failure = error) != Ok(true) {
+                    break;
+                }
+                let columns = row.iter().map(|cell| parse_name(cell, encoding)).collect();
+                candidates.push(Self {
+                    delimiter,
+                    number: rows.number,
+                    titles,
+                    row: row.clone(),
+                    columns,
+                });
+            }
+        }
+        let rank = |header: &Self| {
+            let found = template
+                .parts
+                .iter()
+                .filter(|(name, _)| header.position(name).is_some());
+            (found.count(), header.names().count())
+        };
+        // Of equal rows, `max_by_key` returns the last.
+        let header = candidates.into_iter().rev().max_by_key(rank).ok_or(failure)?;
+        match header.row.iter().all(|cell| decode(cell, encoding).is_some()) {
+            true => Ok(header),
+            false => Err(wrong_encoding(header.number)),
+        }
+    }
+
+    fn names(&self) -> impl Iterator<Item = &str> {
+        self.columns
+            .iter()
+            .map(|(name, _)| name.as_str())
+            .filter(|name| !name.is_empty())
+    }
+
+    /// The index of the column `wanted`, or else of one that differs in case.
+    pub(super) fn position(&self, wanted: &str) -> Option<usize> {
+        let exact = self.columns.iter().position(|(name, _)| name == wanted);
+        exact.or_else(|| {
+            self.columns
+                .iter()
+                .position(|(name, _)| name.to_lowercase() == wanted.to_lowercase())
+        })
+    }
+
+    /// As [`position`](Self::position); the error names `option`.
+    pub(super) fn require(&self, wanted: &str, option: &str) -> Result<usize, CliError> {
+        self.position(wanted).ok_or_else(|| {
+            let names = printable(&shorten(&Vec::from_iter(self.names()).join(", "), 300));
+            CliError::Usage(format!(
+                "the table has no column `{wanted}`: name one of its header in {option}. Row {} contains: {names}",
+                self.number
+            ))
+        })
+    }
+}
+
+fn parse_name(cell: &[u8], encoding: Option<&'static Encoding>) -> (String, Option<Type>) {
+    let cell = decode(cell, encoding).unwrap_or_else(|| String::from_utf8_lossy(cell));
+    let cell = unmark(cell.trim());
+    Type::split(cell, ':').map_or_else(|| (cell.to_owned(), None), |(name, kind)| (name.to_owned(), Some(kind)))
+}
+
+/// The text of a cell. Text in an encoding of single bytes is hardly ever valid UTF-8, so that has precedence.
+pub(super) fn decode<'a>(cell: &'a [u8], encoding: Option<&'static Encoding>) -> Option<Cow<'a, str>> {
+    match std::str::from_utf8(cell) {
+        Ok(text) if encoding.is_none_or(Encoding::is_single_byte) => Some(text.into()),
+        _ => encoding?.decode_without_bom_handling_and_without_replacement(cell),
+    }
+}
+
+pub(super) fn wrong_encoding(row: u64) -> CliError {
+    CliError::Failed(format!(
+        "row {row} has another encoding than expected: save the file as CSV UTF-8, or name its encoding, such as --encoding windows-1252"
+    ))
+}

@@ -1,0 +1,172 @@
+//! Reads CSV and TSV as spreadsheets save them.
+//!
+//! A table is read twice, from a temporary copy: the type of a column depends on all of its cells, and an ambiguous one must stop the
+//! import before its first write.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `options`, `template` | the arguments |
+//! | `rows`, `header` | splitting the file, and finding the names of its columns |
+//! | `survey` | the first pass: types and decimal separators |
+//! | `mapping`, `column` | the second pass: a row becomes a value |
+
+mod column;
+mod header;
+mod mapping;
+mod options;
+mod rows;
+mod survey;
+#[cfg(test)]
+mod table_test;
+mod template;
+
+use std::borrow::Cow;
+use std::fs::File;
+use std::io::{self, BufReader, Read, Seek};
+
+use csv::ByteRecord;
+use encoding_rs::Encoding;
+
+use self::header::{Header, decode, wrong_encoding};
+use self::mapping::Mapping;
+pub(super) use self::options::TableOptions;
+use self::rows::Rows;
+use self::survey::Survey;
+use self::template::Template;
+use super::source::{Item, Place, Position, Source};
+use super::summary::ColumnSummary;
+use crate::cell::TOPIC;
+use crate::complain;
+use crate::error::CliError;
+
+/// Part of the file in which the header is searched, bytes.
+const SAMPLE_BYTES: u64 = 1024 * 1024;
+/// Labels of a last row with sums, in lower case.
+const TOTALS: [&str; 10] = [
+    "total",
+    "totals",
+    "grand total",
+    "sum",
+    "summe",
+    "gesamt",
+    "ergebnis",
+    "totale",
+    "totaal",
+    "итого",
+];
+
+/// The values of a table.
+pub(super) struct Table {
+    rows: Rows<BufReader<File>>,
+    row: ByteRecord,
+    header: Header,
+    mapping: Mapping,
+    encoding: Option<&'static Encoding>,
+    /// Number of the last row, if it contains sums.
+    totals: Option<u64>,
+}
+
+impl Table {
+    /// Reads all of `input`, and determines the types of its columns.
+    pub(super) fn open(mut input: impl Read, options: &TableOptions) -> Result<Self, CliError> {
+        let mut sample = Vec::new();
+        input.by_ref().take(SAMPLE_BYTES).read_to_end(&mut sample)?;
+        let template = options.topic.clone().unwrap_or_else(|| Template::of_column(TOPIC));
+        let header = Header::find(&sample, &template, options.encoding)?;
+        let mapping = Mapping::new(&header, template, options)?;
+        if header.titles > 0 {
+            complain(&format_args!(
+                "row {} is the header; the rows above it are not imported",
+                header.number
+            ));
+        }
+        let copy = tempfile::tempfile()
+            .and_then(|mut copy| io::copy(&mut sample.as_slice().chain(input), &mut copy).map(|_| copy))
+            .map_err(|error| CliError::Failed(format!("cannot copy the table to a file in TMPDIR: {error}")))?;
+        let mut table = Self {
+            rows: rows_below(&header, copy.try_clone()?)?,
+            row: ByteRecord::new(),
+            header,
+            mapping,
+            encoding: options.encoding,
+            totals: None,
+        };
+        table.survey(options)?;
+        table.rows = rows_below(&table.header, copy)?;
+        Ok(table)
+    }
+
+    pub(super) fn columns(&self) -> Vec<ColumnSummary> {
+        self.mapping.summary()
+    }
+
+    fn survey(&mut self, options: &TableOptions) -> Result<(), CliError> {
+        let mut surveys = Vec::from_iter(self.mapping.columns.iter().map(|_| Survey::default()));
+        while self.rows.read(&mut self.row)? {
+            let cells = self.cells()?;
+            if self.row == self.header.row || self.mapping.topic(&cells).is_err() {
+                continue;
+            }
+            for (column, cell) in self.mapping.filled(&cells) {
+                surveys[column.index].add(self.rows.number, cell);
+            }
+            let label = cells
+                .iter()
+                .find(|cell| !cell.is_empty())
+                .filter(|_| options.topic.is_some());
+            let is_totals = label.is_some_and(|label| TOTALS.contains(&label.to_lowercase().trim_end_matches(':')));
+            self.totals = is_totals.then_some(self.rows.number);
+        }
+        survey::conclude(
+            &mut self.mapping.columns,
+            &surveys,
+            self.header.delimiter,
+            options.decimal,
+        )
+    }
+
+    fn cells(&self) -> Result<Vec<Cow<'_, str>>, CliError> {
+        let cells = self.row.iter().map(|cell| decode(cell, self.encoding));
+        cells
+            .collect::<Option<_>>()
+            .ok_or_else(|| wrong_encoding(self.rows.number))
+    }
+}
+
+fn rows_below(header: &Header, mut file: File) -> Result<Rows<BufReader<File>>, CliError> {
+    file.rewind()?;
+    let mut rows = Rows::new(BufReader::new(file), header.delimiter);
+    while rows.number < header.number && rows.read(&mut ByteRecord::new())? {}
+    Ok(rows)
+}
+
+impl Source for Table {
+    fn next(&mut self) -> Result<Option<Item>, CliError> {
+        if !self.rows.read(&mut self.row)? {
+            return Ok(None);
+        }
+        Ok(Some(if self.row == self.header.row {
+            Item::Omitted("rows that repeat the header")
+        } else if self.totals == Some(self.rows.number) {
+            Err("the last row is labelled as a total: remove it, or move it up if it is a value".to_owned()).into()
+        } else {
+            self.mapping.value(&self.cells()?).into()
+        }))
+    }
+
+    fn position(&self) -> Position {
+        Position {
+            number: self.rows.number,
+            count: self.rows.number,
+            bytes: self.rows.bytes(),
+        }
+    }
+
+    fn place(&self) -> Place {
+        Place::Row(self.rows.number)
+    }
+
+    fn unit(&self) -> &'static str {
+        "row"
+    }
+}

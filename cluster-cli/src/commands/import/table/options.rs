@@ -1,0 +1,44 @@
+//! The options for a table.
+
+use clap::Args;
+use encoding_rs::Encoding;
+
+use super::template::Template;
+use crate::cell::Type;
+use crate::cell::number::Decimal;
+
+/// With any of them, the input is read as a table.
+#[derive(Debug, Default, PartialEq, Args)]
+#[command(next_help_heading = "Tables")]
+pub(crate) struct TableOptions {
+    /// The topic of a row, such as 'devices/{serial}/config'; the other columns become a JSON object. By default the column `topic`
+    #[arg(long, value_name = "TEMPLATE")]
+    pub(super) topic: Option<Template>,
+    /// Store only the cell of this column, instead of an object
+    #[arg(long, value_name = "COLUMN")]
+    pub(super) value: Option<String>,
+    /// The type of a column, or with * of all others: text, number, boolean, json, mixed or skip; can be repeated
+    #[arg(long = "type", value_name = "COLUMN=TYPE", value_parser = parse_type)]
+    pub(super) types: Vec<(String, Type)>,
+    /// The decimal separator, if the numbers do not show it
+    #[arg(long, value_enum)]
+    pub(super) decimal: Option<Decimal>,
+    /// The encoding of a table that is neither UTF-8 nor UTF-16, such as windows-1252
+    #[arg(long, value_parser = parse_encoding)]
+    pub(super) encoding: Option<&'static Encoding>,
+}
+
+fn parse_type(text: &str) -> Result<(String, Type), &'static str> {
+    let advice = "write COLUMN=TYPE, with one of text, number, boolean, json, mixed and skip";
+    Type::split(text, '=')
+        .map(|(name, kind)| (name.to_owned(), kind))
+        .ok_or(advice)
+}
+
+fn parse_encoding(label: &str) -> Result<&'static Encoding, &'static str> {
+    // UTF-16 is converted to UTF-8 before the table is read.
+    Encoding::for_label_no_replacement(label.as_bytes())
+        .map(Encoding::output_encoding)
+        .filter(|encoding| encoding.is_ascii_compatible())
+        .ok_or("write a name such as windows-1252, windows-1251, macintosh, shift_jis or gbk")
+}

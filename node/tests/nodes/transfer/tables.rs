@@ -1,0 +1,126 @@
+//! Export and import of tables and trees, and the output of `mosquitto_sub`.
+
+use std::fs;
+use std::process::Command;
+
+use banyan_testing::cluster::Cluster;
+use banyan_testing::packets::state;
+use serde_json::{Value, json};
+
+use super::support::{assert_contains, publish, records, run, start};
+
+fn payloads(cluster: &Cluster) -> Vec<[Value; 3]> {
+    let parts = |record: &Value| ["topic", "payload", "payload_base64"].map(|member| record[member].clone());
+    records(cluster, 0).iter().map(parts).collect()
+}
+
+/// Checks that the command `import` restores all values after they have changed.
+#[track_caller]
+fn assert_restores(cluster: &Cluster, import: &str, input: &str) {
+    let before = payloads(cluster);
+    publish(
+        cluster,
+        before
+            .iter()
+            .map(|[topic, ..]| state(topic.as_str().unwrap(), "changed")),
+    );
+    run(cluster, &format!("{import} --overwrite"), input, 0);
+    assert_eq!(payloads(cluster), before, "{import}");
+}
+
+#[test]
+fn later_line_wins_but_other_values_stay() {
+    let cluster = start(1, &[("packet_bytes_max", "50000")]);
+    run(&cluster, "put d/old kept", "", 0);
+    let table = "id;n\na;1,5\nold;2\nb;3\na;4\nold;5\na;6,5\n";
+    let preview = run(&cluster, "import --topic d/{id} --dry-run", table, 0);
+    assert_contains(
+        &preview.stdout,
+        "B       n     number\n\nTOPIC  PAYLOAD\nd/a    {\"n\":1.5}",
+    );
+    assert_contains(&preview.stderr, "row 5 repeats the topic d/a");
+    assert_eq!(records(&cluster, 0).len(), 1);
+    for skipped in ["2 skipped", "6 skipped"] {
+        assert_contains(
+            &run(&cluster, "import --topic d/{id} --value n", table, 0).stdout,
+            skipped,
+        );
+        assert_eq!(
+            Vec::from_iter(payloads(&cluster).into_iter().map(|[_, text, _]| text)),
+            ["6.5", "3", "kept"]
+        );
+    }
+    // It exceeds the packet size as JSON.
+    let large = "\"".repeat(49_000);
+    let lines = ["first", &large].map(|payload| json!({"topic": "a", "payload": payload}).to_string());
+    run(&cluster, "import", &lines.join("\n"), 0);
+    assert!(records(&cluster, 0)[0]["payload"] == large);
+}
+
+#[test]
+fn exported_files_restore_the_payloads() {
+    let (cluster, folder) = (start(1, &[]), tempfile::tempdir().unwrap());
+    let values = [
+        (
+            "=a",
+            r#"{"=h":"=1+1","zip":"01067","n":-1.50,"any":null,"long":12345678901234567890}"#,
+        ),
+        ("d", r#"{"topic":"x"}"#),
+        (
+            "d//1",
+            r#"{"=h":" ä,\"\n","zip":"","n":2,"any":"null","list":[{"a":1}],"on":true}"#,
+        ),
+        ("d/2", "{}"),
+        ("d-e", "-21.5"),
+    ];
+    publish(&cluster, values.map(|(topic, payload)| state(topic, payload)));
+    let tree: Value = serde_json::from_str(&run(&cluster, "export --format tree", "", 0).stdout).unwrap();
+    assert_eq!([&tree["=a"]["zip"], &tree["d"][".value"]["topic"]], ["01067", "x"]);
+    assert_restores(
+        &cluster,
+        "import --depth 3",
+        &run(&cluster, "export --depth 3", "", 0).stdout,
+    );
+    assert_contains(&run(&cluster, "export --depth 2", "", 1).stderr, "d//1: ");
+
+    publish(&cluster, [state("binary", [0xfb, 1]), state("text", "@A1")]);
+    assert_contains(&run(&cluster, "export --format tree", "", 1).stderr, "a binary payload");
+    assert_restores(&cluster, "import", &run(&cluster, "export --format tsv", "", 0).stdout);
+    let path = folder.path().join("all.csv");
+    run(&cluster, &format!("export {}", path.display()), "", 0);
+    assert_eq!(fs::read_dir(&folder).unwrap().count(), 1);
+    let table = fs::read_to_string(&path).unwrap();
+    for part in [
+        "\u{feff}\"topic\",\"'=h\"",
+        r#""'=a","'=1+1","'01067",-1.50"#,
+        "'@A1",
+        "'+wE=",
+    ] {
+        assert_contains(&table, part);
+    }
+    let import = format!("import {}", path.display());
+    fs::write(&path, Vec::from_iter(table.encode_utf16().flat_map(u16::to_le_bytes))).unwrap();
+    assert_restores(&cluster, &import, "");
+
+    let mut subscriber = Command::new("mosquitto_sub");
+    subscriber.args([
+        "-L",
+        &format!("mqtt://{}/#", cluster.mqtt(0)),
+        "-F",
+        "%j",
+        "-C",
+        "7",
+        "-W",
+        "60",
+    ]);
+    // The contents of the file have precedence over its name.
+    fs::write(&path, subscriber.output().expect("install mosquitto-clients").stdout).unwrap();
+    assert_restores(&cluster, &import, "");
+
+    let workbook = path.with_extension("xlsx");
+    fs::write(&workbook, "PK\x03\x04").unwrap();
+    assert_contains(
+        &run(&cluster, &format!("import {}", workbook.display()), "", 2).stderr,
+        "CSV UTF-8",
+    );
+}
