@@ -109,5 +109,18 @@ fn stored(chunk: &[u8]) -> Vec<u8> {
         blocks.extend_from_slice(&(!length).to_le_bytes());
         blocks.extend_from_slice(part);
     }
+    // The decoder of Go, and so of Caddy and Traefik, returns its output only at an empty block or after 32 KiB.
+    blocks.push(0);
+    blocks.extend_from_slice(&FLUSH_MARK);
     blocks
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn short_chunk_ends_with_the_empty_block_of_a_flush() {
+        assert_eq!(stored(b"a"), [0, 1, 0, 0xfe, 0xff, b'a', 0, 0, 0, 0xff, 0xff]);
+    }
 }
