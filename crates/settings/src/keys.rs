@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use banyan_core::control::ControlNames;
 use banyan_core::feature::FeatureLevel;
 use banyan_core::limits;
+use banyan_runtime::net::network::Network;
 use banyan_runtime::net::tls::TlsFiles;
 
 use crate::field::Field;
@@ -109,6 +110,9 @@ settings! {
             "File with the CA certificates that client certificates are verified against (PEM)";
         PROXY_PROTOCOL = proxy_protocol, list(&[]), example ["mqtt"],
             "Listeners behind a load balancer that sends a PROXY protocol version 2 header: mqtt, mqtts, http, https";
+        TRUSTED_PROXIES = trusted_proxies, list(&[]), example ["10.0.0.0/24"],
+            "Addresses or networks of reverse proxies whose `X-Forwarded-For` or `Forwarded` names the client, on `http` and \
+             `https`";
         MQTT_ADVERTISE = mqtt_advertise, text(None), example "node1.example.org:1883",
             "Address of this node for MQTT clients that another node redirects here while it drains; if not set, the \
              first of `mqtt`";
@@ -354,6 +358,8 @@ settings! {
         admin_password_file: Option<PathBuf>,
         /// Kinds of listeners whose connections begin with a PROXY protocol header.
         proxy_protocol: Vec<ClientListener>,
+        /// Reverse proxies whose headers name the client.
+        trusted_proxies: Vec<Network>,
         /// Origins whose pages may connect over WebSocket. Empty: any.
         websocket_origins: Vec<String>,
         /// Origins whose pages may read and write over HTTP. Empty: only this node's own.

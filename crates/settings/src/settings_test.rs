@@ -296,6 +296,18 @@ fn certificates_between_nodes_are_whole() {
 }
 
 #[test]
+fn trusted_proxies_are_networks() {
+    assert!(settings("").trusted_proxies.is_empty());
+    assert_eq!(
+        settings("trusted_proxies = [\"10.0.0.0/8\", \"::1\"]")
+            .trusted_proxies
+            .len(),
+        2
+    );
+    assert_says(&refused("trusted_proxies = [\"nginx\"]"), &["`nginx` is not a network"]);
+}
+
+#[test]
 fn the_proxy_protocol_is_asked_for_by_kind() {
     let settings = settings("proxy_protocol = [\"mqtt\", \"https\"]");
     assert_eq!(settings.proxy_protocol, [ClientListener::Mqtt, ClientListener::Https]);

@@ -79,6 +79,7 @@ pub(super) fn serve_clients(
         attachment_bytes_max: settings.attachment_bytes_max,
         mqtt: Some(serve_mqtt),
         websocket_origins: settings.websocket_origins.clone().into(),
+        trusted_proxies: settings.trusted_proxies.as_slice().into(),
         cors_origins: settings
             .cors_origins
             .iter()

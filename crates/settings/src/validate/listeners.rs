@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use banyan_core::control::{Control, ControlNames};
+use banyan_runtime::net::network::Network;
 use banyan_runtime::net::tls::TlsFiles;
 use banyan_runtime::net::tls::clients::ClientCertificates;
 
@@ -159,6 +160,17 @@ impl Validation<'_> {
             }
         }
         kinds
+    }
+
+    pub(super) fn trusted_proxies(&mut self) -> Vec<Network> {
+        let mut networks = Vec::new();
+        for text in self.values.list(&keys::TRUSTED_PROXIES) {
+            match text.parse() {
+                Ok(network) => networks.push(network),
+                Err(error) => self.problem(&keys::TRUSTED_PROXIES, format!("`trusted_proxies`: {error}")),
+            }
+        }
+        networks
     }
 
     pub(super) fn control_names(&mut self) -> ControlNames {

@@ -36,6 +36,7 @@ impl Validation<'_> {
         let listeners = self.client_listeners();
         let tls = self.tls(&listeners);
         let proxy_protocol = self.proxy_protocol();
+        let trusted_proxies = self.trusted_proxies();
         let websocket_origins = self.websocket_origins();
         let cors_origins = self.cors_origins();
         let control_names = self.control_names();
@@ -67,6 +68,7 @@ impl Validation<'_> {
                         && !self.values.switch(&keys::ALLOW_ANONYMOUS),
                     admin_password_file: self.values.text(&keys::ADMIN_PASSWORD_FILE).map(PathBuf::from),
                     proxy_protocol,
+                    trusted_proxies,
                     websocket_origins,
                     cors_origins,
                     control_names,

@@ -8,12 +8,14 @@ use axum::response::Response;
 use banyan_runtime::trace::context::within;
 
 use super::cluster::metrics::Measured;
+use super::connection::forwarded;
 use super::cors::Page;
 use super::extract::body::Remainder;
 use super::{Http, budget, couch};
 
 /// Calls the route.
 pub(super) async fn apply(State(http): State<Http>, mut request: Request, next: Next) -> Response {
+    forwarded::resolve_client(&http, &mut request);
     let measured = Measured::begin(&http, &request);
     let remainder = Remainder::watch(&mut request);
     let is_couch = couch::serves(request.uri().path());

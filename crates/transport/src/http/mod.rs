@@ -46,11 +46,12 @@ mod topics;
 mod views;
 
 use std::ops::Deref;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use axum::Router;
 use banyan_core::limits;
+use banyan_runtime::net::network::Network;
 use banyan_security::sign_in::RecentSignIns;
 use banyan_service::Service;
 use banyan_settings::PageOrigin;
@@ -93,6 +94,8 @@ pub struct HttpSettings {
     pub websocket_origins: Arc<[String]>,
     /// Origins of pages that may read and write, in addition to pages served by this node.
     pub cors_origins: Arc<[PageOrigin]>,
+    /// Reverse proxies whose headers name the client.
+    pub trusted_proxies: Arc<[Network]>,
     /// The page at `/console/`; `None` disables it.
     pub console: Option<Console>,
 }
@@ -112,6 +115,7 @@ impl Default for HttpSettings {
             mqtt: None,
             websocket_origins: Arc::default(),
             cors_origins: Arc::default(),
+            trusted_proxies: Arc::default(),
             console: None,
         }
     }
@@ -132,6 +136,8 @@ struct Shared {
     message_streams: Arc<Semaphore>,
     /// Held while a sign-in counts and adds tokens.
     sign_in: Arc<tokio::sync::Mutex<RecentSignIns>>,
+    /// Logs the first request of a trusted proxy that does not identify its client.
+    unknown_client_warning: Once,
     counts: Arc<cluster::metrics::HttpCounts>,
     shutdown: CancellationToken,
 }
@@ -156,6 +162,7 @@ impl Http {
             message_streams: Arc::new(Semaphore::new(settings.message_streams_max)),
             settings: Arc::new(settings),
             sign_in: Arc::default(),
+            unknown_client_warning: Once::new(),
             counts: Arc::default(),
             shutdown,
         }))

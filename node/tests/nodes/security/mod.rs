@@ -10,6 +10,7 @@
 //! | [`escapes`] | clients' text in the log and on a terminal |
 //! | [`failover`] | rules that change while leaders are killed |
 //! | [`first_administrator`] | nodes that admit no client without credentials |
+//! | [`forwarded`] | addresses of clients behind a reverse proxy |
 //! | [`matrix`] | which requests each kind of client may send, as `docs/rights.md` shows them |
 //! | [`mistakes`] | what went wrong in other systems |
 //! | [`passwords`] | connections after a new password or narrower limits |
@@ -34,6 +35,7 @@ mod documents;
 mod escapes;
 mod failover;
 mod first_administrator;
+mod forwarded;
 mod guest;
 mod matrix;
 mod mistakes;

@@ -4,12 +4,14 @@
 //! |---|---|
 //! | `serve` | accepts connections, with limits and timeouts |
 //! | `activity` | whether a connection is idle |
+//! | `forwarded` | the address of a client behind reverse proxies |
 //! | `linger` | closes without losing the last response |
 //! | `websocket` | the upgrade to MQTT over WebSocket |
 //! | `byte_stream` | a WebSocket as a stream of bytes |
 
 pub(super) mod activity;
 pub(super) mod byte_stream;
+pub(super) mod forwarded;
 pub(super) mod linger;
 pub(super) mod serve;
 pub(super) mod websocket;
