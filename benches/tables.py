@@ -33,20 +33,19 @@ def write_files(directory: Path, rows: int) -> None:
         tree.write("}}\n")
 
 
-def measure(programs: Path, file: Path, rows: int, offset: int) -> tuple[float, float]:
+def measure(programs: Path, file: Path, rows: int) -> tuple[float, float]:
     """Seconds and peak MiB of one import."""
-    command = [str(programs / "banyanctl"), f"--endpoint=127.0.0.1:{HTTP + offset}", "-o", "json", "import", str(file)]
-    with tempfile.TemporaryDirectory(dir=file.parent) as data:
-        with nodes([playground(programs, Path(data), offset)], HTTP + offset, file.parent):
-            started, peak_kib = time.monotonic(), 0
-            process = subprocess.Popen(command + OPTIONS[file.name], stdout=subprocess.PIPE)
-            # The peak that wait4 reports includes the memory of this script.
-            while process.returncode is None:
-                if peak := re.search(r"VmHWM:\s+(\d+)", Path(f"/proc/{process.pid}/status").read_text()):
-                    peak_kib = int(peak[1])
-                with suppress(subprocess.TimeoutExpired):
-                    process.wait(0.02)
-            seconds = time.monotonic() - started
+    command = [str(programs / "banyanctl"), f"--endpoint=127.0.0.1:{HTTP}", "-o", "json", "import", str(file)]
+    with tempfile.TemporaryDirectory(dir=file.parent) as data, nodes([playground(programs, Path(data))], HTTP, file.parent):
+        started, peak_kib = time.monotonic(), 0
+        process = subprocess.Popen(command + OPTIONS[file.name], stdout=subprocess.PIPE)
+        # The peak that wait4 reports includes the memory of this script.
+        while process.returncode is None:
+            if peak := re.search(r"VmHWM:\s+(\d+)", Path(f"/proc/{process.pid}/status").read_text()):
+                peak_kib = int(peak[1])
+            with suppress(subprocess.TimeoutExpired):
+                process.wait(0.02)
+        seconds = time.monotonic() - started
     summary = json.loads(process.communicate()[0])
     assert summary["imported"] == rows, summary
     return seconds, peak_kib / 1024
@@ -57,12 +56,11 @@ def main() -> None:
     parser.add_argument("--bin", type=Path, default=Path(__file__).parent.parent / "target/release", help="folder of the programs")
     parser.add_argument("--rows", type=int, default=1_000_000)
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--offset", type=int, default=0, help="added to all ports")
     options = parser.parse_args()
     for rows, count in (options.rows // 10, 1), (options.rows, options.rounds):
         with tempfile.TemporaryDirectory(prefix="banyan-tables-") as directory:
             write_files(Path(directory), rows)
-            rounds = [{name: measure(options.bin, Path(directory, name), rows, options.offset) for name in OPTIONS} for _ in range(count)]
+            rounds = [{name: measure(options.bin, Path(directory, name), rows) for name in OPTIONS} for _ in range(count)]
         for name in OPTIONS:
             seconds = spread([each[name][0] for each in rounds])
             ratio = spread([each[name][0] / each["ndjson"][0] for each in rounds])
