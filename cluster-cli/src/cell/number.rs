@@ -27,6 +27,14 @@ pub(crate) struct Number<'a> {
 impl<'a> Number<'a> {
     /// `None` if `text` is not a number with this separator.
     pub(crate) fn parse(text: &'a str, decimal: Decimal) -> Option<Self> {
+        if is_digits(text) {
+            return Some(Self {
+                sign: "",
+                whole: text,
+                fraction: None,
+                exponent: None,
+            });
+        }
         let (point, thousands) = match decimal {
             Decimal::Point => ('.', ','),
             Decimal::Comma => (',', '.'),

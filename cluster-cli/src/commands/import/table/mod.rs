@@ -102,6 +102,7 @@ impl Table {
 
     fn survey(&mut self, options: &TableOptions) -> Result<(), CliError> {
         let mut surveys = Vec::from_iter(self.mapping.columns.iter().map(|_| Survey::default()));
+        let (mut last, mut last_number) = (ByteRecord::new(), 0);
         while self.rows.read(&mut self.row)? {
             let cells = self.cells()?;
             if self.row == self.header.row || self.mapping.topic(&cells).is_err() {
@@ -110,13 +111,15 @@ impl Table {
             for (column, cell) in self.mapping.filled(&cells) {
                 surveys[column.index].add(self.rows.number, cell);
             }
-            let label = cells
-                .iter()
-                .find(|cell| !cell.is_empty())
-                .filter(|_| options.topic.is_some());
-            let is_totals = label.is_some_and(|label| TOTALS.contains(&label.to_lowercase().trim_end_matches(':')));
-            self.totals = is_totals.then_some(self.rows.number);
+            last_number = self.rows.number;
+            std::mem::swap(&mut last, &mut self.row);
         }
+        let label = last
+            .iter()
+            .find(|cell| !cell.is_empty())
+            .and_then(|cell| decode(cell, self.encoding));
+        let is_totals = label.is_some_and(|label| TOTALS.contains(&label.to_lowercase().trim_end_matches(':')));
+        self.totals = (is_totals && options.topic.is_some()).then_some(last_number);
         survey::conclude(
             &mut self.mapping.columns,
             &surveys,

@@ -6,6 +6,7 @@
 use std::io::{self, BufRead, Cursor, Read};
 
 use csv::ByteRecord;
+use memchr::{memchr, memchr3};
 
 use crate::commands::import::input::{BYTE_ORDER_MARK, TEXT_BYTES_MAX};
 use crate::error::CliError;
@@ -86,6 +87,16 @@ impl<R: BufRead> Checked<R> {
         row.clear();
         let mut state = State::Start;
         loop {
+            if matches!(state, State::Plain | State::Quoted) && !BYTE_ORDER_MARK.starts_with(row) {
+                let buffer = self.source.fill_buf()?;
+                let end = match state {
+                    State::Quoted => memchr(b'"', buffer),
+                    _ => memchr3(self.delimiter, b'\r', b'\n', buffer),
+                };
+                let count = end.unwrap_or(buffer.len());
+                row.extend_from_slice(&buffer[..count]);
+                self.source.consume(count);
+            }
             let byte = match self.source.by_ref().bytes().next().transpose()? {
                 Some(byte) => byte,
                 None if row.is_empty() => return Ok(()),
