@@ -72,7 +72,7 @@ impl Comparer {
         };
         match self.spend(moves(one).saturating_add(moves(other)) / 4) {
             // feruca takes a string for greater than its start, even if the rest is ignorable. A tab sorts before all other characters.
-            true if one.starts_with(other) || other.starts_with(one) => {
+            true if one.starts_with(other) || other.starts_with(one) || !(one.is_ascii() && other.is_ascii()) => {
                 self.collator.collate(&format!("{one}\t"), &format!("{other}\t"))
             }
             true => self.collator.collate(one, other),
