@@ -13,6 +13,8 @@
 //! | `outgoing` | a document as a client receives it |
 //! | [`multipart`] | the parts of a request |
 //! | `selector`, `collation`, `fields` | the filter `_selector`, its order of values, and the members that it shows |
+//! | `find` | a request to `_find`, and the documents that it selects |
+//! | `checkpoint` | the `_local` documents of replicators |
 //! | `seq` | sequence numbers |
 #![cfg_attr(
     not(test),
@@ -20,9 +22,11 @@
 )]
 
 mod attached;
+mod checkpoint;
 mod collation;
 mod edit;
 mod fields;
+mod find;
 pub mod id;
 mod incoming;
 pub mod mapping;
@@ -36,8 +40,10 @@ mod selector;
 mod seq;
 
 pub use attached::{ATTACHMENTS_MAX, Attached, Data, digest_of};
+pub use checkpoint::Replicator;
 pub use edit::edit_rev;
 pub use fields::Fields;
+pub use find::{Find, FindRequest};
 pub use incoming::Incoming;
 pub use order::{IdOrder, Keys};
 pub use outgoing::{Outgoing, Part, Parts, Shown};

@@ -25,6 +25,8 @@ const REGEX_BYTES_MAX: usize = 32 * 1024;
 pub struct Selector {
     test: Test,
     bytes: usize,
+    /// Whether it is nothing but an `$and`, `$or` or `$nor` without conditions. CouchDB's feeds then pass all documents, and `_find` none.
+    pub(crate) is_empty_list: bool,
 }
 
 #[derive(Debug)]
@@ -63,18 +65,22 @@ impl Selector {
             return Err(invalid(format_args!("write at most {TEXT_BYTES_MAX} bytes")));
         }
         let mut parser = Parser::default();
-        let test = match Value::parse(text).map_err(invalid)? {
-            Value::Object(members) if members.is_empty() => Test::And(Vec::new()),
+        let (test, is_given) = match Value::parse(text).map_err(invalid)? {
+            Value::Object(members) if members.is_empty() => (Test::And(Vec::new()), false),
             object @ Value::Object(_) => match parser.test(&object)? {
                 test if test.lacks_field() => {
                     return Err(invalid(r#"a condition needs a field: write {"FIELD": CONDITION}"#));
                 }
-                test => test,
+                test => (test, true),
             },
             _ => return Err(invalid("write an object")),
         };
         let bytes = text.len() * PARSED_BYTES_PER_BYTE + parser.regex_count * REGEX_BYTES_MAX;
-        Ok(Self { test, bytes })
+        Ok(Self {
+            is_empty_list: is_given && test.is_empty_list(),
+            test,
+            bytes,
+        })
     }
 
     /// Its approximate memory.
@@ -86,15 +92,49 @@ impl Selector {
     /// Whether the JSON `document` passes. One that is too costly to examine does: a copy with too much is better than one with a gap.
     #[must_use]
     pub fn matches(&self, document: &str) -> bool {
-        let Ok(value) = Value::parse(document) else { return true };
+        Value::parse(document)
+            .ok()
+            .and_then(|value| self.decide(&value))
+            .unwrap_or(true)
+    }
+
+    /// Whether `document` passes; `None` if it is too costly to examine.
+    pub(crate) fn decide(&self, document: &Value) -> Option<bool> {
         let place = Place {
-            found: Found::Value(&value),
+            found: Found::Value(document),
             is_negated: false,
             is_inner: false,
             is_id: false,
         };
         let mut comparer = Comparer::new();
-        self.test.holds(place, &mut comparer) || !comparer.spend(0)
+        let holds = self.test.holds(place, &mut comparer);
+        comparer.spend(0).then_some(holds)
+    }
+
+    /// A range that contains the ids of all documents that pass.
+    pub(crate) fn id_range(&self) -> IdRange {
+        let mut range = IdRange::default();
+        self.test.narrow(false, &mut range);
+        range
+    }
+}
+
+/// Both ends are included.
+#[derive(Default)]
+pub(crate) struct IdRange {
+    pub(crate) lowest: Option<String>,
+    pub(crate) highest: Option<String>,
+}
+
+/// The part of `document` at `path`.
+pub(crate) fn value_at<'a>(document: &'a Value, path: &[String]) -> Option<&'a Value> {
+    let mut comparer = Comparer::new();
+    match path
+        .iter()
+        .fold(Found::Value(document), |found, name| found.child(name, &mut comparer))
+    {
+        Found::Value(value) => Some(value),
+        Found::Absent | Found::Impossible => None,
     }
 }
 
@@ -227,6 +267,30 @@ enum Found<'a> {
 }
 
 impl Test {
+    fn narrow(&self, is_id: bool, range: &mut IdRange) {
+        match self {
+            Self::And(tests) => tests.iter().for_each(|test| test.narrow(is_id, range)),
+            Self::Field(path, test) if !is_id && path == &["_id"] => test.narrow(true, range),
+            Self::Value(Condition::Compare(accepts, Value::String(id))) if is_id => {
+                if !accepts(Ordering::Less) && range.lowest.as_ref().is_none_or(|lowest| lowest < id) {
+                    range.lowest = Some(id.clone());
+                }
+                if !accepts(Ordering::Greater) && range.highest.as_ref().is_none_or(|highest| highest > id) {
+                    range.highest = Some(id.clone());
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn is_empty_list(&self) -> bool {
+        match self {
+            Self::And(tests) | Self::Or(tests) => tests.is_empty(),
+            Self::Not(test) | Self::Field(_, test) => test.is_empty_list(),
+            Self::Exists(_) | Self::Value(_) => false,
+        }
+    }
+
     fn lacks_field(&self) -> bool {
         match self {
             Self::Not(test) => test.lacks_field(),

@@ -1,5 +1,6 @@
 //! The formats of the CouchDB protocol.
 
+mod find;
 mod mapping;
 mod order;
 mod requests;
