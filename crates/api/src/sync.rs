@@ -21,6 +21,9 @@ pub struct DatabaseSettings {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub keep_deletions: Option<u32>,
+    /// Whether all users have the same `_local` documents, except for checkpoints. At first false.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shared_local: Option<bool>,
 }
 
 /// A database. Its counts leave out changes of topics that no client has requested yet.
@@ -34,6 +37,9 @@ pub struct Database {
     pub pace: u32,
     /// Seconds for which deletions are stored.
     pub keep_deletions: u32,
+    /// Whether all users have the same `_local` documents, except for checkpoints.
+    #[serde(default)]
+    pub shared_local: bool,
     /// Number of documents.
     pub documents: u64,
     /// Number of stored deletions.

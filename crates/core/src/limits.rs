@@ -144,8 +144,11 @@ pub const PACE_INTERVAL_S: u32 = 120;
 /// Seconds for which a deleted document is stored. Default of a database's setting.
 pub const KEEP_DELETIONS_S: u32 = 365 * 24 * 3600;
 
-/// Maximum number of `_local` documents of a database.
+/// Maximum number of `_local` documents of a database that belong to one user, and of those that all share.
 pub const LOCAL_DOCUMENTS_MAX: u64 = 100_000;
+
+/// Maximum number of checkpoints in a database whose users may only read.
+pub const READER_CHECKPOINTS_MAX: u64 = 1_000;
 
 /// Largest attachment of a document, bytes. Default of a setting.
 pub const ATTACHMENT_BYTES_MAX: usize = 16 * 1024 * 1024;

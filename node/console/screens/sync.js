@@ -4,7 +4,7 @@ import { get, Problem, send } from '../net/api.js'
 import { link } from '../net/link.js'
 import { ask, confirm } from '../ui/dialog.js'
 import { h, render } from '../ui/dom.js'
-import { beside, field, lines } from '../ui/form.js'
+import { beside, checkbox, field, lines } from '../ui/form.js'
 import * as format from '../ui/format.js'
 import { linesOf, parseJson } from '../ui/message.js'
 import { heading, intro, linkTo, live, livePages, table, tabs } from '../ui/page.js'
@@ -70,17 +70,20 @@ function editDatabase(database) {
         hint: 'Between revisions of a busy topic. At first 120.',
       }),
     ),
+    checkbox('Users share _local documents', 'shared_local', database?.shared_local),
   ]
   ask(database ? `Edit the database ${database.name}` : 'New database', fields, 'Save', async ({ name, skip, ...values }) => {
     if (!database && (await get('/v1/sync/databases', {})).items.some((other) => other.name === name)) {
       throw new Problem({ field: 'name', detail: 'This database exists. Edit it, or choose another topic.' })
     }
     const [keep_deletions, pace] = [values.keep_deletions, values.pace].map((text) => (text ? Number(text) : undefined))
+    // Nodes of the previous version refuse this member, so send only a change.
+    const shared_local = Boolean(values.shared_local) === Boolean(database?.shared_local) ? undefined : Boolean(values.shared_local)
     await send(
       'put',
       '/v1/sync/databases/{name}',
       { name },
-      { body: { keep_deletions, pace, skip: skip || database ? lines(skip) : undefined } },
+      { body: { keep_deletions, pace, shared_local, skip: skip || database ? lines(skip) : undefined } },
     )
     notify('good', `Saved the database ${name}.`)
   })

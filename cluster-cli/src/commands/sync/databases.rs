@@ -26,6 +26,9 @@ pub(crate) struct Create {
     /// How long deletions are stored for clients that are offline; at first 365d
     #[arg(long, value_name = "TIME", value_parser = seconds)]
     keep_deletions: Option<u32>,
+    /// Let all users have the same `_local` documents, except for checkpoints; at first false
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    shared_local: Option<bool>,
 }
 
 impl Create {
@@ -34,6 +37,7 @@ impl Create {
             skip: self.skip.clone(),
             pace: self.pace,
             keep_deletions: self.keep_deletions,
+            shared_local: self.shared_local,
         };
         settings
             .skip
@@ -68,6 +72,7 @@ pub(super) fn list(client: &Client, output: &mut Output<'_>) -> Result<(), CliEr
             or_dash((database.pace > 0).then(|| duration(database.pace.into()))),
             duration(database.keep_deletions.into()),
             or_dash((!database.skip.is_empty()).then(|| database.skip.join(" "))),
+            if database.shared_local { "shared" } else { "per user" }.to_owned(),
         ]
     };
     let header = [
@@ -78,6 +83,7 @@ pub(super) fn list(client: &Client, output: &mut Output<'_>) -> Result<(), CliEr
         "PACE",
         "KEEP DELETIONS",
         "SKIP",
+        "LOCAL",
     ];
     output.table(header, list.items.into_iter().map(row).collect())
 }

@@ -6,7 +6,7 @@ use super::{
     Put, Redirect, Release, SetDefaults, Step, Subscribe, Transaction, Unsubscribe,
 };
 use crate::feature::{
-    DELAYS_WILLS, DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_GROUP_WINDOWS, HAS_NEVER_EXPIRES, HAS_SECURITY, HAS_SYNC,
+    DELAYS_WILLS, DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_GROUP_WINDOWS, HAS_NEVER_EXPIRES, HAS_SECURITY,
     HAS_TRANSACTIONS, HAS_VIEWS, STORES_GAPS,
 };
 use crate::wire::{DecodeError, FieldReader};
@@ -101,7 +101,7 @@ impl Operation {
                 .fold(HAS_TRANSACTIONS, Ord::max),
             Self::SetDefaults(_) => HAS_TRANSACTIONS,
             Self::ChangeView(_) => HAS_VIEWS,
-            Self::Sync(_) => HAS_SYNC,
+            Self::Sync(sync) => sync.feature_level(),
             Self::Redirect(_) => DELAYS_WILLS,
             Self::DeleteFilter(delete) if delete.unchanged_since.is_some() => HAS_TRANSACTIONS,
             Self::Progress(progress) if progress.window.is_some() => HAS_GROUP_WINDOWS,

@@ -8,6 +8,7 @@
 //!           7 PutPiece: SHA-256 | index u32 | length u32 | bytes
 //!           8 PutLocal: user | id | version u64 | (length u32 | members)?
 //!           9 Job: see `job.rs`
+//!           10 as 1, with shared `_local` documents      11, 12 as 8, of a reader and shared
 //! revision  rev | count u16 | id of an ancestor* | is live u8 | content
 //! x?        0 u8, or: 1 u8 | x
 //! ```
@@ -15,7 +16,8 @@
 use bytes::Bytes;
 
 use super::{ChangeJob, Condition};
-use crate::sync::{BlobId, Content, DatabaseSettings, LocalName, Rev, RevId};
+use crate::feature::{FeatureLevel, HAS_SYNC};
+use crate::sync::{BlobId, Content, DatabaseSettings, HAS_LOCAL_KINDS, LocalKind, LocalName, Rev, RevId};
 use crate::topic::TopicName;
 use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_long_field, put_option};
 
@@ -28,6 +30,9 @@ const RESOLVE: u8 = 6;
 const PUT_PIECE: u8 = 7;
 const PUT_LOCAL: u8 = 8;
 const JOB: u8 = 9;
+const PUT_SHARING_DATABASE: u8 = 10;
+const PUT_READER_LOCAL: u8 = 11;
+const PUT_SHARED_LOCAL: u8 = 12;
 
 /// Size of PouchDB's checkpoints and those of jobs, at most.
 const CHECKPOINT_BYTES_MAX: usize = 2048;
@@ -220,6 +225,14 @@ impl ChangeSync {
         self.topic.len() + of_change
     }
 
+    pub(super) fn feature_level(&self) -> FeatureLevel {
+        match &self.change {
+            SyncChange::PutDatabase { settings, .. } if settings.shares_locals => HAS_LOCAL_KINDS,
+            SyncChange::PutLocal { name, .. } if name.kind != LocalKind::Own => HAS_LOCAL_KINDS,
+            _ => HAS_SYNC,
+        }
+    }
+
     /// Whether it stores content, and so is refused while disk space is low.
     pub(super) fn adds_data(&self) -> bool {
         match &self.change {
@@ -243,7 +256,11 @@ impl ChangeSync {
         put_field(out, self.topic.as_bytes());
         match &self.change {
             SyncChange::PutDatabase { condition, settings } => {
-                out.push(PUT_DATABASE);
+                out.push(if settings.shares_locals {
+                    PUT_SHARING_DATABASE
+                } else {
+                    PUT_DATABASE
+                });
                 condition.encode(out);
                 settings.encode(out);
             }
@@ -276,7 +293,11 @@ impl ChangeSync {
                 job.encode(out);
             }
             SyncChange::PutLocal { name, version, members } => {
-                out.push(PUT_LOCAL);
+                out.push(match name.kind {
+                    LocalKind::Own => PUT_LOCAL,
+                    LocalKind::Reader => PUT_READER_LOCAL,
+                    LocalKind::Shared => PUT_SHARED_LOCAL,
+                });
                 put_field(out, name.user.as_bytes());
                 put_field(out, name.id.as_bytes());
                 out.extend(version.to_be_bytes());
@@ -288,9 +309,12 @@ impl ChangeSync {
     pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let topic = reader.topic()?;
         let change = match reader.u8()? {
-            PUT_DATABASE => SyncChange::PutDatabase {
+            kind @ (PUT_DATABASE | PUT_SHARING_DATABASE) => SyncChange::PutDatabase {
                 condition: Condition::decode(reader)?,
-                settings: DatabaseSettings::decode(reader)?,
+                settings: DatabaseSettings {
+                    shares_locals: kind == PUT_SHARING_DATABASE,
+                    ..DatabaseSettings::decode(reader)?
+                },
             },
             DROP_DATABASE => SyncChange::DropDatabase {
                 instance: reader.u64()?,
@@ -310,8 +334,15 @@ impl ChangeSync {
                 bytes: reader.long_field()?,
             },
             JOB => SyncChange::Job(ChangeJob::decode(reader)?),
-            PUT_LOCAL => SyncChange::PutLocal {
-                name: LocalName::new(reader.text()?, reader.text()?).ok_or(DecodeError::Name)?,
+            kind @ (PUT_LOCAL | PUT_READER_LOCAL | PUT_SHARED_LOCAL) => SyncChange::PutLocal {
+                name: LocalName {
+                    kind: match kind {
+                        PUT_LOCAL => LocalKind::Own,
+                        PUT_READER_LOCAL => LocalKind::Reader,
+                        _ => LocalKind::Shared,
+                    },
+                    ..LocalName::new(reader.text()?, reader.text()?).ok_or(DecodeError::Name)?
+                },
                 version: reader.u64()?,
                 members: reader.option(FieldReader::long_field)?,
             },

@@ -15,6 +15,8 @@ pub struct DatabaseSettings {
     pub pace_s: u32,
     /// Seconds for which a deleted document is stored.
     pub keep_deletions_s: u32,
+    /// Whether all users have the same `_local` documents. Commands and rows encode it apart from the other settings.
+    pub shares_locals: bool,
 }
 
 impl Default for DatabaseSettings {
@@ -23,6 +25,7 @@ impl Default for DatabaseSettings {
             skip: Arc::default(),
             pace_s: PACE_INTERVAL_S,
             keep_deletions_s: KEEP_DELETIONS_S,
+            shares_locals: false,
         }
     }
 }
@@ -44,6 +47,7 @@ impl DatabaseSettings {
             skip: reader.list(|reader| Ok(reader.filter()?.detach()))?.into(),
             pace_s: reader.u32()?,
             keep_deletions_s: reader.u32()?,
+            shares_locals: false,
         })
     }
 }

@@ -65,7 +65,7 @@ pub(crate) async fn require_upgrade(service: &Service, what: &'static str) -> Re
     require_level(service, HAS_TRANSACTIONS.max(HAS_VIEWS).max(HAS_SYNC), what).await
 }
 
-async fn require_level(service: &Service, needed: FeatureLevel, what: &'static str) -> Result<(), Failure> {
+pub(crate) async fn require_level(service: &Service, needed: FeatureLevel, what: &'static str) -> Result<(), Failure> {
     let level = service.levels().require(needed, what).await;
     level.map_err(|error| {
         // Without a quorum, this node may not have applied the level yet.

@@ -3,6 +3,7 @@
 //! ```text
 //! database  name | settings | phase u8 | (key of the sweep)? | last position | dropped through position
 //!           | instance, revision, started at, rolled back at, locals, local serial, waiting, conflicts, discarded: u64 each
+//!           | unless all are 0: shares locals u8 | locals of readers u64 | shared locals u64
 //! settings  count u16 | filter* | pace_s u32 | keep_deletions_s u32
 //! subtree   live, deleted, bytes, revised through: u64 each | digest u128 | dropped through position
 //! ```
@@ -41,7 +42,11 @@ pub struct Database {
     pub rolled_back_at_us: u64,
     /// Number of `_local` documents.
     pub local_count: u64,
-    /// Counts their writes.
+    /// Among them, the checkpoints of users that may only read.
+    pub reader_local_count: u64,
+    /// Among them, the shared ones.
+    pub shared_local_count: u64,
+    /// Counts the writes of `_local` documents.
     pub local_serial: u64,
     /// Number of documents whose latest value waits for the pace.
     pub waiting_count: u64,
@@ -119,10 +124,15 @@ impl Row for Database {
         put_numbers(out, &[self.started_at_us, self.rolled_back_at_us]);
         put_numbers(out, &[self.local_count, self.local_serial]);
         put_numbers(out, &[self.waiting_count, self.conflict_count, self.discarded_count]);
+        let counts = [self.reader_local_count, self.shared_local_count];
+        if self.settings.shares_locals || counts != [0, 0] {
+            out.push(self.settings.shares_locals.into());
+            put_numbers(out, &counts);
+        }
     }
 
     fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        Ok(Self {
+        let mut database = Self {
             name: reader.topic()?.detach(),
             settings: DatabaseSettings::decode(reader)?,
             phase: match reader.u8()? {
@@ -139,11 +149,18 @@ impl Row for Database {
             started_at_us: reader.u64()?,
             rolled_back_at_us: reader.u64()?,
             local_count: reader.u64()?,
+            reader_local_count: 0,
+            shared_local_count: 0,
             local_serial: reader.u64()?,
             waiting_count: reader.u64()?,
             conflict_count: reader.u64()?,
             discarded_count: reader.u64()?,
-        })
+        };
+        if !reader.is_at_end() {
+            database.settings.shares_locals = reader.flag()?;
+            (database.reader_local_count, database.shared_local_count) = (reader.u64()?, reader.u64()?);
+        }
+        Ok(database)
     }
 }
 

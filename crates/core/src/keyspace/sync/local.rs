@@ -4,12 +4,14 @@
 //! local  instance u64 | serial u64 | version u64 | members, to the end
 //! ```
 
+use std::ops::Range;
+
 use bytes::Bytes;
 
 use super::{Database, END, Row, Table};
-use crate::keyspace::topic::stored_topic;
+use crate::keyspace::topic::{stored_topic, topic_of_stored};
 use crate::planted::{Bug, planted};
-use crate::sync::LocalName;
+use crate::sync::{LocalKind, LocalName};
 use crate::topic::TopicName;
 use crate::wire::{DecodeError, FieldReader, put_numbers};
 
@@ -18,7 +20,7 @@ use crate::wire::{DecodeError, FieldReader, put_numbers};
 pub struct Local {
     /// The [`Database::instance`] that it was written to.
     pub instance: u64,
-    /// The [`Database::local_serial`] of that write.
+    /// The [`Database::local_serial`] of that write, with the [`LocalKind`] in the highest byte.
     pub serial: u64,
     /// N of its revision `0-N`.
     pub version: u64,
@@ -29,14 +31,44 @@ pub struct Local {
 impl LocalName {
     pub(crate) fn key_in(&self, subtree: &TopicName) -> Bytes {
         let (user, id) = (self.user.as_bytes(), self.id.as_bytes());
-        Table::Local.key(&[&stored_topic(subtree), END, user, END, id])
+        let mark: &[u8] = match self.kind {
+            LocalKind::Own => &[],
+            LocalKind::Reader => &[0xFE],
+            LocalKind::Shared => &[0xFD],
+        };
+        Table::Local.key(&[&stored_topic(subtree), END, mark, user, END, id])
+    }
+
+    /// The inverse of [`key_in`](Self::key_in), for [`LocalKind::Own`].
+    pub(crate) fn of_own_key(key: &[u8]) -> Option<(TopicName, Self)> {
+        let mut parts = Table::Local.rest(key)?.split(|byte| END.contains(byte));
+        let subtree = topic_of_stored(parts.next()?)?;
+        let mut text = || String::from_utf8(parts.next()?.to_vec()).ok();
+        Some((subtree, Self::new(text()?, text()?)?))
+    }
+}
+
+impl LocalKind {
+    /// The values of [`Local::serial`] in documents of this kind.
+    pub(crate) const fn serials(self) -> Range<u64> {
+        (self as u64) << 56..(self as u64 + 1) << 56
+    }
+
+    /// The bounds of the [`local_age_key`]s of this kind.
+    pub(crate) fn by_age(self, database: &TopicName) -> (Bytes, Bytes) {
+        let Range { start, end } = self.serials();
+        (local_age_key(database, start), local_age_key(database, end))
     }
 }
 
 impl Local {
+    pub(crate) fn is(&self, kind: LocalKind) -> bool {
+        kind.serials().contains(&self.serial)
+    }
+
     /// A checkpoint from before a restore would make its client skip what the restored state lacks.
     pub(crate) fn is_valid_in(&self, database: &Database) -> bool {
-        self.instance == database.instance || planted(Bug::P46)
+        self.instance == database.instance || self.is(LocalKind::Shared) || planted(Bug::P46)
     }
 }
 

@@ -11,11 +11,11 @@
 //! | 7 Due | log time (u64), key of a document or blob | empty | the leader must tend that row then |
 //! | 8 Blob | SHA-256 | [`Blob`] | a content names it, and for an hour without one |
 //! | 9 Piece | SHA-256, index (u32) | bytes of an attachment | the blob exists |
-//! | 10 Local | topic of a subtree, 0xFF, user, 0xFF, id | [`Local`] | it is among the last written of its database |
+//! | 10 Local | topic of a subtree, 0xFF, user (after 0xFE for a reader; only 0xFD if shared), 0xFF, id | [`Local`] | it is shared, or among the last written of its kind and database |
 //! | 11 LocalAge | topic of the database, 0xFF, serial (u64) | key of the `_local` document | that exists |
 //! | 12 Job | name | [`Job`] | it exists |
 //!
-//! Values with a type begin with the version 1 (u8). UTF-8 never contains 0xFF.
+//! Values with a type begin with the version 1 (u8). UTF-8 never contains 0xFD to 0xFF.
 
 mod blob;
 mod database;

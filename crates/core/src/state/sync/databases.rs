@@ -138,6 +138,8 @@ impl State {
             started_at_us: self.log_time_us(),
             rolled_back_at_us: 0,
             local_count: 0,
+            reader_local_count: 0,
+            shared_local_count: 0,
             local_serial: 0,
             waiting_count: 0,
             conflict_count: 0,

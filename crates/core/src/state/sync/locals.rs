@@ -4,14 +4,16 @@ use bytes::Bytes;
 
 use super::SyncRefusal;
 use crate::keyspace::sync::{Database, Local, local_age_key};
-use crate::limits::LOCAL_DOCUMENTS_MAX;
+use crate::limits::{LOCAL_DOCUMENTS_MAX, READER_CHECKPOINTS_MAX};
 use crate::state::{ApplyError, Outcome, State};
+use crate::sync::LocalKind;
 
 impl State {
     /// The new version is one more than `version`.
     pub(super) fn put_local(
         &mut self,
         mut database: Database,
+        kind: LocalKind,
         key: Bytes,
         version: u64,
         members: Option<Bytes>,
@@ -23,15 +25,20 @@ impl State {
         }
         let new = members.map(|members| Local {
             instance: database.instance,
-            serial: database.local_serial,
+            serial: kind.serials().start + database.local_serial,
             version: version.saturating_add(1),
             members,
         });
         self.replace_local(&mut database, key, new.as_ref())?;
-        let (lower, upper) = by_age(&database);
-        if database.local_count > LOCAL_DOCUMENTS_MAX
-            && let Some((_, oldest)) = self.first_row(&lower, &upper)?
-        {
+        let (lower, upper) = kind.by_age(&database.name);
+        let own_count = database.local_count - database.reader_local_count - database.shared_local_count;
+        let is_full = match kind {
+            LocalKind::Own => own_count > LOCAL_DOCUMENTS_MAX,
+            LocalKind::Reader => database.reader_local_count > READER_CHECKPOINTS_MAX,
+            // Nodes refuse further ones.
+            LocalKind::Shared => false,
+        };
+        if is_full && let Some((_, oldest)) = self.first_row(&lower, &upper)? {
             self.replace_local(&mut database, oldest, None)?;
         }
         self.store_database(database);
@@ -52,6 +59,13 @@ impl State {
         self.move_row(old.as_ref().map(age), new.map(age), &key);
         self.replace(key, old.as_ref(), new);
         database.local_count = database.local_count + u64::from(new.is_some()) - u64::from(old.is_some());
+        for (kind, count) in [
+            (LocalKind::Reader, &mut database.reader_local_count),
+            (LocalKind::Shared, &mut database.shared_local_count),
+        ] {
+            let weight = |local: Option<&Local>| u64::from(local.is_some_and(|local| local.is(kind)));
+            *count = *count + weight(new) - weight(old.as_ref());
+        }
         Ok(())
     }
 }

@@ -91,7 +91,7 @@ impl State {
             (_, None) => Ok(SyncRefusal::NoDatabase.into()),
             (SyncChange::Revise { topics, through }, _) => self.revise_subtree(&topic, &topics, through),
             (SyncChange::PutLocal { name, version, members }, Some(database)) => {
-                self.put_local(database, name.key_in(&topic), version, members)
+                self.put_local(database, name.kind, name.key_in(&topic), version, members)
             }
             (_, Some(database)) if !database.holds(&topic) => Ok(SyncRefusal::Skipped.into()),
             (SyncChange::PutPiece { blob, index, bytes }, _) => self.put_piece(&blob, index, &bytes),

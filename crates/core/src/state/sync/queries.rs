@@ -12,7 +12,7 @@ use crate::position::MessagePosition;
 use crate::state::StateSnapshot;
 use crate::state::waiting::damaged;
 use crate::store::{Direction, RangeIter, StoreError, StoreSnapshot};
-use crate::sync::{BlobId, Content, LocalName, Rev};
+use crate::sync::{BlobId, Content, LocalKind, LocalName, Rev};
 use crate::topic::TopicName;
 
 type Result<T> = std::result::Result<T, StoreError>;
@@ -46,6 +46,17 @@ impl StateSnapshot {
     pub fn local(&self, database: &Database, subtree: &TopicName, name: &LocalName) -> Result<Option<Local>> {
         let local = self.sync_row::<Local>(&name.key_in(subtree))?;
         Ok(local.filter(|local| local.is_valid_in(database)))
+    }
+
+    /// Subtree and name of the `_local` documents of [`LocalKind::Own`], in the order of their last writes.
+    pub fn own_locals(&self, database: &Database) -> impl Iterator<Item = Result<(TopicName, LocalName)>> {
+        let (lower, upper) = LocalKind::Own.by_age(&database.name);
+        let rows = self.store.range(&lower, Some(&upper), Direction::Ascending);
+        rows.map(|row| {
+            LocalName::of_own_key(&row?.1)
+                .ok_or(FormatError::new("key of a local document", "is malformed"))
+                .map_err(damaged)
+        })
     }
 
     /// The totals of `subtree`.

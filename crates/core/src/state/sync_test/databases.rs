@@ -2,13 +2,15 @@
 
 use super::*;
 use crate::keyspace::KeyKind;
-use crate::keyspace::sync::{Database, Subtree};
+use crate::keyspace::sync::{Database, Row, Subtree};
+use crate::limits::READER_CHECKPOINTS_MAX;
 use crate::state::SyncRefusal;
 use crate::store::{Direction, StoreSnapshot};
-use crate::sync::{Attachment, LocalName};
+use crate::sync::{Attachment, LocalKind, LocalName};
 use crate::topic::TopicFilter;
 
 const BLOB: [u8; 32] = [7; 32];
+const KINDS: [LocalKind; 3] = [LocalKind::Own, LocalKind::Reader, LocalKind::Shared];
 
 impl Harness {
     fn home(&self) -> Database {
@@ -29,7 +31,12 @@ impl Harness {
     }
 
     fn put_checkpoint(&mut self) -> Outcome {
-        let (name, members) = (LocalName::new("user".into(), "id".into()).unwrap(), Some("{}".into()));
+        self.put_local(LocalKind::Own, "id")
+    }
+
+    fn put_local(&mut self, kind: LocalKind, id: &str) -> Outcome {
+        let name = LocalName::new("user".into(), id.into()).unwrap().of_kind(kind);
+        let members = Some("{}".into());
         self.sync(
             "home/kitchen",
             SyncChange::PutLocal {
@@ -94,7 +101,9 @@ fn large_drop_continues_by_itself_and_leaves_no_row() {
         cluster.revise(&names[count..]);
         cluster.put_piece();
         cluster.put_photo();
-        cluster.put_checkpoint();
+        for kind in KINDS {
+            cluster.put_local(kind, "id");
+        }
         cluster.checkpoint();
         let instance = cluster.home().instance;
         assert_eq!(
@@ -151,6 +160,7 @@ fn new_settings_apply_to_existing_documents() {
             skip,
             keep_deletions_s: 60,
             pace_s: 0,
+            shares_locals: false,
         },
     );
     assert_eq!(
@@ -181,4 +191,41 @@ fn restore_voids_checkpoints_and_a_roll_back_undoes_a_deletion() {
         partner.pull(&mut restored);
         assert_eq!([restored.lamp(), partner.lamp()], [expected; 2]);
     }
+}
+
+#[test]
+fn checkpoints_of_readers_displace_only_each_other() {
+    let mut cluster = cluster();
+    cluster.verifies = false;
+    let are_new = |cluster: &mut Harness| KINDS.map(|kind| cluster.put_local(kind, "id") == Outcome::Synced);
+    assert_eq!(are_new(&mut cluster), [true; 3]);
+    for id in 0..READER_CHECKPOINTS_MAX {
+        cluster.put_local(LocalKind::Reader, &id.to_string());
+    }
+    assert_eq!(are_new(&mut cluster), [false, true, false]);
+    assert_eq!(cluster.home().local_count, READER_CHECKPOINTS_MAX + 2);
+    verify(&mut cluster.state);
+}
+
+#[test]
+fn shared_local_documents_outlast_a_restore() {
+    let mut cluster = cluster();
+    cluster.put_database(
+        "home",
+        DatabaseSettings {
+            shares_locals: true,
+            ..Default::default()
+        },
+    );
+    for kind in KINDS {
+        cluster.put_local(kind, "id");
+    }
+    cluster.restore();
+    cluster.pass(3);
+    assert_eq!(
+        KINDS.map(|kind| cluster.put_local(kind, "id") == Outcome::Synced),
+        [true, true, false]
+    );
+    assert!(cluster.home().settings.shares_locals);
+    assert_eq!(Database::from_row(&cluster.home().to_row()).unwrap(), cluster.home());
 }

@@ -13,7 +13,7 @@ use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_core::sync::DatabaseSettings;
 use banyan_core::topic::{TopicFilter, TopicName};
 
-use super::read;
+use super::{read, sharing};
 use crate::http::access::{Caller, sentence};
 use crate::http::extract::body;
 use crate::http::extract::query::Query;
@@ -53,7 +53,11 @@ pub async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answ
             Some(database) => (Condition::Revision(database.revision), database.settings.clone()),
             None => (Condition::Absent, DatabaseSettings::default()),
         };
-        match store(&http, name.clone(), condition, updated(former, &request, &name)?).await? {
+        let settings = updated(former.clone(), &request, &name)?;
+        if settings.shares_locals && !former.shares_locals {
+            sharing::prepare(&http, &name).await?;
+        }
+        match store(&http, name.clone(), condition, settings).await? {
             Outcome::Applied { created: true, .. } => break StatusCode::CREATED,
             Outcome::Applied { .. } | Outcome::Unchanged { .. } => break StatusCode::OK,
             // Another request has changed the settings that this one omits.
@@ -139,6 +143,7 @@ fn updated(
         },
         pace_s: request.pace.unwrap_or(former.pace_s),
         keep_deletions_s: request.keep_deletions.unwrap_or(former.keep_deletions_s),
+        shares_locals: request.shared_local.unwrap_or(former.shares_locals),
     })
 }
 
@@ -159,6 +164,7 @@ fn render(snapshot: &StateSnapshot, database: &Database) -> Result<api::Database
         skip: database.settings.skip.iter().map(TopicFilter::to_string).collect(),
         pace: database.settings.pace_s,
         keep_deletions: database.settings.keep_deletions_s,
+        shared_local: database.settings.shares_locals,
         documents: totals.live_count,
         deletions: totals.deleted_count,
         conflicts: database.conflict_count,

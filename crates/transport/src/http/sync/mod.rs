@@ -3,6 +3,7 @@
 pub(super) mod conflicts;
 pub(super) mod databases;
 pub(super) mod jobs;
+mod sharing;
 
 use axum::http::Uri;
 use banyan_core::state::StateSnapshot;
