@@ -18,7 +18,11 @@ pub fn is_view_name(name: &str) -> bool {
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ViewDefinition {
-    /// The topics to index.
+    /// A database, or a subtree of one. Records then have the form of its documents, and design documents have no rows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub database: Option<String>,
+    /// The topics to index. Required without `database`, and present in every answer.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(with = "schema::TopicFilter")]
     pub filter: String,
     /// A condition such as `$.temp > 30`. Records that do not meet it have no rows.

@@ -1,7 +1,7 @@
 //! A definition, checked and parsed.
 
 use banyan_api::view::ViewDefinition;
-use banyan_core::topic::TopicFilter;
+use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_document::{Condition, Document, Path, SyntaxError, Value};
 use banyan_function::Fault;
 use serde_json::Value as Json;
@@ -17,6 +17,8 @@ const PATHS_MAX: usize = 32;
 pub struct Definition {
     /// The topics to index.
     pub filter: TopicFilter,
+    /// The subtree as whose documents the records are mapped.
+    pub database: Option<TopicName>,
     /// The definition as JSON. Equal for all spellings of it.
     pub text: String,
     pub(crate) condition: Option<Condition>,
@@ -91,7 +93,10 @@ impl Definition {
     /// The first mistake.
     pub fn parse(json: &[u8]) -> Result<Self, InvalidDefinition> {
         let invalid = |error| InvalidDefinition::new("definition", error);
-        let given: ViewDefinition = serde_json::from_slice(json).map_err(invalid)?;
+        let mut given: ViewDefinition = serde_json::from_slice(json).map_err(invalid)?;
+        let database = given.database.as_deref().map(TopicName::parse).transpose();
+        let database = database.map_err(|error| InvalidDefinition::new("database", error))?;
+        given.filter = filter_in(database.as_ref(), given.filter)?;
         let text = serde_json::to_string(&given).map_err(invalid)?;
         if text.len() > DEFINITION_BYTES_MAX {
             let message = format!("it has {} bytes; shorten it to {DEFINITION_BYTES_MAX}", text.len());
@@ -108,6 +113,7 @@ impl Definition {
             filter: TopicFilter::parse(&given.filter).map_err(|error| InvalidDefinition::new("filter", error))?,
             condition: condition.map_err(|error| InvalidDefinition::of_syntax("where", error))?,
             mapping: Mapping::of(given)?,
+            database,
             text,
         })
     }
@@ -116,6 +122,22 @@ impl Definition {
     #[must_use]
     pub const fn has_function(&self) -> bool {
         matches!(self.mapping, Mapping::Function(_))
+    }
+}
+
+/// The filter of a definition, which is by default all of its database.
+fn filter_in(database: Option<&TopicName>, given: String) -> Result<String, InvalidDefinition> {
+    match database {
+        None if given.is_empty() => Err(InvalidDefinition::new(
+            "definition",
+            "missing field `filter`; write the topics to index, or give a `database`",
+        )),
+        Some(database) if given.is_empty() => Ok(format!("{database}/#")),
+        Some(database) if !given.starts_with(&format!("{database}/")) => Err(InvalidDefinition::new(
+            "filter",
+            format_args!("begin it with {database}/, or omit it"),
+        )),
+        _ => Ok(given),
     }
 }
 

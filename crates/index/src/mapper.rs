@@ -2,7 +2,9 @@
 
 use banyan_core::keyspace::TopicRecord;
 use banyan_core::metadata::Metadata;
+use banyan_core::sync::Content;
 use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_couch::{id, mapping};
 use banyan_document::{Condition, Document, Fields, Value, key};
 use banyan_function::limits::{KEY_BYTES_MAX, ROWS_BYTES_MAX, ROWS_MAX, VALUE_BYTES_MAX};
 use banyan_function::{Engine, EngineError, Fault, Function, Input, Purpose};
@@ -41,6 +43,18 @@ fn fields<'a>(topic: &'a TopicName, record: &'a TopicRecord, metadata: &'a Metad
     }
 }
 
+/// The JSON of the record as a document of `database`; `None` if it has no id there, or is a design document.
+fn couch_document(database: &TopicName, topic: &TopicName, record: &TopicRecord) -> Option<String> {
+    let id = id::id_of(database, topic).filter(|id| !id::is_design(id))?;
+    let members = mapping::members_of(&Content::of_record(record));
+    let comma = if members == "{}" { "" } else { "," };
+    Some(format!(
+        r#"{{"_id":{}{comma}{}"#,
+        Value::String(id),
+        members.strip_prefix('{')?
+    ))
+}
+
 impl Mapper {
     /// Starts the function of `definition`, if it has one.
     ///
@@ -72,7 +86,15 @@ impl Mapper {
         let mut results: Vec<Option<Mapped>> = Vec::new();
         let (mut inputs, mut bytes) = (Vec::new(), 0);
         for (topic, record) in records {
-            let result = match Document::parse(fields(topic, record, &record.metadata()), record.payload_bytes()) {
+            let metadata = record.metadata();
+            let parse = |payload: &[u8]| Document::parse(fields(topic, record, &metadata), payload);
+            let parsed = match &self.definition.database {
+                Some(database) => {
+                    couch_document(database, topic, record).map_or(Ok(None), |json| parse(json.as_bytes()))
+                }
+                None => parse(record.payload_bytes()),
+            };
+            let result = match parsed {
                 Ok(Some(document)) => self.map_or_defer(&document, &mut inputs),
                 Ok(None) => Some(Ok(Vec::new())),
                 Err(error) => Some(Err(fault(error))),

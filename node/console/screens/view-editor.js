@@ -86,16 +86,20 @@ export function editView(view) {
       field('Key', 'key', key, { class: 'mono', hint: 'Sorts the rows: $.temp, or ["topic[1]", "$.temp"]' }),
       field('Value', 'value', value, { class: 'mono', hint: 'Optional. Groups have the sum of numbers.' }),
     ),
-    field('Condition', 'where', definition?.where, { class: 'mono', hint: 'Optional, such as $.temp > 30' }),
+    beside(
+      field('Condition', 'where', definition?.where, { class: 'mono', hint: 'Optional, such as $.temp > 30' }),
+      field('Database', 'database', definition?.database, { class: 'mono', hint: 'Optional. Records then have its _id.' }),
+    ),
     h('details', { open: Boolean(definition?.map) }, h('summary', '', 'JavaScript instead of key and value'), map),
     preview,
   ]
 
   /** @type {(values: Values, pressed: string) => Promise<unknown>} */
   async function action(values, pressed) {
-    const { name, filter, where, map } = values
+    const { name, database, filter, where, map } = values
     render(preview)
     const body = {
+      database: database || undefined,
       filter,
       where: where || undefined,
       map: map || undefined,

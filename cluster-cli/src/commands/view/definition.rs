@@ -12,8 +12,11 @@ use crate::error::CliError;
 #[derive(Debug, Args)]
 pub(super) struct DefinitionOptions {
     /// The topics to index, as a topic filter
-    #[arg(long)]
-    filter: String,
+    #[arg(long, required_unless_present = "database")]
+    filter: Option<String>,
+    /// Index the documents of a database, with the ids that they have there
+    #[arg(long, value_name = "NAME")]
+    database: Option<String>,
     /// Index only records that meet a condition such as '$.temp > 30'
     #[arg(long = "where", value_name = "CONDITION")]
     condition: Option<String>,
@@ -31,7 +34,8 @@ pub(super) struct DefinitionOptions {
 impl DefinitionOptions {
     pub(super) fn read(&self) -> Result<ViewDefinition, CliError> {
         Ok(ViewDefinition {
-            filter: self.filter.clone(),
+            database: self.database.clone(),
+            filter: self.filter.clone().unwrap_or_default(),
             condition: self.condition.clone(),
             key: combine(&self.key),
             value: combine(&self.value),

@@ -4,11 +4,14 @@
 //! |---|---|
 //! | `status` | `list` and `show` |
 //! | `put`, `definition`, `build` | `put`, the options that form a definition, and the wait for its indexes |
+//! | `import`, `design` | `import`, and the design documents that it reads |
 //! | `query`, `watch`, `selection` | `query`, `errors` and `watch`, and their ranges of keys |
 //! | `tables` | rows, groups and errors as text |
 
 mod build;
 mod definition;
+mod design;
+mod import;
 mod put;
 mod query;
 mod selection;
@@ -34,6 +37,8 @@ pub(crate) enum Commands {
     Show(status::Show),
     /// Define or replace a view, and wait until it answers queries
     Put(put::Put),
+    /// Define the views of CouchDB's design documents
+    Import(import::Import),
     /// Delete a view and its indexes; the topics stay
     Delete(Delete),
     /// Print rows or groups in the order of their keys, at one revision
@@ -51,6 +56,7 @@ impl Commands {
             Self::List(list) => list.run(client, output),
             Self::Show(show) => show.run(client, output),
             Self::Put(put) => put.run(client, output),
+            Self::Import(import) => import.run(client, output),
             Self::Delete(delete) => delete.run(client, output),
             Self::Query(query) => query.run(client, output),
             Self::Watch(watch) => watch.run(client, output),

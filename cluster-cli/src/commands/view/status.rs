@@ -77,6 +77,7 @@ fn print(title: &str, status: &DefinitionStatus, output: &mut Output<'_>) -> Res
     let definition = status.definition.clone();
     let paths = |paths: Value| paths.as_str().map_or_else(|| paths.to_string(), str::to_owned);
     for (mut label, text) in [
+        ("database", definition.database),
         ("filter", Some(definition.filter)),
         ("where", definition.condition),
         ("key", definition.key.map(paths)),
@@ -84,7 +85,7 @@ fn print(title: &str, status: &DefinitionStatus, output: &mut Output<'_>) -> Res
         ("map", definition.map),
     ] {
         for line in text.unwrap_or_default().replace('\t', "    ").lines() {
-            output.line(&format!("  {:8}{}", std::mem::take(&mut label), printable(line)))?;
+            output.line(&format!("  {:7} {}", std::mem::take(&mut label), printable(line)))?;
         }
     }
     output.line("")?;

@@ -118,3 +118,56 @@ fn watch_and_put_survive_the_loss_of_a_node() {
     assert_contains(&ok("view query v"), "\"b\"  null");
     assert_eq!(watched("\tb\t\"b\"\tnull\n").lines().nth_back(1), Some("(reset)"));
 }
+
+#[test]
+fn imported_views_see_the_documents_of_their_database() {
+    let cluster = start(1, &[]);
+    let ok = |line: &str| run(&cluster, line, "", 0).stdout;
+    let keys = |view: &str| {
+        let page: Value = serde_json::from_str(&ok(&format!("view query {view} -o json"))).unwrap();
+        Value::from_iter(page["items"].as_array().unwrap().iter().map(|row| row["key"].clone()))
+    };
+    let map = "function (doc) { if (doc._id.indexOf('order:') === 0) emit(doc._id) };";
+    let design = json!({"views": {"byId": {"map": map, "reduce": "_count"}}, "validate_doc_update": "function () {}"});
+    let records = [
+        ("_design/orders", design),
+        ("order:1%2B", json!({"_id": "x"})),
+        ("order:2", json!(7)),
+        ("user", json!({})),
+    ];
+    let lines =
+        records.map(|(id, payload)| json!({"topic": format!("shop/{id}"), "payload": payload.to_string()}).to_string());
+    run(&cluster, "import", &lines.join("\n"), 0);
+    run(&cluster, "view import --database shop", "", 3);
+    ok("sync create shop");
+
+    assert_contains(&ok("view import --database shop --dry-run"), "2 rows and no errors");
+    run(&cluster, "view show shop-orders-byid", "", 3);
+    let report = ok("view import --database shop");
+    assert_contains(&report, "for _count, query with group_level");
+    assert_contains(&report, "`validate_doc_update` is not imported");
+    assert_eq!(keys("shop-orders-byid"), json!(["order:1+", "order:2"]));
+    ok("view import --database shop --design orders");
+    ok("view put ids --database shop --key $._id");
+    assert_eq!(keys("ids"), json!(["order:1+", "order:2", "user"]));
+    for (options, advice) in [("shops", "sync create"), ("shop --filter +", "begin it with shop/")] {
+        assert_contains(
+            &run(&cluster, &format!("view put ids --key $ --database {options}"), "", 2).stderr,
+            advice,
+        );
+    }
+
+    let [of_rev, with_module] = ["doc => emit(doc._rev)", "doc => require('a')"].map(|map| json!({"map": map}));
+    let views = json!({"byId": of_rev, "A": of_rev, "a": of_rev, "b": with_module, "c": {"map": "("}});
+    let file = json!({"_id": "_design/orders", "views": views}).to_string();
+    let partial = run(&cluster, "view import --database shop --no-wait -", &file, 1);
+    assert_contains(&partial.stderr, "4 of 5 views");
+    for part in [
+        "--overwrite",
+        "the same name",
+        "require()",
+        "doc._rev is always undefined",
+    ] {
+        assert_contains(&partial.stdout, part);
+    }
+}

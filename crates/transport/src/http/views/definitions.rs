@@ -11,7 +11,9 @@ use banyan_api::write::DeleteAnswer;
 use banyan_core::command::{ChangeView, ViewChange};
 use banyan_core::limits::{FUNCTION_VIEWS_MAX, VIEWS_MAX};
 use banyan_core::state::Outcome;
-use banyan_index::Definition;
+use banyan_core::sync::HAS_DATABASE_VIEWS;
+use banyan_core::topic::TopicName;
+use banyan_index::{Definition, InvalidDefinition};
 use banyan_runtime::blocking;
 use banyan_service::Consistency;
 use banyan_views::ViewError;
@@ -22,7 +24,7 @@ use crate::http::extract::conditions::{Form, entity_tag};
 use crate::http::extract::query::Query;
 use crate::http::extract::{body, conditions, consistency};
 use crate::http::respond::problem::{Answer, Failure};
-use crate::request::require_upgrade;
+use crate::request::{require_level, require_upgrade};
 
 pub(in crate::http) async fn list(http: Caller, uri: Uri) -> Answer {
     Ok(Json(read_all(&http, &uri).await?).into_response())
@@ -48,6 +50,9 @@ pub(in crate::http) async fn put(http: Caller, uri: Uri, headers: HeaderMap, bod
     let body = body::read(&http, &headers, body).await?;
     let definition = blocking::compute(move || Definition::parse(&body)).await?;
     let (views, refuse) = (http.service.views(), |error| Failure::of_view(&http.access, error));
+    if let Some(database) = &definition.database {
+        check_database(&http, database).await?;
+    }
     if is_dry_run {
         let state = http.service.reader().read(Consistency::Linearizable).await?;
         return Ok(Json(views.try_out(&http.access, definition, state).await.map_err(refuse)?).into_response());
@@ -89,6 +94,16 @@ pub(in crate::http) async fn delete(http: Caller, uri: Uri, headers: HeaderMap) 
         .into_response()),
         other => Err(not_changed(&http, &other)),
     }
+}
+
+async fn check_database(http: &Caller, name: &TopicName) -> Result<(), Failure> {
+    require_level(&http.service, HAS_DATABASE_VIEWS, "a view of a database").await?;
+    let state = http.service.reader().read(Consistency::Linearizable).await?;
+    if state.databases().enclosing(name).is_none() {
+        let advice = format!("{name} does not exist; create it with `banyanctl sync create`");
+        return Err(InvalidDefinition::new("database", advice).into());
+    }
+    Ok(())
 }
 
 async fn read_all(http: &Caller, uri: &Uri) -> Result<ViewList, Failure> {
