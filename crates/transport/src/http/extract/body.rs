@@ -34,6 +34,15 @@ const HTTP2_DISCARD_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Reads the whole body, which is at most as large as one packet.
 pub(crate) async fn read(http: &Http, headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
+    read_up_to(http, headers, body, http.settings.packet_bytes_max as usize).await
+}
+
+pub(crate) async fn read_up_to(
+    http: &Http,
+    headers: &HeaderMap,
+    body: Body,
+    bytes_max: usize,
+) -> Result<Bytes, Failure> {
     if headers
         .get(CONTENT_ENCODING)
         .is_some_and(|encoding| !encoding.as_bytes().eq_ignore_ascii_case(b"identity"))
@@ -43,7 +52,6 @@ pub(crate) async fn read(http: &Http, headers: &HeaderMap, body: Body) -> Result
             "Send the body without Content-Encoding.",
         ));
     }
-    let bytes_max = http.settings.packet_bytes_max as usize;
     let length = announced(headers).unwrap_or(0);
     if length > bytes_max as u64 {
         return Err(too_large(bytes_max));

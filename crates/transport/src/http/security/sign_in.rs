@@ -3,10 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, Uri};
+use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::response::IntoResponse;
 use banyan_api::problem::ProblemKind;
-use banyan_api::security::{SIGN_IN_S_MAX, SignIn};
+use banyan_api::security::{NewToken, SIGN_IN_S_MAX, SignIn};
 use banyan_core::command::SecurityChange;
 use banyan_core::security::Credential;
 use banyan_runtime::blocking;
@@ -23,9 +25,15 @@ const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(in crate::http) async fn post(caller: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
     Query::parse(uri.query(), &[])?;
-    let credential = credential(&caller)?;
+    credential(&caller)?;
     conditions::refuse_tags(&headers)?;
     let expires_s = expires_s(&body::read(&caller, &headers, body).await?)?;
+    Ok((StatusCode::CREATED, Json(exchange(&caller, expires_s).await?)).into_response())
+}
+
+/// Creates a sign-in token for the credentials of `caller`.
+pub(in crate::http) async fn exchange(caller: &Caller, expires_s: u64) -> Result<NewToken, Failure> {
+    let credential = credential(caller)?;
     if !sign_in::is_open_to(&caller.service.authenticator().rules().directory(), &credential) {
         let detail =
             "Sign-in tokens, minted tokens and JWTs cannot be exchanged. Keep using this one, or send a password.";
@@ -39,11 +47,11 @@ pub(in crate::http) async fn post(caller: Caller, uri: Uri, headers: HeaderMap, 
         let detail = "This user signs in too often. Keep a token until it expires.";
         return Err(Failure::new(ProblemKind::TooManyRequests, detail));
     }
-    make_room(&caller, credential.clone()).await?;
+    make_room(caller, credential.clone()).await?;
     let text = TokenText::generate(caller.service.randomness());
     let expires_at_us = caller.service.log_time_us().saturating_add(expires_s * 1_000_000);
     let token = sign_in::token(&credential, text.hash(), expires_at_us);
-    tokens::create(&caller, &HeaderMap::new(), text, token).await
+    tokens::create(caller, &HeaderMap::new(), text, token).await
 }
 
 /// Deletes only sign-in tokens: a token that was pasted into a page may be in use elsewhere.

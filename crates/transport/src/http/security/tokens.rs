@@ -79,11 +79,16 @@ pub(in crate::http) async fn post(caller: Caller, uri: Uri, headers: HeaderMap, 
         created_at_us: 0,
         revision: 0,
     };
-    create(&caller, &headers, text, token).await
+    Ok((StatusCode::CREATED, Json(create(&caller, &headers, text, token).await?)).into_response())
 }
 
 /// Stores `token`, and answers with its `text`.
-pub(super) async fn create(caller: &Caller, headers: &HeaderMap, text: TokenText, token: Token) -> Answer {
+pub(super) async fn create(
+    caller: &Caller,
+    headers: &HeaderMap,
+    text: TokenText,
+    token: Token,
+) -> Result<api::NewToken, Failure> {
     let expires_at_us = token.expires_at_us;
     let warnings = warnings(&token.rules);
     let id = Arc::from(text.id.as_str());
@@ -93,14 +98,13 @@ pub(super) async fn create(caller: &Caller, headers: &HeaderMap, text: TokenText
     let expires_at_us = directory
         .token(&text.id)
         .map_or(expires_at_us, |token| token.expires_at_us);
-    let created = api::NewToken {
+    Ok(api::NewToken {
         id: text.id.clone(),
         token: text.reveal(),
         expires_at: expires_at_us,
         revision: changed.number,
         warnings,
-    };
-    Ok((StatusCode::CREATED, Json(created)).into_response())
+    })
 }
 
 pub(in crate::http) async fn delete(caller: Caller, uri: Uri, headers: HeaderMap) -> Answer {
