@@ -25,12 +25,12 @@ use super::respond::problem::Failure;
 use super::{Http, couch};
 
 /// Methods that pages of listed origins may use.
-const METHODS: HeaderValue = HeaderValue::from_static("GET, HEAD, PUT, PATCH, POST, DELETE");
+const METHODS: HeaderValue = HeaderValue::from_static("GET, HEAD, PUT, PATCH, POST, DELETE, COPY");
 /// Request headers that such pages may set, in addition to those that browsers always allow.
 const REQUEST_HEADERS: HeaderValue = HeaderValue::from_static(
     "Authorization, Content-Type, If-Match, If-None-Match, Last-Event-ID, Banyan-Timestamp, Banyan-Expiry, \
      Banyan-Expires, Banyan-Verbatim, Banyan-User-Property, Idempotency-Key, \
-     Content-Encoding, traceparent, tracestate",
+     Content-Encoding, Destination, traceparent, tracestate",
 );
 /// Response headers that such pages may read, in addition to those that browsers always expose.
 const RESPONSE_HEADERS: HeaderValue = HeaderValue::from_static(
@@ -87,6 +87,11 @@ impl Page {
             },
             response,
         )
+    }
+
+    /// Whether the cookies among `headers` count. Browsers add them also to the requests of foreign pages.
+    pub(super) fn may_use_cookies(&self, headers: &HeaderMap) -> bool {
+        self.allows_credentials || is_own_page(headers)
     }
 
     /// Lets the page read the response with `headers`.

@@ -1,13 +1,13 @@
 //! Requests without a handler: unknown paths, unsupported methods, and `OPTIONS`.
 
-use axum::extract::State;
+use axum::extract::{Request, State};
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::IntoResponse;
 
 use super::cluster::health;
 use super::respond::problem;
 use super::respond::problem::Answer;
-use super::{Http, console};
+use super::{Http, console, couch};
 
 /// Handles a path without a route.
 ///
@@ -22,9 +22,12 @@ pub(super) async fn path(state: State<Http>, method: Method, uri: Uri, headers: 
 }
 
 /// Handles a method that the route does not support. The router adds `Allow`.
-pub(super) async fn method(method: Method, uri: Uri) -> Answer {
-    if method == Method::OPTIONS {
+pub(super) async fn method(State(http): State<Http>, request: Request) -> Answer {
+    if couch::is_copy(&request) {
+        return couch::serve_copy(&http, request).await;
+    }
+    if request.method() == Method::OPTIONS {
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
-    Err(problem::method_not_allowed(&method, &uri))
+    Err(problem::method_not_allowed(request.method(), request.uri()))
 }

@@ -20,6 +20,9 @@ pub(super) async fn apply(State(http): State<Http>, mut request: Request, next: 
     let remainder = Remainder::watch(&mut request);
     let is_couch = couch::serves(request.uri().path());
     let (page, own_answer) = Page::judge(&http, &request);
+    if is_couch && page.may_use_cookies(request.headers()) {
+        couch::session::accept_cookie(request.headers_mut());
+    }
     let mut response = match (own_answer, measured.context) {
         (Some(response), _) => {
             drop(request);

@@ -1,5 +1,6 @@
 //! Documents have the rights of their topics.
 
+use banyan_core::sync::HAS_LOCAL_KINDS;
 use banyan_testing::cluster::READY_TIMEOUT;
 use banyan_testing::{banyanctl, wait};
 use serde_json::{Value, json};
@@ -41,6 +42,8 @@ fn unreadable_ids_answer_like_unknown_ones() {
             post(&node, guest, "_bulk_get", &json!({"docs": [{"id": id}]})),
             post(&node, guest, "_all_docs", &json!({"keys": [id]})),
             post(&node, guest, "_bulk_docs", &json!({"docs": [{"_id": id}]})),
+            post(&node, guest, "_find", &json!({"selector": {"_id": id}})),
+            ask(&node, guest, "COPY", &url, &[("destination", "hall/copy")], &json!({})),
             ask(&node, guest, "DELETE", &url, &[], &Value::Null),
         ];
         Vec::from_iter(reads.iter().chain(&others).map(|answer| answer.text.replace(name, "")))
@@ -54,6 +57,10 @@ fn unreadable_ids_answer_like_unknown_ones() {
     let info = get(&node, guest, "/couch/home?digest=true").ok().json();
     assert_eq!([&info["doc_count"], &info["digest"]], [&Value::Null; 2]);
     assert_eq!(get(&node, guest, "/couch/home%2Fhall").json()["doc_count"], 1);
+    let keys = json!({"keys": ["home/hall", "home/safe", "none"]});
+    let infos = ask(&node, guest, "POST", "/couch/_dbs_info", &[], &keys).json();
+    assert_eq!(infos[0]["info"]["doc_count"], 1);
+    assert_eq!([&infos[1]["error"], &infos[2]["error"]], ["not_found"; 2]);
 }
 
 #[test]
@@ -91,6 +98,59 @@ fn checkpoints_belong_to_their_user_and_need_a_right_to_write() {
         json!(errors),
         json!([null, null, "forbidden", "unauthorized", "unauthorized"])
     );
+}
+
+#[test]
+fn copy_has_the_attachments_and_needs_the_rights_of_an_edit() {
+    let (node, token) = house();
+    let guest = By::Token(&token);
+    let copy = |by, to: &str| {
+        ask(
+            &node,
+            by,
+            "COPY",
+            "/couch/home/hall%2Flamp",
+            &[("destination", to)],
+            &json!({}),
+        )
+    };
+    let rev = copy(guest, "hall%2Fcopy").ok().json()["rev"].take();
+    get(&node, guest, "/couch/home/hall%2Fcopy/a").ok();
+    let targets = [
+        "hall/copy",
+        "safe/copy",
+        "hall/x?y",
+        &format!("hall/copy?rev={}", rev.as_str().unwrap()),
+    ];
+    assert_eq!(targets.map(|to| copy(guest, to).status), [409, 403, 400, 201]);
+    assert_eq!(copy(By::Nobody, "hall/other").status, 401);
+}
+
+#[test]
+fn local_documents_are_shared_on_request_and_checkpoints_never() {
+    let (node, token) = house();
+    wait::until("the feature level", READY_TIMEOUT, || {
+        (node.service().levels().current() >= HAS_LOCAL_KINDS).then_some(())
+    });
+    let (_, reader) = add_token(&node, "guest", json!({"rules": ["allow read #"]}));
+    let clients = [ADMIN, By::Token(&token), By::Token(&reader)];
+    let url = |id: &str| format!("/couch/home/_local/{id}");
+    let write = |id: &str| [0, 1, 2].map(|n| put(&node, clients[n], &url(id), &json!({"n": n})).status);
+    let read = |id: &str| clients.map(|by| get(&node, by, &url(id)).json()["n"].take());
+    assert_eq!(write("salt"), [201, 201, 403]);
+    assert_eq!(read("salt"), [0, 1, 1]);
+
+    put(&node, ADMIN, "/v1/sync/databases/home", &json!({"shared_local": true})).ok();
+    assert_eq!(read("salt"), [0, 0, 0]);
+    assert_eq!(write("milestone"), [201, 409, 403]);
+    for checkpoint in ["0123456789abcdefghijkl==", "banyan-0123456789abcdef-1-pull"] {
+        assert_eq!(write(checkpoint), [201, 201, 403]);
+    }
+    let of_couchdb = "a".repeat(32);
+    assert_eq!(write(&of_couchdb), [201; 3]);
+    assert_eq!(read(&of_couchdb), [0, 1, 2]);
+    let unreadable = format!("/couch/home%2Fsafe/_local/{of_couchdb}");
+    assert_eq!(put(&node, clients[2], &unreadable, &json!({})).status, 403);
 }
 
 #[test]

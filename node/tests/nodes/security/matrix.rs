@@ -144,6 +144,12 @@ const REQUESTS: &[Request] = &[
     to("POST", "/v1/sync/jobs/{name}/run").at("/v1/sync/jobs/none/run"),
     to("GET", "/couch"),
     to("GET", "/couch/"),
+    to("GET", "/couch/_up"),
+    to("GET", "/couch/_session"),
+    to("DELETE", "/couch/_session"),
+    to("POST", "/couch/_session")
+        .with(r#"{"name":"admin","password":"correct horse"}"#)
+        .note("with a valid password"),
     to("PUT", "/couch/{*path}").at("/couch/new").note("a database"),
     to("DELETE", "/couch/{*path}").at("/couch/new").note("a database"),
     to("GET", "/couch/{*path}").at("/couch/{topic}"),

@@ -6,6 +6,7 @@
 //! | [`backups`] | users and tokens in a restored cluster |
 //! | [`canary`], [`guest`], [`view_guest`], [`tap`], [`shadow`] | clients get all that the rules permit, and nothing else |
 //! | [`clients`] | MQTT clients within their rules |
+//! | [`cookies`] | logins by CouchDB's `_session` |
 //! | [`documents`] | the CouchDB protocol within the rules |
 //! | [`escapes`] | clients' text in the log and on a terminal |
 //! | [`failover`] | rules that change while leaders are killed |
@@ -31,6 +32,7 @@ mod accounts;
 mod backups;
 mod canary;
 mod clients;
+mod cookies;
 mod documents;
 mod escapes;
 mod failover;
@@ -111,7 +113,11 @@ impl Answer {
 
 /// Sends a request to `node`; a `null` body is none.
 fn ask(node: &Node, by: By<'_>, method: &str, path: &str, headers: &[(&str, &str)], body: &Value) -> Answer {
-    let agent: Agent = Agent::config_builder().http_status_as_error(false).build().into();
+    let agent: Agent = Agent::config_builder()
+        .http_status_as_error(false)
+        .allow_non_standard_methods(true)
+        .build()
+        .into();
     let uri = format!("http://{}{path}", node.server().http_addresses()[0]);
     let mut request = Request::builder().method(method).uri(uri);
     for (name, value) in headers {

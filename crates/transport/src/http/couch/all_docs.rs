@@ -24,7 +24,7 @@ struct List<'a> {
 }
 
 pub(super) async fn get(scope: Scope, call: Call) -> Answer {
-    let (body, memory) = call.json(&scope).await?;
+    let (body, memory) = call.json(&scope.http).await?;
     let options = ListOptions::of(body, &call)?;
     let snapshot = scope.complete_snapshot().await?;
     let response = output::respond(scope.http.shared(), JSON, async move |mut out| {
@@ -43,7 +43,7 @@ pub(super) async fn get(scope: Scope, call: Call) -> Answer {
 
 /// Several lists of one snapshot. The URL has their defaults.
 pub(super) async fn queries(scope: Scope, call: Call) -> Answer {
-    let (Queries { queries }, memory) = call.json(&scope).await?;
+    let (Queries { queries }, memory) = call.json(&scope.http).await?;
     let defaults = ListOptions::of(Value::Object(Vec::new()), &call)?;
     // All are checked before the response begins, but not kept: each contains a copy of the defaults.
     for query in &queries {

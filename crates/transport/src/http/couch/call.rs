@@ -12,9 +12,13 @@ use serde::de::DeserializeOwned;
 
 use super::error::{CouchError, Result};
 use super::scope::Scope;
+use crate::http::Http;
 use crate::http::extract::query::{NOT_DECODABLE, Query, percent_decode};
 use crate::http::respond::problem::Failure;
 use crate::spool::{Folder, Patience, Spool};
+
+/// The one method of CouchDB that HTTP lacks.
+pub(super) const COPY: &str = "COPY";
 
 /// Most values in a body with parameters.
 const VALUES_MAX: usize = 100_000;
@@ -55,6 +59,16 @@ fn count_commas(json: &[u8]) -> usize {
     count
 }
 
+/// Counts the memory that a request holds until it is answered.
+pub(super) fn reserve(http: &Http, bytes: usize) -> Result<Reservation> {
+    let budgets = http.service.budgets();
+    budgets.parameters.try_reserve_urgently(bytes).ok_or_else(|| {
+        // Clients that do not read their responses may hold it.
+        budgets.output.note_refusal();
+        Failure::from(Busy).into()
+    })
+}
+
 impl Call {
     pub(super) fn of(request: Request) -> Result<Self> {
         let (parts, body) = request.into_parts();
@@ -68,6 +82,7 @@ impl Call {
                 Method::PUT => "PUT",
                 Method::POST => "POST",
                 Method::DELETE => "DELETE",
+                _ if parts.method == COPY => COPY,
                 _ => "GET",
             },
             query: Query::parse_any(reversed.as_deref())?,
@@ -126,43 +141,44 @@ impl Call {
     /// Receives a body with documents. Only clients that may write can send more than fits into memory.
     pub(super) async fn documents(&self, scope: &Scope) -> Result<Spool> {
         let overflow = scope.require_some_write().map(|()| Folder::of(&scope.http.service));
-        self.receive(scope, Spool::new(overflow)).await
+        self.receive(&scope.http, Spool::new(overflow)).await
+    }
+
+    /// Receives a body that must fit into memory.
+    pub(super) async fn small_body(&self, http: &Http) -> Result<Spool> {
+        let too_large = Failure::new(
+            ProblemKind::PayloadTooLarge,
+            "The request has more than 8 MiB. Shorten it.",
+        );
+        self.receive(http, Spool::new(Err(too_large))).await
     }
 
     /// Receives a JSON body with parameters. An empty one is `{}`. Keep the reservation as long as the result.
-    pub(super) async fn json<T: DeserializeOwned>(&self, scope: &Scope) -> Result<(T, Reservation)> {
+    pub(super) async fn json<T: DeserializeOwned>(&self, http: &Http) -> Result<(T, Reservation)> {
         let too_large = Failure::new(
             ProblemKind::PayloadTooLarge,
             "The request has more than 8 MiB, or 100,000 values. Split it.",
         );
-        let spool = self.receive(scope, Spool::new(Err(too_large.clone()))).await?;
+        let spool = self.receive(http, Spool::new(Err(too_large.clone()))).await?;
         let bytes = spool.read(spool.all())?;
         let values = count_commas(&bytes);
         if values >= VALUES_MAX {
             return Err(too_large.into());
         }
-        let budgets = scope.http.service.budgets();
-        let Some(memory) = budgets
-            .parameters
-            .try_reserve_urgently(bytes.len() + values * VALUE_BYTES)
-        else {
-            // Clients that do not read their responses may hold it.
-            budgets.output.note_refusal();
-            return Err(Failure::from(Busy).into());
-        };
+        let memory = reserve(http, bytes.len() + values * VALUE_BYTES)?;
         match serde_json::from_slice(if bytes.is_empty() { b"{}" } else { &bytes }) {
             Ok(parsed) => Ok((parsed, memory)),
             Err(error) => Err(CouchError::bad_request(format!("invalid JSON: {error}"))),
         }
     }
 
-    async fn receive(&self, scope: &Scope, spool: Spool) -> Result<Spool> {
+    async fn receive(&self, http: &Http, spool: Spool) -> Result<Spool> {
         let body = std::mem::take(&mut *self.body.lock());
         spool
             .receive(
                 body,
                 self.header("content-encoding"),
-                Patience::Request(scope.http.settings.body_timeout),
+                Patience::Request(http.settings.body_timeout),
             )
             .await
             .map_err(CouchError::from)

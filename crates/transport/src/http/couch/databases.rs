@@ -1,4 +1,4 @@
-//! The server and its databases.
+//! Shows, creates and deletes a database.
 
 use std::time::Duration;
 
@@ -10,11 +10,10 @@ use banyan_core::command::Condition;
 use banyan_core::security::ClusterRight;
 use banyan_core::state::Outcome;
 use banyan_core::sync::DatabaseSettings;
-use banyan_service::Consistency;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::call::Call;
-use super::error::{Answer, CouchError};
+use super::error::{Answer, CouchError, Result};
 use super::ok;
 use super::scope::{Scope, parse_name};
 use crate::http::access::Caller;
@@ -22,43 +21,26 @@ use crate::http::respond::problem::Failure;
 use crate::http::sync::databases;
 
 /// Longest time for which a request for counts revises documents. Replicators begin with one, and give up after 30 s.
-const COUNT_PATIENCE: Duration = Duration::from_secs(10);
-
-/// Replicators derive the names of their checkpoints from `uuid`.
-pub(super) fn welcome(http: &Caller) -> Response {
-    let hash = ring::digest::digest(&ring::digest::SHA256, &http.service.cluster_id().to_be_bytes());
-    let uuid: String = hash
-        .as_ref()
-        .iter()
-        .take(16)
-        .map(|byte| format!("{byte:02x}"))
-        .collect();
-    let version = env!("CARGO_PKG_VERSION");
-    Json(json!({"couchdb": "Welcome", "uuid": uuid, "version": version, "vendor": {"name": "Banyan"}})).into_response()
-}
-
-/// The databases of which the client may read something.
-pub(super) async fn list(http: &Caller) -> Answer {
-    let snapshot = http.service.reader().read(Consistency::Linearizable).await?;
-    http.require_some(None)?;
-    let is_readable = |name: &&str| {
-        parse_name(name).is_ok_and(|(_, filter)| http.access.among(&filter).is_none_or(|parts| !parts.is_empty()))
-    };
-    let names = snapshot.databases().iter().map(|database| database.name.as_str());
-    Ok(Json(names.filter(is_readable).collect::<Vec<_>>()).into_response())
-}
+pub(super) const COUNT_PATIENCE: Duration = Duration::from_secs(10);
 
 pub(super) async fn show(scope: Scope, call: Call) -> Answer {
+    Ok(Json(describe(&scope, &call, COUNT_PATIENCE).await?).into_response())
+}
+
+/// The counts include the values that are revised within `patience`.
+pub(super) async fn describe(scope: &Scope, call: &Call, patience: Duration) -> Result<Value> {
     let wants_digest = call.flag("digest")?;
     let is_revised = match (wants_digest, call.query.flag("revise", true)?) {
         (true, _) => scope.revise_all(Duration::MAX).await?,
-        (_, true) => scope.revise_all(COUNT_PATIENCE).await?,
+        (_, true) => scope.revise_all(patience).await?,
         _ => false,
     };
     let (snapshot, has_digest) = (scope.snapshot()?, wants_digest && is_revised);
     let mut members = vec![
         ("db_name", json!(scope.root.as_str())),
         ("banyan_database", json!(snapshot.database.name.as_str())),
+        ("compact_running", json!(false)),
+        ("props", json!({})),
         ("update_seq", json!(snapshot.last_seq().to_string())),
         (
             "instance_start_time",
@@ -70,13 +52,16 @@ pub(super) async fn show(scope: Scope, call: Call) -> Answer {
         members.extend([
             ("doc_count", json!(totals.live_count)),
             ("doc_del_count", json!(totals.deleted_count)),
-            ("sizes", json!({"active": totals.bytes, "external": totals.bytes})),
+            (
+                "sizes",
+                json!({"active": totals.bytes, "external": totals.bytes, "file": totals.bytes}),
+            ),
         ]);
         let is_paced = scope.root == snapshot.database.name && snapshot.database.waiting_count > 0;
         members.extend(is_paced.then(|| ("banyan_paced_s", json!(snapshot.database.settings.pace_s))));
         members.extend(has_digest.then(|| ("digest", json!(format!("{:032x}", totals.digest)))));
     }
-    Ok(Json(serde_json::Value::from_iter(members)).into_response())
+    Ok(Value::from_iter(members))
 }
 
 /// Every write is durable when it is answered.

@@ -42,13 +42,27 @@ pub(in crate::http) fn translate(mut response: Response) -> Response {
 /// What to use instead of the part `name` of CouchDB; `None` if there is no such part.
 pub(super) fn advice(name: &str) -> Option<&'static str> {
     Some(match name {
-        "_view" | "_temp_view" | "_find" | "_index" | "_explain" | "_search" | "_list" | "_show" | "_info" => {
-            "define a view at /v1/views, or query the local copy"
+        "_view" | "_temp_view" | "_info" => "run `banyanctl view import`, and query the view at /v1/views",
+        "_index" | "_explain" => "_find needs no index, it scans; for a large database, define a view at /v1/views",
+        "_search" | "_search_analyze" | "_search_cleanup" | "_search_info" | "_nouveau" | "_list" | "_show" => {
+            "use _find, define a view at /v1/views, or query the local copy"
         }
+        "_partition" => "limit the range of ids in _all_docs or _find, or open a subtree as a database",
         "_update" | "_rewrite" => "use PATCH /v1/topics or POST /v1/transactions",
-        "_purge" => "delete the document; the setting keep_deletions limits how long its deletion is stored",
+        "_purge" | "_purged_infos" | "_purged_infos_limit" => {
+            "delete the document; the setting keep_deletions limits how long its deletion is stored"
+        }
         "_security" | "_users" => "rights are those of the topics; set them at /v1/security",
         "_replicate" | "_replicator" | "_scheduler" => "add a job at /v1/sync/jobs",
+        "_active_tasks" => "/v1/sync/jobs and /v1/views show their progress",
+        "_db_updates" | "_global_changes" => "follow /v1/changes, or _changes of each database",
+        "_membership" | "_cluster_setup" | "_reshard" | "_shards" | "_sync_shards" => {
+            "every node has all data; /v1/cluster lists the nodes"
+        }
+        "_node" | "_config" | "_stats" => {
+            "a node reads its settings, such as cors_origins, when it starts; its figures are at /metrics"
+        }
+        "_utils" => "open /console/",
         "_revs_limit" => "each branch keeps 1000 revisions",
         "_design_docs" | "_local_docs" | "_missing_revs" => "use _all_docs, _local/ID or _revs_diff",
         "_filter" => "use filter=_doc_ids, _selector, _design or banyan/topic; the server runs no filter functions",
@@ -90,12 +104,13 @@ impl CouchError {
         .into()
     }
 
-    /// The answer for `name`, which begins with `_` or has an [`advice`].
+    /// The answer for the part `name` of CouchDB.
     pub(super) fn not_implemented(name: &str) -> Self {
-        match advice(name) {
-            Some(advice) => Failure::new(ProblemKind::NotImplemented, format!("not supported: {advice}")).into(),
-            None => Self::illegal_name("the name of a database must not begin with `_`"),
-        }
+        Self::unsupported(advice(name).unwrap_or("/couch serves databases and documents; /docs lists all other routes"))
+    }
+
+    pub(super) fn unsupported(advice: &str) -> Self {
+        Failure::new(ProblemKind::NotImplemented, format!("not supported: {advice}")).into()
     }
 
     pub(super) fn not_atomic() -> Self {

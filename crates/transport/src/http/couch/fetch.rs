@@ -37,7 +37,7 @@ struct Wanted {
 }
 
 pub(super) async fn revs_diff(scope: Scope, call: Call) -> Answer {
-    let (offered, memory) = call.json::<BTreeMap<String, Vec<String>>>(&scope).await?;
+    let (offered, memory) = call.json::<BTreeMap<String, Vec<String>>>(&scope.http).await?;
     let snapshot = scope.snapshot()?;
     let response = output::respond(scope.http.shared(), JSON, async move |mut out| {
         out.parameters = Some(memory);
@@ -74,7 +74,7 @@ fn difference(tree: &RevTree, mut missing: Vec<String>) -> Option<Difference> {
 }
 
 pub(super) async fn bulk_get(scope: Scope, call: Call) -> Answer {
-    let (BulkGet { docs }, memory) = call.json(&scope).await?;
+    let (BulkGet { docs }, memory) = call.json(&scope.http).await?;
     let (shown, latest) = (call.shown()?, call.flag("latest")?);
     let current: Vec<_> = docs
         .iter()

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use banyan_core::sync::Leaf;
 use banyan_core::topic::{TopicFilter, TopicName};
-use banyan_couch::{Fields, Part, Parts, Selector, Shown, id};
+use banyan_couch::{Fields, Parts, Selector, Shown, id};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
@@ -47,7 +47,7 @@ pub(super) fn design_document() -> Value {
 
 impl Filter {
     pub(super) async fn of(scope: &Scope, call: &Call) -> Result<Self> {
-        let (body, _memory) = call.json(scope).await?;
+        let (body, _memory) = call.json(&scope.http).await?;
         let Body {
             doc_ids,
             selector,
@@ -112,7 +112,7 @@ impl Filter {
         let mut passing = Vec::new();
         for (rank, leaf) in leaves.into_iter().enumerate() {
             let passes = match leaf.is_live {
-                true => rank >= TESTED_BRANCHES_MAX || selector.matches(&text_of(snapshot, found, leaf, &shown)?),
+                true => rank >= TESTED_BRANCHES_MAX || selector.matches(&snapshot.text(found, leaf, &shown)?),
                 false => rank == 0 || !passing.is_empty(),
             };
             passing.extend(passes.then_some(leaf));
@@ -137,15 +137,7 @@ impl Filter {
             attachments: false,
             ..shown.clone()
         };
-        row.text(fields.extract(&text_of(snapshot, found, winner, &with_stubs)?));
+        row.text(fields.extract(&snapshot.text(found, winner, &with_stubs)?));
         Ok(())
-    }
-}
-
-/// Without the data of attachments, a document is one part.
-fn text_of(snapshot: &ScopeSnapshot, found: &Found, leaf: Leaf<'_>, shown: &Shown) -> Result<String> {
-    match snapshot.json(found, leaf, shown, ["", ""])?.into_iter().next() {
-        Some(Part::Text(document)) => Ok(document),
-        _ => Err(CouchError::missing()),
     }
 }

@@ -1,7 +1,7 @@
-//! The options of `_all_docs`, from the URL and from the body.
+//! The options of `_all_docs` and `_all_dbs`, from the URL and from the body.
 
 use std::collections::BTreeSet;
-use std::ops::Bound;
+use std::ops::{Bound, RangeBounds};
 
 use banyan_api::problem::ProblemKind;
 use banyan_core::store::Direction;
@@ -80,18 +80,35 @@ impl ListOptions {
 
     /// The ids of the range.
     pub(super) fn order(&self) -> IdOrder {
-        let at_end = if self.includes_end {
-            Bound::Included
-        } else {
-            Bound::Excluded
-        };
         let direction = if self.is_descending {
             Direction::Descending
         } else {
             Direction::Ascending
         };
+        let (start, end) = self.bounds();
+        IdOrder::new(start, end, direction)
+    }
+
+    /// The selected part of `names`.
+    pub(super) fn page_of(&self, mut names: Vec<String>) -> Vec<String> {
+        let mut range = self.bounds();
+        names.sort();
+        if self.is_descending {
+            names.reverse();
+            range = (range.1, range.0);
+        }
+        names.retain(|name| range.contains(name));
+        names.into_iter().skip(self.skip).take(self.limit).collect()
+    }
+
+    fn bounds(&self) -> (Bound<String>, Bound<String>) {
+        let at_end = if self.includes_end {
+            Bound::Included
+        } else {
+            Bound::Excluded
+        };
         let start = self.start.id().map_or(Bound::Unbounded, Bound::Included);
-        IdOrder::new(start, self.end.id().map_or(Bound::Unbounded, at_end), direction)
+        (start, self.end.id().map_or(Bound::Unbounded, at_end))
     }
 
     /// CouchDB ignores other names, and its clients send some.

@@ -136,14 +136,14 @@ async fn open_revs(scope: Scope, id: &str, call: &Call) -> Answer {
 }
 
 /// A request for the current state of a document revises it; one for a known revision does not.
-async fn find(scope: &Scope, id: &str, wants_current: bool) -> Result<(ScopeSnapshot, Option<Found>)> {
+pub(super) async fn find(scope: &Scope, id: &str, wants_current: bool) -> Result<(ScopeSnapshot, Option<Found>)> {
     let snapshot = scope.revised_snapshot(wants_current.then_some(id).as_slice()).await?;
     let found = snapshot.find(id)?;
     Ok((snapshot, found))
 }
 
 /// The leaf `rev`, or else the winner if that is live.
-fn select<'a>(found: &'a Found, rev: Option<&Rev>, latest: bool) -> Result<Leaf<'a>> {
+pub(super) fn select<'a>(found: &'a Found, rev: Option<&Rev>, latest: bool) -> Result<Leaf<'a>> {
     match found.leaves(rev, latest).first() {
         Some(leaf) if leaf.is_live || rev.is_some() => Ok(*leaf),
         Some(_) => Err(CouchError::not_found("deleted")),

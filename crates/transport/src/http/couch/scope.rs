@@ -8,7 +8,7 @@ use banyan_core::planted::{Bug, planted};
 use banyan_core::state::{Outcome, StateSnapshot, SyncRefusal};
 use banyan_core::sync::{Leaf, Rev, RevTree};
 use banyan_core::topic::{TopicFilter, TopicName};
-use banyan_couch::{FirstPass, Outgoing, Parts, Seq, Shown, id};
+use banyan_couch::{FirstPass, Outgoing, Part, Parts, Seq, Shown, id};
 use banyan_security::{Permissions, Readable};
 use banyan_service::Consistency;
 use banyan_service::documents::ReviseError;
@@ -58,8 +58,12 @@ pub(super) fn parse_name(name: &str) -> Result<(TopicName, TopicFilter)> {
 impl Scope {
     /// Waits until this node has all acknowledged writes. A client that may read nothing there does not learn whether `name` exists.
     pub(super) async fn open(http: Caller, name: &str) -> Result<Self> {
-        let (root, filter) = parse_name(name)?;
         let snapshot = http.service.reader().read(Consistency::Linearizable).await?;
+        Self::open_in(&snapshot, http, name)
+    }
+
+    pub(super) fn open_in(snapshot: &StateSnapshot, http: Caller, name: &str) -> Result<Self> {
+        let (root, filter) = parse_name(name)?;
         let authorized = http.access.require_part_of(&filter);
         authorized.map_err(|refused| Failure::refused(&http.access, &refused))?;
         let database = snapshot
@@ -133,9 +137,17 @@ impl Scope {
         authorized.map_err(|refused| Failure::refused(&self.http.access, &refused))
     }
 
+    /// As [`require_some_write`](Self::require_some_write), but records no refusal.
+    pub(super) fn may_only_read(&self) -> bool {
+        match self.http.access.permissions() {
+            Permissions::Limited(rights) => rights.authorize_some_write(&self.root).is_err(),
+            Permissions::Unrestricted | Permissions::Ended(_) => false,
+        }
+    }
+
     /// 32 random hexadecimal digits.
     pub(super) fn random_id(&self) -> String {
-        format!("{:016x}{:016x}", self.http.service.random(), self.http.service.random())
+        super::random_id(&self.http)
     }
 
     /// Commits `change` of `topic`.
@@ -227,6 +239,14 @@ impl ScopeSnapshot {
         self.render(found, leaf, shown, None, &mut parts)?;
         parts.text(after);
         Ok(parts)
+    }
+
+    /// A leaf of `found` as JSON. `shown` must not include the data of attachments.
+    pub(super) fn text(&self, found: &Found, leaf: Leaf<'_>, shown: &Shown) -> Result<String> {
+        match self.json(found, leaf, shown, ["", ""])?.into_iter().next() {
+            Some(Part::Text(document)) => Ok(document),
+            _ => Err(CouchError::missing()),
+        }
     }
 }
 

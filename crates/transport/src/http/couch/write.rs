@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::http::StatusCode;
 use axum::http::header::{CONTENT_TYPE, ETAG, IF_MATCH};
-use axum::response::IntoResponse;
+use axum::response::{IntoResponse, Response};
 use banyan_core::security::Action;
 use banyan_core::state::SyncRefusal;
 use banyan_core::sync::Content;
@@ -23,7 +23,10 @@ pub(super) async fn put(scope: Scope, id: Option<String>, call: Call) -> Answer 
     let writer = DocumentWriter {
         scope: &scope,
         makes_edits: call.query.flag("new_edits", true)?,
-        body: &call.documents(&scope).await?,
+        body: &match id.as_ref().is_some_and(|id| id.starts_with(LOCAL)) {
+            true => call.small_body(&scope.http).await?,
+            false => call.documents(&scope).await?,
+        },
     };
     let boundary = call.header(CONTENT_TYPE).and_then(multipart::boundary);
     let mut document = blocking::read(writer.body.has_file(), || read_body(&writer, boundary))?;
@@ -148,7 +151,7 @@ fn read_body(writer: &DocumentWriter<'_>, boundary: Option<&str>) -> Result<Inco
 }
 
 /// The revision that the parameter, `If-Match` and the body agree on.
-fn rev_of(call: &Call, in_body: Option<&str>) -> Result<Option<String>> {
+pub(super) fn rev_of(call: &Call, in_body: Option<&str>) -> Result<Option<String>> {
     let tag = call.header(IF_MATCH).map(|tag| tag.trim_matches('"'));
     let mut given = [call.query.get("rev"), tag, in_body].into_iter().flatten();
     let rev = given.next();
@@ -168,10 +171,10 @@ async fn store(writer: &DocumentWriter<'_>, id: &str, document: Incoming, status
         let rev = incoming.rev.to_string();
         writer.commit(topic, vec![incoming]).await.map(|()| rev)?
     };
-    Ok((
-        status,
-        [(ETAG, format!("\"{rev}\""))],
-        Json(json!({"ok": true, "id": id, "rev": rev})),
-    )
-        .into_response())
+    Ok(written(status, id, &rev))
+}
+
+pub(super) fn written(status: StatusCode, id: &str, rev: &str) -> Response {
+    let body = json!({"ok": true, "id": id, "rev": rev});
+    (status, [(ETAG, format!("\"{rev}\""))], Json(body)).into_response()
 }

@@ -6,14 +6,16 @@ use banyan_api::sync::{ConflictPage, Database, DatabaseList, DatabaseSettings, R
 
 use super::parameters::CONSISTENCY;
 use super::{ADMIN, DELETE, GET, MONITOR, POST, PUT, Route, Verb, route};
-use crate::http::access::Needs::ByHandler;
+use crate::http::access::Needs::{ByHandler, Nothing};
 use crate::http::access::Streaming;
-use crate::http::couch;
+use crate::http::cluster::health;
+use crate::http::couch::{self, session};
 use crate::http::openapi::Values::{Between, Flag, Like, Matching};
 use crate::http::openapi::{Parameter, Values, call, path, query, schema};
 use crate::http::sync::{conflicts, databases, jobs};
 
 const DATABASE: &str = "/v1/sync/databases/{*name}";
+const SESSION: &str = "/couch/_session";
 
 const TOPIC_NAME: Values = Like(schema::<banyan_api::schema::TopicName>);
 const NAME: Parameter = path("name", TOPIC_NAME, "The topic above the documents.");
@@ -23,10 +25,15 @@ pub(super) fn routes() -> Vec<Route> {
     routes.extend(conflicts());
     routes.extend(jobs());
     // CouchDB's documentation describes these.
-    for path in [couch::PATH, "/couch/"] {
+    for path in [couch::PATH, "/couch/", SESSION] {
         routes.push(couch_route(GET, path));
     }
     routes.extend([GET, PUT, POST, DELETE].map(|verb| couch_route(verb, "/couch/{*path}")));
+    routes.extend([
+        route(GET, "/couch/_up", Nothing, health::ready),
+        route(POST, SESSION, Nothing, session::log_in),
+        route(DELETE, SESSION, Nothing, session::log_out),
+    ]);
     routes
 }
 

@@ -1,5 +1,6 @@
 //! Creating, setting and dropping databases, and answers that concern no document.
 
+use banyan_core::feature::HAS_SYNC;
 use banyan_settings::PageOrigin;
 
 use super::*;
@@ -94,7 +95,11 @@ fn errors_have_couchdbs_form() {
         ("PATCH", "home/x", 405, "method_not_allowed"),
         ("GET", "home/_design/a/_view/b", 501, "not_implemented"),
         ("GET", "home/_changes?filter=a/b", 501, "not_implemented"),
-        ("POST", "home/_find", 501, "not_implemented"),
+        ("POST", "home/_find", 400, "bad_request"),
+        ("POST", "home/_index", 501, "not_implemented"),
+        ("GET", "_node/_local/_config", 501, "not_implemented"),
+        ("GET", "_unknown", 501, "not_implemented"),
+        ("GET", "_uuids?count=1001", 400, "bad_request"),
         ("POST", "_replicate", 501, "not_implemented"),
         ("GET", "home/filter", 404, "not_found"),
     ] {
@@ -121,4 +126,16 @@ fn listed_pages_may_send_credentials_here_only() {
         ("/couch/home", "https://example.org"),
     ];
     assert_eq!(requests.map(allows), [true, false, false]);
+}
+
+#[test]
+fn sharing_and_views_of_databases_need_the_upgrade() {
+    let node = Node::start_with(|settings| settings.feature_level_max = HAS_SYNC);
+    node.create("home", &json!({"shared_local": false}));
+    for (path, body) in [
+        ("/v1/sync/databases/home", json!({"shared_local": true})),
+        ("/v1/views/ids", json!({"database": "home", "key": "$._id"})),
+    ] {
+        node.send_json("PUT", path, &body).is_problem(409, "upgrade-incomplete");
+    }
 }

@@ -127,3 +127,32 @@ fn each_row_has_a_line_of_its_own() {
         assert_eq!((rows.len(), &json!(rows)), (2, expected), "{rest}: {}", answer.text());
     }
 }
+
+#[test]
+fn find_selects_sorts_and_pages() {
+    let node = home();
+    for (id, n) in [("a", 3), ("b", 1), ("c", 3), ("d", 2), ("gone", 2), ("_design/x", 2)] {
+        node.put(&format!("home/{id}"), &json!({"n": n}).to_string());
+    }
+    node.couch("home");
+    node.delete("home/gone");
+    let find = |request: &Value| node.couch_call("POST", "home/_find", request).ok();
+    for (sort, expected) in [
+        (json!([]), json!([["a", "c"], ["d"], [], []])),
+        (json!([{"_id": "desc"}]), json!([["d", "c"], ["a"], [], []])),
+        (json!(["n"]), json!([["d", "a"], ["c"], [], []])),
+        (json!([{"n": "desc"}]), json!([["c", "a"], ["d"], [], []])),
+    ] {
+        let mut request = json!({"selector": {"n": {"$gt": 1}}, "sort": sort, "limit": 2});
+        let pages = [(); 4].map(|()| {
+            let mut page = find(&request);
+            request["bookmark"] = page["bookmark"].take();
+            column(&page["docs"], "_id")
+        });
+        assert_eq!(json!(pages), expected, "{sort}");
+    }
+    let selector = json!({"_id": {"$gte": "b", "$lte": "c"}});
+    let range = find(&json!({"selector": selector, "skip": 1, "fields": ["n"], "execution_stats": true}));
+    assert_eq!(range["docs"], json!([{"n": 3}]));
+    assert_eq!(range["execution_stats"]["total_docs_examined"], 2);
+}
