@@ -1,4 +1,4 @@
-// RxDB, nano and couchbackup update, delete, follow and back up. CouchDB runs the same tests, which shows that they expect its behaviour.
+// RxDB, nano, couchbackup and Python's clients log in, update, delete, follow and back up. CouchDB runs the same tests, which shows that they expect its behaviour.
 
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -6,17 +6,18 @@ import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { describe, test } from 'node:test'
+import { fileURLToPath } from 'node:url'
 
 import nano from 'nano'
 import { createRxDatabase } from 'rxdb'
-import { replicateCouchDB } from 'rxdb/plugins/replication-couchdb'
+import { getFetchWithCouchDBAuthorization, replicateCouchDB } from 'rxdb/plugins/replication-couchdb'
 import { getRxStorageMemory } from 'rxdb/plugins/storage-memory'
 
 import { becomes, range } from '../support/check.mjs'
 import { directory, run } from '../support/sandbox.mjs'
-import { startBanyan, startCouchDb } from './support/servers.mjs'
+import { PASSWORD, startCouchDb, startSecuredBanyan } from './support/servers.mjs'
 
-const [couchDb, banyan] = await Promise.all([startCouchDb(), startBanyan()])
+const [couchDb, banyan] = await Promise.all([startCouchDb(), startSecuredBanyan()])
 
 /** The members of the live documents, by id. Reads them in a way that the clients do not. */
 async function contents(server, database) {
@@ -28,7 +29,8 @@ async function openRxDb(name, url) {
   const database = await createRxDatabase({ name, storage: getRxStorageMemory(), multiInstance: false })
   const properties = { id: { type: 'string', maxLength: 100 }, n: { type: 'number' } }
   const { lamps } = await database.addCollections({ lamps: { schema: { version: 0, primaryKey: 'id', type: 'object', properties } } })
-  const replication = replicateCouchDB({ replicationIdentifier: name, collection: lamps, url, live: true, pull: {}, push: {} })
+  const fetch = getFetchWithCouchDBAuthorization('admin', PASSWORD)
+  const replication = replicateCouchDB({ replicationIdentifier: name, collection: lamps, url, fetch, live: true, pull: {}, push: {} })
   const errors = []
   replication.error$.subscribe((error) => errors.push(error))
   await replication.awaitInitialReplication()
@@ -36,9 +38,15 @@ async function openRxDb(name, url) {
   return { database, lamps, replication, errors, read }
 }
 
+async function openNano({ url }) {
+  const client = nano({ url, parseUrl: false })
+  await client.auth('admin', PASSWORD)
+  return client
+}
+
 function couchbackup(program, server, database, ...options) {
   const script = createRequire(import.meta.url).resolve(`@cloudant/couchbackup/bin/${program}.bin.js`)
-  const running = run('sh', ['-c', `exec "$@" ${program === 'couchbackup' ? '>' : '<'} backup`, 'sh', process.execPath, script, '--url', server.url, '--db', database, ...options])
+  const running = run('sh', ['-c', `exec "$@" ${program === 'couchbackup' ? '>' : '<'} backup`, 'sh', process.execPath, script, '--url', server.url.replace('//', `//admin:${PASSWORD}@`), '--db', database, ...options])
   return running.then(() => readFileSync(join(directory, 'backup'), 'utf8'))
 }
 
@@ -65,7 +73,7 @@ for (const [name, server] of Object.entries({ couchdb: couchDb, banyan })) {
 
     test('nano updates, deletes, lists and follows', async (context) => {
       await server.create('nano')
-      const database = nano({ url: server.url, parseUrl: false }).use('nano')
+      const database = (await openNano(server)).use('nano')
       const followed = new Map()
       database.changesReader.start({ since: '0', includeDocs: true, timeout: 1000 }).on('change', ({ id, doc }) => followed.set(id, doc.n))
       context.after(() => database.changesReader.stop())
@@ -79,9 +87,28 @@ for (const [name, server] of Object.entries({ couchdb: couchDb, banyan })) {
       assert.deepEqual((await database.list({ startkey: 'hall/', endkey: 'hall0' })).rows.map(({ id }) => id), [lamp.id])
     })
 
+    test('nano keeps its session, and finds', async () => {
+      const client = await openNano(server)
+      assert.equal((await client.session()).userCtx.name, 'admin')
+      await client.db.create('found')
+      assert((await client.db.list()).includes('found'))
+      const database = client.use('found')
+      await database.bulk({ docs: (await client.uuids(60)).uuids.map((_id, n) => ({ _id, n })) })
+      const selector = { n: { $lt: 30 } }
+      const first = await database.find({ selector })
+      const second = await database.find({ selector, bookmark: first.bookmark })
+      assert.deepEqual([...first.docs, ...second.docs].map(({ n }) => n).sort(), range(30).sort())
+    })
+
+    for (const client of ['aiocouch', 'couchdb', 'ibmcloudant']) {
+      test(`Python's ${client} writes, finds and follows`, async () => {
+        await run('python', [fileURLToPath(new URL('support/python_clients.py', import.meta.url)), client, server.url, PASSWORD])
+      })
+    }
+
     test('nano spools every change', async () => {
       await server.create('spool')
-      const database = nano({ url: server.url, parseUrl: false }).use('spool')
+      const database = (await openNano(server)).use('spool')
       await database.bulk({ docs: range(250).map((n) => ({ _id: `${n}`, n })) })
       const ids = []
       const spool = database.changesReader.spool({ since: '0' }).on('batch', (rows) => ids.push(...rows.map(({ id }) => Number(id))))

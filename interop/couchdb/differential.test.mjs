@@ -12,16 +12,17 @@ import { startBanyan, startCouchDb } from './support/servers.mjs'
 const servers = await Promise.all([startCouchDb(), startBanyan()])
 const seen = new Set()
 
-for (const [name, { documents, requests }] of Object.entries(GROUPS)) {
+for (const [name, { documents, indexes = [], requests }] of Object.entries(GROUPS)) {
   test(`${name}: ${requests.length} requests`, async () => {
     for (const server of servers) {
       await server.create(name)
       for (const document of documents) assert.deepEqual(await server.ok('POST', `${name}/_bulk_docs`, { docs: [document], new_edits: false }), [])
     }
+    for (const fields of indexes) await servers[0].ok('POST', `${name}/_index`, { index: { fields } })
     const unexpected = []
     for (const [line, body, headers] of requests) {
       const [method, path] = line.split(' ')
-      const answers = await Promise.all(servers.map((server) => server.send(method, `${name}/${path}`, body, headers)))
+      const answers = await Promise.all(servers.map((server) => server.send(method, path.startsWith('/') ? path.slice(1) : `${name}/${path}`, body, headers)))
       const [couchDb, banyan] = answers.map((answer) => comparable(path, answer))
       if (isDeepStrictEqual(couchDb, banyan)) continue
       const request = [line, body, headers].flatMap((part) => (typeof part === 'object' ? JSON.stringify(part) : (part ?? []))).join(' ')

@@ -7,7 +7,7 @@ import { test } from 'node:test'
 
 import { becomes, eventually } from '../support/check.mjs'
 import { directory } from '../support/sandbox.mjs'
-import { startBanyan, startCouchDb, startNginx } from './support/servers.mjs'
+import { PASSWORD, startBanyan, startCouchDb, startNginx } from './support/servers.mjs'
 
 const [couchDb, banyan] = await Promise.all([startCouchDb(), startBanyan()])
 
@@ -50,11 +50,28 @@ test("CouchDB's replicator pulls every value, and pushes it back unchanged", asy
 
 test('a job pushes every value to CouchDB, and follows it', async () => {
   await fill('pushed')
-  writeFileSync(join(directory, 'password'), 'admin')
+  writeFileSync(join(directory, 'password'), PASSWORD)
   await banyan.node.ctl(`sync job add couchdb --database pushed --remote ${couchDb.url}/pushed --remote-user admin --remote-password-file password`)
   await eventually(async () => assert.deepEqual(await revisions(couchDb, 'pushed'), await revisions(banyan, 'pushed')), 20)
   await couchDb.ok('PUT', 'pushed/lamp', { on: true })
   await becomes(async () => (await banyan.ok('GET', 'pushed/lamp')).on, true)
+})
+
+test("an imported view has CouchDB's rows", async () => {
+  await Promise.all([couchDb, banyan].map((server) => server.create('shop')))
+  const views = {
+    ids: { map: 'function (doc) { emit(doc._id, null); }' },
+    totals: { map: "function (doc) {\n  if (doc._id.indexOf('order:') === 0) emit([doc.total], doc._id);\n};\n", reduce: '_count' },
+  }
+  const docs = ['order:1', 'order:2/a+b', 'user:1'].map((_id, total) => ({ _id, total }))
+  await couchDb.ok('POST', 'shop/_bulk_docs', { docs: [{ _id: '_design/orders', views }, ...docs] })
+  await couchDb.ok('POST', '_replicate', { source: `${couchDb.url}/shop`, target: `${banyan.url}/shop` })
+  await banyan.node.ctl('view import --database shop')
+  for (const name of Object.keys(views)) {
+    const { rows } = await couchDb.ok('GET', `shop/_design/orders/_view/${name}?reduce=false`)
+    const { items } = await banyan.node.get(`views/shop-orders-${name}/rows`)
+    assert.deepEqual(items.map(({ key, value }) => [key, value]), rows.map(({ key, value }) => [key, value]))
+  }
 })
 
 test('feeds pass through nginx with a bare proxy_pass', async () => {

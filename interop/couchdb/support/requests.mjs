@@ -1,10 +1,10 @@
 // The requests that CouchDB and Banyan both get. Each group has a database of its own, and runs in order.
 
 /**
- * Method and path after the database, the body, and headers.
+ * Method and path after the database (after the server if it begins with `/`), the body, and headers.
  *
  * @typedef {[line: string, body?: unknown, headers?: Record<string, string>]} Request
- * @typedef {{ documents: object[], requests: Request[] }} Group
+ * @typedef {{ documents: object[], indexes?: string[][], requests: Request[] }} Group CouchDB needs `indexes` to sort.
  */
 
 /** @param {unknown} value */
@@ -216,7 +216,80 @@ export const GROUPS = {
   },
   selectors: {
     documents: [...VALUES.map((v, index) => revision(`${index}`, 'a', { v })), revision('a', 'a', { w: 1 }), revision('B', 'a'), revision('c', 'a')],
-    requests: SELECTORS.map((selector) => ['POST _changes?filter=_selector', { selector }]),
+    requests: ['POST _changes?filter=_selector', 'POST _find'].flatMap((line) => SELECTORS.map((selector) => /** @type {Request} */ ([line, { selector, limit: 100 }]))),
+  },
+  find: {
+    documents: DOCUMENTS,
+    requests: [
+      ...[
+        ...[{}, { limit: 2 }, { limit: 0 }, { skip: 1, limit: 2 }, { skip: 9 }, { fields: ['_id', 'n'] }, { fields: [] }, { conflicts: true }],
+        ...[[], ['_id'], [{ _id: 'desc' }], ['n'], [{ n: 'up' }], [{ _id: 'desc' }, 'n'], 'n'].map((sort) => ({ selector: { _id: { $gt: null } }, sort })),
+        ...[{ bookmark: 'nil' }, { bookmark: null }, { bookmark: 'x' }, { use_index: 'x' }, { r: 1, update: false, stable: true }],
+        ...[{ limit: -1 }, { limit: '1' }, { unknown: 1 }, { selector: undefined }, { selector: { _deleted: true } }],
+        ...['b', { $gt: null }, { $gt: 'a', $lte: 'c' }, { $gt: 'c', $lt: 'a' }, { $ne: 'b' }, { $not: { $lt: 'c' } }].map((_id) => ({ selector: { _id } })),
+        { selector: { $or: [{ _id: 'a' }, { n: 4 }] } },
+        { selector: { _conflicts: { $exists: true } }, conflicts: true },
+      ].map((options) => /** @type {Request} */ (['POST _find', { selector: {}, ...options }])),
+      ['GET _find'],
+      ['GET _index'],
+      ['POST _explain', { selector: {} }],
+    ],
+  },
+  sorted: {
+    documents: [...VALUES.map((v, index) => revision(`${index + 10}`, 'a', { v, w: index % 3 })), revision('a', 'a')],
+    indexes: [['v'], ['w', 'v']],
+    requests: [['v'], [{ v: 'desc' }], ['w', 'v']].flatMap((sort) =>
+      [{ limit: 100 }, { skip: 7, limit: 5 }].map((page) => /** @type {Request} */ (['POST _find', { selector: {}, fields: ['_id'], sort, ...page }])),
+    ),
+  },
+  copies: {
+    documents: DOCUMENTS,
+    requests: [
+      ...[
+        ...['a f', 'a f', 'a d', `a e?rev=${rev(1, 'a')}`, `a c?rev=${rev(1, 'a')}`, 'a g%2Fh', 'a i/j', 'b k', `c?rev=${rev(2, 'b')} l`, '_design/x _design/y'],
+        ...['z m', 'a http://localhost/a/b', 'a m?rev=x', 'b/photo m', 'a _local/a'],
+      ].map((pair) => /** @type {Request} */ ([`COPY ${pair.split(' ')[0]}`, undefined, { Destination: pair.split(' ')[1] }])),
+      ['COPY a'],
+      ['GET k/photo'],
+      ['GET _all_docs?include_docs=true'],
+      ['COPY a', undefined, { Destination: '_x' }],
+    ],
+  },
+  server: {
+    documents: DOCUMENTS,
+    requests: [
+      ...[
+        ...['_up', '_uuids', '_uuids?count=3', '_uuids?count=0', '_uuids?count=1001', '_uuids?count=x', 'server', 'none'],
+        ...['_all_dbs?startkey="a"', '_all_dbs?startkey="d"&endkey="m"&skip=1', '_all_dbs?descending=true&limit=2', '_dbs_info?startkey="server"&limit=1'],
+        ...['_active_tasks', '_membership', '_scheduler/jobs', '_node/_local/_config', 'server/_shards'],
+      ].map((path) => /** @type {Request} */ ([`GET /${path}`])),
+      ['HEAD /server'],
+      ['PUT /_other'],
+      ['POST /_uuids', {}],
+      ['POST /_dbs_info', { keys: ['server', 'none'] }],
+      ['POST /_dbs_info', { keys: Array(101).fill('server') }],
+      ['POST /_dbs_info', {}],
+      ['POST /_session', '{'],
+      ['DELETE /_session'],
+    ],
+  },
+  // The requests of Obsidian LiveSync besides PouchDB's replication, according to its source.
+  livesync: {
+    documents: [revision('notes/today.md', 'a', { type: 'plain', children: ['h:+1'] }), ...['h:+1', '0', 'x'].map((id) => revision(id, 'a', { type: 'leaf' }))],
+    requests: [
+      ['GET '],
+      ...['_local/obsidian_livesync_sync_parameters', '_local/obsydian_livesync_milestone'].flatMap(
+        (id) => /** @type {Request[]} */ ([[`GET ${id}`], [`PUT ${id}`, { _id: id }], [`PUT ${id}`, { _id: id, _rev: '0-1', n: 1 }], [`GET ${id}`]]),
+      ),
+      ['POST _find', { selector: { _id: { $lt: 'h:' }, type: 'leaf' } }],
+      ['POST _find', { selector: { _id: { $gt: 'h;' }, type: 'leaf' } }],
+      ['POST _changes?style=all_docs&filter=_selector', { selector: { type: { $ne: 'leaf' } } }],
+      ['POST _all_docs?include_docs=true', { keys: ['h:+1', 'h:+2'] }],
+      ['GET _changes?feed=normal&limit=1&include_docs=true&style=all_docs&conflicts=true&revs=true&since=0&heartbeat=30000'],
+      ['DELETE '],
+      ['PUT '],
+      ['GET _local/obsidian_livesync_sync_parameters'],
+    ],
   },
   reads: {
     documents: DOCUMENTS,
@@ -300,7 +373,6 @@ export const GROUPS = {
       ['PUT t/photo', 'bytes', { 'Content-Type': 'image/png' }],
       ['PUT u', { _attachments: { photo: { stub: true } } }],
       ['GET b'],
-      ['COPY e', undefined, { Destination: 'v' }],
       ['PUT _local/a', { n: 1 }],
       ['PUT _local/a', { _rev: '0-1', n: 2 }],
       ['GET _local/a'],

@@ -70,6 +70,23 @@ export async function startBanyan() {
   return Object.assign(new Server(`${node.url}/couch`), { node })
 }
 
+export const PASSWORD = 'correct-horse'
+
+/** @param {string} user */
+export const basic = (user) => ({ Authorization: `Basic ${btoa(`${user}:${PASSWORD}`)}` })
+
+/** A node that refuses clients without credentials. */
+export async function startSecuredBanyan() {
+  const [node] = await startCluster('secured', 1, undefined, [`--admin-password-file=${writeFile('admin', PASSWORD)}`, '--allow-anonymous=false'])
+  const api = new Server(`${node.url}/v1`, basic('admin'))
+  /** @type {(name: string, rule: string) => Promise<void>} */
+  async function addUser(name, rule) {
+    await api.ok('PUT', `security/roles/${name}`, { rules: [rule] })
+    await api.ok('PUT', `security/users/${name}`, { roles: [name], password: PASSWORD })
+  }
+  return Object.assign(new Server(`${node.url}/couch`, basic('admin')), { api, addUser })
+}
+
 /** Its databases have one shard, so that changes have one order, and are open to all. */
 export async function startCouchDb() {
   const port = await freePort()
@@ -86,14 +103,14 @@ n = 1
 bind_address = 127.0.0.1
 port = ${port}
 [admins]
-admin = admin
+admin = ${PASSWORD}
 [log]
 level = warning
 `
   // Without a name, Erlang opens no port of its own.
   const flags = writeFile('vm.args', '+Bd -noinput +sbwt none +sbwtdcpu none +sbwtdio none\n')
   launch('env', [`COUCHDB_ARGS_FILE=${flags}`, 'couchdb', '-couch_ini', writeFile('couchdb.ini', settings)], logTo('couchdb'))
-  const server = new Server(`http://127.0.0.1:${port}`, { Authorization: `Basic ${btoa('admin:admin')}` })
+  const server = new Server(`http://127.0.0.1:${port}`, basic('admin'))
   await eventually(() => server.ok('GET', '_replicator'), 180)
   return server
 }
