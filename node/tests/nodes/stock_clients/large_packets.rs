@@ -145,7 +145,8 @@ fn oversized_packet_is_logged_with_client_id() {
     }
     wait_for_log_line(&cluster, 0, &["camera", &size, "packet_bytes_max"]);
 
-    let url = format!("ws://{}/mqtt", cluster.http(1)).parse().expect("a URL");
+    // The default path of MQTT.js.
+    let url = format!("ws://{}/", cluster.http(1)).parse().expect("a URL");
     let request = ClientRequestBuilder::new(url).with_sub_protocol("mqtt");
     let stream = TcpStream::connect(cluster.http(1)).expect("a connection");
     let (mut socket, _) = tungstenite::client(request, stream).expect("an upgrade");

@@ -103,7 +103,7 @@ fn add_listener(options: &Options<'_>, settings: &mut Settings, differences: &mu
     if kind.starts_with("http") {
         differences.add(
             &source,
-            "MQTT over WebSocket has the path /mqtt, and this port also serves the HTTP API",
+            "this port also serves the HTTP API, whose paths MQTT over WebSocket cannot use",
             None,
         );
     }
