@@ -21,6 +21,7 @@ mod times;
 
 use std::ffi::OsString;
 use std::io::IsTerminal;
+use std::path::Path;
 use std::process::ExitCode;
 
 use banyan_runtime::escape;
@@ -57,7 +58,7 @@ struct Global {
 fn main() -> ExitCode {
     let arguments: Vec<OsString> = std::env::args_os().collect();
     // Exits with 2 for wrong usage and 0 for help.
-    let arguments: Arguments = hyphen::parse(&arguments).unwrap_or_else(|error| error.exit());
+    let arguments = parse_arguments(&arguments).unwrap_or_else(|error| error.exit());
     let mut stdout = std::io::stdout().lock();
     let is_terminal = stdout.is_terminal();
     let mut output = Output::new(arguments.global.output, &mut stdout).on_terminal(is_terminal);
@@ -73,6 +74,22 @@ fn main() -> ExitCode {
             ExitCode::from(error.exit_code())
         }
     }
+}
+
+/// `import mosquitto` without a further file imports a file of that name, if there is one.
+fn parse_arguments(arguments: &[OsString]) -> Result<Arguments, clap::Error> {
+    const FILE: &str = "./mosquitto";
+    hyphen::parse(arguments).or_else(|error| {
+        let is_file = error.use_stderr() && Path::new(FILE).is_file() && arguments.contains(&"import".into());
+        let as_file = arguments.iter().map(|word| {
+            if is_file && word == "mosquitto" {
+                FILE.into()
+            } else {
+                word.clone()
+            }
+        });
+        Arguments::try_parse_from(as_file).map_err(|_| error)
+    })
 }
 
 /// Prints the error to standard error. It may quote a client's text.

@@ -55,12 +55,8 @@ fn line(what: &str, done: u64, expected: Option<u64>, bytes: u64, elapsed: Durat
         "bytes" => String::new(),
         what => format!("{} {what}  ", count_text(done)),
     };
-    format!(
-        "{}{count}{}  {}/s",
-        percent.unwrap_or_default(),
-        bytes_text(bytes),
-        bytes_text(rate)
-    )
+    let size = (bytes > 0 || count.is_empty()).then(|| format!("{}  {}/s", bytes_text(bytes), bytes_text(rate)));
+    format!("{}{count}{}", percent.unwrap_or_default(), size.unwrap_or_default())
 }
 
 impl Drop for ProgressLine {

@@ -69,7 +69,7 @@ for (const make of [passwordAndAclFiles, dynamicSecurity]) {
   const lines = [
     `listener ${port} 127.0.0.1`,
     `user ${userInfo().username}`,
-    'max_queued_messages 0',
+    'max_queued_messages 1000000',
     'sys_interval 1',
     'set_tcp_nodelay true',
     ...options,

@@ -21,7 +21,8 @@ const SUBSCRIPTIONS_MAX: usize = 5;
 const COUNT_TOPIC: &str = "$SYS/broker/retained messages/count";
 /// Upper bound of Mosquitto's topics below `$SYS`. Some versions let them expire, and then count but do not send them.
 const SYS_TOPICS_MAX: u64 = 64;
-const REMEDY: &str = "raise its queue limit (Mosquitto: max_queued_messages 0), or import smaller parts with --filter";
+const REMEDY: &str =
+    "raise its queue limit (Mosquitto: max_queued_messages 1000000), or import smaller parts with --filter";
 
 /// The retained messages that match `filter`, and the evidence of missing ones, if any.
 pub(crate) fn collect(broker: &Broker<'_>, filter: &str) -> Result<(Spool, Option<String>), CliError> {

@@ -2,7 +2,6 @@
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, BufWriter, Seek, Write};
-use std::path::Path;
 
 use banyan_api::record::Record;
 use clap::ValueEnum;
@@ -24,15 +23,6 @@ pub(super) enum FileFormat {
 }
 
 impl FileFormat {
-    /// The format that the name of a file stands for.
-    pub(super) fn of(path: &Path) -> Self {
-        match path.extension() {
-            Some(extension) if extension.eq_ignore_ascii_case("csv") => Self::Csv,
-            Some(extension) if extension.eq_ignore_ascii_case("tsv") => Self::Tsv,
-            _ => Self::Ndjson,
-        }
-    }
-
     /// The beginning of a file. Without a byte order mark, Excel does not read a table as UTF-8.
     pub(super) fn signature(self) -> &'static str {
         if matches!(self, Self::Csv | Self::Tsv) {

@@ -36,7 +36,7 @@ const PAGE_RECORDS: usize = 2_000;
 pub(crate) struct Export {
     /// The file to create; if it is - or omitted, standard output
     file: Option<PathBuf>,
-    /// The format; by default csv or tsv for a file with that extension, otherwise ndjson
+    /// The format; by default ndjson, whatever the name of the file
     #[arg(long, value_enum, default_value_if("depth", ArgPredicate::IsPresent, "tree"))]
     format: Option<FileFormat>,
     /// Write a tree from which `import --depth N` restores the same topics
@@ -88,7 +88,14 @@ impl Export {
             return Err(error);
         }
         let Progress { position, count, .. } = progress;
-        let bytes = file.finish(self.format.unwrap_or_else(|| FileFormat::of(path)), count, self.depth)?;
+        let bytes = file.finish(self.format.unwrap_or(FileFormat::Ndjson), count, self.depth)?;
+        if let (None, Some(table @ ("csv" | "tsv"))) =
+            (self.format, path.extension().and_then(|extension| extension.to_str()))
+        {
+            complain(&format_args!(
+                "the file contains JSON lines; for a table, add --format {table}"
+            ));
+        }
         let (revision, latest) = position.revisions.unwrap_or_default();
         if output.is_json() {
             return output.json(&serde_json::json!({

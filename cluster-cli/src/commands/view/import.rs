@@ -227,7 +227,7 @@ impl Import {
                 (Some(error), _) => output.line(&format!("! {name} is not imported: {}", printable(error)))?,
                 (_, None) => output.line(&format!("{name}: dry run"))?,
                 (_, Some(revision)) if self.waiting.no_wait => {
-                    output.line(&format!("{name}: defined at revision {revision}"))?
+                    output.line(&format!("{name}: defined at revision {revision}"))?;
                 }
                 (_, Some(revision)) => build::wait(client, &View { name }, revision, &self.waiting, output)?,
             }

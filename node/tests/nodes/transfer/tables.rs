@@ -87,7 +87,7 @@ fn exported_files_restore_the_payloads() {
     assert_contains(&run(&cluster, "export --format tree", "", 1).stderr, "a binary payload");
     assert_restores(&cluster, "import", &run(&cluster, "export --format tsv", "", 0).stdout);
     let path = folder.path().join("all.csv");
-    run(&cluster, &format!("export {}", path.display()), "", 0);
+    run(&cluster, &format!("export --format csv {}", path.display()), "", 0);
     assert_eq!(fs::read_dir(&folder).unwrap().count(), 1);
     let table = fs::read_to_string(&path).unwrap();
     for part in [

@@ -39,7 +39,11 @@ impl Differences {
     }
 
     pub(super) fn lines(&self) -> impl Iterator<Item = String> {
-        self.0.iter().map(|(difference, users)| {
+        let mut differences = Vec::from_iter(&self.0);
+        // Line 37 comes before line 360.
+        differences
+            .sort_by_key(|(Difference { source, .. }, _)| (source.trim_end_matches(char::is_numeric), source.len()));
+        differences.into_iter().map(|(difference, users)| {
             let right = difference
                 .action
                 .zip(difference.topics.as_ref())
