@@ -36,7 +36,7 @@ pub const LEVELS: [LevelInfo; 4] = [
     LevelInfo {
         level: FeatureLevel(4),
         version: "0.3",
-        what: "members refuse nodes of earlier versions, which can found a cluster of the same id again; a new password takes rights away and deletes sign-in tokens; fast members of shared groups get more messages at a time; retention of messages by filter; notices of dropped messages are repeated until acknowledged; certificate authorities as issuers; a write can refuse the default expiry of its subtree; writers can number their messages; a drain can delay wills; issuers name their claims and the URL of their keys; user names of any characters, and password hashes of Mosquitto",
+        what: "members refuse nodes of earlier versions, which can found a cluster of the same id again; a new password takes rights away and deletes sign-in tokens; fast members of shared groups get more messages at a time; retention of messages by filter; notices of dropped messages are repeated until acknowledged; certificate authorities as issuers; a write can refuse the default expiry of its subtree; writers can number their messages; a drain can delay wills; shared local documents, and checkpoints of users that only read; views of databases; issuers name their claims and the URL of their keys; user names of any characters, and password hashes of Mosquitto",
     },
 ];
 
@@ -96,6 +96,12 @@ pub const HAS_SEQUENCES: FeatureLevel = FeatureLevel(4);
 
 /// A node may delay the will of a client that it redirects.
 pub const DELAYS_WILLS: FeatureLevel = FeatureLevel(4);
+
+/// `_local` documents have a [kind](crate::sync::LocalKind).
+pub const HAS_LOCAL_KINDS: FeatureLevel = FeatureLevel(4);
+
+/// The definition of a view may name a database.
+pub const HAS_DATABASE_VIEWS: FeatureLevel = FeatureLevel(4);
 
 /// An issuer may name its claims and the URL of its keys, and the leader may store the keys that it has fetched.
 pub const HAS_PROVIDERS: FeatureLevel = FeatureLevel(4);

@@ -16,8 +16,8 @@
 use bytes::Bytes;
 
 use super::{ChangeJob, Condition};
-use crate::feature::{FeatureLevel, HAS_SYNC};
-use crate::sync::{BlobId, Content, DatabaseSettings, HAS_LOCAL_KINDS, LocalKind, LocalName, Rev, RevId};
+use crate::feature::{FeatureLevel, HAS_LOCAL_KINDS, HAS_SYNC};
+use crate::sync::{BlobId, Content, DatabaseSettings, LocalKind, LocalName, Rev, RevId};
 use crate::topic::TopicName;
 use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_long_field, put_option};
 

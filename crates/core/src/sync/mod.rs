@@ -30,11 +30,3 @@ pub use pace::Pace;
 pub use rev::{InvalidRev, Rev, RevId};
 pub use settings::DatabaseSettings;
 pub use tree::{Leaf, RevTree};
-
-use crate::feature::{FeatureLevel, LEVELS};
-
-/// `_local` documents have a [`LocalKind`].
-pub const HAS_LOCAL_KINDS: FeatureLevel = LEVELS[3].level;
-
-/// The definition of a view may name a database.
-pub const HAS_DATABASE_VIEWS: FeatureLevel = LEVELS[3].level;

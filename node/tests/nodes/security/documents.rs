@@ -1,6 +1,6 @@
 //! Documents have the rights of their topics.
 
-use banyan_core::sync::HAS_LOCAL_KINDS;
+use banyan_core::feature::HAS_LOCAL_KINDS;
 use banyan_testing::cluster::READY_TIMEOUT;
 use banyan_testing::{banyanctl, wait};
 use serde_json::{Value, json};

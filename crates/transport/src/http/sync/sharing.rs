@@ -1,8 +1,9 @@
 //! Prepares a database for `shared_local`.
 
 use banyan_core::command::{ChangeSync, SyncChange};
+use banyan_core::feature::HAS_LOCAL_KINDS;
 use banyan_core::state::{Outcome, SyncRefusal};
-use banyan_core::sync::{HAS_LOCAL_KINDS, LocalKind};
+use banyan_core::sync::LocalKind;
 use banyan_core::topic::TopicName;
 use banyan_couch::Replicator;
 use banyan_runtime::blocking;
