@@ -65,6 +65,8 @@ impl From<Problem> for CliError {
             Some(
                 ProblemKind::TopicNotFound
                 | ProblemKind::DefaultsNotFound
+                | ProblemKind::HistoryNotFound
+                | ProblemKind::PresenceOff
                 | ProblemKind::SessionNotFound
                 | ProblemKind::MemberNotFound
                 | ProblemKind::AccountNotFound

@@ -6,9 +6,12 @@ use crate::commands::Command;
 
 /// Headings, each with the names of its commands.
 const GROUPS: [(&str, &str); 6] = [
-    ("Topics", "get put patch delete list children watch txn defaults"),
+    (
+        "Topics",
+        "get put patch delete list children watch txn history defaults",
+    ),
     ("Views and copies", "view sync export import"),
-    ("Monitoring", "status health top session"),
+    ("Monitoring", "status health top session presence"),
     ("Cluster", "member leader node snapshot recover"),
     ("Security", "security user role token issuer acl cert"),
     ("Installation", "completion man"),

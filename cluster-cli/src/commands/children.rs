@@ -3,6 +3,7 @@
 use banyan_api::children::{Child, ChildrenPage};
 use clap::Args;
 
+use super::history::{AsOf, warn_if_partial};
 use super::{ReadOptions, payload_text};
 use crate::client::{Call, Client};
 use crate::error::CliError;
@@ -20,6 +21,8 @@ pub(crate) struct Children {
     #[arg(long, value_name = "NAME")]
     start: Option<String>,
     #[command(flatten)]
+    moment: AsOf,
+    #[command(flatten)]
     read: ReadOptions,
 }
 
@@ -29,12 +32,14 @@ impl Children {
         let mut whole: ChildrenPage = client.fetch(&self.call(vec![
             ("start", self.start.clone()),
             ("consistency", self.read.consistency.clone()),
+            self.moment.parameter(),
         ]))?;
         while let Some(cursor) = whole.next.take() {
             let page: ChildrenPage = client.fetch(&self.call(vec![("cursor", Some(cursor))]))?;
             whole.items.extend(page.items);
             whole.next = page.next;
         }
+        warn_if_partial(whole.partial);
         print(&whole, output)
     }
 

@@ -1,11 +1,11 @@
 //! `banyanctl defaults`: the expiry of values that are written to a subtree without one.
 
-use banyan_api::defaults::{Defaults, DefaultsChanged, DefaultsList, SubtreeDefaults};
+use banyan_api::defaults::{Defaults, DefaultsList, SubtreeDefaults};
 use banyan_core::topic::TopicName;
 use clap::Subcommand;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use ureq::http::Method;
 
+use super::change_setting;
 use crate::client::{Call, Client};
 use crate::error::CliError;
 use crate::output::{Output, duration, or_dash};
@@ -47,10 +47,7 @@ impl Commands {
                 format!("/v1/defaults/{}", utf8_percent_encode(topic.as_str(), NON_ALPHANUMERIC))
             }
         };
-        let mut call = Call {
-            path: &path,
-            ..Call::default()
-        };
+        let call = Call::get(&path);
         match self {
             Self::List => {
                 let list: DefaultsList = client.fetch(&call)?;
@@ -68,16 +65,8 @@ impl Commands {
                     print_table(&[item], output)
                 }
             }
-            Self::Set { expiry, .. } => {
-                call.method = Method::PUT;
-                call.headers = vec![("Content-Type", Some("application/json".to_owned()))];
-                call.body = serde_json::to_vec(&Defaults { expiry_s: *expiry })?;
-                print_change(client.fetch(&call)?, output)
-            }
-            Self::Delete { .. } => {
-                call.method = Method::DELETE;
-                print_change(client.fetch(&call)?, output)
-            }
+            Self::Set { expiry, .. } => change_setting(client, call, Some(&Defaults { expiry_s: *expiry }), output),
+            Self::Delete { .. } => change_setting(client, call, None::<&()>, output),
         }
     }
 }
@@ -90,11 +79,4 @@ fn print_table(items: &[SubtreeDefaults], output: &mut Output<'_>) -> Result<(),
         [item.topic.clone(), expiry, or_dash(item.expiry_s)]
     };
     output.table(["TOPIC", "EXPIRY", "SECONDS"], items.iter().map(row).collect())
-}
-
-fn print_change(changed: DefaultsChanged, output: &mut Output<'_>) -> Result<(), CliError> {
-    if output.is_json() {
-        return output.json(&changed);
-    }
-    output.line(&format!("revision {}", changed.revision))
 }

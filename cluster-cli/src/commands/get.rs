@@ -6,6 +6,7 @@ use banyan_api::record::Record;
 use clap::Args;
 
 use super::ReadOptions;
+use super::history::AsOf;
 use crate::client::{Call, Client};
 use crate::error::CliError;
 use crate::output::Output;
@@ -15,6 +16,8 @@ use crate::output::Output;
 pub(crate) struct Get {
     /// The topic
     topic: String,
+    #[command(flatten)]
+    moment: AsOf,
     #[command(flatten)]
     read: ReadOptions,
 }
@@ -27,6 +30,7 @@ impl Get {
             query: vec![
                 ("topic", Some(self.topic.clone())),
                 ("consistency", self.read.consistency.clone()),
+                self.moment.parameter(),
             ],
             ..Call::default()
         };

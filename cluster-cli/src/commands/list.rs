@@ -5,6 +5,7 @@ use banyan_api::record::Record;
 use banyan_api::timestamp::format_utc;
 use clap::Args;
 
+use super::history::{AsOf, warn_if_partial};
 use super::{ReadOptions, payload_text};
 use crate::client::{Call, Client};
 use crate::error::CliError;
@@ -44,6 +45,8 @@ pub(crate) struct List {
     #[arg(long, conflicts_with_all = ["limit", "values", "reverse"])]
     count: bool,
     #[command(flatten)]
+    moment: AsOf,
+    #[command(flatten)]
     read: ReadOptions,
 }
 
@@ -67,6 +70,7 @@ impl List {
             whole.scanned = whole.scanned.map(|scanned| scanned + page.scanned.unwrap_or(0));
             whole.next = page.next;
         }
+        warn_if_partial(whole.partial);
         self.print(&whole, output)
     }
 
@@ -82,6 +86,7 @@ impl List {
             ("count", self.count.then(|| "true".to_owned())),
             ("limit", (!self.count).then(|| page_limit(remaining))),
             ("consistency", self.read.consistency.clone()),
+            self.moment.parameter(),
         ];
         Call {
             path: "/v1/topics",
@@ -139,6 +144,7 @@ mod tests {
 
     fn list(values: bool) -> List {
         List {
+            moment: AsOf::default(),
             filter: Some("a/#".into()),
             prefix: None,
             start: None,

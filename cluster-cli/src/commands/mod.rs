@@ -10,6 +10,7 @@ mod export;
 mod feed;
 mod get;
 mod health;
+mod history;
 mod import;
 mod json_members;
 mod json_mistake;
@@ -20,6 +21,7 @@ mod member;
 mod node;
 mod patch;
 mod plural;
+mod presence;
 mod put;
 mod recover;
 mod security;
@@ -33,9 +35,12 @@ mod view;
 mod waiting;
 mod watch;
 
+use banyan_api::past::SettingChanged;
 use clap::{Args, Subcommand};
+use serde::Serialize;
+use ureq::http::Method;
 
-use crate::client::Client;
+use crate::client::{Call, Client};
 use crate::error::CliError;
 use crate::output::Output;
 
@@ -68,6 +73,9 @@ pub(crate) enum Command {
     Children(children::Children),
     /// Send a transaction; exit code 1 if its conditions do not hold
     Txn(txn::Txn),
+    /// Keep and show earlier values, and undo changes
+    #[command(subcommand)]
+    History(history::Commands),
     /// Define, query and watch views: ordered indexes over JSON values
     #[command(subcommand)]
     View(view::Commands),
@@ -99,6 +107,9 @@ pub(crate) enum Command {
     /// Show and end MQTT sessions
     #[command(subcommand)]
     Session(session::Session),
+    /// Keep a topic for each MQTT client that shows whether it is connected
+    #[command(subcommand)]
+    Presence(presence::Commands),
     /// Show and change whether the rules apply
     #[command(subcommand)]
     Security(security::Security),
@@ -155,6 +166,7 @@ impl Command {
             Self::List(list) => list.run(client, output),
             Self::Children(children) => children.run(client, output),
             Self::Txn(txn) => txn.run(client, output),
+            Self::History(history) => history.run(client, output),
             Self::View(view) => view.run(client, output),
             Self::Sync(sync) => sync.run(client, output),
             Self::Defaults(defaults) => defaults.run(client, output),
@@ -168,6 +180,7 @@ impl Command {
             Self::Recover(_) | Self::Cert(_) | Self::Completion(_) | Self::Man(_) => Ok(()),
             Self::Node(node) => node.run(client, output),
             Self::Session(session) => session.run(client, output),
+            Self::Presence(presence) => presence.run(client, output),
             Self::Security(security) => security.run(client, output),
             Self::User(user) => user.run(client, output),
             Self::Role(role) => role.run(client, output),
@@ -185,6 +198,35 @@ struct ReadOptions {
     /// linearizable, local (the node's own state, even without a quorum) or at_least=REVISION
     #[arg(long, value_name = "HOW")]
     consistency: Option<String>,
+}
+
+/// The payload of a change as text, or what it is instead.
+fn change_text(change: &banyan_api::changes::ChangeItem) -> String {
+    let late = if change.late { "(late) " } else { "" };
+    match (change.deleted, change.expired) {
+        (_, true) => "(expired)".to_owned(),
+        (true, _) => format!("{late}(deleted)"),
+        _ => format!("{late}{}", payload_text(&change.record.payload)),
+    }
+}
+
+/// Sends a change of a setting, with `body` or as a deletion, and prints its revision.
+fn change_setting(
+    client: &Client,
+    mut call: Call<'_>,
+    body: Option<&impl Serialize>,
+    output: &mut Output<'_>,
+) -> Result<(), CliError> {
+    call.method = Method::DELETE;
+    if let Some(body) = body {
+        (call.method, call.body) = (Method::PUT, serde_json::to_vec(body)?);
+        call.headers.push(("Content-Type", Some("application/json".to_owned())));
+    }
+    let changed: SettingChanged = client.fetch(&call)?;
+    if output.is_json() {
+        return output.json(&changed);
+    }
+    output.line(&format!("revision {}", changed.revision))
 }
 
 /// A record's payload as text for a table.

@@ -3,8 +3,8 @@
 use banyan_api::changes::ChangeItem;
 use clap::Args;
 
+use super::change_text;
 use super::feed::{Feed, FeedOptions};
-use super::payload_text;
 use crate::client::Client;
 use crate::error::CliError;
 use crate::output::{Output, printable};
@@ -17,6 +17,9 @@ pub(crate) struct Watch {
     /// Only values that meet a condition such as '$.temp > 30', and all deletions
     #[arg(long = "where", value_name = "CONDITION")]
     condition: Option<String>,
+    /// Each change of the topics with a history, not only the latest; --from-start begins at its horizon
+    #[arg(long)]
+    every: bool,
     #[command(flatten)]
     feed: FeedOptions,
 }
@@ -24,7 +27,11 @@ pub(crate) struct Watch {
 impl Watch {
     /// Prints changes until stopped.
     pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
-        let selection = vec![("filter", self.filter.clone()), ("where", self.condition.clone())];
+        let selection = vec![
+            ("filter", self.filter.clone()),
+            ("where", self.condition.clone()),
+            ("every", self.every.then(|| "true".to_owned())),
+        ];
         Feed::new("/v1/changes", selection, &self.feed).follow(client, |change| print(change, output))
     }
 }
@@ -34,11 +41,7 @@ fn print(change: &str, output: &mut Output<'_>) -> Result<(), CliError> {
         return output.line(change);
     }
     let change: ChangeItem = serde_json::from_str(change)?;
-    let value = if change.deleted {
-        "(deleted)".to_owned()
-    } else {
-        printable(&payload_text(&change.record.payload))
-    };
+    let value = printable(&change_text(&change));
     output.line(&format!(
         "{}\t{}\t{value}",
         change.record.revision,
@@ -70,6 +73,7 @@ mod tests {
             cursor: "0.7.0".into(),
             deleted,
             record,
+            ..ChangeItem::default()
         };
         serde_json::to_string(&change).unwrap()
     }

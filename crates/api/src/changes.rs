@@ -5,6 +5,7 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 
+use crate::past::Horizon;
 use crate::record::Record;
 
 /// One change. A deletion has `deleted: true` and neither payload nor content type; its `timestamp` is the deletion's.
@@ -15,6 +16,18 @@ pub struct ChangeItem {
     /// Whether the topic was deleted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deleted: bool,
+    /// From a history: whether this deletion is the expiry of the value.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub expired: bool,
+    /// From a history: whether it has lost by its timestamp, and never was the state of the topic.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub late: bool,
+    /// From a history: the revision that has replaced or deleted this value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaced_by: Option<u64>,
+    /// With `every`: the time of the commit, microseconds since the Unix epoch.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub committed_at: Option<u64>,
     /// The topic with its value as of this change.
     #[serde(flatten)]
     pub record: Record,
@@ -26,6 +39,12 @@ struct Position {
     cursor: String,
     #[serde(default)]
     deleted: bool,
+    #[serde(default)]
+    expired: bool,
+    #[serde(default)]
+    late: bool,
+    replaced_by: Option<u64>,
+    committed_at: Option<u64>,
     #[serde(default)]
     progress: bool,
 }
@@ -50,6 +69,12 @@ pub struct ChangesPage {
     pub next: String,
     /// Whether more changes are there already. None of them may match, and a page before them may be empty.
     pub more: bool,
+    /// With `every`: all changes after this moment are kept.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub horizon: Option<Horizon>,
+    /// With `every`: whether topics without a history are selected too, which are absent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub partial: bool,
 }
 
 /// A line of a continuous feed without a change: the reader has received everything up to `revision`. Sent when the
@@ -80,6 +105,10 @@ impl<'de> Deserialize<'de> for FeedLine {
             let Position {
                 cursor,
                 deleted,
+                expired,
+                late,
+                replaced_by,
+                committed_at,
                 progress,
             } = serde_json::from_str(text)?;
             if progress {
@@ -89,6 +118,10 @@ impl<'de> Deserialize<'de> for FeedLine {
             Ok(Self::Change(Box::new(ChangeItem {
                 cursor,
                 deleted,
+                expired,
+                late,
+                replaced_by,
+                committed_at,
                 record,
             })))
         };

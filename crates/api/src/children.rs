@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::past::Horizon;
 use crate::record::Record;
 
 /// Largest number of topics counted beneath a child.
@@ -20,6 +21,12 @@ pub struct ChildrenPage {
     /// With `snapshot=false`: whether more children follow.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub more: Option<bool>,
+    /// With a history: all changes after this moment are kept.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub horizon: Option<Horizon>,
+    /// With a history: whether topics without a history are selected too, which are absent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub partial: bool,
 }
 
 /// A topic one level below another: it holds a value, or others lie beneath it, or both.

@@ -14,6 +14,8 @@
 //! | [`publish`] | events and their answers |
 //! | [`transaction`] | conditions, operations and results of transactions |
 //! | [`changes`] | the change feed |
+//! | [`past`] | histories, earlier values, and reverts |
+//! | [`presence`] | the topics that show which clients are connected |
 //! | [`view`], [`rows`] | definitions of views; their rows and groups |
 //! | [`sync`], [`job`] | databases and conflicts; their links with other servers |
 //! | [`messages`] | samples of messages |
@@ -40,6 +42,8 @@ pub mod history;
 pub mod job;
 pub mod list;
 pub mod messages;
+pub mod past;
+pub mod presence;
 pub mod problem;
 pub mod publish;
 pub mod record;

@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::past::Horizon;
 use crate::record::Record;
 
 /// Records per page without `limit`.
@@ -28,6 +29,12 @@ pub struct ListPage {
     pub items: Vec<Record>,
     /// The cursor of the next page; `null` on the last.
     pub next: Option<String>,
+    /// With a history: all changes after this moment are kept.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub horizon: Option<Horizon>,
+    /// With a history: whether topics without a history are selected too, which are absent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub partial: bool,
 }
 
 /// The last line of a streamed list. A stream without it is incomplete.
@@ -49,4 +56,10 @@ pub struct ListEnd {
     /// If `limit` ended the stream: the cursor of the remaining records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
+    /// With a history: all changes after this moment are kept.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub horizon: Option<Horizon>,
+    /// With a history: whether topics without a history are selected too, which are absent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub partial: bool,
 }

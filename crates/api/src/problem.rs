@@ -74,6 +74,10 @@ problem_kinds! {
     TopicNotFound = "topic-not-found", 404, "The topic holds no value";
     /// The subtree has no defaults of its own.
     DefaultsNotFound = "defaults-not-found", 404, "The subtree has no defaults";
+    /// No history has this name.
+    HistoryNotFound = "history-not-found", 404, "There is no such history";
+    /// Presence is not switched on.
+    PresenceOff = "presence-off", 404, "Presence is off";
     /// No view has this name.
     ViewNotFound = "view-not-found", 404, "There is no such view";
     /// No database has this name.
@@ -96,6 +100,10 @@ problem_kinds! {
     NotJson = "not-json", 409, "The stored value is not JSON";
     /// A member runs an older version, or does not answer.
     UpgradeIncomplete = "upgrade-incomplete", 409, "Not all members support this";
+    /// None of the selected topics has a history.
+    NoHistory = "no-history", 409, "These topics have no history";
+    /// The history would overlap with another, get other topics, or exceed a limit.
+    HistoryRefused = "history-refused", 409, "The history cannot be defined like this";
     /// The cluster has as many views as it can have.
     TooManyViews = "too-many-views", 409, "No further view can be defined";
     /// The function of the view did not return. Define the view again.
@@ -116,6 +124,8 @@ problem_kinds! {
     CursorExpired = "cursor-expired", 410, "The cursor has expired";
     /// Deletions since this cursor are no longer stored.
     SinceTooOld = "since-too-old", 410, "The change feed cannot continue at this position";
+    /// The history does not have all changes since this moment.
+    HistoryTooOld = "history-too-old", 410, "The history does not reach this moment";
     /// `If-Match` or `If-None-Match` was false at commit.
     ConditionFailed = "condition-failed", 412, "The condition did not hold";
     /// Another database lies above or beneath the topic.
@@ -172,6 +182,9 @@ pub struct Problem {
     /// With `since-too-old`: the oldest cursor that is still served.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oldest: Option<String>,
+    /// With `history-too-old`: the moment after which all changes are kept.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub horizon: Option<crate::past::Horizon>,
     /// With `invalid-view`: the member of the definition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub field: Option<String>,
@@ -203,6 +216,7 @@ impl Problem {
             detail: detail.into(),
             current_revision: None,
             oldest: None,
+            horizon: None,
             field: None,
             line: None,
             column: None,

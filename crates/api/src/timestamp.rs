@@ -1,4 +1,7 @@
-//! Formats timestamps as text.
+//! Timestamps as text.
+
+use time::OffsetDateTime;
+use time::format_description::well_known::{Iso8601, Rfc3339};
 
 /// Microseconds in a second.
 const US_PER_S: u64 = 1_000_000;
@@ -35,6 +38,13 @@ pub fn format_utc(time_us: u64) -> String {
     let year = era * 400 + year_of_era + u64::from(month <= 2);
     let (hour, minute, second) = (second_of_day / 3_600, second_of_day / 60 % 60, second_of_day % 60);
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{fraction:06}Z")
+}
+
+/// Parses date, time and offset of ISO 8601, such as `2026-12-01T08:00Z`, as microseconds.
+#[must_use]
+pub fn parse_date(text: &str) -> Option<u64> {
+    let time = OffsetDateTime::parse(text, &Rfc3339).or_else(|_| OffsetDateTime::parse(text, &Iso8601::DEFAULT));
+    u64::try_from(time.ok()?.unix_timestamp_nanos() / 1_000).ok()
 }
 
 #[cfg(test)]

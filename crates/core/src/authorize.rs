@@ -51,14 +51,9 @@ impl Rights {
             Operation::Put(put) => self.authorize_write(Action::Put, &put.topic, put.condition),
             Operation::Delete(delete) => self.authorize_write(Action::Delete, &delete.topic, delete.condition),
             Operation::Event(event) => self.authorize_write(Action::Event, &event.topic, Condition::None),
-            Operation::DeleteFilter(delete) => {
-                let lacking = [Action::Read, Action::Delete]
-                    .into_iter()
-                    .find(|action| !self.permit_all(*action, &delete.filter));
-                match lacking {
-                    None => Ok(Sight::Full),
-                    Some(action) => Err(denied(action, &delete.filter)),
-                }
+            Operation::DeleteFilter(delete) => self.authorize_all(&[Action::Read, Action::Delete], &delete.filter),
+            Operation::Revert(revert) => {
+                self.authorize_all(&[Action::Read, Action::Put, Action::Delete], &revert.filter)
             }
             Operation::Connect(connect) => match &connect.will {
                 // The answer to CONNECT says nothing about the topic of the will.
@@ -75,7 +70,10 @@ impl Rights {
                 Ok(Sight::Full)
             }
             Operation::Transaction(transaction) => self.authorize_transaction(transaction),
-            Operation::SetDefaults(_) | Operation::ChangeView(_) => self.require(ClusterRight::Admin),
+            Operation::SetDefaults(_)
+            | Operation::ChangeHistory(_)
+            | Operation::SetPresence(_)
+            | Operation::ChangeView(_) => self.require(ClusterRight::Admin),
             Operation::Sync(sync) => self.authorize_sync(sync),
             Operation::Kick(_) => self.require(ClusterRight::Operate),
             Operation::Security(change) => match change.is_about(user) {
@@ -190,6 +188,11 @@ impl Rights {
             true => Ok(()),
             false => Err(denied(Action::Put, &text)),
         }
+    }
+
+    fn authorize_all(&self, actions: &[Action], filter: &TopicFilter) -> Result<Sight, Denied> {
+        let lacking = actions.iter().find(|action| !self.permit_all(**action, filter));
+        lacking.map_or(Ok(Sight::Full), |action| Err(denied(*action, filter)))
     }
 
     fn authorize_write(&self, action: Action, topic: &TopicName, condition: Condition) -> Result<Sight, Denied> {

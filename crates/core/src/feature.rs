@@ -36,7 +36,7 @@ pub const LEVELS: [LevelInfo; 4] = [
     LevelInfo {
         level: FeatureLevel(4),
         version: "0.3",
-        what: "members refuse nodes of earlier versions, which can found a cluster of the same id again; a new password takes rights away and deletes sign-in tokens; fast members of shared groups get more messages at a time; retention of messages by filter; notices of dropped messages are repeated until acknowledged; certificate authorities as issuers; a write can refuse the default expiry of its subtree; writers can number their messages; a drain can delay wills; shared local documents, and checkpoints of users that only read; views of databases; issuers name their claims and the URL of their keys; user names of any characters, and password hashes of Mosquitto",
+        what: "members refuse nodes of earlier versions, which can found a cluster of the same id again; a new password takes rights away and deletes sign-in tokens; fast members of shared groups get more messages at a time; retention of messages by filter; notices of dropped messages are repeated until acknowledged; certificate authorities as issuers; a write can refuse the default expiry of its subtree; writers can number their messages; a drain can delay wills; shared local documents, and checkpoints of users that only read; views of databases; issuers name their claims and the URL of their keys; user names of any characters, and password hashes of Mosquitto; histories, reverts and presence",
     },
 ];
 
@@ -108,6 +108,9 @@ pub const HAS_PROVIDERS: FeatureLevel = FeatureLevel(4);
 
 /// A user may have the name and the password hash that it had at another broker, and a node may replace that hash.
 pub const HAS_IMPORTED_USERS: FeatureLevel = FeatureLevel(4);
+
+/// The state contains histories, and the setting of presence.
+pub const HAS_HISTORY: FeatureLevel = FeatureLevel(4);
 
 /// The changes of a level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -217,6 +217,15 @@ pub const SECURITY_ROLES_MAX: usize = 1_000;
 /// Maximum number of users that one issuer denies.
 pub const ISSUER_DENIED_MAX: usize = 4_000;
 
+/// Maximum number of histories.
+pub const HISTORIES_MAX: usize = 64;
+
+/// Maximum number of filters that a history skips.
+pub const HISTORY_SKIPS_MAX: usize = 32;
+
+/// Maximum number of changes that one trim of histories examines.
+pub const HISTORY_CHUNK_CHANGES_MAX: usize = 10_000;
+
 /// Maximum number of issuers.
 pub const SECURITY_ISSUERS_MAX: usize = 100;
 

@@ -84,6 +84,12 @@ pub enum Bug {
     Notice,
     /// Only the highest number of a writer is recognised as a repetition.
     Sequence,
+    /// A history misses the deletions that are not the first change of their revision.
+    Unrecorded,
+    /// The horizon stays before the last change that a trim has dropped.
+    Overtrim,
+    /// A revert replaces a change that its client has not seen.
+    Clobber,
 }
 
 #[cfg(all(feature = "planted-bugs", not(debug_assertions)))]

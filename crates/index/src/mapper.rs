@@ -34,7 +34,9 @@ pub fn meets(condition: &Condition, topic: &TopicName, record: &TopicRecord) -> 
     condition.is_met_by(fields(topic, record, &record.metadata()), record.payload_bytes())
 }
 
-fn fields<'a>(topic: &'a TopicName, record: &'a TopicRecord, metadata: &'a Metadata) -> Fields<'a> {
+/// The fields of `record` for paths and conditions; `metadata` is its own.
+#[must_use]
+pub fn fields<'a>(topic: &'a TopicName, record: &'a TopicRecord, metadata: &'a Metadata) -> Fields<'a> {
     Fields {
         topic: topic.as_str(),
         timestamp_us: record.timestamp_us(),

@@ -47,6 +47,9 @@ impl CommandSource {
             | Operation::Blind(_)
             | Operation::Transaction(_)
             | Operation::SetDefaults(_)
+            | Operation::ChangeHistory(_)
+            | Operation::Revert(_)
+            | Operation::SetPresence(_)
             | Operation::ChangeView(_)
             | Operation::Sync(_)
             | Operation::Security(_) => match completion.is_for_connection() {
@@ -116,6 +119,7 @@ impl CommandResult {
                 | Outcome::NumberOvertaken
                 | Outcome::TooManyKeys
                 | Outcome::TooManyDefaults
+                | Outcome::HistoryRefused(_)
                 | Outcome::TooManyViews
                 | Outcome::SyncRefused(_)
                 | Outcome::Fenced
@@ -326,6 +330,9 @@ pub(crate) fn describe(operation: &Operation) -> (&'static str, String) {
         Operation::Kick(kick) => ("kick", client(&kick.client_id)),
         Operation::Security(_) => ("security", String::new()),
         Operation::Transaction(transaction) => ("transaction", format!("{} operations", transaction.steps().count())),
+        Operation::ChangeHistory(change) => ("change history", change.name.clone()),
+        Operation::Revert(revert) => ("revert", revert.filter.to_string()),
+        Operation::SetPresence(_) => ("set presence", String::new()),
         Operation::SetDefaults(set) => ("set defaults", set.topic.to_string()),
         Operation::Sync(sync) => ("sync", sync.topic.to_string()),
         Operation::ChangeView(view) => ("change view", view.name.clone()),

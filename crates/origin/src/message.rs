@@ -68,6 +68,14 @@ pub fn command_bytes(command: &Command) -> usize {
         Operation::Transaction(transaction) => {
             transaction.content_bytes() + (transaction.tests.len() + transaction.steps().count()) * PART_BYTES
         }
+        Operation::Revert(revert) => revert.content_bytes(),
+        Operation::ChangeHistory(change) => change
+            .definition
+            .iter()
+            .flat_map(|definition| &definition.skip)
+            .map(|filter| filter.as_str().len())
+            .sum(),
+        Operation::SetPresence(set) => set.0.as_ref().map_or(0, |presence| presence.topic.len()),
         Operation::SetDefaults(set) => set.topic.len(),
         Operation::ChangeView(view) => match &view.change {
             ViewChange::Put { text, .. } => text.len(),

@@ -274,6 +274,17 @@ impl Service {
         self.0.layers.alarms.floor_bytes()
     }
 
+    /// The least free space of a voter that has reported it, bytes.
+    #[must_use]
+    pub fn least_free_bytes(&self) -> Option<u64> {
+        let members = self.0.layers.replica.members();
+        let disks = members
+            .iter()
+            .filter(|member| member.voter)
+            .filter_map(|member| self.alarms().vitals_of(member.node_id)?.disk);
+        disks.map(|disk| disk.free_bytes).min()
+    }
+
     /// Wall-clock time, microseconds since the epoch.
     #[must_use]
     pub fn now_us(&self) -> u64 {

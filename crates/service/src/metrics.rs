@@ -44,6 +44,7 @@ impl Service {
         self.gather_writes(families);
         self.gather_reads(families);
         self.gather_state(families);
+        self.gather_histories(families);
         self.gather_sessions(families);
         self.gather_mqtt(families);
         self.views().gather(families);
@@ -54,6 +55,50 @@ impl Service {
         let help = "Recent changes kept in memory until they are dispatched to subscribers.";
         families.gauge_of("banyan_change_ring", bytes, help, &[], seen.ring_bytes as f64);
         process::gather(families, &self.0.settings.data_dir);
+    }
+
+    fn gather_histories(&self, families: &mut Families) {
+        for history in self.reader().local().histories().iter() {
+            let name = ("history", &*history.name);
+            for (family, unit, help, value) in [
+                (
+                    "banyan_history_changes",
+                    Unit::None,
+                    "Changes in a history.",
+                    history.changes,
+                ),
+                (
+                    "banyan_history",
+                    Unit::Bytes,
+                    "Size of a history before compression.",
+                    history.bytes,
+                ),
+                (
+                    "banyan_history_horizon_revision",
+                    Unit::None,
+                    "Revision after which a history has all changes.",
+                    history.horizon(),
+                ),
+                (
+                    "banyan_history_horizon_timestamp",
+                    Unit::Seconds,
+                    "Unix time of that revision.",
+                    history.horizon_us / 1_000_000,
+                ),
+            ] {
+                families.gauge_of(family, unit, help, &[name], value as f64);
+            }
+            if let Some(bound) = history.limited_by {
+                let help = "1 for the bound that has last dropped a change of a history.";
+                families.gauge_of(
+                    "banyan_history_limited",
+                    Unit::None,
+                    help,
+                    &[name, ("by", bound.name())],
+                    1.0,
+                );
+            }
+        }
     }
 
     fn gather_cluster(&self, families: &mut Families) {

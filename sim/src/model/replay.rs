@@ -159,7 +159,12 @@ impl Replay {
                 } => self.lose_node(index, node_id, through_fence, limit),
                 Item::MemberChange(change) => self.change_members(index, &change),
                 // These items concern stored messages and receipts, and change no topics.
-                Item::Trim { .. } | Item::Assign { .. } | Item::DropReceipts { .. } | Item::TendDatabases => {}
+                Item::Trim { .. }
+                | Item::Assign { .. }
+                | Item::DropReceipts { .. }
+                | Item::TendDatabases
+                | Item::TrimHistories
+                | Item::SweepPresence => {}
                 Item::RaiseLevel(level) => self.feature_level = self.feature_level.max(level),
             }
         }

@@ -50,7 +50,12 @@ impl PartialFile {
         let _ = private::restrict(&path);
         let checkpoint = Checkpoint::new(
             with_suffix(final_path, ".export-progress"),
-            format!("cluster {}, filter {}", or_dash(cluster_id), export.filter),
+            format!(
+                "cluster {}, filter {}{}",
+                or_dash(cluster_id),
+                export.filter,
+                export.moment.describe()
+            ),
         );
         if !export.resume {
             checkpoint.remove();

@@ -21,6 +21,7 @@ use self::format::FileFormat;
 use self::pages::{Pages, Position};
 pub(super) use self::tree::OWN_VALUE_KEY;
 use super::ReadOptions;
+use super::history::AsOf;
 use crate::client::{Call, Client, Retrying};
 use crate::complain;
 use crate::error::CliError;
@@ -54,6 +55,8 @@ pub(crate) struct Export {
     /// Replace the file if it exists
     #[arg(long, requires = "file")]
     overwrite: bool,
+    #[command(flatten)]
+    moment: AsOf,
     #[command(flatten)]
     read: ReadOptions,
 }
@@ -139,6 +142,7 @@ impl Export {
         let mut pages = Pages {
             nodes: Retrying::new(client),
             filter: &self.filter,
+            moment: &self.moment,
             consistency: self.read.consistency.clone(),
         };
         let mut pace = Pace::new(self.rate);
@@ -155,12 +159,10 @@ impl Export {
                 let (revision, _) = progress.position.revisions.unwrap_or_default();
                 push_line(
                     &ListEnd {
-                        definition: None,
                         revision,
                         end: true,
                         count: Some(progress.count),
-                        next: None,
-                        scanned: None,
+                        ..ListEnd::default()
                     },
                     &mut lines,
                 )?;

@@ -7,6 +7,7 @@ use banyan_core::topic::{TopicFilter, TopicName};
 use serde::{Deserialize, Serialize};
 
 use crate::client::{Call, Retrying};
+use crate::commands::history::{AsOf, warn_if_partial};
 use crate::error::CliError;
 
 /// The position in a list.
@@ -24,6 +25,7 @@ pub(super) struct Position {
 pub(super) struct Pages<'a> {
     pub(super) nodes: Retrying<'a>,
     pub(super) filter: &'a TopicFilter,
+    pub(super) moment: &'a AsOf,
     pub(super) consistency: Option<String>,
 }
 
@@ -43,8 +45,16 @@ impl Pages<'_> {
                 Some(last) => vec![("prefix", prefix(self.filter)), ("start", Some(last.clone()))],
             };
             query.push(("consistency", self.consistency.clone()));
+            query.push(match (self.moment.is_given(), position.revisions) {
+                // A time such as `-10m` has moved since the first page.
+                (true, Some((revision, _))) => ("as_of", Some(revision.to_string())),
+                _ => self.moment.parameter(),
+            });
             nodes.send_once(&call(query, limit))?.map_err(|mut problem| {
-                if problem.kind() == Some(ProblemKind::InvalidParameter) && self.consistency.is_none() {
+                if problem.kind() == Some(ProblemKind::InvalidParameter)
+                    && self.consistency.is_none()
+                    && !self.moment.is_given()
+                {
                     problem
                         .detail
                         .push_str(" An export needs a node of version 0.2 or later.");
@@ -56,8 +66,10 @@ impl Pages<'_> {
             revision,
             mut items,
             next,
+            partial,
             ..
         } = serde_json::from_slice(&body)?;
+        warn_if_partial(partial && position.revisions.is_none());
         let last_topic = items.last().map(|record| record.topic.clone());
         items.retain(|record| {
             Some(&record.topic) != position.last_topic.as_ref()

@@ -27,6 +27,9 @@ pub(crate) struct Save {
     /// Maximum bytes per second, as in 500K, 32M or 1G; 0 for no limit [default: the node's limit]
     #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
     rate: Option<u64>,
+    /// Leave out the histories and their earlier values
+    #[arg(long)]
+    without_history: bool,
     /// Replace the file if it exists
     #[arg(long)]
     overwrite: bool,
@@ -64,6 +67,7 @@ impl Save {
             query: vec![
                 ("consistency", self.read.consistency.clone()),
                 ("rate", self.rate.map(|rate| rate.to_string())),
+                ("history", self.without_history.then(|| "false".to_owned())),
             ],
             ..Call::default()
         };

@@ -124,6 +124,12 @@ impl Housekeeper {
         if is_new && state.tending_due(now_us)? {
             entry.push_item(&Item::TendDatabases);
         }
+        if state.histories().need_trim(now_us, is_new) {
+            entry.push_item(&Item::TrimHistories);
+        }
+        if state.is_presence_changing() {
+            entry.push_item(&Item::SweepPresence);
+        }
         self.lose_nodes(&state, led_since, &mut entry);
         Ok(entry)
     }

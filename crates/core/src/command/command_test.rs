@@ -711,6 +711,9 @@ fn an_operation_requires_its_kind_of_sender() {
             | Operation::Kick(_)
             | Operation::Security(_)
             | Operation::SetDefaults(_)
+            | Operation::ChangeHistory(_)
+            | Operation::Revert(_)
+            | Operation::SetPresence(_)
             | Operation::ChangeView(_)
             | Operation::Sync(_) => (false, false),
             Operation::DeleteFilter(_) => (true, false),

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::{Batch, MemberChange};
-use crate::feature::{FeatureLevel, HAS_SYNC, HAS_TRANSACTIONS};
+use crate::feature::{FeatureLevel, HAS_HISTORY, HAS_SYNC, HAS_TRANSACTIONS};
 use crate::wire::{DecodeError, FieldReader, put_block};
 
 const VERSION: u8 = 1;
@@ -19,6 +19,8 @@ const TRIM: u8 = 7;
 const ASSIGN: u8 = 8;
 const DROP_RECEIPTS: u8 = 9;
 const TEND_DATABASES: u8 = 10;
+const TRIM_HISTORIES: u8 = 11;
+const SWEEP_PRESENCE: u8 = 12;
 const RAISE_LEVEL: u8 = 16;
 const MEMBER_CHANGE: u8 = 17;
 
@@ -74,6 +76,10 @@ pub enum Item {
     },
     /// Do the work on documents that is due, as far as one entry allows.
     TendDatabases,
+    /// Drop changes that are beyond the bounds of their history, or that no history covers any more.
+    TrimHistories,
+    /// Bring the topics of some connected clients in line with a changed setting of presence.
+    SweepPresence,
     /// Drop the receipts of idempotency keys that are old enough.
     DropReceipts {
         /// Maximum number of receipts; capped at [`crate::limits::RECEIPT_CHUNK_MAX`].
@@ -96,6 +102,7 @@ impl Item {
             Self::MemberChange(_) => MemberChange::FEATURE_LEVEL,
             Self::DropReceipts { .. } => HAS_TRANSACTIONS,
             Self::TendDatabases => HAS_SYNC,
+            Self::TrimHistories | Self::SweepPresence => HAS_HISTORY,
             _ => FeatureLevel::FIRST,
         }
     }
@@ -153,6 +160,8 @@ impl EntryBuilder {
             }),
             Item::Assign { limit } => self.push_body(ASSIGN, |out| out.extend_from_slice(&limit.to_be_bytes())),
             Item::TendDatabases => self.push_body(TEND_DATABASES, |_| {}),
+            Item::TrimHistories => self.push_body(TRIM_HISTORIES, |_| {}),
+            Item::SweepPresence => self.push_body(SWEEP_PRESENCE, |_| {}),
             Item::DropReceipts { limit } => {
                 self.push_body(DROP_RECEIPTS, |out| out.extend_from_slice(&limit.to_be_bytes()));
             }
@@ -279,6 +288,8 @@ impl Items<'_> {
             },
             ASSIGN => Item::Assign { limit: body.u32()? },
             TEND_DATABASES => Item::TendDatabases,
+            TRIM_HISTORIES => Item::TrimHistories,
+            SWEEP_PRESENCE => Item::SweepPresence,
             DROP_RECEIPTS => Item::DropReceipts { limit: body.u32()? },
             RAISE_LEVEL => {
                 let level = FeatureLevel::new(body.u16()?);

@@ -11,14 +11,16 @@
 //! ```text
 //! Entry      version=1 u8 | time_us u64 | item*
 //! item       kind u8 | length u32 | body                 1 Batch, 2 OpenOrigin, 3 Expire, 4 Compact, 5 EndDue, 6 LoseNode,
-//!                                                        7 Trim, 8 Assign, 9 DropReceipts, 10 TendDatabases, 16 RaiseLevel, 17 MemberChange
+//!                                                        7 Trim, 8 Assign, 9 DropReceipts, 10 TendDatabases, 11 TrimHistories,
+//!                                                        12 SweepPresence, 16 RaiseLevel, 17 MemberChange
 //! Batch      version u8 | node_id u64 | incarnation u64 | sequence u64 | deadline_us u64 | count u32 | command*
 //!            | rules u64 in version 2; 0 in version 1
 //! command    length u32 | key? | sender? | kind u8 | body
 //!                                                        1 Put, 2 Delete, 3 DeleteFilter, 4 Event, 5 Connect, 6 Disconnect,
 //!                                                        7 Subscribe, 8 Unsubscribe, 9 Release, 10 Progress, 11 CaughtUp,
 //!                                                        12 Kick, 13 Security, 14 Blind, 15 DeleteUnchanged,
-//!                                                        16 Transaction, 17 SetDefaults, 18 ChangeView, 19 Sync (see `sync.rs`), 20 Redirect
+//!                                                        16 Transaction, 17 SetDefaults, 18 ChangeView, 19 Sync (see `sync.rs`), 20 Redirect,
+//!                                                        21 ChangeHistory, 22 Revert (see `history.rs`), 23 SetPresence (`presence.rs`)
 //! key        0x21 u8 | id u128 | request u128
 //!            or 0x22 u8 | id u128 | request u128 | number u64, not 0: only with Put, Delete and Event, also Blind
 //! sender     0x20 u8 | fence u64 | packet_id u16         packet_id 0: none
@@ -87,9 +89,11 @@ mod connection;
 mod defaults;
 mod entry;
 mod header;
+mod history;
 mod job;
 mod member;
 mod operation;
+mod presence;
 mod progress;
 mod security;
 mod sender;
@@ -105,9 +109,11 @@ pub use connection::{Connect, Disconnect, Kick, Redirect};
 pub use defaults::{Defaults, SetDefaults};
 pub use entry::{Entry, EntryBuilder, Item, Items};
 pub use header::Condition;
+pub use history::{ChangeHistory, EarlierValue, HistoryDefinition, Revert};
 pub use job::{ChangeJob, JobChange};
 pub use member::{MemberChange, MemberGoal, TokenHash};
 pub use operation::Operation;
+pub use presence::{ASSIGNED_CLIENT_ID_PREFIX, Presence, SetPresence};
 pub use progress::{CaughtUp, Progress, Release, Sent};
 pub use security::{ChangeSecurity, Rehash, SecurityChange};
 pub use sender::{Command, RequestKey, Sender};

@@ -2,12 +2,13 @@
 
 use super::header::{DELETE_FLAGS, Header, PUT_FLAGS};
 use super::{
-    CaughtUp, ChangeSecurity, ChangeSync, ChangeView, Connect, Delete, DeleteFilter, Disconnect, Event, Kick, Progress,
-    Put, Redirect, Release, SetDefaults, Step, Subscribe, Transaction, Unsubscribe,
+    CaughtUp, ChangeHistory, ChangeSecurity, ChangeSync, ChangeView, Connect, Delete, DeleteFilter, Disconnect, Event,
+    Kick, Progress, Put, Redirect, Release, Revert, SetDefaults, SetPresence, Step, Subscribe, Transaction,
+    Unsubscribe,
 };
 use crate::feature::{
-    DELAYS_WILLS, DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_GROUP_WINDOWS, HAS_NEVER_EXPIRES, HAS_SECURITY,
-    HAS_TRANSACTIONS, HAS_VIEWS, STORES_GAPS,
+    DELAYS_WILLS, DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_GROUP_WINDOWS, HAS_HISTORY, HAS_NEVER_EXPIRES,
+    HAS_SECURITY, HAS_TRANSACTIONS, HAS_VIEWS, STORES_GAPS,
 };
 use crate::wire::{DecodeError, FieldReader};
 
@@ -31,6 +32,9 @@ const SET_DEFAULTS: u8 = 17;
 const CHANGE_VIEW: u8 = 18;
 const SYNC: u8 = 19;
 const REDIRECT: u8 = 20;
+const CHANGE_HISTORY: u8 = 21;
+const REVERT: u8 = 22;
+const SET_PRESENCE: u8 = 23;
 
 /// One request of a client, or of a node on behalf of its clients. Each operation has its own outcome: a batch is not
 /// atomic.
@@ -76,6 +80,12 @@ pub enum Operation {
     ChangeView(ChangeView),
     /// Change a database or a document.
     Sync(Box<ChangeSync>),
+    /// Create, change or delete a history.
+    ChangeHistory(ChangeHistory),
+    /// Give topics their earlier values.
+    Revert(Revert),
+    /// Switch presence on or off.
+    SetPresence(SetPresence),
 }
 
 impl Operation {
@@ -103,6 +113,7 @@ impl Operation {
             Self::ChangeView(_) => HAS_VIEWS,
             Self::Sync(sync) => sync.feature_level(),
             Self::Redirect(_) => DELAYS_WILLS,
+            Self::ChangeHistory(_) | Self::Revert(_) | Self::SetPresence(_) => HAS_HISTORY,
             Self::DeleteFilter(delete) if delete.unchanged_since.is_some() => HAS_TRANSACTIONS,
             Self::Progress(progress) if progress.window.is_some() => HAS_GROUP_WINDOWS,
             Self::Progress(progress) if progress.gap.or(progress.noticed).is_some() => STORES_GAPS,
@@ -158,6 +169,9 @@ impl Operation {
             | Self::Redirect(_)
             | Self::Security(_)
             | Self::SetDefaults(_)
+            | Self::ChangeHistory(_)
+            | Self::Revert(_)
+            | Self::SetPresence(_)
             | Self::ChangeView(_)
             | Self::Sync(_) => {}
         }
@@ -174,14 +188,15 @@ impl Operation {
             Self::Blind(operation) => operation.written_bytes(),
             Self::Transaction(transaction) => transaction.content_bytes(),
             Self::Sync(sync) => sync.bytes(),
+            Self::Revert(revert) => revert.content_bytes(),
             _ => 0,
         }
     }
 
-    /// Whether the encoded operation of `kind` is a delete by filter, a transaction, or about documents.
+    /// Whether the encoded operation of `kind` is a delete by filter, a transaction, a revert, or about documents.
     pub(super) fn may_take_long(kind: u8, mut reader: FieldReader<'_>) -> bool {
         let kind = if kind == BLIND { reader.u8() } else { Ok(kind) };
-        matches!(kind, Ok(DELETE_FILTER | DELETE_UNCHANGED | TRANSACTION | SYNC))
+        matches!(kind, Ok(DELETE_FILTER | DELETE_UNCHANGED | TRANSACTION | SYNC | REVERT))
     }
 
     /// The topic of the encoded operation of `kind`, unchecked, if it is a put or a delete.
@@ -222,6 +237,9 @@ impl Operation {
             Self::SetDefaults(set) => set.encode(out),
             Self::ChangeView(change) => change.encode(out),
             Self::Sync(sync) => sync.encode(out),
+            Self::ChangeHistory(operation) => operation.encode(out),
+            Self::Revert(operation) => operation.encode(out),
+            Self::SetPresence(operation) => operation.encode(out),
         }
     }
 
@@ -247,6 +265,9 @@ impl Operation {
             Self::SetDefaults(_) => SET_DEFAULTS,
             Self::ChangeView(_) => CHANGE_VIEW,
             Self::Sync(_) => SYNC,
+            Self::ChangeHistory(_) => CHANGE_HISTORY,
+            Self::Revert(_) => REVERT,
+            Self::SetPresence(_) => SET_PRESENCE,
         }
     }
 
@@ -269,6 +290,9 @@ impl Operation {
             SET_DEFAULTS => SetDefaults::decode(&mut reader).map(Self::SetDefaults),
             CHANGE_VIEW => ChangeView::decode(&mut reader).map(Self::ChangeView),
             SYNC => ChangeSync::decode(&mut reader).map(Self::from),
+            CHANGE_HISTORY => ChangeHistory::decode(&mut reader).map(Self::ChangeHistory),
+            REVERT => Revert::decode(&mut reader).map(Self::Revert),
+            SET_PRESENCE => SetPresence::decode(&mut reader).map(Self::SetPresence),
             EVENT => Event::decode(&mut reader).map(Self::Event),
             CONNECT => Connect::decode(&mut reader).map(Self::Connect),
             DISCONNECT => Disconnect::decode(&mut reader).map(Self::Disconnect),
@@ -303,6 +327,7 @@ macro_rules! from_operations {
 }
 
 from_operations!(Put Delete DeleteFilter Event Connect Disconnect Redirect Subscribe Unsubscribe Release Progress CaughtUp Kick SetDefaults ChangeView);
+from_operations!(ChangeHistory Revert SetPresence);
 
 impl From<Transaction> for Operation {
     fn from(transaction: Transaction) -> Self {

@@ -67,6 +67,7 @@ impl Command {
         let transaction = match &self.operation {
             Operation::Transaction(transaction) => transaction,
             Operation::Sync(sync) => return sync.adds_data(),
+            Operation::Revert(revert) => return revert.topics.iter().any(|(_, value)| value.is_some()),
             other => return is_message(other),
         };
         transaction.steps().any(|step| match step {
@@ -201,6 +202,9 @@ const fn is_allowed(sender: Option<Sender>, operation: &Operation) -> bool {
         | Operation::Kick(_)
         | Operation::Security(_)
         | Operation::SetDefaults(_)
+        | Operation::ChangeHistory(_)
+        | Operation::Revert(_)
+        | Operation::SetPresence(_)
         | Operation::ChangeView(_)
         | Operation::Sync(_) => fence.is_none(),
         Operation::Disconnect(_)

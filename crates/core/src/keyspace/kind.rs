@@ -16,6 +16,8 @@ pub enum KeyKind {
     Defaults = 0x0A,
     /// The definitions of a view.
     Catalog = 0x0B,
+    /// The setting of presence.
+    Presence = 0x0C,
     /// A topic's record.
     Topic = 0x10,
     /// The remains of a deleted topic.
@@ -42,17 +44,20 @@ pub enum KeyKind {
     Sync = 0x40,
     /// The credentials of a job.
     Secret = 0x41,
+    /// Histories and their changes.
+    History = 0x50,
 }
 
 impl KeyKind {
     /// Every kind, in key order.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 21] = [
         Self::Meta,
         Self::Origin,
         Self::Member,
         Self::Security,
         Self::Defaults,
         Self::Catalog,
+        Self::Presence,
         Self::Topic,
         Self::Tombstone,
         Self::Change,
@@ -66,6 +71,7 @@ impl KeyKind {
         Self::Receipt,
         Self::Sync,
         Self::Secret,
+        Self::History,
     ];
 
     /// The kind with this byte.

@@ -10,6 +10,7 @@
 //! | 0x09 Security | 0x01; 0x02, user; 0x03, role; 0x04, token | [`SecurityRow`](security::SecurityRow) | once something was changed; the user, role or token exists | [`security`] |
 //! | 0x0A Defaults | stored topic | [`crate::command::Defaults`] | they are set | [`defaults`] |
 //! | 0x0B Catalog | name of a view | [`DefinedView`](catalog::DefinedView) | the view is defined | [`catalog`] |
+//! | 0x0C Presence | none | [`PresenceRow`](presence::PresenceRow) | presence is on, or its topics are being deleted | [`presence`] |
 //! | 0x10 Topic | stored topic | [`TopicRecord`] | the topic holds a value | [`topic`], [`record`] |
 //! | 0x11 Tombstone | stored topic | [`Tombstone`] | the topic was deleted recently | [`tombstone`] |
 //! | 0x12 Change | revision (u64), ordinal (u32) | stored topic | the topic has a record or a tombstone | [`change`] |
@@ -24,6 +25,7 @@
 //! | 0x30 Receipt | 0x01; 0x02, key; 0x03, log time (u64), key | totals; request and outcome; empty | a command with an idempotency key or a number was applied in the last ten minutes | [`receipt`] |
 //! | 0x40 Sync | table (u8), and its key | databases, documents, attachments | a database has them | [`sync`] |
 //! | 0x41 Secret | name of a job | its credentials | it has some | [`sync`] |
+//! | 0x50 History | table (u8), and its key | definitions, changes, earlier values | a history has them | [`history`] |
 //!
 //! A *stored topic* is a topic name with `/` as 0x00; see [`topic`] for the reason. [`scan`] reads topics by filter,
 //! prefix and range; [`plan`] determines the rows that a filter must visit.
@@ -35,12 +37,14 @@ pub mod change;
 pub mod defaults;
 pub mod expiry;
 pub mod group;
+pub mod history;
 pub mod kind;
 pub mod member;
 pub mod message;
 pub mod meta;
 pub mod origin;
 pub mod plan;
+pub mod presence;
 pub mod receipt;
 pub mod record;
 pub mod scan;

@@ -20,6 +20,7 @@ use bytes::{BufMut, Bytes};
 use super::buffer::shared_buffer;
 use crate::limits::METADATA_BYTES_MAX;
 use crate::metadata::Metadata;
+use crate::wire::{DecodeError, FieldReader};
 
 const VERSION: u8 = 1;
 
@@ -51,6 +52,21 @@ impl FormatError {
     pub(crate) const fn new(what: &'static str, why: &'static str) -> Self {
         Self { what, why }
     }
+}
+
+/// Reads all of `value`, which must begin with the byte `version`. `what` names it in the error.
+pub(super) fn read_versioned<T>(
+    value: &Bytes,
+    version: u8,
+    what: &'static str,
+    read: impl FnOnce(&mut FieldReader<'_>) -> Result<T, DecodeError>,
+) -> Result<T, FormatError> {
+    if value.first() != Some(&version) {
+        return Err(FormatError::new(what, "has an unknown version"));
+    }
+    let mut reader = FieldReader::new(value, 1..value.len());
+    let read = read(&mut reader).ok().filter(|_| reader.is_at_end());
+    read.ok_or(FormatError::new(what, "is malformed"))
 }
 
 /// The fields of a record that `apply` reads frequently, without the rest.

@@ -223,6 +223,35 @@ impl Scan {
         bytes_max: usize,
         out: &mut Vec<(TopicName, TopicRecord)>,
     ) -> Result<bool, StoreError> {
+        self.read(rows_max, bytes_max, &mut |key, value| {
+            let is_record = !value.is_empty();
+            if is_record {
+                out.push(row(key, value)?);
+            }
+            Ok(is_record)
+        })
+    }
+
+    /// As [`next_chunk`](Self::next_chunk), but also returns the topics that an earlier state lacks, and presents as empty rows.
+    ///
+    /// # Errors
+    /// As `next_chunk`.
+    pub fn next_chunk_with_absent(
+        &mut self,
+        rows_max: usize,
+        bytes_max: usize,
+        out: &mut Vec<(TopicName, Option<TopicRecord>)>,
+    ) -> Result<bool, StoreError> {
+        self.read(rows_max, bytes_max, &mut |key, value| {
+            out.push(match value.is_empty() {
+                true => (topic(key)?, None),
+                false => row(key, value).map(|(topic, record)| (topic, Some(record)))?,
+            });
+            Ok(true)
+        })
+    }
+
+    fn read(&mut self, rows_max: usize, bytes_max: usize, take: &mut impl Take) -> Result<bool, StoreError> {
         if self.is_exhausted() || rows_max == 0 {
             return Ok(!self.is_exhausted());
         }
@@ -231,7 +260,7 @@ impl Scan {
             self.exhaust();
             if let Some(value) = self.snapshot.get(&key)? {
                 self.rows_touched += 1;
-                out.push(row(&key, value)?);
+                take(&key, value)?;
             }
             return Ok(false);
         }
@@ -241,7 +270,7 @@ impl Scan {
             cost_left: CHUNK_COST_MAX,
         };
         while !self.is_exhausted() {
-            if self.read_range(&mut chunk, out)? == Reading::Chunk {
+            if self.read_range(&mut chunk, take)? == Reading::Chunk {
                 return Ok(!self.is_exhausted());
             }
         }
@@ -266,11 +295,7 @@ impl Scan {
 
     /// Opens one range at the current position and reads until the chunk is full, the range is exhausted, or opening
     /// another range is cheaper than skipping rows.
-    fn read_range(
-        &mut self,
-        chunk: &mut Chunk,
-        out: &mut Vec<(TopicName, TopicRecord)>,
-    ) -> Result<Reading, StoreError> {
+    fn read_range(&mut self, chunk: &mut Chunk, take: &mut impl Take) -> Result<Reading, StoreError> {
         let snapshot = Arc::clone(&self.snapshot);
         let mut rows = snapshot.range(&self.lower, Some(&self.upper), self.direction);
         self.seeks += 1;
@@ -309,10 +334,10 @@ impl Scan {
                 }
                 Mode::All | Mode::Exact(_) => (true, Next::Row),
             };
-            if matches {
+            let bytes = key.len() - 1 + value.len();
+            if matches && take(&key, value)? {
                 chunk.rows_left -= 1;
-                chunk.bytes_left = chunk.bytes_left.saturating_sub(key.len() - 1 + value.len());
-                out.push(row(&key, value)?);
+                chunk.bytes_left = chunk.bytes_left.saturating_sub(bytes);
             }
             jumping = next == Next::Target;
             stepped = 0;
@@ -376,6 +401,11 @@ impl fmt::Debug for Scan {
     }
 }
 
+/// Receives key and value of a matching row, and returns whether it counts towards the chunk.
+trait Take: FnMut(&Bytes, Bytes) -> Result<bool, StoreError> {}
+
+impl<F: FnMut(&Bytes, Bytes) -> Result<bool, StoreError>> Take for F {}
+
 /// The remaining limits of one call.
 struct Chunk {
     rows_left: usize,
@@ -420,9 +450,14 @@ fn range_of(prefix: Option<&TopicName>, start: Option<&TopicName>, end: Option<&
     (lower, upper)
 }
 
+/// Decodes the key of a stored row.
+pub(crate) fn topic(key: &Bytes) -> Result<TopicName, StoreError> {
+    topic_of_key(key).ok_or_else(|| StoreError(format!("{key:?} is not a valid topic key")))
+}
+
 /// Decodes the topic and record of a stored row.
 fn row(key: &Bytes, value: Bytes) -> Result<(TopicName, TopicRecord), StoreError> {
-    let topic = topic_of_key(key).ok_or_else(|| StoreError(format!("{key:?} is not a valid topic key")))?;
+    let topic = topic(key)?;
     let record = TopicRecord::parse(value)
         .map_err(|error| StoreError(format!("the record of {topic:?} is damaged: {error}")))?;
     Ok((topic, record))

@@ -99,6 +99,8 @@ impl State {
                 Item::Assign { limit } => self.assign(limit, &mut applied.assigned)?,
                 Item::DropReceipts { limit } => self.drop_receipts(limit)?,
                 Item::TendDatabases => self.tend_databases(&mut applied)?,
+                Item::TrimHistories => self.trim_histories()?,
+                Item::SweepPresence => self.sweep_presence(&mut applied)?,
                 Item::RaiseLevel(level) => {
                     level.check(FeatureLevel::KNOWN)?;
                     self.position.feature_level = self.position.feature_level.max(level);
@@ -110,6 +112,7 @@ impl State {
         }
         self.settle_groups()?;
         self.settle_sessions();
+        self.settle_histories()?;
         self.read_ahead.clear();
         invariants::assert_entry(&before, &self.position, &applied);
         Ok(applied)
@@ -222,6 +225,8 @@ impl State {
                 Operation::Security(change) => Ok(self.change_security(&change)),
                 Operation::SetDefaults(set) => Ok(self.set_defaults(set)),
                 Operation::ChangeView(change) => Ok(self.change_view(change)),
+                Operation::ChangeHistory(change) => Ok(self.change_history(change)),
+                Operation::SetPresence(set) => self.set_presence(set, applied),
                 Operation::Sync(sync) => self.change_sync(*sync, applied),
                 write => self.write(write, applied),
             };
@@ -267,6 +272,7 @@ impl State {
             Operation::Put(put) => self.put(put, MissingExpiry::Default, revision, changes)?,
             Operation::Delete(delete) => self.delete(delete, revision, changes)?,
             Operation::DeleteFilter(delete_filter) => self.delete_filter(delete_filter, revision, changes)?,
+            Operation::Revert(revert) => self.revert(revert, revision, changes)?,
             Operation::Event(event) => self.event(event, false, revision, changes),
             Operation::Blind(operation) => return self.write_at(revision, *operation, Sight::Blind, applied),
             Operation::Transaction(transaction) => return self.transact(*transaction, sight, applied),

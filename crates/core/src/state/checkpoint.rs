@@ -17,6 +17,7 @@ use super::{AppliedId, State, TombstoneBounds};
 use crate::feature::{FeatureLevel, UnknownLevel};
 use crate::keyspace::meta::{MEMBERSHIP_KEY, POSITION_KEY, Position};
 use crate::keyspace::origin::{origin_key, origin_of_key};
+use crate::keyspace::presence::{PRESENCE_KEY, PresenceRow};
 use crate::keyspace::{FormatError, KeyKind, OriginRow};
 use crate::limits::TOPIC_CACHE_BYTES_DEFAULT;
 use crate::store::{Direction, FrozenLayer, Layered, SortedChanges, Store, StoreError, TakeRow, WriteBatch, batch_of};
@@ -106,6 +107,12 @@ impl State {
             let (key, value) = row?;
             origins.insert(origin_of_key(&key)?, OriginRow::parse(&value)?);
         }
+        let histories = super::Histories::read(&*snapshot)?;
+        let presence = snapshot
+            .get(PRESENCE_KEY)?
+            .as_ref()
+            .map(PresenceRow::parse)
+            .transpose()?;
         let mut state = Self {
             layer: Layered::new(base),
             read_ahead: BTreeMap::new(),
@@ -121,6 +128,9 @@ impl State {
             databases: super::Databases::read(&*snapshot)?,
             jobs: super::sync::read_jobs(&*snapshot)?,
             receipts: super::receipt::read_totals(&*snapshot)?,
+            stored_histories: histories.clone(),
+            histories,
+            presence: presence.unwrap_or_default(),
             membership,
             changed: Changed::default(),
             sessions: Sessions::default(),

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::rows::{Current, TopicKey};
-use super::{ApplyError, Change, ChangeKind, DeleteCause, Deletion, State};
+use super::{ApplyError, Change, DeleteCause, Deletion, State};
 use crate::keyspace::expiry::{expiry_key, expiry_of_key};
 use crate::keyspace::record::FormatError;
 use crate::keyspace::tombstone::{tombstone_age_key, tombstone_age_of_key, tombstone_key};
@@ -13,6 +13,7 @@ use crate::limits::{
     COMPACTION_CHUNK_TOMBSTONES_MAX, EXPIRY_CHUNK_TOPICS_MAX, TOMBSTONE_AGE_MIN_US, TOMBSTONE_REVISIONS_MIN,
 };
 use crate::metadata::Metadata;
+use crate::position::MessagePosition;
 use crate::store::{Direction, StoreError, StoreSnapshot};
 
 /// Where the indexes by expiry and by age begin. Both lose rows at their front, and the store passes over each deleted row until
@@ -74,7 +75,6 @@ impl State {
                 return Err(FormatError::new("index by expiry", "contradicts the record").into());
             }
             let timestamp_us = record.head.timestamp_us;
-            self.bury(&topic, key, &current, revision, ordinal, timestamp_us)?;
             let deletion = Deletion {
                 timestamp_us,
                 publisher: Bytes::new(),
@@ -82,11 +82,12 @@ impl State {
                 qos: 2,
                 cause: DeleteCause::Expired,
             };
+            let kind = self.bury(&topic, key, &current, MessagePosition { revision, ordinal }, deletion)?;
             changes.push(Change {
                 revision,
                 ordinal,
                 topic,
-                kind: ChangeKind::Delete(Box::new(deletion)),
+                kind,
             });
         }
         Ok(())

@@ -52,9 +52,11 @@ impl State {
         self.position.compacted_revision = revision;
         self.restart_databases();
         self.pause_restored_jobs();
-        self.groups_skip(RevisionGap {
+        let gap = RevisionGap {
             after: former,
             through: revision,
-        });
+        };
+        self.groups_skip(gap);
+        self.histories.skip_revisions(gap);
     }
 }

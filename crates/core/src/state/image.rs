@@ -3,7 +3,8 @@
 //!
 //! | kinds | in the image | why |
 //! |---|---|---|
-//! | Origin, Security, Defaults, Catalog, Topic, Tombstone, Session, Subscription, Will, Group, Message, Receipt, Sync | yes | the digest includes them |
+//! | Origin, Security, Defaults, Catalog, Topic, Tombstone, Session, Subscription, Will, Group, Message, Receipt, Sync, Presence | yes | the digest includes them |
+//! | History | unless it is [left out](StateSnapshot::without_histories) | the digest includes it |
 //! | Change, Expiry, TombstoneAge | no | [`push_indexed`] creates them from topics and tombstones |
 //! | Member | yes, but not in a new data directory | the digest includes it; the desired membership belongs to one cluster |
 //! | Secret | no | a backup must not give access to other servers; the digest leaves it out |
@@ -24,9 +25,10 @@ use crate::keyspace::expiry::expiry_key;
 use crate::keyspace::member::{MemberKey, MemberRow, TokenRow, member_of_key};
 use crate::keyspace::meta::Position;
 use crate::keyspace::origin::{origin_key, origin_of_key};
+use crate::keyspace::presence::PresenceRow;
 use crate::keyspace::security::SecurityRow;
 use crate::keyspace::tombstone::tombstone_age_key;
-use crate::keyspace::{FormatError, KeyKind, OriginRow, Tombstone, TopicRecord};
+use crate::keyspace::{FormatError, KeyKind, OriginRow, Tombstone, TopicRecord, history};
 use crate::store::{Direction, StoreError, StoreSnapshot, WriteBatch};
 
 /// The part of an image to which the rows of a kind belong.
@@ -37,7 +39,7 @@ enum Part {
     /// The incarnation and sequence of each node's batches.
     Origins,
     /// Sessions with their subscriptions and wills, groups and stored messages; users, roles and tokens; defaults;
-    /// views; receipts; databases.
+    /// views; receipts; databases; presence; histories.
     Sessions,
     /// The desired membership of the cluster.
     Members,
@@ -60,6 +62,8 @@ const fn part_of(kind: KeyKind) -> Part {
         | KeyKind::Defaults
         | KeyKind::Catalog
         | KeyKind::Receipt
+        | KeyKind::Presence
+        | KeyKind::History
         | KeyKind::Sync => Part::Sessions,
         KeyKind::Meta | KeyKind::Change | KeyKind::Expiry | KeyKind::TombstoneAge | KeyKind::Secret => Part::Left,
     }
@@ -117,7 +121,10 @@ impl StateSnapshot {
         let (mut rows, mut bytes) = (Vec::new(), 0);
         for kind in KeyKind::ALL {
             let (lower, upper) = kind.range();
-            if upper[..] <= *after || part_of(kind) == Part::Left {
+            if upper[..] <= *after
+                || part_of(kind) == Part::Left
+                || kind == KeyKind::History && self.histories.have_no_rows()
+            {
                 continue;
             }
             let in_memory = (kind == KeyKind::Origin).then(|| self.origin_rows());
@@ -309,6 +316,8 @@ fn validate(key: &Bytes, value: &Bytes) -> Result<(), ImageError> {
             MemberKey::Token(_) => drop(TokenRow::parse(value)?),
         },
         Some(KeyKind::Security) => drop(SecurityRow::parse(key, value)?),
+        Some(KeyKind::Presence) => drop(PresenceRow::parse(value)?),
+        Some(KeyKind::History) => history::validate(key, value)?,
         Some(KeyKind::Defaults) => drop(parse_defaults(key, value)?),
         Some(KeyKind::Catalog) => drop(DefinedView::parse(key, value)?),
         Some(KeyKind::Group) if key.starts_with(&BACKLOG_PREFIX) => drop(BacklogRow::parse(key, value)?),

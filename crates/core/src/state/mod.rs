@@ -22,12 +22,13 @@
 //! | `defaults` | expiry for a subtree |
 //! | `catalog` | the definitions of views |
 //! | `sync` | databases, and the revisions of their documents |
+//! | `history` | earlier values, and the state at an earlier revision |
 //! | `winner` | the newest timestamp wins: the exact rule |
 //! | `expire` | the leader's housekeeping: expired values and old tombstones |
 //! | `rows` | a topic's row with its indexes, counts and digest |
 //! | `topic_cache` | the size of the cache that saves writes a read, and loading it |
 //! | `lookups` | reading the topics of an entry before it is applied |
-//! | `session` | the connections, subscriptions and cursors of sessions; wills |
+//! | `session` | the connections, subscriptions and cursors of sessions; wills and presence |
 //! | `messages` | storing messages until all sessions have received them |
 //! | `backlog`, `trim` | dropping them, filter by filter; at lower feature levels, oldest first |
 //! | `appended` | new entries of backlogs, until they are written together |
@@ -83,6 +84,8 @@
 //!     is completed.
 //! 17. A command whose key has a receipt changes nothing, and gets the stored outcome. The numbers of a writer take effect in
 //!     rising order.
+//! 18. A change enters the history of its topic in the same step. So does a write without a condition that loses by its timestamp: it
+//!     takes a revision, unless the history has it already.
 
 mod alter;
 mod appended;
@@ -97,6 +100,7 @@ mod expire;
 mod founding;
 mod group;
 mod group_rows;
+mod history;
 mod image;
 mod interest;
 mod invariants;
@@ -122,6 +126,8 @@ mod waiting;
 mod winner;
 mod write;
 
+#[cfg(test)]
+mod history_test;
 #[cfg(test)]
 mod image_test;
 #[cfg(test)]
@@ -151,6 +157,7 @@ pub use self::digest::Digest;
 pub use self::expire::TombstoneBounds;
 pub use self::founding::{founding_id, founding_position};
 pub use self::group::Group;
+pub use self::history::{Histories, HistoryError, HistoryRefusal, Horizon, JournalEntry, Past, Reverted};
 pub use self::image::{ImageError, ImageSum, push_indexed};
 pub use self::interest::BacklogSize;
 pub use self::lookups::Lookups;
@@ -172,6 +179,7 @@ use crate::keyspace::OriginRow;
 use crate::keyspace::catalog::Catalog;
 pub use crate::keyspace::meta::AppliedId;
 use crate::keyspace::meta::Position;
+use crate::keyspace::presence::PresenceRow;
 use crate::keyspace::receipt::ReceiptTotals;
 pub use crate::keyspace::{InFlight, LiveConnection, Session, SubscriptionRow};
 use crate::security::Directory;
@@ -201,6 +209,12 @@ pub struct State {
     databases: Databases,
     /// Written like `members`.
     jobs: Jobs,
+    /// Shared with snapshots.
+    histories: Histories,
+    /// As `histories` were last written into the layer, which is after each entry.
+    stored_histories: Histories,
+    /// Written like `members`.
+    presence: PresenceRow,
     /// Written like `members`.
     receipts: ReceiptTotals,
     /// Bytes of stored values that transactions and documents of the current entry have read.

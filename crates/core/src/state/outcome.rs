@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use super::{PatchError, SecurityRefusal, SyncRefusal, Transacted};
+use super::{HistoryRefusal, PatchError, Reverted, SecurityRefusal, SyncRefusal, Transacted};
 use crate::command::{BatchId, Event};
 use crate::keyspace::TopicRecord;
 use crate::metadata::Metadata;
@@ -11,8 +11,8 @@ use crate::topic::TopicName;
 
 /// The outcome of an operation. It is the same on every node.
 ///
-/// Only `Synced`, `Applied`, `Deleted`, `DeletedMany` of at least one topic and `Published`, alone or within `Transacted`, are visible
-/// to subscribers; all others change no topic. The end of a session may also publish its will. Changes of views have the
+/// Only `Synced`, `Reverted`, `Applied`, `Deleted`, `DeletedMany` of at least one topic and `Published`, alone or within `Transacted`, are visible
+/// to subscribers; all others change no topic. The end of a session may also publish its will. Changes of views, histories and presence have the
 /// outcomes of writes and deletes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
@@ -101,6 +101,10 @@ pub enum Outcome {
     TooManyDefaults,
     /// No further view, or none with a function, can be defined.
     TooManyViews,
+    /// This change of a history or of presence is not possible.
+    HistoryRefused(HistoryRefusal),
+    /// The result of a revert.
+    Reverted(Reverted),
     /// A database or document was changed as requested, or was so already. A new winner has changed its topic.
     Synced,
     /// Documents were revised.

@@ -7,6 +7,7 @@
 //! - its position is in the index of changes, and that of its tombstone in the index by age (see [`super::recent`]);
 //! - a record that expires has one row in the index of expiry;
 //! - a superseded record is stored as a message if a session waits for it (see [`super::messages`]);
+//! - a write enters the history of its topic, as a deletion does in [`State::bury`] (see [`super::history`]);
 //! - what was read ahead of a topic is forgotten when the topic changes (see [`super::lookups`]).
 
 use bytes::Bytes;
@@ -15,6 +16,7 @@ use super::digest::{RowSum, row_hash};
 use super::{ApplyError, State};
 use crate::command::Batch;
 use crate::keyspace::expiry::expiry_key;
+use crate::keyspace::history::Version;
 use crate::keyspace::tombstone::tombstone_key;
 use crate::keyspace::topic::put_topic_key;
 use crate::keyspace::{FormatError, RecordHead, Tombstone, TopicRecord, topic_key};
@@ -193,6 +195,7 @@ impl State {
         record: &TopicRecord,
     ) -> Result<(), ApplyError> {
         self.read_ahead.remove(key.stored());
+        self.record_change(topic, &key, current, || Version::current(record.clone()))?;
         let new = StoredRecord::of(&key, record);
         let (old_hash, expired_at_us) = match current {
             Current::Record(old) => {

@@ -14,6 +14,7 @@ use super::recent::RecentRows;
 use super::session::Kept;
 use super::waiting::damaged;
 use super::{AppliedId, Digest, Members, Session, State};
+use crate::command::Presence;
 use crate::keyspace::catalog::Catalog;
 use crate::keyspace::meta::Position;
 use crate::keyspace::origin::origin_key;
@@ -66,6 +67,10 @@ pub struct StateSnapshot {
     pub(super) catalog: Arc<Catalog>,
     pub(super) databases: super::Databases,
     pub(super) jobs: super::Jobs,
+    pub(super) histories: super::Histories,
+    pub(super) presence: Option<Presence>,
+    /// Set by [`Past::as_of`](super::Past::as_of): the topics are read from here.
+    pub(super) earlier: Option<Arc<dyn StoreSnapshot>>,
     pub(super) membership: Option<Bytes>,
     pub(super) sessions: OrdMap<Bytes, Kept>,
     pub(super) groups: Groups,
@@ -144,6 +149,9 @@ impl State {
             catalog: Arc::clone(&self.catalog),
             databases: self.databases.clone(),
             jobs: self.jobs.clone(),
+            histories: self.histories.clone(),
+            presence: self.presence.setting.clone(),
+            earlier: None,
             membership: self.membership.clone(),
             sessions: self.sessions.by_client(),
             connection_count: self.sessions.connection_count(),
@@ -158,8 +166,9 @@ impl State {
 /// Kinds of rows in the digest of topics, in addition to origins.
 const OF_TOPICS: [KeyKind; 2] = [KeyKind::Topic, KeyKind::Tombstone];
 
-/// Kinds of rows in the digest of sessions, which also covers the desired members, accounts, defaults, views, receipts and databases.
-const OF_SESSIONS: [KeyKind; 11] = [
+/// Kinds of rows in the digest of sessions, which also covers the desired members, accounts, defaults, views, receipts, databases,
+/// presence and histories.
+const OF_SESSIONS: [KeyKind; 13] = [
     KeyKind::Member,
     KeyKind::Security,
     KeyKind::Defaults,
@@ -171,6 +180,8 @@ const OF_SESSIONS: [KeyKind; 11] = [
     KeyKind::Message,
     KeyKind::Receipt,
     KeyKind::Sync,
+    KeyKind::Presence,
+    KeyKind::History,
 ];
 
 impl StateSnapshot {
@@ -199,13 +210,13 @@ impl StateSnapshot {
     /// Reads `selection` in `direction`. The scan holds its own snapshot.
     #[must_use]
     pub fn scan(&self, selection: Selection, direction: Direction) -> Scan {
-        Scan::new(Arc::new(self.store.clone()), selection, direction)
+        Scan::new(self.topic_rows(), selection, direction)
     }
 
     /// As [`scan`](Self::scan), beginning after `last`.
     #[must_use]
     pub fn resume_scan(&self, selection: Selection, direction: Direction, last: &TopicName) -> Scan {
-        Scan::resume_after(Arc::new(self.store.clone()), selection, direction, last)
+        Scan::resume_after(self.topic_rows(), selection, direction, last)
     }
 
     /// The latest changes of topics after the position (`revision`, `ordinal`), oldest first, at most `rows_max`. Fewer
@@ -344,11 +355,16 @@ impl StateSnapshot {
         Ok(())
     }
 
+    fn topic_rows(&self) -> Arc<dyn StoreSnapshot> {
+        self.earlier.clone().unwrap_or_else(|| Arc::new(self.store.clone()))
+    }
+
     fn record(&self, topic_key: &[u8]) -> Result<Option<TopicRecord>, StoreError> {
-        self.store
-            .get(topic_key)?
-            .map(|value| TopicRecord::parse(value).map_err(damaged))
-            .transpose()
+        let row = match &self.earlier {
+            Some(earlier) => earlier.get(topic_key)?.filter(|row| !row.is_empty()),
+            None => self.store.get(topic_key)?,
+        };
+        row.map(|value| TopicRecord::parse(value).map_err(damaged)).transpose()
     }
 
     fn tombstone_row(&self, stored_topic: &[u8]) -> Result<Option<Tombstone>, StoreError> {

@@ -9,10 +9,13 @@ use super::rows::{Current, StoredRecord, TopicKey};
 use super::winner::{compare_delete, condition_failed, not_newer};
 use super::{ApplyError, Change, ChangeKind, DeleteCause, Deletion, Outcome, State};
 use crate::command::{Delete, DeleteFilter, Event, Put};
+use crate::keyspace::history::{Version, VersionContent};
 use crate::keyspace::scan::{Scan, Selection};
 use crate::keyspace::{RecordFields, Tombstone};
 use crate::limits::DELETE_FILTER_TOPICS_MAX;
 use crate::metadata::Metadata;
+use crate::planted::{Bug, planted};
+use crate::position::MessagePosition;
 use crate::store::Direction;
 use crate::topic::TopicName;
 
@@ -25,6 +28,8 @@ pub(super) enum MissingExpiry {
     Default,
     /// That of the value that it replaces.
     Stays,
+    /// This time, or none.
+    At(Option<u64>),
 }
 
 impl State {
@@ -48,7 +53,12 @@ impl State {
                 }
                 match self.compare_put(&put, timestamp_us, &key, &current)? {
                     Ordering::Greater => timestamp_us,
-                    order => return Ok(not_newer(order, put.condition, &current)),
+                    order => {
+                        let outcome = not_newer(order, put.condition, &current);
+                        return self.record_late(&put.topic, outcome, revision, |position| {
+                            late_value(&put, timestamp_us, position)
+                        });
+                    }
                 }
             }
         };
@@ -60,6 +70,7 @@ impl State {
         let after = |expiry_s| self.expires_at_us(expiry_s);
         let expires_at_us = match (put.expiry_s, expiry, &current) {
             (Some(expiry_s), ..) => Some(after(expiry_s)),
+            (None, MissingExpiry::At(time_us), _) => time_us,
             (None, ..) if put.never_expires => None,
             (None, MissingExpiry::Stays, Current::Record(record)) => record.head.expires_at_us,
             (None, ..) => self.default_expiry_s(&put.topic).map(after),
@@ -104,6 +115,22 @@ impl State {
     }
 }
 
+/// The version of a put that has lost by its timestamp.
+fn late_value(put: &Put, timestamp_us: u64, MessagePosition { revision, ordinal }: MessagePosition) -> Version {
+    let fields = RecordFields {
+        revision,
+        ordinal,
+        created_revision: revision,
+        timestamp_us,
+        expires_at_us: None,
+        qos: put.qos,
+        publisher: &put.publisher,
+        metadata: &put.metadata,
+        payload: &put.payload,
+    };
+    Version::current(fields.encode())
+}
+
 /// An empty retained message of a topic that holds no value is delivered like any message, and nothing is stored
 /// [MQTT-3.3.1-10, MQTT-3.3.1-11 of 3.1.1].
 fn event_of(delete: Delete) -> Event {
@@ -141,12 +168,16 @@ impl State {
                 }
                 match compare_delete(timestamp_us, &current) {
                     Ordering::Greater => timestamp_us,
-                    order => return Ok(not_newer(order, delete.condition, &current)),
+                    order => {
+                        let outcome = not_newer(order, delete.condition, &current);
+                        let deletion =
+                            |position| Version::new(timestamp_us, position, VersionContent::Deleted(delete.publisher));
+                        return self.record_late(&delete.topic, outcome, revision, deletion);
+                    }
                 }
             }
         };
         let ordinal = self.take_ordinal(revision, changes);
-        self.bury(&delete.topic, key, &current, revision, ordinal, timestamp_us)?;
         let deletion = Deletion {
             timestamp_us,
             publisher: delete.publisher,
@@ -154,11 +185,18 @@ impl State {
             qos: delete.qos,
             cause: DeleteCause::Client,
         };
+        let kind = self.bury(
+            &delete.topic,
+            key,
+            &current,
+            MessagePosition { revision, ordinal },
+            deletion,
+        )?;
         changes.push(Change {
             revision,
             ordinal,
             topic: delete.topic,
-            kind: ChangeKind::Delete(Box::new(deletion)),
+            kind,
         });
         Ok(Outcome::Deleted { revision })
     }
@@ -169,22 +207,33 @@ impl State {
         topic: &TopicName,
         key: TopicKey,
         current: &Current,
-        revision: u64,
-        ordinal: u32,
-        timestamp_us: u64,
-    ) -> Result<(), ApplyError> {
-        let deleted_at_us = self.position.log_time_us;
-        self.store_tombstone(
-            topic,
-            key,
-            current,
-            &Tombstone {
-                revision,
-                ordinal,
+        position: MessagePosition,
+        deletion: Deletion,
+    ) -> Result<ChangeKind, ApplyError> {
+        let timestamp_us = deletion.timestamp_us;
+        let version = || match (deletion.cause, current) {
+            (DeleteCause::Expired, Current::Record(record)) => Version::new(
+                timestamp_us.max(record.head.expires_at_us.unwrap_or(0)),
+                position,
+                VersionContent::Expired,
+            ),
+            _ => Version::new(
                 timestamp_us,
-                deleted_at_us,
-            },
-        )
+                position,
+                VersionContent::Deleted(deletion.publisher.clone()),
+            ),
+        };
+        if !(planted(Bug::Unrecorded) && position.ordinal > 0) {
+            self.record_change(topic, &key, current, version)?;
+        }
+        let tombstone = Tombstone {
+            revision: position.revision,
+            ordinal: position.ordinal,
+            timestamp_us,
+            deleted_at_us: self.position.log_time_us,
+        };
+        self.store_tombstone(topic, key, current, &tombstone)?;
+        Ok(ChangeKind::Delete(Box::new(deletion)))
     }
 }
 
@@ -227,7 +276,6 @@ impl State {
                 let current = Current::Record(StoredRecord::of(&key, &record));
                 let timestamp_us = self.stamp(&current);
                 let ordinal = self.take_ordinal(revision, changes);
-                self.bury(&topic, key, &current, revision, ordinal, timestamp_us)?;
                 let deletion = Deletion {
                     timestamp_us,
                     publisher: delete.publisher.clone(),
@@ -235,11 +283,12 @@ impl State {
                     qos: 2,
                     cause: DeleteCause::Client,
                 };
+                let kind = self.bury(&topic, key, &current, MessagePosition { revision, ordinal }, deletion)?;
                 changes.push(Change {
                     revision,
                     ordinal,
                     topic,
-                    kind: ChangeKind::Delete(Box::new(deletion)),
+                    kind,
                 });
                 count += 1;
             }

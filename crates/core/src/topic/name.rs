@@ -85,6 +85,19 @@ impl TopicName {
         !text.contains(['+', '#']) && character::check(text).is_ok()
     }
 
+    /// `text` as one level: `/`, `%` and the characters that a name cannot contain are percent-encoded.
+    #[must_use]
+    pub fn encode_level(text: &str) -> String {
+        let mut level = String::new();
+        for character in text.split_inclusive(|_| true) {
+            match Self::may_contain(character) && !matches!(character, "/" | "%") {
+                true => level.push_str(character),
+                false => level.extend(character.bytes().map(|byte| format!("%{byte:02X}"))),
+            }
+        }
+        level
+    }
+
     /// The text.
     pub fn as_str(&self) -> &str {
         // Checked on construction; without `unsafe` the compiler requires a second check.

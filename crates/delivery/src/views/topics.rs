@@ -91,14 +91,7 @@ fn level_of(element: &Value) -> String {
         Value::String(text) if Value::parse(text).is_err() => text.clone(),
         other => other.to_string(),
     };
-    let mut level = String::new();
-    for character in text.split_inclusive(|_| true) {
-        match TopicName::may_contain(character) && !matches!(character, "/" | "%") {
-            true => level.push_str(character),
-            false => level.extend(character.bytes().map(|byte| format!("%{byte:02X}"))),
-        }
-    }
-    level
+    TopicName::encode_level(&text)
 }
 
 /// The inverse of [`level_of`].

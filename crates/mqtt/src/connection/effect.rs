@@ -38,7 +38,7 @@ pub enum Effect {
         /// The command to replicate, with its sender. It owns its bytes, so it does not keep the read buffer in memory.
         command: Command,
     },
-    /// Run the transaction that the client has published to `$db/txn`, and publish its answer. The driver then calls
+    /// Run the request that the client has published to `$db/txn` or `$db/history`, and publish its answer. The driver then calls
     /// [`Connection::on_outcome`](super::Connection::on_outcome). The connection reads no further input until then.
     Transact {
         /// Returned with the outcome.

@@ -88,6 +88,7 @@ use self::inbound::Inbound;
 use self::inflight::Inflight;
 use self::pace::Pace;
 use self::pending::Subscriptions;
+pub use self::publish::HISTORY_TOPIC;
 pub use self::refused::{FilterLimit, RefusedFilters};
 pub use self::settings::ConnectionSettings;
 pub use self::subscribe::{NewSubscription, Subscription, SubscriptionOptions};

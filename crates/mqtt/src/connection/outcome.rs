@@ -113,6 +113,8 @@ impl From<ProposeResult> for Verdict {
             | Outcome::Deferred
             | Outcome::DefaultsChanged { .. }
             | Outcome::TooManyDefaults
+            | Outcome::HistoryRefused(_)
+            | Outcome::Reverted(_)
             | Outcome::TooManyViews
             | Outcome::Synced
             | Outcome::Revised { .. }

@@ -16,9 +16,11 @@ use crate::reason::ReasonCode;
 
 /// The topic to which clients publish transactions.
 const TRANSACTION_TOPIC: &str = "$db/txn";
+/// The topic to which they publish requests for earlier values.
+pub const HISTORY_TOPIC: &str = "$db/history";
 
-fn is_transaction(topic: &TopicName) -> bool {
-    topic.as_bytes() == TRANSACTION_TOPIC
+fn is_request(topic: &TopicName) -> bool {
+    topic.as_bytes() == TRANSACTION_TOPIC || topic.as_bytes() == HISTORY_TOPIC
 }
 
 /// The response to a PUBLISH that is not executed.
@@ -52,7 +54,7 @@ impl Connection {
             _ => Answer::None,
         };
         match operation {
-            Ok(Operation::Event(event)) if answer == Answer::None && !is_transaction(&event.topic) => {
+            Ok(Operation::Event(event)) if answer == Answer::None && !is_request(&event.topic) => {
                 out.push(Effect::PublishEvent(event));
             }
             Ok(operation) => {
@@ -105,7 +107,7 @@ impl Connection {
         let fence = self.session.fence;
         let sender = Sender { fence, packet_id };
         out.push(match operation {
-            Operation::Event(request) if is_transaction(&request.topic) => {
+            Operation::Event(request) if is_request(&request.topic) => {
                 self.is_transacting = true;
                 let request = Box::new(request);
                 Effect::Transact { token, sender, request }
@@ -209,7 +211,7 @@ impl Connection {
             ));
         }
         let topic = self.topic(publish)?;
-        if is_read_only(&topic) && (publish.retain || !is_transaction(&topic)) {
+        if is_read_only(&topic) && (publish.retain || !is_request(&topic)) {
             let detail = "topics that begin with $ are read-only for clients".to_owned();
             return Err(Refusal::Answer(ReasonCode::NotAuthorized, detail));
         }

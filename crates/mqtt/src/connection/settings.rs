@@ -71,7 +71,7 @@ impl Default for ConnectionSettings {
             keep_alive_max_s: u16::MAX,
             connect_timeout_ms: limits::CONNECT_TIMEOUT_MS,
             pending_bytes_max: limits::PENDING_BYTES_MAX,
-            assigned_client_id_prefix: "banyan-".to_owned(),
+            assigned_client_id_prefix: banyan_core::command::ASSIGNED_CLIENT_ID_PREFIX.to_owned(),
             publish_rate_max: 0,
             refuse_wildcards: false,
             wildcards_max: 0,

@@ -22,6 +22,9 @@ use banyan_security::{Access, Readable};
 use super::{ListError, Search};
 use crate::needle::Needle;
 
+/// The node of a cursor that reads an earlier state, which every node has in its histories. No member has this id.
+pub(super) const ANY_NODE: u64 = 0;
+
 const VERSION: u8 = 1;
 const FLAG_DESCENDING: u8 = 1;
 const FLAG_NO_VALUES: u8 = 2;
@@ -110,6 +113,12 @@ impl Cursor {
     /// [`ListError::InvalidCursor`]: `text` is not a cursor, or was changed.
     pub(super) fn decode(text: &str) -> Result<(Self, Option<String>), ListError> {
         Self::read(text).ok_or(ListError::InvalidCursor)
+    }
+
+    /// The revision of the list, if it reads an earlier state from histories.
+    #[must_use]
+    pub fn as_of(&self) -> Option<u64> {
+        (self.node_id == ANY_NODE).then_some(self.position.revision)
     }
 
     /// The parameters of the list that the cursor continues.

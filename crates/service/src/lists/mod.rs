@@ -42,7 +42,7 @@ use banyan_runtime::leases::Leases;
 use banyan_security::{Access, Readable};
 
 pub use self::children::{Child, Children};
-use self::cursor::ListPosition;
+use self::cursor::{ANY_NODE, ListPosition};
 pub use self::cursor::{Cursor, Listing};
 use self::page::LocalPages;
 pub use self::page::{PAGE_BYTES_MAX, Page, Row, row_bytes};
@@ -203,11 +203,17 @@ impl Lists {
         Ok(Ok(cursor))
     }
 
-    /// Continues a list from `cursor`. The rules of the moment apply, since cursors can be forged.
+    /// Continues a list from `cursor`. The rules of the moment apply, since cursors can be forged. `earlier` is the state
+    /// [as of](Cursor::as_of) which it reads.
     ///
     /// # Errors
     /// [`ListError::Expired`] if this node should have the snapshot but does not; [`ListError::Storage`].
-    pub fn resume(self: &Arc<Self>, access: &Arc<Access>, cursor: Cursor) -> Result<List, ListError> {
+    pub fn resume(
+        self: &Arc<Self>,
+        access: &Arc<Access>,
+        cursor: Cursor,
+        earlier: Option<StateSnapshot>,
+    ) -> Result<List, ListError> {
         let Cursor {
             node_id,
             position,
@@ -217,7 +223,7 @@ impl Lists {
         let is_own = node_id == self.replica.node_id();
         let (listing, revision) = (position.listing.clone(), position.revision);
         // Snapshots of the same revision are identical on all nodes.
-        let snapshot = self.leases.get(revision);
+        let snapshot = earlier.or_else(|| self.leases.get(revision));
         if is_own && listing.selects_node_topics() {
             let scan = self.scan_node_topics(&listing, Some(&position.after))?;
             let scan = readable.narrow(position.skip_branch(scan));
@@ -386,7 +392,8 @@ impl List {
     }
 
     fn cursor(&self, after: &TopicName, branch_levels: u16) -> String {
-        if let Some(snapshot) = &self.snapshot {
+        let is_earlier = self.snapshot.as_ref().is_some_and(StateSnapshot::is_earlier);
+        if let Some(snapshot) = self.snapshot.as_ref().filter(|_| !is_earlier) {
             self.lists.leases.keep(snapshot.revision, snapshot.clone());
         }
         let position = ListPosition {
@@ -396,7 +403,7 @@ impl List {
             branch_levels,
         };
         let cursor = Cursor {
-            node_id: self.node_id,
+            node_id: if is_earlier { ANY_NODE } else { self.node_id },
             position,
             search: self.search.clone(),
         };

@@ -13,6 +13,7 @@
 //! | `respond` | responses and errors |
 //! | `topics` | reads and writes of topics |
 //! | `feeds` | feeds of changes and of messages |
+//! | `history` | histories, earlier values and reverts |
 //! | `sessions` | MQTT sessions and the messages that wait for them |
 //! | `cluster` | the cluster and its nodes |
 //! | `views` | definitions of views, their rows and feeds |
@@ -35,6 +36,7 @@ mod couch;
 mod extract;
 mod fallback;
 mod feeds;
+pub(crate) mod history;
 mod layers;
 mod openapi;
 mod respond;

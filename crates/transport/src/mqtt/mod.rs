@@ -9,7 +9,7 @@
 //! | `held` | CONNECTs that wait for a leader |
 //! | `turns` | bounds on the commands of sessions that are under way |
 //! | `subscribe` | SUBSCRIBE and UNSUBSCRIBE |
-//! | `transaction` | requests to `$db/txn` and their answers |
+//! | `transaction` | requests to `$db/txn` and `$db/history`, and their answers |
 //! | `write_id` | messages that count once, however often they are sent |
 //! | `buffers` | read and write buffers, allocated only while they contain data |
 //! | `large_packets` | counts large incoming packets against the input budget |

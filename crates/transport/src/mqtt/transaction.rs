@@ -1,4 +1,5 @@
-//! Transactions as request and response (§4.10): a PUBLISH to `$db/txn` has the body of `POST /v1/transactions`.
+//! Transactions as request and response (§4.10): a PUBLISH to `$db/txn` has the body of `POST /v1/transactions`. One to
+//! `$db/history` has the parameters of `GET /v1/history`.
 //!
 //! The answer, or the problem, is an event of the requester itself to its Response Topic. The request is acknowledged after that.
 
@@ -11,13 +12,14 @@ use banyan_core::metadata::{Metadata, MetadataBuilder};
 use banyan_core::security::Action;
 use banyan_core::state::Outcome;
 use banyan_core::topic::TopicName;
-use banyan_mqtt::connection::{ProposeResult, Token};
+use banyan_mqtt::connection::{HISTORY_TOPIC, ProposeResult, Token};
 use banyan_security::Refused;
 use banyan_service::ProposeError;
 use futures_util::future::BoxFuture;
 
 use super::task::Task;
 use super::write_id;
+use crate::http::history::values::answer_request;
 use crate::request::failure::Failure;
 use crate::request::transaction::Layout;
 use crate::request::{Requester, record_bytes_max, transaction};
@@ -75,7 +77,7 @@ impl ResponseFields {
         Ok(Self {
             topic: topic
                 .filter(|topic| !topic.is_reserved())
-                .ok_or("response-topic-invalid: a transaction needs a Response Topic that does not begin with $")?,
+                .ok_or("response-topic-invalid: a request needs a Response Topic that does not begin with $")?,
             of_answer: metadata("application/json")?,
             of_problem: metadata(PROBLEM_JSON)?,
         })
@@ -122,9 +124,16 @@ async fn serve(
         .require_topic(Action::Event, &fields.topic)
         .map_err(ProposeError::Refused)?;
     let room = (response_bytes_max as usize).saturating_sub(fields.topic.len() + fields.of_problem.as_bytes().len());
-    let answered = match prepare(requester, request).await {
-        Err(failure) => Err(failure),
-        Ok((transaction, layout)) => {
+    let prepared = match request.topic.as_bytes() == HISTORY_TOPIC {
+        true => None,
+        false => Some(prepare(requester, request).await),
+    };
+    let answered = match prepared {
+        None => answer_request(requester, &request.payload, room)
+            .await
+            .map(|answer| (answer, ProposeResult::Answered)),
+        Some(Err(failure)) => Err(failure),
+        Some(Ok((transaction, layout))) => {
             match transaction::commit(
                 requester,
                 transaction,
@@ -134,7 +143,9 @@ async fn serve(
             .await
             {
                 Ok(outcome @ (Outcome::Fenced | Outcome::Duplicate)) => return Ok(ProposeResult::Outcome(outcome)),
-                Ok(outcome) => layout.answer(access, &outcome, room).map(|answer| (answer, outcome)),
+                Ok(outcome) => layout
+                    .answer(access, &outcome, room)
+                    .map(|answer| (answer, ProposeResult::Outcome(outcome))),
                 Err(error @ (ProposeError::Full(_) | ProposeError::Refused(Refused::Denied(_)))) => {
                     Err(Failure::not_written(access, error))
                 }
@@ -143,7 +154,7 @@ async fn serve(
         }
     };
     let (payload, metadata, result) = match answered {
-        Ok((answer, outcome)) => (answer, fields.of_answer, ProposeResult::Outcome(outcome)),
+        Ok((answer, result)) => (answer, fields.of_answer, result),
         Err(failure) => (
             failure.into_json_within(room),
             fields.of_problem,

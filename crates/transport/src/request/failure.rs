@@ -2,7 +2,7 @@
 
 use banyan_api::problem::{Problem, ProblemKind};
 use banyan_core::limits::{DEFAULTS_MAX, TRANSACTION_EXAMINED_BYTES_MAX};
-use banyan_core::state::{Outcome, PatchError, SyncRefusal};
+use banyan_core::state::{HistoryRefusal, Outcome, PatchError, SyncRefusal};
 use banyan_core::store::StoreError;
 use banyan_core::topic::{TopicFilterError, TopicNameError};
 use banyan_security::{Access, LoginError, Refused};
@@ -128,6 +128,10 @@ impl Failure {
                 };
                 Self::new(kind, sentence(&refusal))
             }
+            Outcome::HistoryRefused(refusal @ HistoryRefusal::PresenceChanging) => {
+                Self::unavailable(&sentence(&refusal))
+            }
+            Outcome::HistoryRefused(refusal) => Self::new(ProblemKind::HistoryRefused, sentence(&refusal)),
             Outcome::TooLate => {
                 Self::unavailable("The write was not committed in time and was dropped. Send it again.")
             }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::presence::Attendance;
 use crate::command::{BatchId, Connect, ReplayFrom, Will};
 use crate::keyspace::session::session_key;
 use crate::keyspace::{LiveConnection, Session};
@@ -85,6 +86,11 @@ impl State {
         if let Some(will) = due_will {
             self.publish_will(client_id, credential.as_ref(), will, applied)?;
         }
+        self.announce(
+            &connect.client_id,
+            Attendance::Online(connect.credential.as_ref()),
+            applied,
+        )?;
         Ok(Outcome::Connected { fence, session_present })
     }
 

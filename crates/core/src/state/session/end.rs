@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::connect::closed;
+use super::presence::Attendance;
 use crate::command::{Disconnect, Kick};
 use crate::keyspace::Session;
 use crate::keyspace::session::seconds_after;
@@ -33,6 +34,15 @@ impl State {
             session.has_will = false;
         }
         self.end_connection(&old, session, applied)?;
+        self.announce(
+            client_id,
+            if disconnect.publishes_will {
+                Attendance::Lost
+            } else {
+                Attendance::Closed
+            },
+            applied,
+        )?;
         Ok(Outcome::SessionChanged)
     }
 
@@ -43,6 +53,9 @@ impl State {
         };
         applied.closed.extend(closed(&session, CloseReason::Kicked));
         self.end_session(&session, applied)?;
+        if session.connection.is_some() {
+            self.announce(&session.client_id, Attendance::Closed, applied)?;
+        }
         Ok(Outcome::SessionChanged)
     }
 
@@ -72,7 +85,8 @@ impl State {
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
         applied.closed.extend(closed(session, reason));
-        self.end_connection(session, session.clone(), applied)
+        self.end_connection(session, session.clone(), applied)?;
+        self.announce(&session.client_id, Attendance::Lost, applied)
     }
 
     /// Ends the connection of `session`; `old` is the session before the change. The session ends too, or starts to

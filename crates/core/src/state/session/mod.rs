@@ -10,6 +10,7 @@
 //! | `end` | ends a connection or the whole session |
 //! | `will` | publishes wills like any other message |
 //! | `subscribe` | subscriptions |
+//! | `presence` | the topics that show which clients are connected |
 //! | `progress` | messages to the client |
 //! | `inbound` | QoS 2 messages from the client |
 //! | `open` | reads the sessions when a store is opened |
@@ -32,6 +33,7 @@ mod holders;
 mod inbound;
 mod kept;
 mod open;
+mod presence;
 mod progress;
 mod replace;
 mod subscribe;

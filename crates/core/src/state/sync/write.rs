@@ -10,6 +10,7 @@ use crate::keyspace::{RecordFields, TopicRecord};
 use crate::limits::{HISTORY_REVS, REV_COST_BYTES};
 use crate::metadata::Metadata;
 use crate::planted::{Bug, planted};
+use crate::position::MessagePosition;
 use crate::state::rows::{Current, TopicKey};
 use crate::state::{Applied, ApplyError, Change, ChangeKind, DeleteCause, Deletion, Outcome, State};
 use crate::sync::{Content, Rev, RevTree};
@@ -130,14 +131,14 @@ impl State {
             self.store_record(&topic, key, &current, &record)?;
             ChangeKind::Put { record, qos: QOS }
         } else {
-            self.bury(&topic, key, &current, revision, ordinal, timestamp_us)?;
-            ChangeKind::Delete(Box::new(Deletion {
+            let deletion = Deletion {
                 timestamp_us,
                 publisher,
                 metadata: Metadata::empty(),
                 qos: QOS,
                 cause: DeleteCause::Client,
-            }))
+            };
+            self.bury(&topic, key, &current, MessagePosition { revision, ordinal }, deletion)?
         };
         let change = Change {
             revision,

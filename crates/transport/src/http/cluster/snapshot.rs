@@ -34,7 +34,7 @@ const RATE_DEFAULT: u64 = 32 * 1024 * 1024;
 
 /// Streams a backup.
 pub(crate) async fn get(http: Caller, RawQuery(query): RawQuery) -> Answer {
-    let query = Query::parse(query.as_deref(), &["consistency", "at_least", "rate"])?;
+    let query = Query::parse(query.as_deref(), &["consistency", "at_least", "rate", "history"])?;
     let rate = query.number::<u64>("rate")?.unwrap_or(RATE_DEFAULT);
     let Ok(slot) = http.snapshots.clone().try_acquire_owned() else {
         return Err(Failure::new(
@@ -43,7 +43,10 @@ pub(crate) async fn get(http: Caller, RawQuery(query): RawQuery) -> Answer {
              node.",
         ));
     };
-    let read = consistency::read(&http, &query).await?;
+    let mut read = consistency::read(&http, &query).await?;
+    if !query.flag("history", true)? {
+        read.snapshot = read.snapshot.without_histories();
+    }
     let mut headers = HeaderMap::new();
     describe(&read.snapshot, &mut headers);
     read.annotate(&mut headers);

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri};
+use axum::response::IntoResponse;
 use banyan_core::state::StateSnapshot;
 use banyan_service::Consistency;
 
 use super::query::Query;
 use crate::http::Http;
-use crate::http::respond::problem::Failure;
+use crate::http::respond::problem::{Answer, Failure};
 
 /// The age of a local read, seconds.
 pub(crate) const BANYAN_STALENESS: HeaderName = HeaderName::from_static("banyan-staleness");
@@ -74,4 +75,16 @@ pub(crate) async fn read(http: &Http, query: &Query) -> Result<Read, Failure> {
         staleness,
         is_linearizable: consistency == Consistency::Linearizable,
     })
+}
+
+/// Answers a request whose only parameter is its consistency, with what `select` returns for the state.
+pub(crate) async fn respond<T: IntoResponse>(
+    http: &Http,
+    uri: &Uri,
+    select: impl FnOnce(&StateSnapshot) -> Result<T, Failure>,
+) -> Answer {
+    let read = read(http, &Query::parse(uri.query(), &["consistency", "at_least"])?).await?;
+    let mut response = select(&read.snapshot)?.into_response();
+    read.annotate(response.headers_mut());
+    Ok(response)
 }

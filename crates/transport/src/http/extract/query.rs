@@ -7,12 +7,16 @@
 use std::collections::BTreeSet;
 use std::str::FromStr;
 
+use banyan_api::timestamp::parse_date;
+use banyan_api::url::encode;
 use banyan_budget::Conditions;
 use banyan_core::store::Direction;
+use banyan_core::timestamp::parse_timestamp_us;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_document::Condition;
 use banyan_service::needle::Needle;
 use percent_encoding::percent_decode_str;
+use serde_json::{Map, Value};
 
 use crate::http::respond::problem::Failure;
 
@@ -68,6 +72,27 @@ impl Query {
             pairs.push(decode(name, value, name == "filter")?);
         }
         Ok(Self(pairs))
+    }
+
+    /// The members of a JSON object as parameters.
+    pub(crate) fn of_json(members: &Map<String, Value>, allowed: &[&str]) -> Result<Self, Failure> {
+        let pair = |(name, value): (&String, &Value)| {
+            format!(
+                "{}={}",
+                encode(name),
+                encode(&value.as_str().map_or_else(|| value.to_string(), str::to_owned))
+            )
+        };
+        let pairs: Vec<_> = members.iter().filter(|(_, value)| !value.is_null()).map(pair).collect();
+        Self::parse(Some(&pairs.join("&")), allowed)
+    }
+
+    /// A parameter that is a point in time, as microseconds since the Unix epoch.
+    pub(crate) fn time(&self, name: &str) -> Result<Option<u64>, Failure> {
+        // The `+` of an offset arrives as a space unless it is encoded.
+        self.get(name)
+            .map(|text| parse_time(&text.replace(' ', "+")).map_err(|advice| Failure::parameter(name, advice)))
+            .transpose()
     }
 
     /// The value of a parameter.
@@ -158,6 +183,12 @@ impl Query {
     pub(crate) fn filter(&self) -> Result<Option<TopicFilter>, Failure> {
         Ok(self.get("filter").map(TopicFilter::parse).transpose()?)
     }
+}
+
+/// Parses Unix time in any unit, or a date with time and offset.
+pub(crate) fn parse_time(text: &str) -> Result<u64, &'static str> {
+    let time_us = parse_timestamp_us(text).ok().flatten().or_else(|| parse_date(text));
+    time_us.ok_or("write Unix time, or a date with time and offset such as 2026-12-01T08:00Z.")
 }
 
 fn split(raw: Option<&str>) -> impl Iterator<Item = (&str, &str)> {

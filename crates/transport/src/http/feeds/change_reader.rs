@@ -1,13 +1,16 @@
 //! Reads the changes that one client requests and may read, and waits for further ones.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use banyan_api::changes::ChangeItem;
 use banyan_api::record::Record;
+use banyan_core::keyspace::TopicRecord;
+use banyan_core::keyspace::history::Version;
 use banyan_core::position::MessagePosition;
-use banyan_core::state::{ChangeRow, StateSnapshot};
+use banyan_core::state::{ChangeRow, HistoryError, JournalEntry, StateSnapshot};
 use banyan_core::store::StoreError;
-use banyan_core::topic::TopicFilter;
+use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_document::Condition;
 use banyan_index::meets;
 use banyan_runtime::blocking;
@@ -16,6 +19,7 @@ use banyan_service::Service;
 use banyan_service::feeds::ChangeWatch;
 
 use super::changes::Position;
+use crate::http::history::{self, Coverage};
 use crate::http::respond::render;
 use crate::http::respond::render::Shown;
 
@@ -27,6 +31,8 @@ const NEAR_REVISIONS: u64 = 1_024;
 const CHUNK_BYTES: usize = 256 * 1024;
 /// Other tasks continue on another thread while more than this is rendered, bytes.
 const INLINE_BYTES_MAX: usize = 64 * 1024;
+/// Interval at which a reader of every change looks for late values, of which no watch is notified.
+const LATE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The size at which a read ends.
 #[derive(Clone, Copy)]
@@ -48,6 +54,8 @@ pub(crate) struct ChangeReader {
     shown: Shown,
     /// Values must meet it; deletions need not.
     pub(crate) condition: Option<Condition>,
+    /// Set if it reads every change, from histories: what those cover.
+    pub(crate) every: Option<Coverage>,
     /// Set when it first waits. It remains sufficient, because `readable` only shrinks.
     watch: Option<ChangeWatch>,
     /// It has too many topics to read by topic.
@@ -71,6 +79,7 @@ impl ChangeReader {
             readable,
             shown,
             condition: None,
+            every: None,
             watch: None,
             is_wide: false,
             position,
@@ -83,11 +92,18 @@ impl ChangeReader {
         let watch = self
             .watch
             .get_or_insert_with(|| service.feeds().watch_changes(&self.readable));
-        service.feeds().wait_for_change(watch, position).await;
+        let change = service.feeds().wait_for_change(watch, position);
+        match self.every {
+            Some(_) => drop(tokio::time::timeout(LATE_INTERVAL, change).await),
+            None => change.await,
+        }
     }
 
-    /// Whether `snapshot` still contains all changes that the reader needs, including deletions.
+    /// Whether `snapshot` still contains all changes that the reader needs, including deletions. For histories, `read` checks it.
     pub(crate) fn can_continue_in(&mut self, snapshot: &StateSnapshot) -> bool {
+        if self.every.is_some() {
+            return true;
+        }
         self.skip_unmatched(snapshot);
         self.position.is_complete_in(snapshot)
     }
@@ -136,7 +152,7 @@ impl ChangeReader {
         snapshot: &StateSnapshot,
         bounds: Bounds,
         out: &mut Vec<ChangeItem>,
-    ) -> Result<(usize, bool), StoreError> {
+    ) -> Result<(usize, bool), HistoryError> {
         let (mut bytes, mut examined) = (0, 0);
         // A feed may stay open for days: the rules of the moment apply.
         let readable = self.access.readable_of_any(&self.filters);
@@ -147,6 +163,9 @@ impl ChangeReader {
         if readable != self.readable {
             self.position.rules = readable.mark();
             self.readable = readable;
+        }
+        if self.every.is_some() {
+            return blocking::read(true, || self.read_every(snapshot, bounds, out));
         }
         let mut unyielded_rows = 0;
         loop {
@@ -159,7 +178,10 @@ impl ChangeReader {
             }
             let (rows, may_be_more) = blocking::read(snapshot.may_block() || self.condition.is_some(), || {
                 let (rows, may_be_more) = self.read_chunk(snapshot, chunk_rows)?;
-                let rows = Vec::from_iter(rows.into_iter().map(|row| (self.selects(&row), row)));
+                let rows = Vec::from_iter(
+                    rows.into_iter()
+                        .map(|row| (self.selects(&row.topic, row.record.as_ref()), row)),
+                );
                 Ok::<_, StoreError>((rows, may_be_more))
             })?;
             for (is_selected, row) in rows {
@@ -193,6 +215,51 @@ impl ChangeReader {
         Ok((bytes, false))
     }
 
+    /// As [`read`](Self::read), from the journals of histories.
+    fn read_every(
+        &mut self,
+        snapshot: &StateSnapshot,
+        bounds: Bounds,
+        out: &mut Vec<ChangeItem>,
+    ) -> Result<(usize, bool), HistoryError> {
+        let past = snapshot.past(self.readable.filters())?;
+        self.every = Some(Coverage::of(&past));
+        let (mut bytes, mut examined) = (0, 0);
+        let after = self.position.in_history(&past)?;
+        self.position = Position {
+            revision: after.revision,
+            ordinal: after.ordinal,
+            base: 0,
+            ..self.position
+        };
+        while out.len() < bounds.rows && bytes < bounds.bytes && examined < bounds.examined {
+            let entries = past.changes_after(self.message_position(), CHUNK_ROWS, CHUNK_BYTES, |topic| {
+                self.readable.contains(topic)
+            })?;
+            if entries.is_empty() {
+                (self.position.revision, self.position.ordinal) = (snapshot.revision, u32::MAX);
+                return Ok((bytes, false));
+            }
+            for JournalEntry { row, version } in entries {
+                if out.len() == bounds.rows {
+                    break;
+                }
+                (self.position.revision, self.position.ordinal) =
+                    (row.stamp.position.revision, row.stamp.position.ordinal);
+                examined += render::weight(1, version.as_ref().map_or(0, Version::bytes));
+                if let Some(version) = version.filter(|version| self.selects(&row.topic, version.record())) {
+                    bytes += row.topic.len() + version.bytes();
+                    out.push(ChangeItem {
+                        cursor: self.position.to_string(),
+                        committed_at: Some(row.committed_at_us),
+                        ..history::item(&row.topic, &version, self.shown)
+                    });
+                }
+            }
+        }
+        Ok((bytes, true))
+    }
+
     /// The next changes, which include those of its topics, and whether more may follow. Far behind, a reader of a few topics reads
     /// only these, so that the traffic of others costs it nothing.
     fn read_chunk(&mut self, snapshot: &StateSnapshot, rows_max: usize) -> Result<(Vec<ChangeRow>, bool), StoreError> {
@@ -213,10 +280,9 @@ impl ChangeReader {
         snapshot.changes_within(after, rows_max, CHUNK_BYTES)
     }
 
-    fn selects(&self, row: &ChangeRow) -> bool {
-        let tested = self.condition.as_ref().zip(row.record.as_ref());
-        self.readable.contains(&row.topic)
-            && tested.is_none_or(|(condition, record)| meets(condition, &row.topic, record))
+    fn selects(&self, topic: &TopicName, record: Option<&TopicRecord>) -> bool {
+        let tested = self.condition.as_ref().zip(record);
+        self.readable.contains(topic) && tested.is_none_or(|(condition, record)| meets(condition, topic, record))
     }
 
     fn item(&self, row: &ChangeRow) -> ChangeItem {
@@ -234,6 +300,7 @@ impl ChangeReader {
             cursor: self.position.to_string(),
             deleted: row.record.is_none(),
             record,
+            ..ChangeItem::default()
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A slow reader receives only the latest of several changes of a topic, but in the same order and with the same final
 //! state as every other reader. `feed=normal` returns one page. `longpoll` does the same, but waits for a first change.
-//! `continuous` and `eventsource` are streams (see `feed`).
+//! `continuous` and `eventsource` are streams (see `feed`). With `every`, all changes are read from histories instead.
 //!
 //! A browser's `EventSource` never reconnects after a status other than 200 (HTML standard, §9.2.3). So
 //! `feed=eventsource` returns no temporary errors, and none about `Last-Event-ID`, which the browser sends without the
@@ -17,7 +17,7 @@ use banyan_api::changes::ChangesPage;
 use banyan_api::list::{LIMIT_DEFAULT, LIMIT_MAX};
 use banyan_api::problem::ProblemKind;
 use banyan_core::position::MessagePosition;
-use banyan_core::state::StateSnapshot;
+use banyan_core::state::{HistoryError, Past, StateSnapshot};
 use banyan_service::lists::PAGE_BYTES_MAX;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
@@ -29,6 +29,7 @@ use crate::http::access::Caller;
 use crate::http::extract::consistency;
 use crate::http::extract::consistency::Read;
 use crate::http::extract::query::Query;
+use crate::http::history::Coverage;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::render::Shown;
 use crate::http::respond::{gzip, render};
@@ -53,6 +54,7 @@ pub(crate) const PARAMETERS: &[&str] = &[
     "filter",
     "where",
     "since",
+    "every",
     "feed",
     "limit",
     "values",
@@ -146,6 +148,15 @@ impl Position {
         self.base >= snapshot.compacted_revision || snapshot.has_deletions_after(MessagePosition { revision, ordinal })
     }
 
+    /// The position after which `past` is read: for a reader without data, the horizon.
+    pub(crate) fn in_history(&self, past: &Past) -> Result<MessagePosition, HistoryError> {
+        let position = match *self {
+            Self { revision: 0, .. } => MessagePosition::end_of(past.horizon().revision),
+            Self { revision, ordinal, .. } => MessagePosition { revision, ordinal },
+        };
+        past.check(position).map(|()| position)
+    }
+
     /// Whether a reader who now has the mark `rules` could read as much before this position. Otherwise it begins again.
     const fn is_of(&self, rules: u32) -> bool {
         self.rules == 0 || self.rules == rules
@@ -235,14 +246,23 @@ async fn respond(http: &Caller, query: &Query, headers: &HeaderMap, kind: Kind, 
     };
     let readable = http.access.readable_of_any(&filters);
     let rules = readable.mark();
+    let past = query
+        .flag("every", false)?
+        .then(|| read.snapshot.past(readable.filters()))
+        .transpose()?;
+    let check = |position: &Position| match &past {
+        Some(past) => position.in_history(past).map(drop).map_err(Failure::from),
+        None if can_resume(position, &read) => Ok(()),
+        None => Err(cannot_resume(position, &read.snapshot)),
+    };
     let (mut position, reset) = match last_event_id {
-        Some(id) => resume(id, query, &read, rules),
+        Some(id) => resume(id, query, &read.snapshot, |position| {
+            check(position).is_ok() && position.is_of(rules)
+        }),
         None => {
             let since = query.get("since").unwrap_or("0");
             let position = Position::parse(since, &read.snapshot)?;
-            if !can_resume(&position, &read) {
-                return Err(cannot_resume(&position, &read.snapshot));
-            }
+            check(&position)?;
             // A plain revision, such as that of a list, does not contain the rights with which it was read.
             let is_plain = since.parse::<u64>().is_ok();
             match position.is_of(rules)
@@ -254,9 +274,10 @@ async fn respond(http: &Caller, query: &Query, headers: &HeaderMap, kind: Kind, 
         }
     };
     position.rules = rules;
-    let shown = Shown::of(http, query, query.flag("values", true)?)?;
+    let shown = Shown::of(&http.service, query, query.flag("values", true)?)?;
     let mut reader = ChangeReader::new(Arc::clone(&http.access), filters, readable, shown, position);
     reader.condition = condition;
+    reader.every = past.map(|past| Coverage::of(&past));
     let mut response = match kind {
         Kind::Normal => normal(http, &read, reader, limit).await?,
         Kind::LongPoll(timeout) => {
@@ -309,10 +330,14 @@ fn kind(query: &Query) -> Result<Kind, Failure> {
 /// The position after the event `id`, the last one that a browser has received. If `id` is too old or invalid: the
 /// start, announced by a `reset` with an empty id. After an empty id the browser repeats its original request. If that
 /// contains `since`, the id of the `reset` is that of the start instead.
-fn resume(id: &HeaderValue, query: &Query, read: &Read, rules: u32) -> (Position, Option<Reset>) {
-    let snapshot = &read.snapshot;
+fn resume(
+    id: &HeaderValue,
+    query: &Query,
+    snapshot: &StateSnapshot,
+    is_usable: impl Fn(&Position) -> bool,
+) -> (Position, Option<Reset>) {
     let known = id.to_str().ok().and_then(|id| Position::parse(id, snapshot).ok());
-    if let Some(position) = known.filter(|position| can_resume(position, read) && position.is_of(rules)) {
+    if let Some(position) = known.filter(is_usable) {
         return (position, None);
     }
     let start = Position::start(snapshot);
@@ -375,11 +400,14 @@ async fn page_of(
     };
     let (bytes, more) = reader.read(snapshot, bounds, &mut items).await?;
     let weight = render::weight(items.len(), bytes);
+    let Coverage { horizon, partial } = reader.every.unwrap_or_default();
     let page = ChangesPage {
         revision: snapshot.revision,
         items,
         next: reader.position.to_string(),
         more,
+        horizon,
+        partial,
     };
     Ok((page, weight))
 }

@@ -222,7 +222,9 @@ impl Feed {
             examined: TURN_EXAMINED_MAX,
         };
         let read = self.reader.read(snapshot, bounds, &mut items).await;
-        let (bytes, more) = read.map_err(|_| Ended::Broken("the node cannot read its storage"))?;
+        let (bytes, more) = read.map_err(|_| {
+            Ended::Broken("the node cannot read its storage, or the history no longer has the next changes")
+        })?;
         self.remaining -= items.len();
         let format = self.format;
         let encoding = render::run(render::weight(0, bytes / 2), move || {

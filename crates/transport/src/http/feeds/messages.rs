@@ -33,7 +33,7 @@ pub(crate) async fn get(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
     }
     http.require_some_of_each(&filters)?;
     let rate = query.number_up_to("rate", RATE_MAX)?.unwrap_or(RATE_DEFAULT);
-    let shown = Shown::of(&http, &query, query.flag("values", true)?)?;
+    let shown = Shown::of(&http.service, &query, query.flag("values", true)?)?;
     if http.service.drain().is_draining() {
         return Err(Failure::unavailable(
             "This node is shutting down and accepts no new streams. Use another node.",

@@ -4,23 +4,23 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use banyan_api::problem::ProblemKind;
 use banyan_runtime::blocking;
+use banyan_service::Service;
 use serde::Serialize;
 
 use super::problem::{Answer, Failure};
-use crate::http::Http;
 use crate::http::extract::query::Query;
 pub(crate) use crate::request::record::{Shown, item, payload, user_properties};
 
 impl Shown {
     /// What `query` requests by `preview`, `details`, `qos` and `json`.
-    pub(in crate::http) fn of(http: &Http, query: &Query, values: bool) -> Result<Self, Failure> {
+    pub(in crate::http) fn of(service: &Service, query: &Query, values: bool) -> Result<Self, Failure> {
         Ok(Self {
             values,
             preview: query.number("preview")?,
             details: query.flag("details", false)?,
             qos: query.flag("qos", false)?,
             json: query.flag("json", true)?,
-            names: http.service.control_names(),
+            names: service.control_names(),
         })
     }
 }

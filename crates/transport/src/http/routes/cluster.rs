@@ -64,11 +64,10 @@ pub(super) fn members() -> Vec<Route> {
     let history = call("get_history", "Read the recent load").returns::<ClusterHistory>();
     let list = call("list_members", "List members").returns::<Members>();
     let backup = call("get_snapshot", "Download a backup")
-        .with(&[query(
-            "rate",
-            Number,
-            "Bytes per second: 32 MiB by default, 0 for no limit.",
-        )])
+        .with(&[
+            query("rate", Number, "Bytes per second: 32 MiB by default, 0 for no limit."),
+            query("history", Flag, "`false` leaves the histories out."),
+        ])
         .with(CONSISTENCY)
         .responds(
             200,

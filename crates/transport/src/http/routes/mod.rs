@@ -2,11 +2,12 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `reads`, `writes`, `views`, `sync`, `security`, `cluster` | the parts of the table |
+//! | `reads`, `writes`, `history`, `views`, `sync`, `security`, `cluster` | the parts of the table |
 //! | `input` | refuses or names the input that a route does not take |
 //! | `parameters` | parameters and headers that several routes have |
 
 mod cluster;
+mod history;
 mod input;
 mod parameters;
 mod reads;
@@ -147,12 +148,13 @@ impl Checks {
 }
 
 /// All routes, by section.
-pub(super) fn table() -> [(&'static str, Vec<Route>); 10] {
+pub(super) fn table() -> [(&'static str, Vec<Route>); 11] {
     [
         ("reads", reads::topics()),
         ("feeds", reads::feeds()),
         ("writes", writes::topics()),
         ("defaults", writes::defaults()),
+        ("history", history::routes()),
         ("views", views::routes()),
         ("sync", sync::routes()),
         ("security", security::routes()),

@@ -23,7 +23,7 @@ pub(super) const LIMIT: Parameter = query(
     Number,
     "Items per page: 1 to 10,000, by default 1,000. A stream has no default and no maximum.",
 );
-const WHERE: Parameter = query(
+pub(super) const WHERE: Parameter = query(
     "where",
     Text,
     "Only values that meet this condition, such as `$.temp > 30 && $.unit == 'C'`.",
@@ -40,6 +40,19 @@ const PAYLOADS: &[Parameter] = &[
     query("values", Flag, "`false` omits the payloads."),
     query("preview", Number, "Cuts payloads after this many bytes."),
     JSON,
+];
+
+const AS_OF: &[Parameter] = &[
+    query(
+        "as_of",
+        Number,
+        "Reads the topics with a history as they were at this revision.",
+    ),
+    query(
+        "as_of_time",
+        Text,
+        "The same at a time: Unix time in any unit, or ISO 8601 with an offset.",
+    ),
 ];
 
 pub(super) const FEED: &[Parameter] = &[
@@ -123,11 +136,17 @@ fn get_topic() -> Description {
             header("Banyan-Expires", Text, "When it expires, Unix seconds."),
             header("Banyan-Publisher", Text, "The client or user that wrote it."),
         ])
-        .fails(&[InvalidTopic, TopicNotFound, ConditionFailed])
+        .with(AS_OF)
+        .sets(&[header(
+            "Banyan-As-Of",
+            Number,
+            "With `as_of` or `as_of_time`: the revision that was read.",
+        )])
+        .fails(&[InvalidTopic, TopicNotFound, ConditionFailed, NoHistory, HistoryTooOld])
 }
 
 /// Adds the parameters of all lists of records.
-fn of_records(description: Description) -> Description {
+pub(super) fn of_records(description: Description) -> Description {
     description
         .with(&[LIMIT, DETAILS])
         .with(PAYLOADS)
@@ -177,7 +196,8 @@ fn list_topics() -> Description {
             ],
         )
         .fails(&[InvalidFilter, InvalidCursor, CursorExpired])
-        .fails(&[InvalidTopic, TopicNotFound])
+        .with(AS_OF)
+        .fails(&[InvalidTopic, TopicNotFound, NoHistory, HistoryTooOld])
 }
 
 fn list_children(description: Description) -> Description {
@@ -196,7 +216,8 @@ fn list_children(description: Description) -> Description {
         ])
         .explained("Each child has its record, if it holds a value, and the number of topics beneath it.")
         .returns::<ChildrenPage>()
-        .fails(&[InvalidTopic, InvalidCursor, CursorExpired])
+        .with(AS_OF)
+        .fails(&[InvalidTopic, InvalidCursor, CursorExpired, NoHistory, HistoryTooOld])
 }
 
 fn get_changes() -> Description {
@@ -222,7 +243,12 @@ fn get_changes() -> Description {
                 (EVENT_STREAM, schema::<String>),
             ],
         )
-        .fails(&[InvalidFilter, SinceTooOld])
+        .with(&[query(
+            "every",
+            Flag,
+            "Each change of the topics with a history, not only the latest; by default from the horizon on.",
+        )])
+        .fails(&[InvalidFilter, SinceTooOld, NoHistory, HistoryTooOld])
 }
 
 fn sample_messages() -> Description {

@@ -4,8 +4,10 @@
 //! |---|---|
 //! | `clients` | list, show and end the sessions of clients |
 //! | `groups` | groups of shared subscriptions |
+//! | `presence` | the topics that show which clients are connected |
 //! | `backlogs` | stored messages by filter |
 
 pub(super) mod backlogs;
 pub(super) mod clients;
 pub(super) mod groups;
+pub(super) mod presence;

@@ -47,7 +47,11 @@ pub async fn list(http: Caller, uri: Uri) -> Answer {
         uri.query(),
         &["filter", "after", "limit", "json", "consistency", "at_least"],
     )?;
-    let (filter, after, shown) = (query.filter()?, query.topic("after")?, Shown::of(&http, &query, true)?);
+    let (filter, after, shown) = (
+        query.filter()?,
+        query.topic("after")?,
+        Shown::of(&http.service, &query, true)?,
+    );
     let limit = query.number_up_to("limit", PAGE_TOPICS)?.unwrap_or(PAGE_TOPICS);
     http.require_some(filter.as_ref())?;
     let read = consistency::read(&http, &query).await?;

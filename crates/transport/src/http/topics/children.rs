@@ -11,6 +11,8 @@ use banyan_service::lists::{Child, List, Listing};
 use super::{list, single};
 use crate::http::access::Caller;
 use crate::http::extract::query::Query;
+use crate::http::history::Coverage;
+use crate::http::history::moment::{self};
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::render::Shown;
 use crate::http::respond::{gzip, render};
@@ -19,7 +21,7 @@ use crate::http::respond::{gzip, render};
 const PATH_PREFIX: &str = "/v1/children/";
 
 /// All parameters; the first one is for topics that are not in the path.
-const PARAMETERS: [&str; 13] = [
+const PARAMETERS: [&str; 15] = [
     "topic",
     "start",
     "limit",
@@ -31,6 +33,8 @@ const PARAMETERS: [&str; 13] = [
     "details",
     "qos",
     "json",
+    "as_of",
+    "as_of_time",
     "consistency",
     "at_least",
 ];
@@ -56,11 +60,14 @@ async fn answer(http: &Caller, parent: Option<&str>, query: &Query, headers: &He
             format_args!("write a number from 1 to {BENEATH_MAX}."),
         ));
     }
-    let (mut list, read) = match query.get("cursor") {
-        Some(cursor) => (resume(http, cursor, parent, query).await?, None),
+    let (mut list, coverage, read) = match query.get("cursor") {
+        Some(cursor) => {
+            let (list, coverage) = resume(http, cursor, parent, query).await?;
+            (list, coverage, None)
+        }
         None => list::begin(http, listing(parent, query)?, query).await?,
     };
-    let shown = Shown::of(http, query, list.listing().values)?;
+    let shown = Shown::of(&http.service, query, list.listing().values)?;
     let mut turn = http.service.budgets().pages.take_soon().await?;
     let found = list.next_children(parent, limit, beneath_max, &mut turn).await?;
     let last = found.items.last().filter(|_| found.more && keeps_snapshot);
@@ -73,6 +80,8 @@ async fn answer(http: &Caller, parent: Option<&str>, query: &Query, headers: &He
         items: found.items.iter().map(|child| item(child, shown)).collect(),
         next,
         more: (!keeps_snapshot).then_some(found.more),
+        horizon: coverage.horizon,
+        partial: coverage.partial,
     })
     .await?;
     if let Some(read) = read {
@@ -115,7 +124,7 @@ fn listing(parent: Option<&str>, query: &Query) -> Result<Listing, Failure> {
 }
 
 /// Continues from a cursor, which must be one of the same topic.
-async fn resume(http: &Caller, cursor: &str, parent: Option<&str>, query: &Query) -> Result<List, Failure> {
+async fn resume(http: &Caller, cursor: &str, parent: Option<&str>, query: &Query) -> Result<(List, Coverage), Failure> {
     let (own_prefix, own_end) = bounds(parent)?;
     let cursor = http.service.lists().decode_cursor(cursor).await??;
     let Listing {
@@ -128,7 +137,7 @@ async fn resume(http: &Caller, cursor: &str, parent: Option<&str>, query: &Query
     if query.get("start").is_some() || query.get("values").is_some() {
         return Err(Failure::parameter("cursor", "contains start and values; omit them."));
     }
-    Ok(http.service.lists().resume(&http.access, cursor)?)
+    moment::resume(http, cursor, query).await
 }
 
 fn item(child: &Child, shown: Shown) -> children::Child {

@@ -9,8 +9,7 @@ use axum::response::IntoResponse;
 use banyan_api::defaults::{self as api, DefaultsChanged, DefaultsList, SubtreeDefaults};
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{Defaults, SetDefaults};
-use banyan_core::state::{Outcome, StateSnapshot};
-use serde::Serialize;
+use banyan_core::state::Outcome;
 
 use super::single::topic_of_path;
 use crate::http::access::Caller;
@@ -24,22 +23,23 @@ use crate::request::require_upgrade;
 const PATH_PREFIX: &str = "/v1/defaults/";
 
 pub(crate) async fn list(http: Caller, uri: Uri) -> Answer {
-    read(&http, &uri, |snapshot| {
-        Ok(DefaultsList {
+    consistency::respond(&http, &uri, |snapshot| {
+        Ok(Json(DefaultsList {
             revision: snapshot.revision,
             items: snapshot.defaults().iter().map(render).collect(),
-        })
+        }))
     })
     .await
 }
 
 pub(crate) async fn get(http: Caller, uri: Uri) -> Answer {
     let topic = topic_of_path(&uri, PATH_PREFIX)?;
-    read(&http, &uri, |snapshot| {
+    consistency::respond(&http, &uri, |snapshot| {
         snapshot
             .defaults()
             .get_key_value(topic.as_str())
             .map(render)
+            .map(Json)
             .ok_or_else(not_found)
     })
     .await
@@ -56,18 +56,6 @@ pub(crate) async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) 
 
 pub(crate) async fn delete(http: Caller, uri: Uri) -> Answer {
     set(&http, &uri, None).await
-}
-
-async fn read<T: Serialize>(
-    http: &Caller,
-    uri: &Uri,
-    select: impl FnOnce(&StateSnapshot) -> Result<T, Failure>,
-) -> Answer {
-    let query = Query::parse(uri.query(), &["consistency", "at_least"])?;
-    let read = consistency::read(http, &query).await?;
-    let mut response = Json(select(&read.snapshot)?).into_response();
-    read.annotate(response.headers_mut());
-    Ok(response)
 }
 
 async fn set(http: &Caller, uri: &Uri, defaults: Option<Defaults>) -> Answer {

@@ -5,7 +5,7 @@ use axum::http::header::{ACCEPT, VARY};
 use axum::http::{HeaderMap, HeaderValue, Uri};
 use axum::response::{IntoResponse, Response};
 use banyan_api::NDJSON;
-use banyan_api::list::{LIMIT_DEFAULT, LIMIT_MAX, ListPage};
+use banyan_api::list::{LIMIT_DEFAULT, LIMIT_MAX, ListEnd, ListPage};
 use banyan_core::keyspace::Selection;
 use banyan_service::lists::{List, Listing, Search, row_bytes};
 
@@ -14,6 +14,8 @@ use crate::http::access::Caller;
 use crate::http::extract::consistency::Read;
 use crate::http::extract::query::Query;
 use crate::http::extract::{conditions, consistency};
+use crate::http::history::Coverage;
+use crate::http::history::moment::{self, Moment};
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::render::Shown;
 use crate::http::respond::{gzip, render};
@@ -38,6 +40,8 @@ const PARAMETERS: &[&str] = &[
     "qos",
     "json",
     "count",
+    "as_of",
+    "as_of_time",
     "consistency",
     "at_least",
 ];
@@ -62,7 +66,16 @@ pub(crate) async fn get_root(http: Caller, uri: Uri, headers: HeaderMap) -> Answ
         refuse(
             &query,
             PARAMETERS,
-            &["topic", "view", "json", "qos", "consistency", "at_least"],
+            &[
+                "topic",
+                "view",
+                "json",
+                "qos",
+                "as_of",
+                "as_of_time",
+                "consistency",
+                "at_least",
+            ],
             "cannot be combined with topic=.",
         )?;
         return single::read(&http, &topic, &query, &headers).await;
@@ -71,7 +84,7 @@ pub(crate) async fn get_root(http: Caller, uri: Uri, headers: HeaderMap) -> Answ
     conditions::refuse_tags(&headers)?;
     let stream = accepts_ndjson(&headers);
     let limit = limit(&query, stream)?;
-    let shown = Shown::of(&http, &query, true)?;
+    let shown = Shown::of(&http.service, &query, true)?;
     if query.flag("count", false)? {
         refuse(
             &query,
@@ -79,15 +92,25 @@ pub(crate) async fn get_root(http: Caller, uri: Uri, headers: HeaderMap) -> Answ
             &[],
             "cannot be combined with count=true.",
         )?;
-        let (list, read) = begin(&http, listing(&query)?, &query).await?;
+        let (list, coverage, read) = begin(&http, listing(&query)?, &query).await?;
         let revision = list.revision();
         let (count, _) = list.count(u64::MAX).await?;
+        let (Coverage { horizon, partial }, count) = (coverage, Some(count));
         let response = if stream {
-            ndjson::end_only(revision, None, count)
+            ndjson::end_only(&ListEnd {
+                revision,
+                end: true,
+                count,
+                horizon,
+                partial,
+                ..ListEnd::default()
+            })
         } else {
             Json(ListPage {
                 revision,
-                count: Some(count),
+                count,
+                horizon,
+                partial,
                 ..ListPage::default()
             })
             .into_response()
@@ -99,11 +122,11 @@ pub(crate) async fn get_root(http: Caller, uri: Uri, headers: HeaderMap) -> Answ
         value: query.needle("value_contains")?,
         condition: query.condition(&http.service.budgets().conditions).await?,
     };
-    let (list, read) = match query.get("cursor") {
+    let ((list, coverage), read) = match query.get("cursor") {
         Some(cursor) => (resume(&http, cursor, &search, &query).await?, None),
         None => {
-            let (list, read) = begin(&http, listing(&query)?, &query).await?;
-            (list.with_search(search), read)
+            let (list, coverage, read) = begin(&http, listing(&query)?, &query).await?;
+            ((list.with_search(search), coverage), read)
         }
     };
     let shown = Shown {
@@ -111,29 +134,42 @@ pub(crate) async fn get_root(http: Caller, uri: Uri, headers: HeaderMap) -> Answ
         ..shown
     };
     let response = match stream {
-        true => ndjson::respond(&http, list, limit, shown)?,
-        false => page(&http, list, limit.unwrap_or(LIMIT_DEFAULT), shown).await?,
+        true => ndjson::respond(&http, list, limit, shown, coverage)?,
+        false => page(&http, list, limit.unwrap_or(LIMIT_DEFAULT), shown, coverage).await?,
     };
     Ok(gzip::if_accepted(&headers, finish(response, read)))
 }
 
 /// Starts a list with the consistency that the query requests. Also returns the read that provided its snapshot; `None` for
 /// topics that exist only on this node.
-pub(crate) async fn begin(http: &Caller, listing: Listing, query: &Query) -> Result<(List, Option<Read>), Failure> {
+pub(crate) async fn begin(
+    http: &Caller,
+    listing: Listing,
+    query: &Query,
+) -> Result<(List, Coverage, Option<Read>), Failure> {
     http.require_some(listing.filter().as_ref())?;
-    if listing.selects_node_topics() {
+    let (moment, mut coverage) = (Moment::of(query)?, Coverage::default());
+    if listing.selects_node_topics() && moment.is_none() {
         consistency::parse(query)?;
-        return Ok((http.service.lists().start_node_topics(&http.access, listing)?, None));
+        return Ok((
+            http.service.lists().start_node_topics(&http.access, listing)?,
+            coverage,
+            None,
+        ));
     }
-    let read = consistency::read(http, query).await?;
+    let mut read = consistency::read(http, query).await?;
+    if let Some(moment) = moment {
+        coverage = moment.rewind(http, &mut read.snapshot, listing.filter().as_ref())?;
+    }
     Ok((
         http.service.lists().start(&http.access, read.snapshot.clone(), listing),
+        coverage,
         Some(read),
     ))
 }
 
 /// Continues a list from a cursor. Parameters that the query repeats must match the cursor.
-async fn resume(http: &Caller, cursor: &str, search: &Search, query: &Query) -> Result<List, Failure> {
+async fn resume(http: &Caller, cursor: &str, search: &Search, query: &Query) -> Result<(List, Coverage), Failure> {
     let cursor = http.service.lists().decode_cursor(cursor).await??;
     if LISTING_PARAMETERS.iter().any(|name| query.get(name).is_some()) {
         let (repeated, continued) = (listing(query)?, cursor.listing());
@@ -154,11 +190,11 @@ async fn resume(http: &Caller, cursor: &str, search: &Search, query: &Query) -> 
             ));
         }
     }
-    Ok(http.service.lists().resume(&http.access, cursor)?)
+    moment::resume(http, cursor, query).await
 }
 
 /// Returns the next page of a list.
-async fn page(http: &Caller, mut list: List, limit: usize, shown: Shown) -> Answer {
+async fn page(http: &Caller, mut list: List, limit: usize, shown: Shown, coverage: Coverage) -> Answer {
     let mut turn = http.service.budgets().pages.take_soon().await?;
     let page = list.find_page(limit, &mut turn).await?;
     let next = page.continues_after.as_ref().map(|last| list.cursor_after(last));
@@ -175,6 +211,8 @@ async fn page(http: &Caller, mut list: List, limit: usize, shown: Shown) -> Answ
             .map(|(topic, record)| render::item(topic, record, shown))
             .collect(),
         next,
+        horizon: coverage.horizon,
+        partial: coverage.partial,
     })
     .await
 }

@@ -12,6 +12,7 @@ use banyan_runtime::tasks;
 use banyan_service::lists::{List, row_bytes};
 
 use crate::http::Http;
+use crate::http::history::Coverage;
 use crate::http::respond::problem::Failure;
 use crate::http::respond::render::Shown;
 use crate::http::respond::stream::{Closed, Writer};
@@ -38,9 +39,15 @@ impl From<Failure> for Broken {
 }
 
 /// Streams `list`, at most `limit` items of it, with what is `shown` of each.
-pub(crate) fn respond(http: &Http, list: List, limit: Option<usize>, shown: Shown) -> Result<Response, Failure> {
+pub(crate) fn respond(
+    http: &Http,
+    list: List,
+    limit: Option<usize>,
+    shown: Shown,
+    coverage: Coverage,
+) -> Result<Response, Failure> {
     spawn(http, |http, writer| async move {
-        write_lines(&http, list, limit, shown, &writer).await
+        write_lines(&http, list, limit, shown, coverage, &writer).await
     })
 }
 
@@ -82,6 +89,7 @@ async fn write_lines(
     mut list: List,
     limit: Option<usize>,
     shown: Shown,
+    coverage: Coverage,
     writer: &Writer,
 ) -> Result<(), Broken> {
     let mut remaining = limit.unwrap_or(usize::MAX);
@@ -108,6 +116,8 @@ async fn write_lines(
                 end: true,
                 scanned: list.is_search().then_some(scanned_after),
                 next: continues_after.as_ref().map(|row| list.cursor_after(row)),
+                horizon: coverage.horizon,
+                partial: coverage.partial,
                 ..ListEnd::default()
             };
             line(&end, &mut chunk)?;
@@ -138,17 +148,10 @@ pub(crate) fn line<T: serde::Serialize>(value: &T, out: &mut Vec<u8>) -> Result<
 }
 
 /// A stream with only the last line, which contains a count.
-pub(crate) fn end_only(revision: u64, definition: Option<u64>, count: u64) -> Response {
+pub(crate) fn end_only(end: &ListEnd) -> Response {
     let mut bytes = Vec::new();
-    let end = ListEnd {
-        revision,
-        definition,
-        end: true,
-        count: Some(count),
-        ..ListEnd::default()
-    };
     // The values are numbers: this cannot fail.
-    let _ = render::json_line(&end, &mut bytes);
+    let _ = render::json_line(end, &mut bytes);
     response(Body::from(bytes))
 }
 

@@ -23,6 +23,7 @@ use crate::http::extract::conditions::{Form, Verdict};
 use crate::http::extract::headers::Described;
 use crate::http::extract::query::Query;
 use crate::http::extract::{body, conditions, consistency, headers, query};
+use crate::http::history::moment::Moment;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::{problem, render};
 use crate::http::sync::conflicts;
@@ -33,7 +34,7 @@ use crate::request::never_expires::ForcedDefaults;
 pub(crate) const PATH_PREFIX: &str = "/v1/topics/";
 
 /// Parameters for reading one topic, in addition to `topic`.
-const READ_PARAMETERS: &[&str] = &["view", "json", "qos", "consistency", "at_least"];
+const READ_PARAMETERS: &[&str] = &["view", "json", "qos", "as_of", "as_of_time", "consistency", "at_least"];
 
 pub(crate) async fn get_by_path(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
     let query = Query::parse(uri.query(), READ_PARAMETERS)?;
@@ -80,12 +81,18 @@ pub(crate) async fn read(http: &Caller, topic: &TopicName, query: &Query, reques
         json: query.flag("json", true)?,
         ..render::Shown::whole(http.service.control_names())
     };
-    if topic.is_reserved() {
+    let moment = Moment::of(query)?;
+    if topic.is_reserved() && moment.is_none() {
         consistency::parse(query)?;
         return node_topics::read(http, topic, form, request);
     }
     let mut read = consistency::read(http, query).await?;
-    if matches!(form, Form::Record) && read.is_linearizable && read.snapshot.needs_revising(topic)? {
+    if let Some(moment) = moment {
+        moment.rewind(http, &mut read.snapshot, Some(&topic.as_str().parse()?))?;
+    }
+    // The revisions of documents have no history.
+    let may_show_document = matches!(form, Form::Record) && moment.is_none();
+    if may_show_document && read.is_linearizable && read.snapshot.needs_revising(topic)? {
         // If this fails, the record has no `rev`.
         let revised = http
             .service
@@ -94,17 +101,19 @@ pub(crate) async fn read(http: &Caller, topic: &TopicName, query: &Query, reques
             .await;
         read.snapshot = revised.unwrap_or(read.snapshot);
     }
-    // A large record as JSON is as much work as a page. The request waits for its turn without the record.
+    // A large record as JSON is as much work as a page, and so can be the search in a history.
+    // The request waits for its turn without the record.
     let is_large = |record: TopicRecord| record.as_bytes().len() > SMALL_BYTES_MAX;
-    let turn = match matches!(form, Form::Record) && read.snapshot.get(topic)?.is_some_and(is_large) {
+    let turn = match moment.is_some() || matches!(form, Form::Record) && read.snapshot.get(topic)?.is_some_and(is_large)
+    {
         true => Some(http.service.budgets().pages.take_soon().await?),
         false => None,
     };
     // It may have waited for a later state.
     http.require(Action::Read, topic)?;
-    let record = read.snapshot.get(topic)?.ok_or_else(problem::topic_not_found)?;
+    let record = blocking::read(moment.is_some(), || read.snapshot.get(topic))?.ok_or_else(problem::topic_not_found)?;
     // `rev` and `conflicts` change without the revision.
-    let shows_document = matches!(form, Form::Record) && read.snapshot.databases().holding(topic).is_some();
+    let shows_document = may_show_document && read.snapshot.databases().holding(topic).is_some();
     let mut response = match conditions::judge_read(request, record.revision(), form)? {
         Verdict::NotModified if !shows_document => StatusCode::NOT_MODIFIED.into_response(),
         Verdict::NotModified | Verdict::Send => match form {
@@ -115,12 +124,19 @@ pub(crate) async fn read(http: &Caller, topic: &TopicName, query: &Query, reques
             }
             Form::Record => blocking::read(turn.is_some(), || {
                 let mut item = render::item(topic, &record, shown);
-                conflicts::annotate(&mut item, &read.snapshot, topic)?;
+                if may_show_document {
+                    conflicts::annotate(&mut item, &read.snapshot, topic)?;
+                }
                 Answer::Ok(Json(item).into_response())
             })?,
         },
     };
     headers::describe(&record, form, response.headers_mut());
+    if moment.is_some() {
+        response
+            .headers_mut()
+            .insert("banyan-as-of", read.snapshot.revision.into());
+    }
     read.annotate(response.headers_mut());
     Ok(response)
 }

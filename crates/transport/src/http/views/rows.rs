@@ -97,7 +97,13 @@ async fn respond(http: &Caller, name: String, subject: Subject, query: &Query, h
     };
     let (revision, definition) = (reading.revision(), reading.definition());
     let response = match (is_stream, count) {
-        (true, Some(count)) => ndjson::end_only(revision, Some(definition), count),
+        (true, Some(count)) => ndjson::end_only(&ListEnd {
+            revision,
+            definition: Some(definition),
+            end: true,
+            count: Some(count),
+            ..ListEnd::default()
+        }),
         (true, None) => {
             let lines = Lines {
                 reading,

@@ -1,0 +1,128 @@
+//! `history show`: earlier values, or their numbers by steps of time.
+
+use banyan_api::changes::ChangeItem;
+use banyan_api::past::{PastPage, PastStep};
+use banyan_api::timestamp::format_utc;
+use clap::Args;
+
+use super::warn_if_partial;
+use crate::client::{Call, Client};
+use crate::commands::list::{VALUE_CHARACTERS, page_limit};
+use crate::commands::{ReadOptions, change_text};
+use crate::error::CliError;
+use crate::output::{Output, or_dash, shorten};
+use crate::times;
+
+/// Arguments of `history show`.
+#[derive(Debug, Args)]
+pub(crate) struct Show {
+    /// A topic, or a topic filter
+    filter: String,
+    /// Begin with the value that held at this time, such as -24h or 2026-12-01T08:00Z
+    #[arg(long, value_name = "TIME", value_parser = times::time, allow_hyphen_values = true)]
+    from: Option<String>,
+    /// End before this time
+    #[arg(long, value_name = "TIME", value_parser = times::time, allow_hyphen_values = true)]
+    to: Option<String>,
+    /// Only writes after this revision
+    #[arg(long, value_name = "REVISION")]
+    since: Option<u64>,
+    /// Only writes up to this revision
+    #[arg(long, value_name = "REVISION")]
+    until: Option<u64>,
+    /// Sum up the numbers by steps of this length, such as 5m
+    #[arg(long, value_name = "TIME", value_parser = times::seconds)]
+    step: Option<u64>,
+    /// The path of those numbers, such as '$.celsius' [default: the whole value]
+    #[arg(long, requires = "step")]
+    path: Option<String>,
+    /// Only values that meet a condition such as '$.temp > 30', and all deletions
+    #[arg(long = "where", value_name = "CONDITION")]
+    condition: Option<String>,
+    /// Print at most this many rows
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
+    limit: Option<u64>,
+    /// Last topic and latest value first
+    #[arg(long)]
+    reverse: bool,
+    #[command(flatten)]
+    read: ReadOptions,
+}
+
+impl Show {
+    /// Reads all pages and prints them as one list.
+    pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
+        let limit = self.limit.unwrap_or(u64::MAX);
+        let mut whole: PastPage = client.fetch(&self.call(None, limit))?;
+        while let count = whole.steps.as_ref().map_or(whole.items.len(), Vec::len) as u64
+            && count < limit
+            && whole.next.is_some()
+        {
+            let page: PastPage = client.fetch(&self.call(whole.next, limit - count))?;
+            whole.items.extend(page.items);
+            if let Some(steps) = &mut whole.steps {
+                steps.extend(page.steps.into_iter().flatten());
+            }
+            (whole.next, whole.horizon) = (page.next, page.horizon);
+        }
+        warn_if_partial(whole.partial);
+        match &whole.steps {
+            _ if output.is_json() => output.json(&whole),
+            Some(steps) => output.table(
+                ["TOPIC", "FROM", "COUNT", "MIN", "MEAN", "MAX", "LAST"],
+                steps.iter().map(step_row).collect(),
+            ),
+            None => output.table(
+                ["TOPIC", "TIMESTAMP", "REVISION", "WRITER", "VALUE"],
+                whole.items.iter().map(value_row).collect(),
+            ),
+        }
+    }
+
+    fn call(&self, cursor: Option<String>, remaining: u64) -> Call<'static> {
+        let text = |number: Option<u64>| number.map(|number| number.to_string());
+        let query = vec![
+            ("filter", Some(self.filter.clone())),
+            ("from", self.from.clone()),
+            ("to", self.to.clone()),
+            ("since", text(self.since)),
+            ("until", text(self.until)),
+            ("step_s", text(self.step)),
+            ("path", self.path.clone()),
+            ("where", self.condition.clone()),
+            ("order", self.reverse.then(|| "desc".to_owned())),
+            ("consistency", self.read.consistency.clone()),
+            ("limit", Some(page_limit(remaining))),
+            ("cursor", cursor),
+        ];
+        Call {
+            query,
+            ..Call::get("/v1/history")
+        }
+    }
+}
+
+fn value_row(item: &ChangeItem) -> [String; 5] {
+    let record = &item.record;
+    [
+        record.topic.clone(),
+        format_utc(record.timestamp),
+        record.revision.to_string(),
+        or_dash(record.publisher.as_ref().filter(|name| !name.is_empty())),
+        shorten(&change_text(item), VALUE_CHARACTERS),
+    ]
+}
+
+fn step_row(step: &PastStep) -> [String; 7] {
+    // With fewer digits, which hides the rounding errors of the sum.
+    let mean = (step.sum / step.count as f64) as f32;
+    [
+        step.topic.clone(),
+        format_utc(step.at),
+        step.count.to_string(),
+        step.min.to_string(),
+        mean.to_string(),
+        step.max.to_string(),
+        step.last.to_string(),
+    ]
+}

@@ -1,0 +1,61 @@
+//! `banyanctl presence`: the topics that show which clients are connected.
+
+use banyan_api::presence::PresenceSettings;
+use clap::Subcommand;
+
+use super::change_setting;
+use crate::client::{Call, Client};
+use crate::error::CliError;
+use crate::output::{Output, duration};
+use crate::times;
+
+/// Subcommands of `presence`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Commands {
+    /// Switch presence on, or change its setting
+    On {
+        /// The topic of a client; the level %c stands for its identifier
+        #[arg(default_value = "presence/%c")]
+        topic: String,
+        /// Delete the topic of a disconnected client after this time
+        #[arg(long, value_name = "TIME", default_value = "1d", value_parser = times::seconds)]
+        keep: u64,
+    },
+    /// Switch presence off, and delete the topics of the connected clients
+    Off,
+    /// Show the setting; exit code 3 if presence is off
+    Show,
+}
+
+impl Commands {
+    /// Executes the command.
+    pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
+        let call = Call::get("/v1/presence");
+        match self {
+            Self::On { topic, keep } => {
+                let keep_s =
+                    u32::try_from(*keep).map_err(|_| CliError::Usage("--keep: write at most 49710d".to_owned()))?;
+                change_setting(
+                    client,
+                    call,
+                    Some(&PresenceSettings {
+                        topic: topic.clone(),
+                        keep_s,
+                    }),
+                    output,
+                )
+            }
+            Self::Off => change_setting(client, call, None::<&()>, output),
+            Self::Show => {
+                let settings: PresenceSettings = client.fetch(&call)?;
+                if output.is_json() {
+                    return output.json(&settings);
+                }
+                output.table(
+                    ["TOPIC", "KEEP"],
+                    vec![[settings.topic, duration(settings.keep_s.into())]],
+                )
+            }
+        }
+    }
+}

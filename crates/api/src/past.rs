@@ -1,0 +1,184 @@
+//! Histories, the earlier values that they keep, and reverts.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::changes::ChangeItem;
+
+/// Default of `keep_s`: 7 days.
+pub const KEEP_S_DEFAULT: u64 = 7 * 86_400;
+/// Default of `keep_bytes`: 1 GiB.
+pub const KEEP_BYTES_DEFAULT: u64 = 1 << 30;
+
+/// Body of `PUT /v1/histories/{name}`. The first bound that is reached drops the oldest changes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct HistorySettings {
+    /// The topics. It cannot be changed.
+    pub filter: String,
+    /// Up to 32 filters of exceptions. The list can only grow.
+    #[serde(default)]
+    pub skip: Vec<String>,
+    /// Seconds for which a value is kept after it was replaced; `null`: no limit.
+    #[serde(default = "default_keep_s")]
+    pub keep_s: Option<u64>,
+    /// Largest number of changes; `null`: no limit.
+    #[serde(default)]
+    pub keep_changes: Option<u64>,
+    /// Largest size before compression, bytes.
+    #[serde(default = "default_keep_bytes")]
+    pub keep_bytes: u64,
+}
+
+const fn default_keep_s() -> Option<u64> {
+    Some(KEEP_S_DEFAULT)
+}
+
+const fn default_keep_bytes() -> u64 {
+    KEEP_BYTES_DEFAULT
+}
+
+/// A history.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct HistoryStatus {
+    /// Its name.
+    pub name: String,
+    /// What was set.
+    #[serde(flatten)]
+    pub settings: HistorySettings,
+    /// The revision of its definition.
+    pub revision: u64,
+    /// All changes after this moment are kept.
+    pub horizon: Horizon,
+    /// Number of changes.
+    pub changes: u64,
+    /// Their size.
+    pub bytes: u64,
+    /// `keep_s`, `keep_changes` or `keep_bytes`: the bound that has last dropped a change. `null` if none has.
+    pub limited_by: Option<String>,
+}
+
+/// Answer to `GET /v1/histories`.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct HistoryList {
+    /// The revision of the state.
+    pub revision: u64,
+    /// The histories, by name.
+    pub items: Vec<HistoryStatus>,
+}
+
+/// Answer to a change of a history, or of presence.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct SettingChanged {
+    /// The revision from which it applies.
+    pub revision: u64,
+}
+
+/// The moment after which all changes are kept.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Horizon {
+    /// Its revision.
+    pub revision: u64,
+    /// Its time, microseconds since the Unix epoch.
+    pub time: u64,
+}
+
+/// A page of `GET /v1/history`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct PastPage {
+    /// No page of this list has a later write.
+    pub revision: u64,
+    /// All changes after this moment are kept.
+    pub horizon: Horizon,
+    /// Whether the filter also matches topics without a history, which are absent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub partial: bool,
+    /// Values and deletions, by topic and then by timestamp. Empty with `step_s`.
+    pub items: Vec<ChangeItem>,
+    /// With `step_s`: the steps that have numbers, by topic and then by time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub steps: Option<Vec<PastStep>>,
+    /// The cursor of the next page; `null` on the last. A page may be empty and still have one.
+    pub next: Option<String>,
+}
+
+/// The numbers that a topic had in one step of time.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct PastStep {
+    /// The topic.
+    pub topic: String,
+    /// The beginning of the step, microseconds since the Unix epoch: a multiple of its length.
+    pub at: u64,
+    /// How many there are.
+    pub count: u64,
+    /// The least.
+    pub min: f64,
+    /// The greatest.
+    pub max: f64,
+    /// Their sum.
+    pub sum: f64,
+    /// The one with the latest timestamp.
+    pub last: f64,
+}
+
+/// Body of `POST /v1/history/revert`.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RevertRequest {
+    /// The topics.
+    pub filter: String,
+    /// They get their values of this revision.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub to: Option<u64>,
+    /// Instead of `to`: those of this time. Unix time in any unit, or text of RFC 3339.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub to_time: Option<serde_json::Value>,
+    /// Topics that have changed after this revision stay. Required, except in a dry run, which returns it as `revision`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unchanged_since: Option<u64>,
+    /// Changes nothing, and returns the counts and the first topics.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
+    /// The `after` of the previous answer. Without it, a repetition compares the same topics again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after: Option<String>,
+}
+
+/// Answer to `POST /v1/history/revert`.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct RevertAnswer {
+    /// The revision of the last change. Of a dry run: the one to send as `unchanged_since`.
+    pub revision: u64,
+    /// The revision whose values return.
+    pub to: u64,
+    /// Topics that have their earlier value again.
+    pub written: u64,
+    /// Topics that are deleted.
+    pub deleted: u64,
+    /// Topics that differ, but have changed after `unchanged_since`.
+    pub kept: u64,
+    /// Topics whose earlier value would have expired by now, and does not return.
+    pub expired: u64,
+    /// Whether the request has stopped after 10,000 topics. Send it again.
+    pub more: bool,
+    /// With `more`: the last topic that it has compared.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after: Option<String>,
+    /// Whether the filter also matches topics without a history, which stay.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub partial: bool,
+    /// Of a dry run: the first 20 topics that would change.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub topics: Vec<RevertedTopic>,
+}
+
+/// A change that a revert would make.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct RevertedTopic {
+    /// The topic.
+    pub topic: String,
+    /// The beginning of its present value, as text; `null` if it has none.
+    pub now: Option<String>,
+    /// The same of the value that it would get; `null` if it would be deleted.
+    pub then: Option<String>,
+}

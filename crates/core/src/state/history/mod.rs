@@ -1,0 +1,242 @@
+//! Histories: the replaced values of topics, within bounds.
+//!
+//! A value is copied when it is replaced, so the current one is never stored twice and a new history copies nothing. Each change
+//! appends a row to the *journal* of its history, and stores up to two *versions* of its topic (see [`crate::keyspace::history`]).
+//!
+//! Invariants:
+//! - At most one history covers a topic.
+//! - A version exists as long as the journal row of the change that has stored it.
+//! - A version is *visible* if that change is after the horizon of the history that covers its topic now. So the rows of a deleted
+//!   history are hidden at once, also from its successor.
+//!
+//! | file | concept |
+//! |---|---|
+//! | this one | definitions |
+//! | `record` | changes and late values |
+//! | `trim` | dropping them |
+//! | `revert` | writing earlier values |
+//! | `past` | reading versions and journals |
+//! | `as_of` | the topics at an earlier revision |
+
+mod as_of;
+mod past;
+mod record;
+mod revert;
+mod trim;
+
+use std::sync::Arc;
+
+pub use self::past::{HistoryError, Horizon, JournalEntry, Past};
+pub use self::revert::Reverted;
+use super::digest::RowSum;
+use super::{ApplyError, Digest, OpenError, Outcome, State, StateSnapshot};
+use crate::command::{ChangeHistory, HistoryDefinition};
+use crate::keyspace::group::RevisionGap;
+use crate::keyspace::history::{HISTORIES_RANGE, History};
+use crate::limits::{HISTORIES_MAX, HISTORY_SKIPS_MAX};
+use crate::position::MessagePosition;
+use crate::security::{is_covered, meet};
+use crate::store::{Direction, StoreSnapshot};
+use crate::topic::{TopicFilter, TopicName};
+
+/// Why a history, or presence, cannot be changed like this.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum HistoryRefusal {
+    /// Another history has some of its topics.
+    #[error("another history has some of these topics; let one of the two skip them")]
+    Overlaps,
+    /// It would have topics whose changes it has not kept.
+    #[error("only the bounds of a history can change, and it can skip more; for other topics, create another history")]
+    OtherTopics,
+    /// A limit is reached.
+    #[error("a cluster has at most {HISTORIES_MAX} histories, and each skips at most {HISTORY_SKIPS_MAX} filters")]
+    TooMany,
+    /// The topics of presence do not show its last change yet.
+    #[error("the last change of presence is still being written; try again in a moment")]
+    PresenceChanging,
+}
+
+/// All histories, in the order of their creation. Cheap to clone.
+#[derive(Debug, Clone, Default)]
+pub struct Histories(Arc<Vec<History>>);
+
+impl Histories {
+    pub(super) fn read(snapshot: &dyn StoreSnapshot) -> Result<Self, OpenError> {
+        let rows = snapshot.range(&HISTORIES_RANGE.0, Some(&HISTORIES_RANGE.1), Direction::Ascending);
+        let histories: Result<_, OpenError> = rows.map(|row| Ok(History::parse(&row?.1)?)).collect();
+        Ok(Self(Arc::new(histories?)))
+    }
+
+    /// Those that are not deleted.
+    pub fn iter(&self) -> impl Iterator<Item = &History> {
+        self.0.iter().filter(|history| !history.is_deleted)
+    }
+
+    /// The history `name`.
+    #[must_use]
+    pub fn named(&self, name: &str) -> Option<&History> {
+        self.iter().find(|history| *history.name == *name)
+    }
+
+    pub(super) fn have_no_rows(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The index of the history that covers `topic`.
+    fn covering(&self, topic: &TopicName) -> Option<usize> {
+        self.0
+            .iter()
+            .position(|history| !history.is_deleted && history.definition.covers(topic))
+    }
+
+    fn change(&mut self) -> &mut Vec<History> {
+        Arc::make_mut(&mut self.0)
+    }
+
+    pub(super) fn skip_revisions(&mut self, gap: RevisionGap) {
+        self.change().iter_mut().for_each(|history| history.gaps.push(gap));
+    }
+
+    fn check(&self, former: Option<&History>, new: &HistoryDefinition) -> Result<(), HistoryRefusal> {
+        let overlaps = |other: &History| {
+            other
+                .definition
+                .part_of(&new.filter)
+                .is_some_and(|common| !is_covered(&common, &new.skip))
+        };
+        let is_within = |old: &HistoryDefinition| {
+            old.filter == new.filter && old.skip.iter().all(|skipped| is_covered(skipped, &new.skip))
+        };
+        Err(match former {
+            _ if new.skip.len() > HISTORY_SKIPS_MAX => HistoryRefusal::TooMany,
+            Some(former) if !is_within(&former.definition) => HistoryRefusal::OtherTopics,
+            None if self.iter().count() >= HISTORIES_MAX => HistoryRefusal::TooMany,
+            None if self.iter().any(overlaps) => HistoryRefusal::Overlaps,
+            _ => return Ok(()),
+        })
+    }
+}
+
+impl HistoryDefinition {
+    /// The topics of `filter` that match its own, unless one skipped filter has all of them.
+    fn part_of(&self, filter: &TopicFilter) -> Option<TopicFilter> {
+        meet(&self.filter, filter).filter(|common| !is_covered(common, &self.skip))
+    }
+}
+
+impl State {
+    /// The histories.
+    #[must_use]
+    pub const fn histories(&self) -> &Histories {
+        &self.histories
+    }
+
+    pub(super) fn change_history(
+        &mut self,
+        ChangeHistory {
+            name,
+            condition,
+            definition,
+        }: ChangeHistory,
+    ) -> Outcome {
+        let former = self.histories.named(&name);
+        let current = former.map(|former| former.revision);
+        match (former, &definition) {
+            _ if !condition.is_met(current) => {
+                return Outcome::ConditionFailed {
+                    current: current.unwrap_or(0),
+                };
+            }
+            (None, None) => return Outcome::NotFound,
+            (Some(former), Some(new)) if *former.definition == **new => {
+                return Outcome::Unchanged {
+                    revision: former.revision,
+                };
+            }
+            _ => {}
+        }
+        if let Some(Err(refusal)) = definition.as_ref().map(|new| self.histories.check(former, new)) {
+            return Outcome::HistoryRefused(refusal);
+        }
+        let (id, now_us) = (former.map(|former| former.id), self.position.log_time_us);
+        let revision = self.next_revision();
+        let histories = self.histories.change();
+        match (histories.iter_mut().find(|history| Some(history.id) == id), definition) {
+            (None, definition) => histories.extend(definition.map(|new| new_history(&name, *new, revision, now_us))),
+            (Some(history), Some(new)) => {
+                if new.skip != history.definition.skip {
+                    history.unswept = Some((history.trimmed_through, revision));
+                }
+                (history.definition, history.revision) = (new.into(), revision);
+            }
+            (Some(history), None) => {
+                history.is_deleted = true;
+                return Outcome::Deleted { revision };
+            }
+        }
+        Outcome::Applied {
+            revision,
+            created: id.is_none(),
+        }
+    }
+
+    /// Ends an entry: writes the rows of the histories that it has changed.
+    pub(super) fn settle_histories(&mut self) -> Result<(), ApplyError> {
+        if Arc::ptr_eq(&self.histories.0, &self.stored_histories.0) {
+            return Ok(());
+        }
+        self.trim_overflows()?;
+        let (before, after) = (std::mem::take(&mut self.stored_histories), self.histories.clone());
+        let is_needed = |history: &History| !history.is_deleted || history.changes > 0;
+        // An entry only appends to the list.
+        for (at, new) in after.0.iter().enumerate() {
+            let (old, key, new) = (before.0.get(at), new.key(), is_needed(new).then_some(new));
+            if old != new {
+                self.replace_row(key, old.map(History::encode), new.map(History::encode));
+            }
+        }
+        drop(after);
+        self.histories.change().retain(is_needed);
+        self.stored_histories = self.histories.clone();
+        Ok(())
+    }
+}
+
+fn new_history(name: &str, definition: HistoryDefinition, revision: u64, now_us: u64) -> History {
+    History {
+        name: name.into(),
+        definition: Arc::new(definition),
+        id: revision,
+        revision,
+        is_deleted: false,
+        trimmed_through: MessagePosition::end_of(revision),
+        horizon_us: now_us,
+        oldest_us: now_us,
+        changes: 0,
+        bytes: 0,
+        digest: 0,
+        limited_by: None,
+        unswept: None,
+        gaps: Vec::new(),
+    }
+}
+
+impl StateSnapshot {
+    /// The histories.
+    #[must_use]
+    pub const fn histories(&self) -> &Histories {
+        &self.histories
+    }
+
+    /// The same state for a backup that leaves the histories out: its image and its digest lack their rows.
+    #[must_use]
+    pub fn without_histories(mut self) -> Self {
+        let sum = &mut self.position.session_digest;
+        for history in std::mem::take(&mut self.histories).0.iter() {
+            sum.replace_row(&history.key(), Some(&history.encode()), None);
+            sum.replace_hash(Some(history.digest), None);
+        }
+        self.digest = Digest::new(self.position.digest.wrapping_add(*sum));
+        self
+    }
+}

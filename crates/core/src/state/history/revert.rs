@@ -1,0 +1,65 @@
+//! Writes the earlier values that a node has read from a history. These are ordinary writes.
+
+use crate::command::{Condition, Delete, Put, Revert};
+use crate::metadata::Metadata;
+use crate::planted::{Bug, planted};
+use crate::state::rows::TopicKey;
+use crate::state::write::MissingExpiry;
+use crate::state::{ApplyError, Change, Outcome, State};
+
+/// The numbers of topics of a revert.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Reverted {
+    /// The revision of its changes; without any, the current one.
+    pub revision: u64,
+    /// They have their earlier value.
+    pub written: u32,
+    /// They had none, and are deleted.
+    pub deleted: u32,
+    /// They have changed since, and stay.
+    pub kept: u32,
+}
+
+impl State {
+    pub(in crate::state) fn revert(
+        &mut self,
+        revert: Revert,
+        revision: u64,
+        changes: &mut Vec<Change>,
+    ) -> Result<Outcome, ApplyError> {
+        let mut counts = Reverted::default();
+        for (topic, value) in revert.topics {
+            let (publisher, timestamp_us, condition) = (revert.publisher.clone(), None, Condition::None);
+            if self.current(&TopicKey::of(&topic))?.revision() > revert.unchanged_since && !planted(Bug::Clobber) {
+                counts.kept += 1;
+            } else if let Some(value) = value {
+                let put = Put {
+                    topic,
+                    payload: value.payload,
+                    metadata: value.metadata,
+                    publisher,
+                    timestamp_us,
+                    expiry_s: None,
+                    never_expires: false,
+                    condition,
+                    qos: value.qos,
+                };
+                self.put(put, MissingExpiry::At(value.expires_at_us), revision, changes)?;
+                counts.written += 1;
+            } else {
+                let delete = Delete {
+                    topic,
+                    publisher,
+                    timestamp_us,
+                    condition,
+                    metadata: Metadata::empty(),
+                    qos: 2,
+                    is_publish: false,
+                };
+                counts.deleted += u32::from(self.delete(delete, revision, changes)? != Outcome::NotFound);
+            }
+        }
+        counts.revision = self.position.revision;
+        Ok(Outcome::Reverted(counts))
+    }
+}

@@ -1,0 +1,217 @@
+//! Histories against the states and changes that were recorded while random operations ran.
+
+use std::collections::BTreeMap;
+
+use proptest::prelude::*;
+
+use super::testing::{Harness, delete, delete_filter, put, topic};
+use super::*;
+use crate::command::{ChangeHistory, Condition, Delete, HistoryDefinition, Item, Operation, Put};
+use crate::keyspace::history::{Stamp, Version};
+use crate::keyspace::{KeyKind, Selection, TopicRecord};
+use crate::position::MessagePosition;
+use crate::store::{Direction, StoreSnapshot};
+use crate::topic::{TopicFilter, TopicName};
+
+const TOPICS: [&str; 8] = ["a", "a/", "a/b", "a/b/c", "a/b!", "a/skip", "a!", "z/b"];
+
+fn filter(text: &str) -> TopicFilter {
+    text.parse().unwrap()
+}
+
+fn define(name: &str, topics: &str, skip: &[&str], keep_changes: u64) -> ChangeHistory {
+    let definition = HistoryDefinition {
+        filter: filter(topics),
+        skip: skip.iter().copied().map(filter).collect(),
+        keep_s: Some(3_600),
+        keep_changes: Some(keep_changes),
+        keep_bytes: 50_000,
+    };
+    ChangeHistory {
+        name: name.to_owned(),
+        condition: Condition::None,
+        definition: Some(Box::new(definition)),
+    }
+}
+
+fn list(snapshot: &StateSnapshot, text: &str, direction: Direction) -> Vec<(TopicName, TopicRecord)> {
+    let (mut scan, mut rows) = (snapshot.scan(Selection::Filter(filter(text)), direction), Vec::new());
+    while scan.next_chunk(2, usize::MAX, &mut rows).unwrap() {}
+    rows
+}
+
+fn versions(node: &mut Harness, name: &str) -> Vec<Version> {
+    let (past, current) = (node.state.snapshot().past(None).unwrap(), node.get(name));
+    past.versions(
+        &topic(name),
+        current,
+        Stamp::default()..Stamp::END,
+        Direction::Ascending,
+    )
+    .map(Result::unwrap)
+    .collect()
+}
+
+fn row_count(node: &mut Harness) -> usize {
+    let (lower, upper) = KeyKind::History.range();
+    node.state
+        .snapshot()
+        .store()
+        .range(&lower, Some(&upper), Direction::Ascending)
+        .count()
+}
+
+/// Half of the writes are of one topic, so that reads must seek among its versions.
+fn random_step(node: &mut Harness, (kind, at, back_s): (u8, usize, u64)) -> Applied {
+    let name = TOPICS.get(at).unwrap_or(&"a/b");
+    let timestamp_us = (back_s > 20).then(|| (node.now_us + 25_000_000).saturating_sub(back_s * 1_000_000));
+    let operation: Operation = match kind {
+        0 => {
+            node.checkpoint();
+            return node.items(&[
+                Item::Expire { limit: 2 },
+                Item::Compact { limit: 9 },
+                Item::TrimHistories,
+            ]);
+        }
+        1 => delete_filter("a/b/#", 9),
+        2 => Delete {
+            timestamp_us,
+            ..delete(name)
+        }
+        .into(),
+        _ => Put {
+            timestamp_us,
+            expiry_s: (kind == 3).then_some(2),
+            ..put(name, &kind.to_string())
+        }
+        .into(),
+    };
+    node.batch(&[operation]).1
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 24, rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+    #[test]
+    fn the_past_equals_what_was_recorded(
+        steps in prop::collection::vec((0..10_u8, 0..16_usize, 0..40_u64), 150),
+        keep_changes in 20..200_u64,
+    ) {
+        check_past(&steps, keep_changes);
+    }
+
+    #[test]
+    fn every_order_of_arrival_leaves_the_same_values(order in Just(vec![1, 2, 2, 3, 4, 4, 5, 5, 6]).prop_shuffle()) {
+        let mut node = Harness::new();
+        node.run(define("h", "#", &[], 99));
+        for time in order {
+            node.run(Put { timestamp_us: Some(time), ..put("a", "x") });
+        }
+        let times = Vec::from_iter(versions(&mut node, "a").iter().map(|version| version.stamp.timestamp_us));
+        prop_assert_eq!(times, [1, 2, 3, 4, 5, 6]);
+    }
+}
+
+fn check_past(steps: &[(u8, usize, u64)], keep_changes: u64) {
+    let mut node = Harness::new();
+    node.verifies = false;
+    node.state.tombstone_bounds = TombstoneBounds {
+        age_us: 0,
+        revisions: 0,
+    };
+    node.batch(&[
+        put("a/b", "before").into(),
+        define("a", "a/#", &["a/skip"], keep_changes).into(),
+        define("z", "z/+", &[], 99).into(),
+    ]);
+    let is_kept = |topic: &TopicName| !["a/skip", "a!"].contains(&topic.as_str());
+    let (mut states, mut log) = (BTreeMap::new(), Vec::new());
+    for step in steps {
+        node.now_us += 1_000_000;
+        log.extend(
+            random_step(&mut node, *step)
+                .changes
+                .iter()
+                .filter(|change| is_kept(&change.topic))
+                .map(Change::position),
+        );
+        states.insert(node.state.log_time_us(), node.state.snapshot());
+    }
+    let past = node.state.snapshot().past(None).unwrap();
+    let horizon = past.horizon().revision;
+    for (time_us, then) in &states {
+        assert_eq!(past.as_of(then.revision).is_ok(), then.revision >= horizon);
+        let Ok(earlier) = past.as_of(then.revision) else {
+            continue;
+        };
+        let by_time = past.as_of(past.revision_at(*time_us).unwrap()).unwrap();
+        for (text, direction, view) in [
+            ("#", Direction::Ascending, &earlier),
+            ("#", Direction::Descending, &by_time),
+            ("+/b", Direction::Ascending, &earlier),
+            ("a/b", Direction::Ascending, &earlier),
+        ] {
+            let mut expected = list(then, text, direction);
+            expected.retain(|(topic, _)| is_kept(topic));
+            assert_eq!(list(view, text, direction), expected, "{text} at {}", then.revision);
+        }
+    }
+    let feed = past
+        .changes_after(MessagePosition::end_of(horizon), usize::MAX, usize::MAX, |_| true)
+        .unwrap();
+    let feed = feed
+        .into_iter()
+        .filter_map(|entry| entry.version)
+        .filter(|version| !version.is_late);
+    log.retain(|position| position.revision > horizon);
+    assert_eq!(Vec::from_iter(feed.map(|version| version.stamp.position)), log);
+    assert_eq!(past.now().full_digest().unwrap(), past.now().digest);
+}
+
+#[test]
+fn skipped_and_deleted_values_are_hidden_at_once_and_then_dropped() {
+    let mut node = Harness::new();
+    node.run(define("h", "a/#", &[], 99));
+    node.batch(&["a/secret", "a/secret", "a/b"].map(|name| put(name, "x").into()));
+    assert_eq!(
+        node.run(define("other", "+/secret", &[], 99)),
+        Outcome::HistoryRefused(HistoryRefusal::Overlaps)
+    );
+    node.batch(&[
+        define("h", "a/#", &["a/secret"], 99).into(),
+        define("other", "+/secret", &[], 99).into(),
+    ]);
+    assert_eq!(
+        node.run(define("h", "a/#", &[], 99)),
+        Outcome::HistoryRefused(HistoryRefusal::OtherTopics)
+    );
+    assert_eq!((versions(&mut node, "a/secret").len(), row_count(&mut node)), (1, 6));
+    assert!(!node.state.snapshot().past(Some(&[filter("a/#")])).unwrap().is_partial());
+    node.items(&[Item::TrimHistories]);
+    assert_eq!(row_count(&mut node), 3);
+    node.batch(&["h", "other"].map(|name| {
+        ChangeHistory {
+            definition: None,
+            ..define(name, "#", &[], 0)
+        }
+        .into()
+    }));
+    node.items(&[Item::TrimHistories]);
+    assert!(row_count(&mut node) == 0 && !node.state.histories().need_trim(u64::MAX, true));
+}
+
+#[test]
+fn size_is_bounded_without_housekeeping_and_age_with_it() {
+    let mut node = Harness::new();
+    node.run(define("h", "#", &[], u64::MAX));
+    for _ in 0..50 {
+        node.run(put("a", &"x".repeat(5_000)));
+        assert!(node.state.histories().named("h").unwrap().bytes <= 52_000);
+    }
+    for (passed_us, is_empty) in [(3_599_000_000, false), (1_000_000, true)] {
+        node.now_us += passed_us;
+        node.items(&[Item::TrimHistories]);
+        assert_eq!(row_count(&mut node) == 1, is_empty);
+    }
+}

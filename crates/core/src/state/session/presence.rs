@@ -1,0 +1,148 @@
+//! Presence: a topic for each client that shows whether it is connected.
+//!
+//! It is written in the step that changes the connection, so it is never out of order. After a change of the setting, a *sweep* moves the
+//! values of the connected clients.
+
+use std::ops::Bound;
+
+use bytes::Bytes;
+
+use crate::command::{Condition, Delete, Presence, Put, SetPresence};
+use crate::keyspace::presence::{PRESENCE_KEY, PresenceRow};
+use crate::limits::SESSION_CHUNK_MAX;
+use crate::metadata::{Metadata, MetadataBuilder};
+use crate::security::Credential;
+use crate::state::{Applied, ApplyError, HistoryRefusal, Outcome, State, StateSnapshot};
+
+/// The state of a client's connection.
+#[derive(Clone, Copy)]
+pub(super) enum Attendance<'a> {
+    Online(Option<&'a Credential>),
+    /// Ended on purpose, by the client or by an operator.
+    Closed,
+    Lost,
+}
+
+impl Attendance<'_> {
+    fn payload(self) -> Bytes {
+        match self {
+            // Names contain no control characters.
+            Self::Online(Some(credential)) => format!(
+                r#"{{"online":true,"user":"{}"}}"#,
+                credential.user.replace('\\', r"\\").replace('"', r#"\""#)
+            )
+            .into(),
+            Self::Online(None) => r#"{"online":true}"#.into(),
+            Self::Closed => r#"{"online":false,"reason":"closed"}"#.into(),
+            Self::Lost => r#"{"online":false,"reason":"lost"}"#.into(),
+        }
+    }
+}
+
+impl State {
+    pub(in crate::state) fn set_presence(
+        &mut self,
+        SetPresence(setting): SetPresence,
+        applied: &mut Applied,
+    ) -> Result<Outcome, ApplyError> {
+        let mut row = self.presence.clone();
+        let former = std::mem::replace(&mut row.setting, setting);
+        let created = former.is_none();
+        if former.as_ref().map(|former| &former.topic) != row.setting.as_ref().map(|setting| &setting.topic) {
+            if self.is_presence_changing() {
+                return Ok(Outcome::HistoryRefused(HistoryRefusal::PresenceChanging));
+            }
+            (row.former, row.swept_through) = (former, Some(String::new()));
+        }
+        self.store_presence(row);
+        let revision = self.next_revision();
+        self.sweep_presence(applied)?;
+        Ok(Outcome::Applied { revision, created })
+    }
+
+    /// Whether a [`SweepPresence`](crate::command::Item::SweepPresence) has work.
+    #[must_use]
+    pub const fn is_presence_changing(&self) -> bool {
+        self.presence.swept_through.is_some()
+    }
+
+    pub(in crate::state) fn sweep_presence(&mut self, applied: &mut Applied) -> Result<(), ApplyError> {
+        let mut row = self.presence.clone();
+        let Some(after) = row.swept_through.take() else {
+            return Ok(());
+        };
+        let sessions = self.sessions.by_client();
+        let next = sessions.range::<_, [u8]>((Bound::Excluded(after.as_bytes()), Bound::Unbounded));
+        for (count, (client_id, kept)) in (1..=SESSION_CHUNK_MAX).zip(next) {
+            let session = kept.session(client_id);
+            if session.connection.is_some() {
+                self.announce(client_id, Attendance::Online(session.credential.as_ref()), applied)?;
+            }
+            row.swept_through = (count == SESSION_CHUNK_MAX).then(|| String::from_utf8_lossy(client_id).into_owned());
+        }
+        row.former.take_if(|_| row.swept_through.is_none());
+        self.store_presence(row);
+        Ok(())
+    }
+
+    fn store_presence(&mut self, row: PresenceRow) {
+        self.replace_row(Bytes::from_static(PRESENCE_KEY), self.presence.encode(), row.encode());
+        self.presence = row;
+    }
+
+    /// Writes the topic of a client, with the client as the publisher.
+    pub(super) fn announce(
+        &mut self,
+        client_id: &Bytes,
+        attendance: Attendance<'_>,
+        applied: &mut Applied,
+    ) -> Result<(), ApplyError> {
+        let (timestamp_us, condition, qos) = (None, Condition::None, 1);
+        if let Some(topic) = self
+            .presence
+            .former
+            .as_ref()
+            .and_then(|former| former.topic_of(client_id))
+        {
+            let delete = Delete {
+                topic,
+                publisher: client_id.clone(),
+                timestamp_us,
+                condition,
+                metadata: Metadata::empty(),
+                qos,
+                is_publish: false,
+            };
+            self.write(delete.into(), applied)?;
+        }
+        if let Some(setting) = &self.presence.setting
+            && let Some(topic) = setting.topic_of(client_id)
+        {
+            let is_online = matches!(attendance, Attendance::Online(_));
+            let put = Put {
+                topic,
+                payload: attendance.payload(),
+                metadata: MetadataBuilder::new()
+                    .content_type("application/json")
+                    .build()
+                    .expect("a short text"),
+                publisher: client_id.clone(),
+                timestamp_us,
+                expiry_s: (!is_online).then_some(setting.keep_s),
+                never_expires: is_online,
+                condition,
+                qos,
+            };
+            self.write(put.into(), applied)?;
+        }
+        Ok(())
+    }
+}
+
+impl StateSnapshot {
+    /// The setting of presence; `None` if it is off.
+    #[must_use]
+    pub const fn presence(&self) -> Option<&Presence> {
+        self.presence.as_ref()
+    }
+}

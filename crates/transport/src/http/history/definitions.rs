@@ -1,0 +1,164 @@
+//! `/v1/histories`
+
+use axum::Json;
+use axum::body::Body;
+use axum::http::header::ETAG;
+use axum::http::{HeaderMap, Uri};
+use axum::response::IntoResponse;
+use banyan_api::past::{HistoryList, HistorySettings, HistoryStatus, Horizon, SettingChanged};
+use banyan_api::problem::ProblemKind;
+use banyan_api::view::is_view_name;
+use banyan_core::command::{ChangeHistory, HistoryDefinition};
+use banyan_core::feature::HAS_HISTORY;
+use banyan_core::keyspace::history::History;
+use banyan_core::limits::HISTORY_SKIPS_MAX;
+use banyan_core::security::meet;
+use banyan_core::state::Outcome;
+use banyan_core::topic::TopicFilter;
+
+use crate::http::access::Caller;
+use crate::http::extract::query::Query;
+use crate::http::extract::{body, conditions, consistency};
+use crate::http::respond::problem::{Answer, Failure};
+use crate::request::require_level;
+
+pub(crate) async fn list(http: Caller, uri: Uri) -> Answer {
+    consistency::respond(&http, &uri, |snapshot| {
+        let mut items: Vec<_> = snapshot.histories().iter().map(render).collect();
+        items.sort_by(|one, other| one.name.cmp(&other.name));
+        Ok(Json(HistoryList {
+            revision: snapshot.revision,
+            items,
+        }))
+    })
+    .await
+}
+
+pub(crate) async fn get(http: Caller, uri: Uri) -> Answer {
+    consistency::respond(&http, &uri, |snapshot| {
+        let history = snapshot.histories().named(name_of(&uri)?).ok_or_else(not_found)?;
+        Ok(([(ETAG, format!("\"{}\"", history.revision))], Json(render(history))))
+    })
+    .await
+}
+
+pub(crate) async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
+    let is_forced = Query::parse(uri.query(), &["force"])?.flag("force", false)?;
+    let body = body::read(&http, &headers, body).await?;
+    let definition = parse(&serde_json::from_slice(&body).map_err(|error| Failure::body(format!("{error}.")))?)?;
+    if !is_forced {
+        check_room(&http, name_of(&uri)?, definition.keep_bytes)?;
+    }
+    change(&http, &uri, &headers, Some(Box::new(definition))).await
+}
+
+pub(crate) async fn delete(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
+    Query::parse(uri.query(), &[])?;
+    change(&http, &uri, &headers, None).await
+}
+
+async fn change(http: &Caller, uri: &Uri, headers: &HeaderMap, definition: Option<Box<HistoryDefinition>>) -> Answer {
+    let change = ChangeHistory {
+        name: name_of(uri)?.to_owned(),
+        condition: conditions::of_change(headers)?,
+        definition,
+    };
+    require_level(&http.service, HAS_HISTORY, "a history").await?;
+    match http.write(change).await? {
+        Outcome::Applied { revision, .. } | Outcome::Unchanged { revision } | Outcome::Deleted { revision } => {
+            Ok(Json(SettingChanged { revision }).into_response())
+        }
+        Outcome::NotFound => Err(not_found()),
+        Outcome::ConditionFailed { current } => Err(Failure::condition_failed("history", current)),
+        other => Err(Failure::of_outcome(&other)),
+    }
+}
+
+fn parse(settings: &HistorySettings) -> Result<HistoryDefinition, Failure> {
+    let filter = TopicFilter::parse(&settings.filter)?;
+    let skip: Vec<_> = settings
+        .skip
+        .iter()
+        .map(|text| TopicFilter::parse(text))
+        .collect::<Result<_, _>>()?;
+    let mistake = if filter.is_reserved() {
+        "filter: topics that begin with $ are not stored, and have no history.".to_owned()
+    } else if skip.len() > HISTORY_SKIPS_MAX {
+        format!("skip: write at most {HISTORY_SKIPS_MAX} filters.")
+    } else if let Some(outside) = skip.iter().find(|skipped| meet(skipped, &filter).is_none()) {
+        format!("skip: `{outside}` matches no topic of `{filter}`; write it from the first level on.")
+    } else if [settings.keep_s, settings.keep_changes, Some(settings.keep_bytes)].contains(&Some(0)) {
+        "A bound of 0 keeps nothing. For no limit of age or count, write null.".to_owned()
+    } else {
+        return Ok(HistoryDefinition {
+            filter,
+            skip,
+            keep_s: settings.keep_s,
+            keep_changes: settings.keep_changes,
+            keep_bytes: settings.keep_bytes,
+        });
+    };
+    Err(Failure::body(mistake))
+}
+
+/// Refuses a new or higher bound with which the histories could still grow by more than half of a voter's free space.
+fn check_room(http: &Caller, name: &str, keep_bytes: u64) -> Result<(), Failure> {
+    let snapshot = http.service.reader().local();
+    let (histories, free_bytes) = (
+        snapshot.histories(),
+        http.service.least_free_bytes().unwrap_or(u64::MAX),
+    );
+    let added = keep_bytes.saturating_sub(histories.named(name).map_or(0, |former| former.definition.keep_bytes));
+    let growth = histories
+        .iter()
+        .map(|history| history.definition.keep_bytes.saturating_sub(history.bytes))
+        .fold(added, u64::saturating_add);
+    match added == 0 || growth <= free_bytes / 2 {
+        true => Ok(()),
+        false => Err(Failure::new(
+            ProblemKind::InsufficientStorage,
+            format!(
+                "The histories could grow by {growth} bytes, more than half of the {free_bytes} that a voter has free. Lower keep_bytes, or add force=true."
+            ),
+        )),
+    }
+}
+
+fn name_of(uri: &Uri) -> Result<&str, Failure> {
+    let name = uri.path().rsplit('/').next().filter(|name| is_view_name(name));
+    name.ok_or_else(|| {
+        Failure::parameter(
+            "name",
+            "write up to 64 lowercase letters, digits, _ and -, beginning with a letter or digit.",
+        )
+    })
+}
+
+fn render(history: &History) -> HistoryStatus {
+    let definition = &history.definition;
+    HistoryStatus {
+        name: history.name.to_string(),
+        settings: HistorySettings {
+            filter: definition.filter.to_string(),
+            skip: definition.skip.iter().map(ToString::to_string).collect(),
+            keep_s: definition.keep_s,
+            keep_changes: definition.keep_changes,
+            keep_bytes: definition.keep_bytes,
+        },
+        revision: history.revision,
+        horizon: Horizon {
+            revision: history.horizon(),
+            time: history.horizon_us,
+        },
+        changes: history.changes,
+        bytes: history.bytes,
+        limited_by: history.limited_by.map(|bound| bound.name().to_owned()),
+    }
+}
+
+fn not_found() -> Failure {
+    Failure::new(
+        ProblemKind::HistoryNotFound,
+        "List the histories with GET /v1/histories.",
+    )
+}

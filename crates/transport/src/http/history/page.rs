@@ -1,0 +1,201 @@
+//! Reads one page of earlier values, topic by topic.
+
+use std::ops::Range;
+
+use banyan_api::changes::ChangeItem;
+use banyan_api::past::PastPage;
+use banyan_core::keyspace::history::{Stamp, Version};
+use banyan_core::keyspace::{self, TopicRecord};
+use banyan_core::state::{HistoryError, Past};
+use banyan_core::store::{Direction, StoreError};
+use banyan_core::topic::TopicName;
+use banyan_index::meets;
+use banyan_security::Readable;
+
+use super::selection::{Place, Selection};
+use super::steps::Steps;
+use crate::http::respond::render::{Shown, weight};
+
+/// Work after which a page ends, in small versions. It takes some tenths of a second.
+const EXAMINED_MAX: usize = 200_000;
+/// The work of finding the versions of a topic, in the same unit.
+const TOPIC_WORK: usize = 32;
+/// Topics that are read at a time, and their approximate size.
+const CHUNK_TOPICS: usize = 64;
+const CHUNK_BYTES: usize = 256 * 1024;
+
+/// The earlier values that a client has selected and may read.
+pub(super) struct Values {
+    pub(super) selection: Selection,
+    pub(super) past: Past,
+    pub(super) readable: Readable,
+    pub(super) shown: Shown,
+}
+
+/// A page that is being read.
+#[derive(Default)]
+struct Draft {
+    items: Vec<ChangeItem>,
+    steps: Steps,
+    rows_max: usize,
+    bytes_left: usize,
+    examined: usize,
+}
+
+impl Draft {
+    fn is_full(&self) -> bool {
+        self.items.len() + self.steps.steps.len() >= self.rows_max
+            || self.bytes_left == 0
+            || self.examined >= EXAMINED_MAX
+    }
+}
+
+impl Values {
+    /// Reads at most `rows_max` items or steps, and about `bytes_max` bytes, from `place` on. Also returns the next place. Blocks.
+    pub(super) fn page(
+        &self,
+        place: Option<Place>,
+        rows_max: usize,
+        bytes_max: usize,
+    ) -> Result<(PastPage, Option<Place>), HistoryError> {
+        let mut draft = Draft {
+            rows_max,
+            bytes_left: bytes_max.max(1),
+            ..Draft::default()
+        };
+        let next = self.fill(&mut draft, place)?;
+        let page = PastPage {
+            revision: self.selection.until,
+            horizon: super::horizon(self.past.horizon()),
+            partial: self.past.is_partial(),
+            items: draft.items,
+            steps: self.selection.steps.as_ref().map(|_| draft.steps.steps),
+            next: next.as_ref().map(|place| self.selection.cursor(place)),
+        };
+        Ok((page, next))
+    }
+
+    fn fill(&self, draft: &mut Draft, place: Option<Place>) -> Result<Option<Place>, HistoryError> {
+        let (filter, direction) = (
+            keyspace::Selection::Filter(self.selection.filter.clone()),
+            self.selection.direction,
+        );
+        // Unlike the state itself, it has rows for the deleted topics.
+        let now = self.past.as_of(self.past.now().revision)?;
+        let mut scan = self.readable.narrow(match &place {
+            Some((topic, _)) => now.resume_scan(filter, direction, topic),
+            None => now.scan(filter, direction),
+        });
+        // Cursors can be forged.
+        if let Some((topic, first)) = place.filter(|(topic, _)| self.readable.contains(topic))
+            && let Some(next) = self.add_topic(draft, &topic, now.get(&topic)?, first)?
+        {
+            return Ok(Some((topic, Some(next))));
+        }
+        loop {
+            let mut topics = Vec::new();
+            let more = scan.next_chunk_with_absent(CHUNK_TOPICS, CHUNK_BYTES, &mut topics)?;
+            for (topic, current) in topics {
+                if draft.is_full() {
+                    return Ok(Some((topic, None)));
+                }
+                if let Some(next) = self.add_topic(draft, &topic, current, None)? {
+                    return Ok(Some((topic, Some(next))));
+                }
+                draft.examined += TOPIC_WORK;
+            }
+            if !more {
+                return Ok(None);
+            }
+        }
+    }
+
+    /// Adds the versions of `topic` from `first` on. Returns the first one for which the page has no room.
+    fn add_topic(
+        &self,
+        draft: &mut Draft,
+        topic: &TopicName,
+        current: Option<TopicRecord>,
+        first: Option<Stamp>,
+    ) -> Result<Option<Stamp>, StoreError> {
+        let stamps = self.stamps(topic, current.clone(), first)?;
+        for version in self.past.versions(topic, current, stamps, self.selection.direction) {
+            let version = version?;
+            let step = self
+                .selection
+                .steps
+                .as_ref()
+                .map(|(length_us, path)| (version.stamp.timestamp_us / length_us * length_us, path));
+            if draft.is_full() && !step.is_some_and(|(at, _)| draft.steps.is_open(topic, at)) {
+                return Ok(Some(version.stamp));
+            }
+            draft.examined += weight(1, version.bytes());
+            match (step, version.record()) {
+                _ if !self.selects(topic, &version) => {}
+                (Some((at, path)), Some(record)) => draft.steps.add(topic, at, record, path),
+                (Some(_), None) => {}
+                (None, _) => {
+                    draft.bytes_left = draft.bytes_left.saturating_sub(topic.len() + version.bytes());
+                    draft.items.push(super::item(topic, &version, self.shown));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// The remaining stamps of `topic`. They begin with the value that held at the first selected time.
+    fn stamps(
+        &self,
+        topic: &TopicName,
+        current: Option<TopicRecord>,
+        first: Option<Stamp>,
+    ) -> Result<Range<Stamp>, StoreError> {
+        let Selection {
+            times,
+            until,
+            direction,
+            ..
+        } = &self.selection;
+        let (mut start, end) = (Stamp::before(times.start), Stamp::before(times.end));
+        if times.start > 0 {
+            let mut earlier = self.past.versions(
+                topic,
+                current,
+                Stamp::default()..Stamp::before(times.start.saturating_add(1)),
+                Direction::Descending,
+            );
+            let last = earlier
+                .find(|version| !version.as_ref().is_ok_and(|version| version.revision() > *until))
+                .transpose()?;
+            start = last
+                .filter(|version| version.record().is_some())
+                .map_or(start, |held| Stamp::before(held.stamp.timestamp_us));
+        }
+        Ok(match (first, direction) {
+            (None, _) => start..end,
+            (Some(first), Direction::Ascending) => start.max(first)..end,
+            (Some(first), Direction::Descending) => {
+                start..end.min(Stamp {
+                    position: first.position.next().unwrap_or(first.position),
+                    ..first
+                })
+            }
+        })
+    }
+
+    /// As in a feed, deletions need not meet the condition.
+    fn selects(&self, topic: &TopicName, version: &Version) -> bool {
+        let Selection {
+            since,
+            until,
+            condition,
+            ..
+        } = &self.selection;
+        *since < version.revision()
+            && version.revision() <= *until
+            && condition
+                .as_ref()
+                .zip(version.record())
+                .is_none_or(|(condition, record)| meets(condition, topic, record))
+    }
+}

@@ -1,0 +1,119 @@
+//! The routes of histories and of presence.
+
+use banyan_api::NDJSON;
+use banyan_api::past::{
+    HistoryList, HistorySettings, HistoryStatus, PastPage, RevertAnswer, RevertRequest, SettingChanged,
+};
+use banyan_api::presence::PresenceSettings;
+use banyan_api::problem::ProblemKind::*;
+
+use super::parameters::*;
+use super::reads::{WHERE, of_records};
+use super::{ADMIN, DELETE, GET, POST, PUT, Route, route};
+use crate::http::access::Needs::ByHandler;
+use crate::http::history::{definitions, revert, values};
+use crate::http::openapi::Values::{Flag, Number, OneOf, Text};
+use crate::http::openapi::{Description, Parameter, anything, call, path, query, schema};
+use crate::http::sessions::presence;
+
+const NAME: Parameter = path("name", Text, "Up to 64 lowercase letters, digits, `_` and `-`.");
+
+pub(super) fn routes() -> Vec<Route> {
+    const ONE: &str = "/v1/histories/{name}";
+    let revert = call("revert", "Revert topics")
+        .explained("Needs `read`, `put` and `delete` for the whole filter. To undo the revision N, send `to` N-1 and `unchanged_since` N.")
+        .body::<RevertRequest>(r#"{"filter":"plants/#","to":12,"dry_run":true}"#)
+        .returns::<RevertAnswer>()
+        .fails(&[InvalidFilter, InvalidTopic, NoHistory, HistoryTooOld, InsufficientStorage, OutcomeUnknown]);
+    let list = call("list_histories", "List histories")
+        .with(CONSISTENCY)
+        .returns::<HistoryList>();
+    let get = call("get_history_status", "Read the settings and extent of a history")
+        .with(&[NAME])
+        .with(CONSISTENCY)
+        .returns::<HistoryStatus>()
+        .sets(&[ETAG])
+        .fails(&[HistoryNotFound]);
+    let named = |id, summary| {
+        change(id, summary)
+            .with(&[NAME])
+            .with(CONDITIONS)
+            .fails(&[ConditionFailed])
+    };
+    let put = named("put_history", "Create or change a history")
+        .with(&[query(
+            "force",
+            Flag,
+            "Accepts bounds that exceed half of the free disk space.",
+        )])
+        .body::<HistorySettings>(r#"{"filter":"plants/#","keep_s":86400}"#)
+        .fails(&[InvalidFilter, HistoryRefused, InsufficientStorage]);
+    let delete = named("delete_history", "Delete a history and its values").fails(&[HistoryNotFound]);
+    let get_presence = call("get_presence", "Read the setting of presence")
+        .with(CONSISTENCY)
+        .returns::<PresenceSettings>()
+        .fails(&[PresenceOff]);
+    let put_presence = change("put_presence", "Switch presence on")
+        .body::<PresenceSettings>(r#"{"topic":"presence/%c"}"#)
+        .fails(&[InvalidTopic]);
+    vec![
+        route(GET, "/v1/history", ByHandler, values::get).is(list_values()),
+        route(POST, "/v1/history/revert", ByHandler, revert::post).is(revert),
+        route(GET, "/v1/histories", ADMIN, definitions::list).is(list),
+        route(GET, ONE, ADMIN, definitions::get).with_entity_tags().is(get),
+        route(PUT, ONE, ADMIN, definitions::put).with_entity_tags().is(put),
+        route(DELETE, ONE, ADMIN, definitions::delete)
+            .with_entity_tags()
+            .is(delete),
+        route(GET, "/v1/presence", ADMIN, presence::get).is(get_presence),
+        route(PUT, "/v1/presence", ADMIN, presence::put).is(put_presence),
+        route(DELETE, "/v1/presence", ADMIN, presence::delete).is(change("delete_presence", "Switch presence off")),
+    ]
+}
+
+fn change(id: &'static str, summary: &'static str) -> Description {
+    call(id, summary)
+        .returns::<SettingChanged>()
+        .fails(&[UpgradeIncomplete, OutcomeUnknown])
+}
+
+fn list_values() -> Description {
+    let description = call("list_earlier_values", "List earlier values")
+        .explained("Times are Unix time in any unit, or ISO 8601 with an offset. A cursor contains the selection.")
+        .with(&[
+            FILTER,
+            query("topic", TOPIC_NAME, "Instead of `filter`: one topic."),
+            query(
+                "from",
+                Text,
+                "From this timestamp on. Each topic begins with the value that held then.",
+            ),
+            query("to", Text, "Before this timestamp."),
+            query("since", Number, "Only writes after this revision."),
+            query("until", Number, "Only writes up to this revision."),
+            query(
+                "step_s",
+                Number,
+                "Returns `steps` of this many seconds instead of values.",
+            ),
+            query(
+                "path",
+                Text,
+                "With `step_s`: the path of the numbers, such as `$.celsius`; by default `$`.",
+            ),
+            WHERE,
+            query(
+                "order",
+                OneOf(&["asc", "desc"]),
+                "By topic and then by timestamp; ascending by default.",
+            ),
+            CURSOR,
+        ]);
+    of_records(description)
+        .responds(
+            200,
+            "A page. With `Accept: application/x-ndjson`, all items or steps, one per line, and then a `ListEnd`.",
+            &[("application/json", schema::<PastPage>), (NDJSON, anything)],
+        )
+        .fails(&[InvalidFilter, InvalidTopic, InvalidCursor, NoHistory])
+}

@@ -1,0 +1,72 @@
+//! `/v1/presence`
+
+use axum::Json;
+use axum::body::Body;
+use axum::http::{HeaderMap, Uri};
+use axum::response::IntoResponse;
+use banyan_api::past::SettingChanged;
+use banyan_api::presence::PresenceSettings;
+use banyan_api::problem::ProblemKind;
+use banyan_core::command::{Presence, SetPresence};
+use banyan_core::feature::HAS_HISTORY;
+use banyan_core::limits::{CLIENT_ID_BYTES_MAX, TOPIC_BYTES_MAX};
+use banyan_core::state::Outcome;
+use banyan_core::topic::TopicName;
+
+use crate::http::access::Caller;
+use crate::http::extract::query::Query;
+use crate::http::extract::{body, consistency};
+use crate::http::respond::problem::{Answer, Failure};
+use crate::request::message::refuse_reserved;
+use crate::request::require_level;
+
+/// Leaves room for the longest identifier, of which each byte may be encoded as three.
+const TEMPLATE_BYTES_MAX: usize = TOPIC_BYTES_MAX - 3 * CLIENT_ID_BYTES_MAX;
+
+pub(crate) async fn get(http: Caller, uri: Uri) -> Answer {
+    consistency::respond(&http, &uri, |snapshot| {
+        let presence = snapshot.presence().ok_or_else(|| {
+            Failure::new(
+                ProblemKind::PresenceOff,
+                "Switch it on with PUT /v1/presence, or with `banyanctl presence on`.",
+            )
+        })?;
+        Ok(Json(PresenceSettings {
+            topic: presence.topic.to_string(),
+            keep_s: presence.keep_s,
+        }))
+    })
+    .await
+}
+
+pub(crate) async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
+    let body = body::read(&http, &headers, body).await?;
+    let PresenceSettings { topic, keep_s } =
+        serde_json::from_slice(&body).map_err(|error| Failure::body(format!("{error}.")))?;
+    let topic = TopicName::parse(&topic)?;
+    refuse_reserved(&topic)?;
+    // In the first level, a client could choose to replace any topic there.
+    let is_template = topic.as_str().matches('%').count() == 1 && topic.levels().skip(1).any(|level| level == "%c");
+    if !is_template || topic.len() > TEMPLATE_BYTES_MAX {
+        return Err(Failure::body(format!(
+            "topic: write at most {TEMPLATE_BYTES_MAX} bytes, with %c as one level after the first and no other %, such as presence/%c."
+        )));
+    }
+    if keep_s == 0 {
+        return Err(Failure::body("keep_s: write 1 or more."));
+    }
+    set(&http, &uri, Some(Presence { topic, keep_s })).await
+}
+
+pub(crate) async fn delete(http: Caller, uri: Uri) -> Answer {
+    set(&http, &uri, None).await
+}
+
+async fn set(http: &Caller, uri: &Uri, presence: Option<Presence>) -> Answer {
+    Query::parse(uri.query(), &[])?;
+    require_level(&http.service, HAS_HISTORY, "presence").await?;
+    match http.write(SetPresence(presence)).await? {
+        Outcome::Applied { revision, .. } => Ok(Json(SettingChanged { revision }).into_response()),
+        other => Err(Failure::of_outcome(&other)),
+    }
+}
