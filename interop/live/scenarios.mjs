@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 
-import { eventually, step } from '../support/check.mjs'
+import { eventually, range, step } from '../support/check.mjs'
 import { directory, freePort, launch } from '../support/sandbox.mjs'
 import { KINDS, root, startClient } from './support/clients.mjs'
 import { asAdmin, enforce, PASSWORD, setRules, startNodes } from './support/nodes.mjs'
@@ -47,11 +47,17 @@ function stepsAround({ kind: username, relay, urls, attempt }, name) {
     write: (topic, json, fields) =>
       admin('POST', 'publish', { topic, retain: true, ...(json === null ? { payload: '' } : { json }), ...fields }),
     transact: (...puts) => admin('POST', 'transactions', { then: puts.map(([topic, json]) => ({ put: { topic, json } })) }),
+    async fill(topic, count) {
+      const messages = range(count).map((json) => ({ topic, json, retain: true }))
+      while (messages.length) await admin('POST', 'publish', messages.splice(0, 256))
+    },
+    keep: (filter) => admin('PUT', `histories/${name}`, { filter, keep_bytes: 2 ** 22 }),
     stored: async () =>
       (await admin('GET', `topics?prefix=${name}`)).items.map(({ topic, json, payload }) => [topic, json ?? JSON.parse(payload)]),
     rules: (...rules) => setRules(relay.nodes[0], username, rules),
     use: (target) => void (relay.nodes = TARGETS[target]),
     offlineAt: (text) => void (relay.offlineAt = text),
+    isOffline: () => relay.isOffline,
     messages: () => relay.count(`${name}/`),
     ...Object.fromEntries(['offline', 'online', 'mute', 'cut'].map((name) => [name, () => relay[name]()])),
   }
@@ -62,11 +68,12 @@ async function play(client, lines, name) {
   const around = stepsAround(client, name)
   around.online()
   await around.rules('allow read,write #')
+  let result
   for (const line of lines) {
     const [, verb, given, arrow, expected] = /^(\S+)(.*?)(?: ([=~]>) (.*))?$/.exec(line.replaceAll('@', name))
     const perform = around[verb] ?? ((...given) => client.attempt(verb, ...given))
     async function check() {
-      const result = await perform(...JSON.parse(`[${given}]`))
+      result = await perform(...JSON.parse(`[${given.replace('NEXT', JSON.stringify(result?.next))}]`))
       assert(arrow ? fits(result, JSON.parse(expected)) : !result?.error, `${line}\n  gave ${JSON.stringify(result)}`)
     }
     const timer = setTimeout(assert.fail, STEP_MS, `${name} hangs at: ${line}`)

@@ -40,7 +40,8 @@ export class Database extends Emitter {
     super()
     checkOptions(options, ['username', 'password', 'store', 'timeout', 'mqtt'])
     const { store, username = '' } = options
-    const link = (this.#link = new Link(urls, options))
+    // history.js uses the public field.
+    const link = (this.link = this.#link = new Link(urls, options))
     this.#writer = new Writer(link)
     if (store) {
       this.#store = import('./store.js')

@@ -2,6 +2,7 @@
 
 from ._database import Database, Events, connect
 from ._errors import BanyanError, ConditionFailed, NotAllowed, OutcomeUnknown, Refused, Unavailable
+from ._history import Horizon, Past, Step, Version
 from ._live import Change, Live
 from ._queue import Queue, RefusedWrite
 from ._records import Message, TopicRecord
@@ -14,16 +15,20 @@ __all__ = [
     "ConditionFailed",
     "Database",
     "Events",
+    "Horizon",
     "Live",
     "Message",
     "NotAllowed",
     "OutcomeUnknown",
+    "Past",
     "Queue",
     "Refused",
     "RefusedWrite",
+    "Step",
     "Stream",
     "TopicRecord",
     "Unavailable",
+    "Version",
     "Written",
     "connect",
 ]

@@ -12,9 +12,10 @@ from typing import Any, Literal, Self, TypeVar, Unpack, cast, overload
 from ._connection import Received
 from ._copy import MARKER, Copy
 from ._errors import ConditionFailed, Refused, Unavailable
+from ._history import Past, Step, Version, read_past, steps_of, versions_of
 from ._link import DatabaseState, Link
 from ._live import Live, validator_of
-from ._options import ConnectOptions, EventOptions, WriteOptions, check_options
+from ._options import ConnectOptions, EventOptions, HistoryOptions, WriteOptions, check_options
 from ._queue import Queue
 from ._records import Draft, Message, TopicRecord, decode, draft_of, event_of
 from ._signals import Buffer, Signal, Stop, Stream, listen, log
@@ -112,6 +113,20 @@ class Database:
             return await copy.sync(lambda: [copy.records[topic] for topic in sorted(copy.records, key=order)], timeout)
         finally:
             self._release(copy)
+
+    async def history(self, filter: str, **options: Unpack[HistoryOptions]) -> Past[Version]:
+        """Values and deletions, by topic and then by timestamp, the current ones included."""
+        check_options(options, HistoryOptions)
+        return await read_past(self._link, filter, {"details": True, "json": False}, options, versions_of)
+
+    async def history_steps(
+        self, filter: str, seconds: int, *, path: str = "$", **options: Unpack[HistoryOptions]
+    ) -> Past[Step]:
+        """The numbers at `path`, summed up for each topic in steps of `seconds`. Steps without a number are omitted."""
+        check_options(options, HistoryOptions)
+        if not (isinstance(seconds, int) and seconds > 0):
+            raise Refused("a step must be a positive whole number of seconds")
+        return await read_past(self._link, filter, {"step_s": seconds, "path": path}, options, steps_of)
 
     async def put(self, topic: str, value: object, **options: Unpack[WriteOptions]) -> Written:
         """Returns when a majority of the nodes has the value on disk, and the connected copies show it.

@@ -4,7 +4,7 @@ import os
 import ssl
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from datetime import datetime
-from typing import TypedDict
+from typing import Literal, TypedDict
 
 from paho.mqtt.client import Client
 
@@ -47,6 +47,28 @@ class WriteOptions(EventOptions, total=False):
     if_present: bool
     timestamp: datetime
     """The write takes effect only if this is newer than the topic's value or deletion."""
+
+
+class HistoryOptions(TypedDict, total=False):
+    from_time: datetime
+    """Each topic begins with the value that held at this time."""
+    to_time: datetime
+    """Only timestamps before this time."""
+    since: int
+    """Only writes after this revision."""
+    until: int
+    """Only writes up to this revision."""
+    where: str
+    """A condition for values, such as `$.celsius > 30`."""
+    order: Literal["asc", "desc"]
+    limit: int
+    """The largest number of items. Without it, the call returns all."""
+    cursor: str | None
+    """The `next` of a call with the same selection."""
+    reply_to: str
+    """The answers are events below this topic: `replies`."""
+    timeout: float
+    """Of each page."""
 
 
 def check_options(options: Mapping[str, object], kind: type) -> None:

@@ -174,6 +174,8 @@ class Database:
 
     get = _waiting(aio.Database.get)
     list = _waiting(aio.Database.list)
+    history = _waiting(aio.Database.history)
+    history_steps = _waiting(aio.Database.history_steps)
     put = _waiting(aio.Database.put)
     delete = _waiting(aio.Database.delete)
     publish = _waiting(aio.Database.publish)

@@ -2,6 +2,7 @@
 
 import { z } from 'zod'
 
+import { history, historySteps } from '../../../clients/js/src/history.js'
 import { connect } from '../../../clients/js/src/index.js'
 
 let db
@@ -10,7 +11,7 @@ let refusals
 const followed = new Map()
 
 function revive(key, value) {
-  if (key === 'timestamp' && typeof value === 'number') return new Date(value)
+  if (['timestamp', 'fromTime', 'toTime'].includes(key) && typeof value === 'number') return new Date(value)
   if (value?.$bytes) return new Uint8Array(value.$bytes)
   if (value?.$inTurn) return () => value.$inTurn.shift()
   return value?.$length ? 'x'.repeat(value.$length) : value?.$nan ? NaN : value
@@ -52,6 +53,9 @@ const steps = {
     new Set(
       (await Promise.all(Array.from({ length: count }, (_, index) => db.put(topic, index)))).map(({ revision }) => revision),
     ).size,
+  history: (...given) => history(db, ...given),
+  historySteps: (...given) => historySteps(db, ...given),
+  countVersions: async (filter) => (await history(db, filter)).items.length,
   'queue.put': (...given) => db.queue.put(...given),
   'queue.delete': (topic) => db.queue.delete(topic),
   'queue.size': () => db.queue.size,

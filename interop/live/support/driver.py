@@ -15,6 +15,7 @@ import banyan_live
 
 # The place of the options among the arguments of a step.
 OPTIONS_AT = {"connect": 1, "put": 2, "publish": 2, "queue.put": 2, "delete": 1, "get": 1, "list": 1}
+OPTIONS_AT |= {"history": 1, "historySteps": 2}
 
 
 @dataclasses.dataclass
@@ -62,6 +63,9 @@ class Steps:
     async def burst(self, topic: str, count: int) -> int:
         return len(set(await asyncio.gather(*(self.db.put(topic, index) for index in range(count)))))
 
+    async def count_versions(self, filter: str) -> int:
+        return len((await self.db.history(filter)).items)
+
     def live(self, name: str, filter: str, has_schema: bool = False) -> None:
         live = self.db.live(filter, schema=Plant if has_schema else None)
         self.followed[name] = Followed(live, live.changes())
@@ -105,8 +109,9 @@ def snake(name: str) -> str:
 
 
 def revive(fields: dict[str, Any]) -> object:
-    if isinstance(fields.get("timestamp"), int):
-        fields["timestamp"] = datetime.fromtimestamp(fields["timestamp"] / 1000, UTC)
+    for name in ("timestamp", "fromTime", "toTime"):
+        if isinstance(fields.get(name), int):
+            fields[name] = datetime.fromtimestamp(fields[name] / 1000, UTC)
     if "timeout" in fields:
         fields["timeout"] /= 1000
     match fields:

@@ -1,0 +1,180 @@
+"""Earlier values."""
+
+import asyncio
+import base64
+import json
+import math
+import secrets
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from typing import Any, Generic, TypeVar
+
+from paho.mqtt.packettypes import PacketTypes
+
+from ._connection import Answer, properties_for
+from ._errors import FAILURE_MIN, BanyanError, NotAllowed, Refused, Unavailable, refusal_of
+from ._link import Link
+from ._options import HistoryOptions
+from ._records import RESERVED, TopicRecord, decode, properties_of
+from ._topics import check_topic
+
+T = TypeVar("T")
+
+# Writes on the same connection wait behind a page.
+PAGE_ITEMS = 1000
+REQUEST_BYTES_MAX = 65_536
+# By the status of a problem.
+ERRORS = {401: NotAllowed, 403: NotAllowed, 429: Unavailable, 503: Unavailable, 504: Unavailable}
+
+
+@dataclass(frozen=True, slots=True)
+class Horizon:
+    """The moment after which all changes are kept."""
+
+    revision: int
+    time: datetime
+
+
+@dataclass(frozen=True, slots=True)
+class Past(Generic[T]):
+    items: Sequence[T]
+    revision: int
+    """No item is of a later write."""
+    horizon: Horizon
+    partial: bool
+    """Whether the filter also matches topics without a history, which are absent."""
+    next: str | None
+    """Present if `limit` has ended the call."""
+
+
+@dataclass(frozen=True, slots=True)
+class Version:
+    topic: str
+    record: TopicRecord[Any] | None
+    """`None` for a deletion."""
+    revision: int
+    timestamp: datetime
+    publisher: str | None
+    replaced_by: int | None
+    """The revision that has replaced or deleted this value."""
+    expired: bool
+    """Whether this deletion is the expiry of the value."""
+    late: bool
+    """Whether it has lost by its timestamp, and never was the state of the topic."""
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    topic: str
+    at: datetime
+    """Its beginning."""
+    count: int
+    min: float
+    max: float
+    sum: float
+    last: float
+
+
+def _time_of(microseconds: int) -> datetime:
+    return datetime.fromtimestamp(0, UTC) + timedelta(microseconds=microseconds)
+
+
+def _record_of(item: dict[str, Any]) -> TopicRecord[Any]:
+    payload = item["payload"].encode() if "payload" in item else base64.b64decode(item["payload_base64"])
+    return TopicRecord(
+        topic=item["topic"],
+        value=decode(payload, item["content_type"]),
+        bytes=payload,
+        content_type=item["content_type"],
+        properties=properties_of([pair for pair in item.get("user_properties", []) if not RESERVED.fullmatch(pair[0])]),
+        revision=item["revision"],
+        timestamp=_time_of(item["timestamp"]),
+        expires_at=item["expires_at"] and _time_of(item["expires_at"]),
+        publisher=item.get("publisher"),
+    )
+
+
+def versions_of(page: dict[str, Any]) -> Iterable[Version]:
+    for item in page["items"]:
+        yield Version(
+            topic=item["topic"],
+            record=None if item.get("deleted") else _record_of(item),
+            revision=item["revision"],
+            timestamp=_time_of(item["timestamp"]),
+            publisher=item.get("publisher"),
+            replaced_by=item.get("replaced_by"),
+            expired=item.get("expired", False),
+            late=item.get("late", False),
+        )
+
+
+def steps_of(page: dict[str, Any]) -> Iterable[Step]:
+    for step in page["steps"]:
+        yield Step(step["topic"], _time_of(step["at"]), *map(step.get, ("count", "min", "max", "sum", "last")))
+
+
+async def read_past(
+    link: Link, filter: str, query: dict[str, Any], options: HistoryOptions, items_of: Callable[[Any], Iterable[T]]
+) -> Past[T]:
+    check_topic(filter, is_filter=True)
+    query = {**query, **options, "filter" if "+" in filter or "#" in filter else "topic": filter}
+    limit, timeout, reply_to = query.get("limit"), query.pop("timeout", None), query.pop("reply_to", "replies")
+    check_topic(reply_to)
+    if limit is not None and not (isinstance(limit, int) and limit > 0):
+        raise Refused("limit must be a positive whole number")
+    for name in ("from", "to"):
+        time = query.pop(f"{name}_time", None)
+        if not isinstance(time, datetime | None):
+            raise Refused("a time must be a datetime")
+        query[name] = time and time.astimezone(UTC).isoformat()
+    items: list[T] = []
+    while True:
+        query["limit"] = min((limit or math.inf) - len(items), PAGE_ITEMS)
+        page = await _request(link, json.dumps(query, default=str), f"{reply_to}/{secrets.token_hex(16)}", timeout)
+        if "status" in page:
+            raise ERRORS.get(page["status"], Refused)(f"{filter}: {page['detail']}")
+        items.extend(items_of(page))
+        if not page["next"] or len(items) >= (limit or math.inf):
+            horizon = Horizon(page["horizon"]["revision"], _time_of(page["horizon"]["time"]))
+            return Past(items, page["revision"], horizon, page.get("partial", False), page["next"])
+        query["cursor"] = page["next"]
+
+
+async def _request(link: Link, query: str, response_topic: str, timeout: float | None) -> Any:
+    """Requests a page, again on each new connection: every node can continue a cursor."""
+    if len(query) > REQUEST_BYTES_MAX:
+        raise Refused("the options exceed 64 KiB: shorten them")
+    outcomes = asyncio.Queue[bytes | BanyanError]()
+    settle = outcomes.put_nowait
+
+    def acknowledged(answer: Answer) -> None:
+        if answer.code >= FAILURE_MIN:
+            settle(refusal_of("cannot receive the answer (see the option reply_to)", answer.code, answer.reason))
+
+    def send(_: object = None) -> None:
+        if link.error:
+            settle(link.error)
+        elif link.session and not link.session.prefix:
+            settle(Refused("this node has no histories: upgrade to Banyan 0.3"))
+        elif link.session:
+            connection = link.session.connection
+            properties = properties_for(PacketTypes.PUBLISH, ResponseTopic=response_topic)
+            connection.awaited[connection.subscribe(response_topic, 1)[1]] = acknowledged
+            connection.awaited[connection.publish("$db/history", query, 1, properties=properties).mid] = acknowledged
+
+    stops = [
+        link.states.on(send),
+        link.messages.on(lambda message: settle(message.payload) if message.topic == response_topic else None),
+    ]
+    try:
+        send()
+        outcome = await link.wait(outcomes.get(), timeout, lambda: False)
+    finally:
+        for stop in stops:
+            stop()
+        if link.session:
+            link.session.connection.unsubscribe(response_topic)
+    if isinstance(outcome, BanyanError):
+        raise outcome
+    return json.loads(outcome)
