@@ -3,6 +3,7 @@
 
 import argparse
 import os
+import shlex
 import shutil
 import signal
 import socket
@@ -23,8 +24,9 @@ PROGRAMS = ("banyan", "banyanctl")
 
 PLAYGROUND = [("127.0.0.1", first + node) for first in (1883, 8080, 7400) for node in range(3)]
 MACHINES = [(f"127.0.0.{node}", port) for port in (8883, 8443, 7400) for node in (1, 2, 3)]
+RECIPES = "docs/recipes.md"
 # The pages, with the addresses that their nodes listen on.
-PAGES = {"README.md": PLAYGROUND, "docs/try-it.md": PLAYGROUND, "docs/production.md": MACHINES}
+PAGES = {"README.md": PLAYGROUND, "docs/try-it.md": PLAYGROUND, "docs/production.md": MACHINES, RECIPES: PLAYGROUND}
 # The only changes to the text of a page. The paths become relative to the folder that stands for a machine.
 SUBSTITUTIONS = {"10.0.0.": "127.0.0.", "/etc/banyan": "etc/banyan", "/var/lib/banyan": "var/lib/banyan"}
 # The playground prints this once all its nodes serve.
@@ -143,6 +145,17 @@ def require_free(addresses: list[tuple[str, int]]) -> None:
             raise CheckError(f"cannot listen on {host}:{port}; stop the program that uses it: {error}") from error
 
 
+def recipe_steps() -> list[Step]:
+    """That page has Python instead of commands."""
+    defaults = "curl --fail-with-body -X PUT 127.0.0.1:8080/v1/defaults/counters -d '{\"expiry_s\":1}'"
+    return [
+        Step(RECIPES, "banyan playground", "…", frozenset({"serves"})),
+        # Waits for the cluster to accept transactions, which have the same feature level. Counters must not expire.
+        Step(RECIPES, defaults, "…", frozenset({"eventually"})),
+        Step(RECIPES, shlex.join([sys.executable, str(HERE / "recipes.py")]), "order 1", frozenset()),
+    ]
+
+
 def check_commands(names: list[str]) -> None:
     require(PACKAGES)
     programs = Path(os.environ.get("BANYAN_BIN", ROOT / "target/debug")).resolve()
@@ -156,7 +169,7 @@ def check_commands(names: list[str]) -> None:
         text = read(ROOT / name)
         for written, used in SUBSTITUTIONS.items():
             text = text.replace(written, used)
-        blocks = steps(name, text)
+        blocks = recipe_steps() if name == RECIPES else steps(name, text)
         with (
             tempfile.TemporaryDirectory(prefix="banyan-manual-") as home,
             closing(Terminal(Path(home), programs)) as terminal,
