@@ -13,6 +13,7 @@ mod distance;
 mod drain;
 mod durability;
 mod failover;
+mod history;
 mod http;
 mod in_process;
 mod large_checkpoint;

@@ -101,6 +101,12 @@ fn mixed_versions_agree_until_feature_level_rises() {
         members.len(),
     );
 
+    let level_4 = ["history create all # --max-bytes 1M", "presence on"];
+    for line in level_4 {
+        assert!(banyanctl::run(&cluster, &[0], line).stderr.contains("level 4"));
+    }
+    banyanctl::ok(&cluster, &[OLD], "put earlier old-value");
+
     assert!(cluster.stop(OLD).success());
     cluster.use_program(OLD, env!("CARGO_BIN_EXE_banyan"));
     cluster.start_node(OLD);
@@ -112,6 +118,12 @@ fn mixed_versions_agree_until_feature_level_rises() {
     cluster.wait_until_equal();
     // The new nodes can read everything that the old node wrote at the previous level.
     contents::check(&cluster);
+    cluster.wait_until_equal();
+
+    for line in level_4.into_iter().chain(["delete earlier"]) {
+        banyanctl::ok(&cluster, &[OLD], line);
+    }
+    assert!(banyanctl::ok(&cluster, &[0], "history show earlier").contains("old-value"));
     cluster.wait_until_equal();
 
     // A downgrade is no longer possible.

@@ -157,6 +157,11 @@ fn nothing_is_sent_against_the_rules() {
     let cluster = Cluster::start(3, &[]);
     let admin = Admin::new(&cluster);
     admin.call("PUT", "/v1/security", &json!({ "mode": "enforce" }));
+    admin.call(
+        "PUT",
+        "/v1/histories/all?force=true",
+        &json!({ "filter": "#", "keep_changes": 200 }),
+    );
     let secrets = Arc::new(Secrets::default());
     let topics = Topics::new(&secrets);
     let mut guests: Vec<_> = (0..CLIENTS).map(|at| Guest::new(at, &cluster, &secrets)).collect();

@@ -246,6 +246,7 @@ impl Guest {
             "?view=record",
             "?dry_run=true",
             "?since=0",
+            "?every=true",
             "?where=$.value",
         ];
         path += queries.choose(random).expect("queries");

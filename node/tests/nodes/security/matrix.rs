@@ -109,6 +109,18 @@ const REQUESTS: &[Request] = &[
     to("DELETE", "/v1/defaults/{*topic}").at("/v1/defaults/plant"),
     to("GET", "/v1/children").at("/v1/children?topic=plant"),
     to("GET", "/v1/children/{*topic}").at("/v1/children/plant"),
+    to("PUT", "/v1/histories/{name}")
+        .at("/v1/histories/all?force=true")
+        .with(r##"{"filter":"#"}"##),
+    to("GET", "/v1/histories/{name}").at("/v1/histories/all"),
+    to("DELETE", "/v1/histories/{name}").at("/v1/histories/none"),
+    to("GET", "/v1/histories"),
+    to("GET", "/v1/history").at("/v1/history?filter=%23"),
+    to("GET", "/v1/history").at("/v1/history?topic={topic}"),
+    to("POST", "/v1/history/revert").with(r#"{"filter":"{topic}","to":0,"dry_run":true}"#),
+    to("GET", "/v1/presence"),
+    to("PUT", "/v1/presence").with("{}"),
+    to("DELETE", "/v1/presence"),
     to("GET", "/v1/views"),
     to("GET", "/v1/views/{name}").at("/v1/views/all"),
     to("PUT", "/v1/views/{name}").at("/v1/views/all").with(VIEW),

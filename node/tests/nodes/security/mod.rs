@@ -12,6 +12,7 @@
 //! | [`failover`] | rules that change while leaders are killed |
 //! | [`first_administrator`] | nodes that admit no client without credentials |
 //! | [`forwarded`] | addresses of clients behind a reverse proxy |
+//! | [`history`] | earlier values within the present rules |
 //! | [`matrix`] | which requests each kind of client may send, as `docs/rights.md` shows them |
 //! | [`mistakes`] | what went wrong in other systems |
 //! | [`passwords`] | connections after a new password or narrower limits |
@@ -39,6 +40,7 @@ mod failover;
 mod first_administrator;
 mod forwarded;
 mod guest;
+mod history;
 mod matrix;
 mod mistakes;
 mod passwords;

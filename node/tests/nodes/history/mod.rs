@@ -1,0 +1,85 @@
+//! Histories and presence, through `banyanctl`, HTTP and MQTT.
+
+mod copies;
+mod presence;
+mod reads;
+mod revert;
+
+use std::time::Duration;
+
+use banyan_core::feature::HAS_HISTORY;
+use banyan_testing::cluster::Cluster;
+use banyan_testing::{banyanctl, wait};
+use serde_json::Value;
+
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// A cluster in which `plant/#` has a history.
+fn start(size: usize, settings: &[(&str, &str)]) -> Cluster {
+    let cluster = Cluster::start(size, settings);
+    wait::until("the level", TIMEOUT, || {
+        cluster
+            .member(0)?
+            .feature_level
+            .filter(|level| *level >= HAS_HISTORY.number())
+    });
+    run(&cluster, "history create plant plant/# --max-bytes 50M");
+    cluster
+}
+
+/// The JSON that a successful command prints.
+#[track_caller]
+fn run(cluster: &Cluster, line: &str) -> Value {
+    let ran = banyanctl::run_quietly(cluster, &Vec::from_iter(cluster.indexes()), &format!("-o json {line}"));
+    assert_eq!(ran.code, 0, "{line}: {ran:?}");
+    serde_json::from_str(&ran.stdout).expect("JSON")
+}
+
+/// The revision of a command that writes.
+#[track_caller]
+fn write(cluster: &Cluster, line: &str) -> u64 {
+    run(cluster, line)["revision"].as_u64().expect("a revision")
+}
+
+#[track_caller]
+fn assert_refused(cluster: &Cluster, line: &str, reason: &str) {
+    let ran = banyanctl::run(cluster, &[0], line);
+    assert!(ran.code != 0 && ran.stderr.contains(reason), "{line}: {ran:?}");
+}
+
+#[track_caller]
+fn get(cluster: &Cluster, node: usize, path: &str) -> Value {
+    let (status, text) = cluster.get(node, path).expect("an answer");
+    assert_eq!(status, 200, "{path}: {text}");
+    serde_json::from_str(&text).expect("JSON")
+}
+
+/// One member of each item of `page`.
+fn column(page: &Value, name: &str) -> Value {
+    page["items"]
+        .as_array()
+        .expect("items")
+        .iter()
+        .map(|item| item[name].clone())
+        .collect()
+}
+
+fn import(cluster: &Cluster, values: impl Iterator<Item = Value>) {
+    let lines = Vec::from_iter(values.map(|value| value.to_string())).join("\n");
+    let ran = banyanctl::run_with_input(&cluster.url(0, ""), ["import"], &lines);
+    assert_eq!(ran.code, 0, "{ran:?}");
+}
+
+/// One node with a backup of `old`, and its digest. `saving` and `restoring` are options of the two commands.
+fn restored(old: &Cluster, saving: &str, restoring: &str) -> (Cluster, Value) {
+    let new = Cluster::new(1, &[]);
+    let (directory, file) = (new.data_dir(0), new.data_dir(0).with_file_name("backup"));
+    let (directory, file, peer) = (directory.display(), file.display(), new.peer(0));
+    let saved = run(old, &format!("snapshot save {file} {saving}"));
+    run(
+        old,
+        &format!("snapshot restore {file} --data-dir {directory} --node-id 1 --member 1@{peer} {restoring}"),
+    );
+    new.start_all();
+    (new, saved["digest"].clone())
+}

@@ -1,0 +1,62 @@
+//! The present rules cover the past of a topic.
+
+use serde_json::json;
+
+use super::{ADMIN, By, add_user, ask, delete, get, put, secured, set_role};
+
+#[test]
+fn no_answer_has_the_past_of_an_unreadable_topic() {
+    let (node, app) = (secured(), By::User("app"));
+    add_user(&node, "app", &["allow read,write plant/#"]);
+    put(&node, ADMIN, "/v1/histories/all?force=true", &json!({ "filter": "#" })).ok();
+    let paths = ["hidden/a", "hidden/b", "plant/a", "secret"].map(|topic| format!("/v1/topics/{topic}"));
+    let [.., then] = paths
+        .each_ref()
+        .map(|path| put(&node, ADMIN, path, &json!(path)).json()["revision"].take());
+    for path in &paths {
+        delete(&node, ADMIN, path).ok();
+    }
+    let reads = [
+        "history?filter=%23".to_owned(),
+        "changes?every=true".to_owned(),
+        format!("topics?as_of={then}"),
+        format!("children?as_of={then}"),
+    ]
+    .map(|read| format!("/v1/{read}"));
+    let seen = |by, path: &str| {
+        let text = get(&node, by, path).text;
+        ["hidden", "plant", "secret"].map(|name| text.contains(name))
+    };
+    for path in &reads {
+        assert_eq!(
+            (seen(ADMIN, path), seen(app, path)),
+            ([true; 3], [false, true, false]),
+            "{path}"
+        );
+        if let Some(cursor) = get(&node, ADMIN, &format!("{path}&limit=1")).json()["next"].as_str() {
+            assert!(
+                matches!(seen(app, &format!("{path}&cursor={cursor}")), [false, _, false]),
+                "{path}"
+            );
+        }
+    }
+    get(&node, app, &format!("/v1/topics/secret?as_of={then}")).problem(403);
+    let preview = |filter| {
+        ask(
+            &node,
+            app,
+            "POST",
+            "/v1/history/revert",
+            &[],
+            &json!({ "filter": filter, "to": then, "dry_run": true }),
+        )
+    };
+    preview("+/a").problem(403);
+    assert_eq!(preview("plant/#").json()["written"], 1);
+
+    set_role(&node, "app", &["allow read secret", "allow write plant/#"]);
+    preview("plant/#").problem(403);
+    for path in &reads {
+        assert_eq!(seen(app, path), [false, false, true], "{path}");
+    }
+}
