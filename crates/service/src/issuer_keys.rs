@@ -28,6 +28,8 @@ use crate::writer::Writer;
 const PAUSE: Duration = Duration::from_secs(3);
 /// Interval of regular fetches. A key that the provider withdraws is accepted for this long.
 const INTERVAL: Duration = Duration::from_secs(5 * 60);
+/// A new leader fetches within this time, because the last fetch may be long ago.
+const LEADERSHIP_INTERVAL: Duration = Duration::from_secs(60);
 /// Longest time that a request waits for its round.
 const WAIT_MAX: Duration = Duration::from_secs(9);
 
@@ -84,14 +86,19 @@ impl IssuerKeys {
     pub async fn follow(self, fetch: FetchKeys) {
         let fetch = Arc::new(fetch);
         let _ = self.0.fetch.set(Arc::downgrade(&fetch));
+        let mut due = Instant::now();
         loop {
-            tokio::time::sleep(INTERVAL).await;
+            tokio::time::sleep(LEADERSHIP_INTERVAL).await;
             let directory = Arc::clone(&self.0.directory.borrow());
             self.0.rounds.lock().retain(|name, _| directory.issuer(name).is_some());
+            if !self.leads() || Instant::now() < due {
+                continue;
+            }
+            due = Instant::now() + INTERVAL;
             for (name, _) in directory
                 .issuers()
                 .iter()
-                .filter(|(_, issuer)| issuer.keys_url.is_some() && self.leads())
+                .filter(|(_, issuer)| issuer.keys_url.is_some())
             {
                 // It runs in a task of its own.
                 drop(self.next_round(name));

@@ -41,7 +41,7 @@ pub(crate) struct Mosquitto {
     /// Change nothing, and contact no cluster: show settings, roles, and everything that has no counterpart
     #[arg(long)]
     dry_run: bool,
-    /// Make the rights of anonymous clients the rules of the role `everyone`, which all users have too
+    /// Replace the rules of the role `everyone`, which all users have, by the rights of anonymous clients
     #[arg(long)]
     anonymous: bool,
     /// With per_listener_settings: the listener whose users and rights are imported

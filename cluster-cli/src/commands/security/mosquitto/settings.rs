@@ -157,7 +157,7 @@ fn advice(option: &str) -> &'static str {
         "max_queued_messages" | "max_queued_bytes" => "sessions share message_keep_bytes instead",
         "use_subject_as_username" => "only the common name of a certificate names a user",
         "use_username_as_clientid" => {
-            "clients keep their identifiers, which must differ; %c is imported as the user name"
+            "clients keep their identifiers, which must differ, and may choose any; %c is imported as the user name"
         }
         "user" => "the service manager chooses the user of a node",
         _ => "there is no such setting",
