@@ -205,8 +205,10 @@ fn skipped_and_deleted_values_are_hidden_at_once_and_then_dropped() {
 fn size_is_bounded_without_housekeeping_and_age_with_it() {
     let mut node = Harness::new();
     node.run(define("h", "#", &[], u64::MAX));
-    for _ in 0..50 {
-        node.run(put("a", &"x".repeat(5_000)));
+    // One large value must displace hundreds of small ones.
+    node.batch(&Vec::from_iter((0..700).map(|at| put(&at.to_string(), "x").into())));
+    for _ in 0..5 {
+        node.run(put("a", &"x".repeat(20_000)));
         assert!(node.state.histories().named("h").unwrap().bytes <= 52_000);
     }
     for (passed_us, is_empty) in [(3_599_000_000, false), (1_000_000, true)] {

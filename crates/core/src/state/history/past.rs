@@ -33,7 +33,9 @@ pub struct Horizon {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum HistoryError {
     /// None of the topics has a history.
-    #[error("none of these topics has a history; `banyanctl history create` keeps their changes from now on")]
+    #[error(
+        "none of these topics that you may read has a history; `banyanctl history create` keeps their changes from now on"
+    )]
     NoHistory,
     /// The moment is before the horizon.
     #[error("the history is complete only from revision {} on; choose a later moment", .0.revision)]

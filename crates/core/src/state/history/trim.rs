@@ -15,6 +15,8 @@ use crate::store::{Direction, StoreError, StoreSnapshot};
 
 /// A history may exceed `keep_bytes` by this fraction of it before entries trim it themselves.
 const OVERFLOW_DIVISOR: u64 = 32;
+/// Size of the smallest change.
+const CHANGE_BYTES_MIN: usize = 64;
 /// Rows of the journal that are read at a time.
 const READ_ROWS: usize = 128;
 
@@ -58,21 +60,25 @@ impl Histories {
 
 impl State {
     pub(in crate::state) fn trim_histories(&mut self) -> Result<(), ApplyError> {
-        let mut left = HISTORY_CHUNK_CHANGES_MAX;
+        let now_us = self.position.log_time_us;
+        let has_work = |history: &&History| history.unswept.is_some() || history.exceeded(now_us).is_some();
+        // Equal shares, so that a busy history does not delay the others.
+        let share = HISTORY_CHUNK_CHANGES_MAX.div_ceil(self.histories.0.iter().filter(has_work).count().max(1));
         for at in 0..self.histories.0.len() {
+            let mut left = share;
             self.trim_history(at, &mut left)?;
             self.sweep_history(at, &mut left)?;
         }
         Ok(())
     }
 
-    /// Trims each history that overflows by twice the changes that the entry has added. A lowered bound is left to housekeeping.
+    /// Trims each history that overflows by at least the bytes that the entry has added. A lowered bound is left to housekeeping.
     pub(super) fn trim_overflows(&mut self) -> Result<(), ApplyError> {
         for at in 0..self.stored_histories.0.len() {
             let (before, after) = (&self.stored_histories.0[at], &self.histories.0[at]);
-            let added = after.changes.saturating_sub(before.changes) as usize;
-            if added > 0 && after.overflows() {
-                self.trim_history(at, &mut (2 * added).clamp(READ_ROWS, HISTORY_CHUNK_CHANGES_MAX))?;
+            let added_bytes = after.bytes.saturating_sub(before.bytes) as usize;
+            if added_bytes > 0 && after.overflows() {
+                self.trim_history(at, &mut READ_ROWS.max(added_bytes / CHANGE_BYTES_MIN))?;
             }
         }
         Ok(())

@@ -223,7 +223,14 @@ impl ChangeReader {
         out: &mut Vec<ChangeItem>,
     ) -> Result<(usize, bool), HistoryError> {
         let past = snapshot.past(self.readable.filters())?;
-        self.every = Some(Coverage::of(&past));
+        // A stream cannot report that some of its topics have lost their history, so it ends.
+        if self
+            .every
+            .replace(Coverage::of(&past))
+            .is_some_and(|former| !former.partial && past.is_partial())
+        {
+            return Err(HistoryError::NoHistory);
+        }
         let (mut bytes, mut examined) = (0, 0);
         let after = self.position.in_history(&past)?;
         self.position = Position {

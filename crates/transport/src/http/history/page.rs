@@ -6,7 +6,7 @@ use banyan_api::changes::ChangeItem;
 use banyan_api::past::PastPage;
 use banyan_core::keyspace::history::{Stamp, Version};
 use banyan_core::keyspace::{self, TopicRecord};
-use banyan_core::state::{HistoryError, Past};
+use banyan_core::state::Past;
 use banyan_core::store::{Direction, StoreError};
 use banyan_core::topic::TopicName;
 use banyan_index::meets;
@@ -14,10 +14,13 @@ use banyan_security::Readable;
 
 use super::selection::{Place, Selection};
 use super::steps::Steps;
+use crate::http::respond::problem::Failure;
 use crate::http::respond::render::{Shown, weight};
 
 /// Work after which a page ends, in small versions. It takes some tenths of a second.
 const EXAMINED_MAX: usize = 200_000;
+/// Work after which a page fails, because it cannot end within a step.
+const STEP_EXAMINED_MAX: usize = 10 * EXAMINED_MAX;
 /// The work of finding the versions of a topic, in the same unit.
 const TOPIC_WORK: usize = 32;
 /// Topics that are read at a time, and their approximate size.
@@ -57,7 +60,7 @@ impl Values {
         place: Option<Place>,
         rows_max: usize,
         bytes_max: usize,
-    ) -> Result<(PastPage, Option<Place>), HistoryError> {
+    ) -> Result<(PastPage, Option<Place>), Failure> {
         let mut draft = Draft {
             rows_max,
             bytes_left: bytes_max.max(1),
@@ -75,7 +78,7 @@ impl Values {
         Ok((page, next))
     }
 
-    fn fill(&self, draft: &mut Draft, place: Option<Place>) -> Result<Option<Place>, HistoryError> {
+    fn fill(&self, draft: &mut Draft, place: Option<Place>) -> Result<Option<Place>, Failure> {
         let (filter, direction) = (
             keyspace::Selection::Filter(self.selection.filter.clone()),
             self.selection.direction,
@@ -117,8 +120,8 @@ impl Values {
         topic: &TopicName,
         current: Option<TopicRecord>,
         first: Option<Stamp>,
-    ) -> Result<Option<Stamp>, StoreError> {
-        let stamps = self.stamps(topic, current.clone(), first)?;
+    ) -> Result<Option<Stamp>, Failure> {
+        let stamps = self.stamps(draft, topic, current.clone(), first)?;
         for version in self.past.versions(topic, current, stamps, self.selection.direction) {
             let version = version?;
             let step = self
@@ -130,6 +133,12 @@ impl Values {
                 return Ok(Some(version.stamp));
             }
             draft.examined += weight(1, version.bytes());
+            if step.is_some() && draft.examined > STEP_EXAMINED_MAX {
+                return Err(Failure::parameter(
+                    "step_s",
+                    "one step has too many values; choose a shorter one.",
+                ));
+            }
             match (step, version.record()) {
                 _ if !self.selects(topic, &version) => {}
                 (Some((at, path)), Some(record)) => draft.steps.add(topic, at, record, path),
@@ -146,6 +155,7 @@ impl Values {
     /// The remaining stamps of `topic`. They begin with the value that held at the first selected time.
     fn stamps(
         &self,
+        draft: &mut Draft,
         topic: &TopicName,
         current: Option<TopicRecord>,
         first: Option<Stamp>,
@@ -158,18 +168,24 @@ impl Values {
         } = &self.selection;
         let (mut start, end) = (Stamp::before(times.start), Stamp::before(times.end));
         if times.start > 0 {
-            let mut earlier = self.past.versions(
+            let before = Stamp::before(times.start.saturating_add(1));
+            // The current value comes first: its predecessor may have expired after its timestamp.
+            let holding = current.map(Version::current).filter(|version| version.stamp < before);
+            for version in holding.map(Ok).into_iter().chain(self.past.versions(
                 topic,
-                current,
-                Stamp::default()..Stamp::before(times.start.saturating_add(1)),
+                None,
+                Stamp::default()..before,
                 Direction::Descending,
-            );
-            let last = earlier
-                .find(|version| !version.as_ref().is_ok_and(|version| version.revision() > *until))
-                .transpose()?;
-            start = last
-                .filter(|version| version.record().is_some())
-                .map_or(start, |held| Stamp::before(held.stamp.timestamp_us));
+            )) {
+                let version = version?;
+                if version.revision() <= *until {
+                    start = version
+                        .record()
+                        .map_or(start, |_| Stamp::before(version.stamp.timestamp_us));
+                    break;
+                }
+                draft.examined += weight(1, version.bytes());
+            }
         }
         Ok(match (first, direction) {
             (None, _) => start..end,

@@ -100,7 +100,7 @@ impl Pages {
         let (mut selection, place) = Selection::parse(query, service).await?;
         let required = match query.topic("topic")? {
             Some(topic) => access.require_topic(Action::Read, &topic),
-            None => access.require_some(Some(&selection.filter)),
+            None => access.require_part_of(&selection.filter),
         };
         required.map_err(|refused| Failure::refused(access, &refused))?;
         let consistency = place
