@@ -175,6 +175,10 @@ fn demo_survives_a_killed_node_and_a_restart() {
     let rows = playground.wait_for("views/power/rows", |rows| rows["items"][11]["value"].is_number());
     assert_eq!(rows["items"][0]["key"], json!(["lisbon", "boiler-1"]));
     playground.wait_for("groups", |groups| groups["items"][0]["member_count"] == 3);
+    playground.wait_for("topics/presence/lisbon-pump-1", |presence| presence["online"] == true);
+    playground.wait_for("history?topic=sites/lisbon/pump-1/state", |page| {
+        page["items"][0]["replaced_by"].is_number()
+    });
 
     let config = format!("{}/v1/topics/sites/lisbon/pump-1/config", playground.http[2]);
     ureq::put(&config).send("{not JSON").unwrap();
@@ -194,6 +198,12 @@ fn demo_survives_a_killed_node_and_a_restart() {
     playground.wait_for_change(STATE);
     // An assessment needs the scheduler, the device and a worker.
     playground.wait_for_change("topics/maintenance/lisbon/pump-1");
+    // The next start keeps the user's settings, although the history of the demo overlaps and is refused.
+    let url = |path| format!("{}/v1/{path}", playground.http[2]);
+    ureq::delete(url("histories/sites")).call().unwrap();
+    let own = r#"{"filter":"sites/lisbon/#","keep_bytes":1000000}"#;
+    ureq::put(url("histories/own")).send(own).unwrap();
+    ureq::put(url("presence")).send(r#"{"topic":"clients/%c"}"#).unwrap();
     playground.stop();
 
     let playground = Playground::start(dir.path(), ports, &["--demo"]);
@@ -201,6 +211,7 @@ fn demo_survives_a_killed_node_and_a_restart() {
     playground.wait_for("topics/sites/lisbon/pump-1/config", |config| {
         config["target_flow"] == 400
     });
+    playground.wait_for("topics/clients/lisbon-pump-1", |presence| presence["online"] == true);
     // This device has the first outage.
     playground.wait_for("sessions/nairobi-compressor-1", |session| {
         session["connected"] == false && session["lag_messages"].as_u64() > Some(0)

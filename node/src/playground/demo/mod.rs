@@ -9,6 +9,7 @@
 //! | `sites/SITE/DEVICE/commands` | event | [`scheduler`], the user | `self-test`, `stop` or `start` |
 //! | `sites/SITE/DEVICE/self-test` | event | [`device`] | the result of that command |
 //! | `maintenance/SITE/DEVICE` | value | [`worker`] | the assessment of the latest result |
+//! | `presence/CLIENT` | value | the cluster | whether the client is connected |
 
 mod client;
 mod connection;

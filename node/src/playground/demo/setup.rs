@@ -1,4 +1,4 @@
-//! Prepares the cluster over HTTP: the topic `about`, the view, and a user if the rules apply.
+//! Prepares the cluster over HTTP: the topic `about`, the view, the history, presence, and a user if the rules apply.
 
 use std::io;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use serde_json::json;
 use super::packets::{JSON, TEXT};
 use crate::playground::child::status_of;
 use crate::playground::plan::PlaygroundPlan;
-use crate::playground::secure;
+use crate::playground::{say, secure};
 
 /// The user of the fleet, and its role. With the administrator's login, the fleet's failed attempts would lock the
 /// administrator out after a change of the password.
@@ -20,6 +20,9 @@ const ABOUT: &str = "Change target_flow in sites/lisbon/pump-1/config, and watch
                      follow. Then kill a node by the pid that the playground has printed: its devices reconnect at \
                      the other nodes.";
 const VIEW: &str = r#"{"filter":"sites/+/+/state","key":["topic[1]","topic[2]"],"value":"$.power_kw"}"#;
+/// 32 MiB hold some hours of the fleet. Other topics stay free for the user's own histories.
+const HISTORY: &str = r#"{"filter":"sites/#","keep_s":86400,"keep_bytes":33554432}"#;
+const PRESENCE: &str = r#"{"topic":"presence/%c"}"#;
 
 /// Preserves the user's edits across a restart.
 const IF_ABSENT: &str = "If-None-Match: *\r\n";
@@ -32,6 +35,13 @@ pub(super) async fn prepare(plan: &PlaygroundPlan) -> io::Result<Option<String>>
     let if_absent = format!("{}{IF_ABSENT}", login.as_deref().unwrap_or_default());
     put(plan, "/v1/topics/about", &if_absent, TEXT, ABOUT).await?;
     put(plan, "/v1/views/power", &if_absent, JSON, VIEW).await?;
+    // The disk may be too small, or a history of the user may overlap.
+    if let Err(error) = put(plan, "/v1/histories/sites", &if_absent, JSON, HISTORY).await {
+        say(&format!("the demo runs without its history: {error}"));
+    }
+    if let Err(error) = enable_presence(plan, login.as_deref().unwrap_or_default()).await {
+        say(&format!("the demo runs without presence: {error}"));
+    }
 
     let Some(login) = login else { return Ok(None) };
     let password = format!("{:016x}{:016x}", SystemRandom.next_u64(), SystemRandom.next_u64());
@@ -41,19 +51,35 @@ pub(super) async fn prepare(plan: &PlaygroundPlan) -> io::Result<Option<String>>
     Ok(Some(password))
 }
 
-/// Sends a PUT to the nodes in turn, until one accepts or refuses it. A failed precondition counts as success.
+/// Preserves the user's own setting. This PUT takes no precondition.
+async fn enable_presence(plan: &PlaygroundPlan, login: &str) -> io::Result<()> {
+    let request = format!("GET /v1/presence HTTP/1.0\r\nHost: 127.0.0.1\r\n{login}\r\n");
+    match send(plan, &request).await {
+        200 => Ok(()),
+        _ => put(plan, "/v1/presence", login, JSON, PRESENCE).await,
+    }
+}
+
+/// A failed precondition counts as success.
 async fn put(plan: &PlaygroundPlan, path: &str, headers: &str, content_type: &str, body: &str) -> io::Result<()> {
     let request = format!(
         "PUT {path} HTTP/1.0\r\nHost: 127.0.0.1\r\n{headers}Content-Type: {content_type}\r\n\
          Content-Length: {}\r\n\r\n{body}",
         body.len()
     );
+    match send(plan, &request).await {
+        200..300 | 412 => Ok(()),
+        status => Err(io::Error::other(format!("PUT {path} returned status {status}"))),
+    }
+}
+
+/// Sends a request to the nodes in turn, until one accepts or refuses it. Returns that status.
+async fn send(plan: &PlaygroundPlan, request: &str) -> u16 {
     loop {
         for node in &plan.nodes {
-            match tokio::time::timeout(REQUEST_TIMEOUT, status_of(node.http_port, &request)).await {
-                Ok(Ok(200..300 | 412)) => return Ok(()),
+            match tokio::time::timeout(REQUEST_TIMEOUT, status_of(node.http_port, request)).await {
                 Ok(Ok(429 | 503 | 504) | Err(_)) | Err(_) => tokio::time::sleep(RETRY_PAUSE).await,
-                Ok(Ok(status)) => return Err(io::Error::other(format!("PUT {path} returned status {status}"))),
+                Ok(Ok(status)) => return status,
             }
         }
     }
