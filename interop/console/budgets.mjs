@@ -90,7 +90,8 @@ async function measureFiles() {
   }
   await reportFiles('files of the first screen', [...files.keys()], 200, 20)
   await fullyLoaded(page)
-  for (const [name, pattern] of Object.entries({ Views: /\/view/, Security: /security|accounts/, Sync: /sync|jobs/ })) {
+  const screens = { History: /history/, Views: /\/view/, Security: /security|accounts/, Sync: /sync|jobs/ }
+  for (const [name, pattern] of Object.entries(screens)) {
     await reportFiles(
       `own files of ${name}`,
       [...files.keys()].filter((url) => pattern.test(url)),

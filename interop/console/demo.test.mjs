@@ -37,6 +37,8 @@ test('the page goes on without its node, and shows its return', async () => {
   const screens = {
     'search?contains=boiler': 'sites/osaka/boiler-1/config',
     watch: 'self-test',
+    [`history/${PUMP}/state`]: '$.flow in steps of',
+    'topics/presence/lisbon-pump-1': '"online": true',
     'views/power': '["lisbon","pump-1"]',
     sync: 'No databases',
     sessions: 'lisbon-pump-1',

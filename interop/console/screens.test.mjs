@@ -81,6 +81,17 @@ test('topics', async () => {
   await press(page, 'Undo')
 })
 
+test('history', async () => {
+  await api('DELETE', 'topics?filter=sites/nairobi/%23')
+  const page = await openPage(address)
+  await visit(page, 'no-history', 'history/about', 'No history is kept here', 'New history')
+  await visit(page, 'deletions', 'history?show=deletions', 'topics deleted', 'Undo…')
+  await visit(page, 'earlier-tree', 'history/sites/lisbon/pump-1?show=tree', 'target_flow')
+  await visit(page, 'histories', 'history?show=settings', 'sites/#')
+  await visit(page, 'changes', 'history', 'power_kw')
+  await visit(page, 'values', 'history/sites/lisbon/pump-1/state', 'in steps of', 'Compare')
+})
+
 test('search, watch, sessions and groups', async () => {
   const page = await openPage(address)
   await visit(page, 'search', 'search?contains=pump', 'sites/lisbon')

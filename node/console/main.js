@@ -13,6 +13,7 @@ const SCREENS = {
   topics: async () => topics,
   search: () => import('./screens/search.js'),
   watch: () => import('./screens/watch.js'),
+  history: () => import('./screens/history.js'),
   views: () => import('./screens/views.js'),
   sync: () => import('./screens/sync.js'),
   sessions: () => import('./screens/sessions.js'),

@@ -27,7 +27,7 @@ export const link = {
 /**
  * - `link`: a member of `link` has changed.
  * - `written`: the page has changed something in the cluster.
- * - `deleted`: the page has finished a deletion, or undone one.
+ * - `deleted`: the page has finished a deletion, an undo or a revert.
  * - `unauthorized`: a request got 401.
  * - `account`: the user has signed in or out.
  * - `signed-out`: the page must discard all that it has kept for the user.

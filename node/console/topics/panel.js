@@ -150,6 +150,9 @@ export class Panel {
     const watch = h('a', { class: 'button', href: format.href('watch', '', { filter }) }, 'Watch')
     const search = h('a', { class: 'button', href: format.href('search', '', { filter }) }, 'Search')
     const remove = button('Delete…', async () => (await LATER.remove()).removeFilter(filter), WRITES)
-    return h('div', 'row', watch, isBranch && !filter.startsWith('$') && [search, remove])
+    // A topic without a value may be a deleted branch.
+    const past = format.href('history', this.topic, { show: this.record && !isBranch ? '' : 'changes' })
+    const history = h('a', { class: 'button', href: past }, 'History')
+    return h('div', 'row', watch, !filter.startsWith('$') && [history, isBranch && [search, remove]])
   }
 }

@@ -36,7 +36,8 @@ const undoable = new Set()
 on('signed-out', () => undoable.clear())
 
 export function showUndoable() {
-  if (!undoable.size) notify('plain', 'Nothing to undo. Deletions that you make can be undone here until you close the page.')
+  const advice = 'Deletions that you make can be undone here until you close the page. For other changes, open History.'
+  if (!undoable.size) notify('plain', `Nothing to undo. ${advice}`)
   byId('notices').append(...undoable)
 }
 

@@ -5,6 +5,8 @@ import * as format from './format.js'
 
 /** The number of line styles in the style sheet. */
 const STYLES = 5
+/** The age of the first point from which the axis shows dates. */
+const DATED_AFTER_US = 12 * 3600e6
 
 /** @typedef {{ name: string, points: [at: number, value: number | null][] }} Series */
 
@@ -74,10 +76,11 @@ export function chart(title, series, { unit = format.number, fromZero = false, g
     'scale',
     [top, (top + bottom) / 2, bottom].map((value) => h('span', '', unit(value))),
   )
+  const time = Date.now() * 1000 - first > DATED_AFTER_US ? format.dateTime : format.time
   const times = h(
     'div',
     'times',
-    [first, last].map((at) => h('span', '', format.time(at))),
+    [first, last].map((at) => h('span', '', time(at))),
   )
   return h('figure', 'chart', caption, h('div', 'plot', scale, plot, times), h('div', 'legend', legend))
 }

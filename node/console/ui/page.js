@@ -94,6 +94,38 @@ export function live(signal, load) {
   return h('div', 'stack', problem, content)
 }
 
+/**
+ * A section that shows `content` once it is loaded, or the failure.
+ *
+ * @param {Promise<Content>} content
+ */
+export function loaded(content) {
+  const element = h('div', 'stack', loading())
+  content.catch(failure).then((result) => element.replaceChildren(h('div', 'contents', result)))
+  return element
+}
+
+/**
+ * A list that is loaded once, and grows by a page on request.
+ *
+ * @template T
+ * @param {(cursor: string | undefined) => Promise<{ items: T[], next?: string | null }>} load
+ * @param {(items: T[]) => Content} show
+ */
+export function morePages(load, show) {
+  const element = h('div', 'stack')
+  /** @type {(former: T[], cursor?: string) => Promise<HTMLElement>} */
+  async function extend(former, cursor) {
+    const { items, next } = await load(cursor)
+    if (next && !items.length) return extend(former, next)
+    const all = [...former, ...items]
+    const more = next && button('Show more', () => extend(all, next))
+    render(element, show(all), more && h('div', 'row', more))
+    return element
+  }
+  return loaded(extend([]))
+}
+
 /** @type {(index: number, hasNext: boolean, turn: (index: number) => void) => Content} */
 export const pager = (index, hasNext, turn) =>
   (index > 0 || hasNext) &&
