@@ -118,7 +118,7 @@ export async function dynamicSecurity(count) {
   }
   for (const { username, password, clientId } of users) {
     const salt = randomBytes(12)
-    const hash = pbkdf2Sync(password, salt, 101, 64, 'sha512').toString('base64')
+    const hash = pbkdf2Sync(password, new Uint8Array(salt), 101, 64, 'sha512').toString('base64')
     file.clients.push({
       username,
       clientid: pick([undefined, clientId]),

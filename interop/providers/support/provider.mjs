@@ -26,7 +26,7 @@ export class Key {
     const signed = parts.map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.')
     const padding = alg.startsWith('PS') ? constants.RSA_PKCS1_PSS_PADDING : constants.RSA_PKCS1_PADDING
     const key = { key: this.pair.privateKey, padding, saltLength: constants.RSA_PSS_SALTLEN_DIGEST }
-    return `${signed}.${sign(`sha${alg.slice(2)}`, Buffer.from(signed), key).toString('base64url')}`
+    return `${signed}.${sign(`sha${alg.slice(2)}`, new TextEncoder().encode(signed), key).toString('base64url')}`
   }
 }
 
