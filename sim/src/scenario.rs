@@ -113,6 +113,11 @@ pub const SCENARIOS: &[Scenario] = &[
         turn: views,
     },
     Scenario {
+        name: "history",
+        about: "clients write, read the past and revert while histories are trimmed, with crashes and partitions in every seed",
+        turn: history,
+    },
+    Scenario {
         name: "mesh",
         about: "three clusters sync a database by jobs and roaming clients, with crashes, partitions and wrong clocks",
         turn: mesh,
@@ -163,6 +168,14 @@ pub(crate) fn views(plan: &mut Plan) {
         (knobs.log_segment_bytes, knobs.log_keep_bytes, knobs.checkpoint_bytes) = (16 * 1024, 0, 8 * 1024);
         (knobs.tombstone_bounds.age_us, knobs.tombstone_bounds.revisions) = (1_500_000, 5);
     }
+}
+
+/// The faults and settings of [`views`].
+pub(crate) fn history(plan: &mut Plan) {
+    views(plan);
+    plan.clients = ClientSet::History;
+    plan.tick = Duration::from_millis(10);
+    plan.minutes = 0.2;
 }
 
 /// The episodes bring their own faults.

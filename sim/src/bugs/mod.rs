@@ -24,7 +24,7 @@ use banyan_core::state::Alter;
 use self::disk::DiskBug;
 use self::store::StoreBug;
 use crate::faults::plan::{Class, ClientSet, Plan};
-use crate::invariants::bank;
+use crate::invariants::{bank, history};
 use crate::mesh::Topology;
 use crate::scenario;
 
@@ -84,6 +84,7 @@ impl PlantedBug {
         match self.invariants {
             [bank::ID] => plan.clients = ClientSet::Bank,
             ["I-70" | "I-71" | "I-72" | "I-73" | "I-74" | "I-75", ..] => scenario::views(plan),
+            [history::ID, ..] => scenario::history(plan),
             ["I-30", ..] => scenario::fleet(plan),
             ["I-48", ..] => scenario::listed(plan),
             ["I-47", ..] => scenario::founding(plan),
@@ -679,6 +680,32 @@ pub const BUGS: &[PlantedBug] = &[
         what: "a transaction decides only its first condition",
         invariants: &["bank"],
         budget: 10,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "unrecorded",
+        planted_in: &[PlantedIn::Code(Bug::Unrecorded)],
+        what: "a history misses the deletions that are not the first change of their revision",
+        // The deleted value is lost too, so a feed that reaches it gets status 500.
+        invariants: &["history", "protocol"],
+        budget: 20,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "overtrim",
+        planted_in: &[PlantedIn::Code(Bug::Overtrim)],
+        what: "a trim drops one change after the horizon",
+        invariants: &["history"],
+        budget: 20,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "clobber",
+        planted_in: &[PlantedIn::Code(Bug::Clobber)],
+        what: "a revert replaces a change that its client has not seen",
+        // If no answer shows it before the end, the state still differs from the log's.
+        invariants: &["history", "I-7"],
+        budget: 20,
         needs: &[],
     },
 ];

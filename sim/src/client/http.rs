@@ -108,11 +108,15 @@ impl HttpClient {
         &mut self,
         method: &str,
         target: &str,
+        headers: &[(&str, String)],
         body: &Value,
         deadline: Duration,
     ) -> Option<(u16, Vec<Value>)> {
         let until = Instant::now() + deadline;
-        let response = self.exchange(method, target, &[], &bytes_of(body), until).await.ok()?;
+        let response = self
+            .exchange(method, target, headers, &bytes_of(body), until)
+            .await
+            .ok()?;
         let lines = serde_json::Deserializer::from_slice(&response.body).into_iter();
         Some((response.status, lines.collect::<Result<_, _>>().ok()?))
     }

@@ -170,6 +170,8 @@ pub enum ClientSet {
     Bank,
     /// Writers of documents, and readers of views.
     Views,
+    /// Writers of topics with a history, and readers of their past.
+    History,
     /// Clients of several clusters that sync.
     Mesh(MeshPlan),
     /// One writer and reader at each node, while disks are emptied.

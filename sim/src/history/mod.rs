@@ -11,6 +11,7 @@
 //! | `limited` | what clients with limited rights receive |
 //! | `bank` | transfers between accounts, and reads of all balances |
 //! | `views` | queries of views, and copies of followers |
+//! | `past` | answers from the histories of topics |
 //! | `recorder` | collects both from the clients |
 //! | `observation` | the observable state of nodes and their disks at one moment |
 //! | `invariant` | the interface of a check, and the violation it reports |
@@ -20,6 +21,7 @@ mod invariant;
 mod limited;
 mod observation;
 mod operation;
+mod past;
 mod recorder;
 mod serial;
 mod subscription;
@@ -33,6 +35,7 @@ pub use observation::{
     RulesSeen, RunSettings, SnapshotSeen, in_effect_from,
 };
 pub use operation::{Answer, BLIND, Call, Condition, Consistency, KILLED, ObservedValue, Operation, Transport};
+pub use past::{CHART, ChartStep, Moment, PastAnswer, PastContent, PastItem, READINGS};
 pub use recorder::{Connection, History, Now, OpId, ProtocolError, Receipt, Recorder, SubId};
 pub use serial::Serial;
 pub use subscription::{Delivery, Subscription};

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::{
-    Answer, Audit, Call, Delivery, LimitedList, Operation, Reception, RuleChange, Serial, Sighting, Subscription, Time,
-    Transfer, ViewHistory,
+    Answer, Audit, Call, Delivery, LimitedList, Operation, PastAnswer, Reception, RuleChange, Serial, Sighting,
+    Subscription, Time, Transfer, ViewHistory,
 };
 use crate::model::Principal;
 
@@ -52,6 +52,8 @@ pub struct History {
     pub audits: Vec<Audit>,
     /// The records of the scenario `views`.
     pub views: ViewHistory,
+    /// The records of the scenario `history`, in the order of arrival.
+    pub past: Vec<PastAnswer>,
 }
 
 impl History {
@@ -194,6 +196,11 @@ impl Recorder {
     /// Records a read of all accounts.
     pub fn audit(&self, audit: Audit) {
         self.lock().audits.push(audit);
+    }
+
+    /// Records an answer about the past.
+    pub fn past(&self, answer: PastAnswer) {
+        self.lock().past.push(answer);
     }
 
     /// Reads or changes the records of views. `access` must not use the recorder.

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::i71_equal_rows::pairs;
-use crate::history::{Answer, Finished, Operation};
+use crate::history::{Answer, Finished, Operation, PastContent};
 use crate::model::{Outcome, Replay, SessionWhat, What};
 
 /// Events that a set of seeds must contain.
@@ -77,6 +77,21 @@ pub const REQUIRED_OF_VIEWS: &[&str] = &[
     VIEW_FEEDS_RESET[1],
     VIEW_REMOVALS,
     VIEW_PAUSES,
+];
+
+/// The same for the scenario `history`.
+pub const REQUIRED_OF_HISTORY: &[&str] = &[
+    LEADER_CHANGES,
+    SNAPSHOT_INSTALLS,
+    "deletes forgotten",
+    "expired topics",
+    HISTORY_LISTS,
+    HISTORY_CHANGES,
+    HISTORY_LATE,
+    HISTORY_TRIMS,
+    HISTORY_CHARTS,
+    HISTORY_REVERTS,
+    HISTORY_OVERTAKEN,
 ];
 
 /// The same for the scenario `mesh`.
@@ -195,6 +210,21 @@ pub const MESH_TRANSFERS: &str = "mesh job transfers";
 /// Clusters that were replaced by their backup.
 pub const MESH_RESTORES: &str = "mesh restores";
 
+/// Lists as of an earlier moment.
+const HISTORY_LISTS: &str = "history lists";
+/// Items of the feed of every change.
+const HISTORY_CHANGES: &str = "history changes followed";
+/// Late values among them.
+const HISTORY_LATE: &str = "history late values";
+/// Feeds that began again at a horizon which had moved.
+const HISTORY_TRIMS: &str = "history feeds after trims";
+/// Charts, each of a random order of arrival.
+const HISTORY_CHARTS: &str = "history charts";
+/// Answered reverts that changed topics.
+const HISTORY_REVERTS: &str = "history reverts";
+/// Topics that changed between the comparison of a revert and its commit.
+const HISTORY_OVERTAKEN: &str = "history reverts overtaken";
+
 /// Answered queries of views.
 pub const VIEW_QUERIES: &str = "view queries";
 /// Answers that were compared with another node's.
@@ -285,6 +315,7 @@ impl Coverage {
         coverage.add(LEADER_CHANGES, changes as u64);
         coverage.count_members(finished);
         coverage.count_views(finished);
+        coverage.count_past(finished);
         for operation in &finished.history.operations {
             coverage.count_answer(operation);
         }
@@ -366,6 +397,29 @@ impl Coverage {
             coverage.add("expired topics", expired.count() as u64);
         }
         coverage
+    }
+
+    fn count_past(&mut self, finished: &Finished<'_>) {
+        let Some(replay) = finished.replay.filter(|_| !finished.history.past.is_empty()) else {
+            return;
+        };
+        self.add("history runs", 1);
+        self.add(HISTORY_OVERTAKEN, replay.overtaken_reverts());
+        let (mut first_horizon, mut reached) = (None, 0);
+        for answer in &finished.history.past {
+            match &answer.content {
+                PastContent::List { .. } => self.add(HISTORY_LISTS, 1),
+                PastContent::Chart(_) => self.add(HISTORY_CHARTS, 1),
+                PastContent::Revert { .. } => self.add(HISTORY_REVERTS, 1),
+                PastContent::Feed { since, items } => {
+                    self.add(HISTORY_CHANGES, items.len() as u64);
+                    self.add(HISTORY_LATE, items.iter().filter(|item| item.is_late).count() as u64);
+                    let is_trimmed = *since > *first_horizon.get_or_insert(*since) && *since != reached;
+                    self.add(HISTORY_TRIMS, is_trimmed.into());
+                    reached = answer.revision;
+                }
+            }
+        }
     }
 
     fn count_views(&mut self, finished: &Finished<'_>) {
@@ -461,6 +515,8 @@ impl Coverage {
     pub fn missing(&self) -> Vec<&'static str> {
         let required = if self.get(VIEW_QUERIES) > 0 {
             REQUIRED_OF_VIEWS
+        } else if self.get(HISTORY_CHANGES) > 0 {
+            REQUIRED_OF_HISTORY
         } else if self.get(MESH_OFFLINE_EDITS) > 0 {
             REQUIRED_OF_MESH
         } else if self.get(LISTED_FOUNDINGS) + self.get(LISTED_ADOPTIONS) > 0 {

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::history::{Answer, Call, Finished, History, Invariant, ObservedValue, Operation, Serial, Time, Violation};
-use crate::model::{DOCUMENT_PREFIX, Decision, Outcome, Replay, Request};
+use crate::model::{DOCUMENT_PREFIX, Decision, HISTORY_PREFIX, Outcome, Replay, Request};
 
 const ID: &str = "I-13";
 
@@ -104,6 +104,7 @@ fn attempted(replay: &Replay, attempts: &BTreeSet<(&str, Serial)>, at: Time) -> 
         };
         let serial = decision.request.serial();
         if !topic.starts_with(DOCUMENT_PREFIX)
+            && !topic.starts_with(HISTORY_PREFIX)
             && !serial.is_some_and(|serial| attempts.contains(&(topic.as_str(), serial)))
         {
             return violation(

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::history::{FinalState, Finished, Invariant, Serial, Violation};
-use crate::model::{DOCUMENT_PREFIX, Outcome, Replay, Request, What};
+use crate::model::{DOCUMENT_PREFIX, HISTORY_PREFIX, Outcome, Replay, Request, What};
 
 const ID: &str = "I-17";
 
@@ -119,8 +119,8 @@ fn winners(replay: &Replay) -> BTreeMap<String, Rank> {
             members.entry(write.topic.clone()).or_default().push(rank);
         }
     }
-    // Transactions write documents too, and are not among the decisions.
-    members.retain(|topic, _| !topic.starts_with(DOCUMENT_PREFIX));
+    // Transactions and reverts write these topics too, and are not among the decisions.
+    members.retain(|topic, _| !topic.starts_with(DOCUMENT_PREFIX) && !topic.starts_with(HISTORY_PREFIX));
     members
         .into_iter()
         .filter_map(|(topic, ranks)| Some((topic, ranks.into_iter().max()?)))

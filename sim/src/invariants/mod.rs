@@ -1,7 +1,7 @@
 //! The invariants, one file each, and the [`Checker`] that checks them for a run.
 //!
 //! A check accepts everything that the design allows, and reports a violation in one sentence. Its tests are hand-made
-//! histories, correct and incorrect ones. Five checks have a name instead of a number.
+//! histories, correct and incorrect ones. Six checks have a name instead of a number.
 //!
 //! | id | invariant | compares |
 //! |---|---|---|
@@ -69,11 +69,13 @@
 //! | goals | the membership reaches the desired one after healing | the end of the [run](crate::run) |
 //! | refused | refused requests have no effect | history |
 //! | bank | a transaction takes effect once, and is seen whole or not at all | history |
+//! | history | reads of the past and reverts agree with the log | history, the log |
 //! | protocol | nodes comply with MQTT | history |
 
 pub mod bank;
 pub mod coverage;
 mod divergence;
+pub mod history;
 
 #[cfg(test)]
 mod checker_test;
@@ -167,6 +169,7 @@ impl Checker {
             Box::<i05_durable_on_quorum::DurableOnQuorum>::default(),
             Box::new(protocol::Protocol),
             Box::new(bank::Bank),
+            Box::new(history::ExactPast),
             Box::<refused::Refused>::default(),
             Box::<i52_writes_permitted::WritesPermitted>::default(),
             Box::<i58_same_decisions::SameDecisions>::default(),

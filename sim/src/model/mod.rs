@@ -14,6 +14,7 @@
 //! | `topic` | one topic: conditions and timestamps |
 //! | `transaction` | the transactions that clients send |
 //! | `views` | definitions, and their rows at any revision |
+//! | `histories` | all changes of their topics, late values, and reverts |
 //! | `rules` | users, tokens and what they permit |
 //! | `rows` | the digest, row by row |
 //! | `past` | queries about the past |
@@ -21,6 +22,7 @@
 //! | `testing` | hand-made logs for tests |
 
 mod filter;
+mod histories;
 mod past;
 mod replay;
 #[cfg(test)]
@@ -38,6 +40,7 @@ pub use banyan_core::command::{BatchId, Sender};
 use bytes::Bytes;
 
 pub use self::filter::matches;
+pub use self::histories::HISTORY_PREFIX;
 pub use self::past::held_within;
 pub(crate) use self::past::seen;
 pub use self::replay::{Replay, ReplayError};

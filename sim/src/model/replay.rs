@@ -17,6 +17,7 @@ use banyan_core::wire::DecodeError;
 use banyan_core::{command, limits};
 use bytes::Bytes;
 
+use super::histories::Histories;
 use super::rows::Rows;
 use super::rules::{Principal, Rules};
 use super::sessions::{SessionStep, Sessions};
@@ -63,6 +64,7 @@ pub struct Replay {
     pub(super) session_steps: Vec<SessionStep>,
     rows: Rows,
     pub(super) views: Views,
+    pub(super) histories: Histories,
     pub(super) revision: u64,
     pub(super) log_time_us: u64,
     pub(super) feature_level: FeatureLevel,
@@ -375,12 +377,29 @@ impl Replay {
         Outcome::Done { revision }
     }
 
+    pub(super) fn state_of(&self, topic: &TopicName) -> Option<&TopicState> {
+        self.topics.get(&key_of(topic.as_str()))
+    }
+
     pub(super) fn value_of(&self, topic: &TopicName) -> Option<&Value> {
-        self.topics.get(&key_of(topic.as_str()))?.value()
+        self.state_of(topic)?.value()
     }
 
     /// Ordinal 0 takes the next revision.
     pub(super) fn put(&mut self, index: u64, put: command::Put, ordinal: u32) -> (Outcome, Option<u64>) {
+        let expires_at_us = put
+            .expiry_s
+            .map(|s| self.log_time_us.saturating_add(u64::from(s) * 1_000_000));
+        self.put_until(index, put, ordinal, expires_at_us)
+    }
+
+    pub(super) fn put_until(
+        &mut self,
+        index: u64,
+        put: command::Put,
+        ordinal: u32,
+        expires_at_us: Option<u64>,
+    ) -> (Outcome, Option<u64>) {
         let key = key_of(put.topic.as_str());
         let state = self.topics.get(&key);
         let rank = |timestamp_us| (timestamp_us, true, &put.payload[..], &put.metadata.as_bytes()[..]);
@@ -394,7 +413,10 @@ impl Replay {
         );
         let timestamp_us = match decided {
             Ok(timestamp_us) => timestamp_us,
-            Err(outcome) => return (outcome, put.timestamp_us),
+            Err(outcome) => {
+                self.record_late(outcome, &put.topic, put.timestamp_us, &put.payload);
+                return (outcome, put.timestamp_us);
+            }
         };
         let former = state.and_then(TopicState::value).map(|value| value.created_revision);
         self.revision += u64::from(ordinal == 0);
@@ -404,9 +426,7 @@ impl Replay {
             ordinal,
             created_revision: former.unwrap_or(revision),
             timestamp_us,
-            expires_at_us: put
-                .expiry_s
-                .map(|s| self.log_time_us.saturating_add(u64::from(s) * 1_000_000)),
+            expires_at_us,
             qos: put.qos,
             publisher: text(&put.publisher),
             metadata: put.metadata,
@@ -445,7 +465,10 @@ impl Replay {
                 return (outcome, None);
             }
             Ok(timestamp_us) => timestamp_us,
-            Err(outcome) => return (outcome, delete.timestamp_us),
+            Err(outcome) => {
+                self.record_late(outcome, &delete.topic, delete.timestamp_us, &[]);
+                return (outcome, delete.timestamp_us);
+            }
         };
         self.revision += u64::from(ordinal == 0);
         self.change(index, ordinal, delete.topic.as_str(), What::Delete { timestamp_us });
@@ -538,6 +561,9 @@ impl Replay {
             .and_then(TopicState::value)
             .map(|value| &value.payload[..]);
         self.views.set_topic(topic.as_str(), self.revision, payload);
+        if let (Some(state), Some(change)) = (&state, self.changes.last()) {
+            self.record_change(&topic, state, matches!(change.what, What::Expired { .. }));
+        }
         let (value, tombstone) = match &state {
             Some(TopicState::Value(value)) => (Some(record(value)), None),
             Some(TopicState::Tombstone {

@@ -240,6 +240,8 @@ impl Replay {
             (None, Operation::ChangeView(change)) => {
                 self.revision += u64::from(self.views.change(change, self.revision + 1));
             }
+            (None, Operation::ChangeHistory(change)) => self.change_history(change),
+            (None, Operation::Revert(revert)) => self.revert(index, revert),
             (None, Operation::Security(change)) => self.change_rules(&change),
             (Some(sender), operation) => {
                 if let Some(client) = self.sessions.client_of(sender.fence).cloned()

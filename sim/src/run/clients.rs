@@ -74,10 +74,11 @@ impl Clients {
             shared: Arc::default(),
         };
         let mut rng = stream(plan.seed, "workload");
-        let plan = match plan.clients {
+        let client_set = plan.clients;
+        let plan = match client_set {
             ClientSet::Mixed => Some(workload::WorkloadPlan::draw(&mut rng)),
             ClientSet::Bank => Some(workload::WorkloadPlan::bank(TELLER_PAUSE, &mut rng)),
-            ClientSet::Views => None,
+            ClientSet::Views | ClientSet::History => None,
             ClientSet::Mesh(_) | ClientSet::Founding | ClientSet::Listed | ClientSet::Fleet => return clients,
         };
         let (finish, shared) = (clients.finish.clone(), Arc::clone(&clients.shared));
@@ -91,6 +92,9 @@ impl Clients {
                 let workload = workload::spawn(&plan, &context);
                 stopping.await;
                 workload.finish(DRAIN, context.timeout * 2).await
+            } else if client_set == ClientSet::History {
+                tokio::join!(stopping, Box::pin(workload::history::run(&context, rng)));
+                0
             } else {
                 tokio::join!(stopping, Box::pin(workload::views::run(&context, rng)));
                 0

@@ -281,7 +281,7 @@ impl<'a> Run<'a> {
             ClientSet::Founding => return founding::whole(self),
             ClientSet::Listed => return listed::whole(self),
             ClientSet::Fleet => return fleet::whole(self),
-            ClientSet::Mixed | ClientSet::Bank | ClientSet::Views => {}
+            ClientSet::Mixed | ClientSet::Bank | ClientSet::Views | ClientSet::History => {}
         }
         // A founding needs all members, and faults may keep one down for good. The scenario `founding` has faults at this time.
         while !self.cluster.is_founded() {
@@ -312,8 +312,8 @@ impl<'a> Run<'a> {
             }
             self.step_healed()?;
         }
-        // The clients of views have no wills to wait for.
-        while self.cluster.now() < healed_at + SETTLED_US && self.config.plan.clients != ClientSet::Views {
+        let has_wills = !matches!(self.config.plan.clients, ClientSet::Views | ClientSet::History);
+        while self.cluster.now() < healed_at + SETTLED_US && has_wills {
             self.step_healed()?;
         }
         while !self.core_agrees() {

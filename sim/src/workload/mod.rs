@@ -19,6 +19,8 @@
 //! | `twin` | takes over the connection of another client |
 //! | `teller` | moves amounts between accounts by transactions |
 //! | `views` | write documents, query and follow views |
+//! | `history` | write topics with a history, read their past, and revert them |
+//! | `roaming` | requests at changing nodes, for both |
 //! | `steward` | the administrator: changes users, tokens and rules |
 //! | `marks` | writes the protected topics, as the administrator |
 //! | `guest` | has limited rights, over MQTT |
@@ -28,11 +30,13 @@ mod calls;
 mod device;
 mod ending;
 mod guest;
+pub mod history;
 mod marks;
 mod plan;
 mod publisher;
 mod reader;
 mod requester;
+mod roaming;
 mod session;
 mod steward;
 mod subscriber;

@@ -10,8 +10,8 @@ use banyan_sim::apart;
 use banyan_sim::invariants::coverage::{
     BANK_TRANSFERS, Coverage, LEADER_CHANGES, LISTED_GROWTHS, LISTED_RECOVERIES, LISTED_REPLACEMENTS, LISTED_SHRINKS,
     MESH_CONFLICTS, MESH_RESTORES, MESH_RESUMED_SYNCS, MESH_TRANSFERS, ORIGIN_RESENDS, REFUSED_CORRUPTIONS,
-    REFUSED_READS, REQUIRED_OF_FLEET, REQUIRED_OF_FOUNDING, SNAPSHOT_INSTALLS, VIEW_CHANGE_OVERS, VIEW_COPIES,
-    VIEW_PAIRS, VIEW_QUERIES,
+    REFUSED_READS, REQUIRED_OF_FLEET, REQUIRED_OF_FOUNDING, REQUIRED_OF_HISTORY, SNAPSHOT_INSTALLS, VIEW_CHANGE_OVERS,
+    VIEW_COPIES, VIEW_PAIRS, VIEW_QUERIES,
 };
 
 /// Together these contain every event in [`MUST_SEE`]. Rarer events are required of a set of a hundred seeds
@@ -96,6 +96,14 @@ fn views_equal_the_model() {
 }
 
 #[test]
+fn histories_equal_the_log() {
+    let coverage = run_scenario("history", 0..3);
+    for name in REQUIRED_OF_HISTORY {
+        assert!(coverage.get(name) > 0, "these seeds contain no {name}");
+    }
+}
+
+#[test]
 fn emptied_disks_found_no_second_cluster() {
     let coverage = run_scenario("founding", 3..5);
     for name in REQUIRED_OF_FOUNDING {
@@ -143,6 +151,12 @@ fn the_mesh_finds_the_bugs_of_sync() {
     for bug in banyan_sim::bugs::BUGS.iter().filter(|bug| bug.is_of_sync()) {
         simulate(&["bugs", "--bases", "1", bug.id]);
     }
+}
+
+#[cfg(feature = "planted-bugs")]
+#[test]
+fn the_bugs_of_histories_are_found() {
+    simulate(&["bugs", "--bases", "1", "unrecorded", "overtrim", "clobber"]);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //!
 //! | file | concept |
 //! |---|---|
-//! | `client` | requests at changing nodes |
+//! | `client` | common parts |
 //! | `writer` | writes documents and definitions |
 //! | `query` | reads rows and groups, page by page |
 //! | `follower` | keeps a copy of rows or groups |
