@@ -68,7 +68,11 @@ pub async fn run(context: &Context, mut rng: StdRng) {
         )
         .await
     };
-    context.stop.requests.run_until_cancelled(join(writing, reading)).await;
+    context
+        .stop
+        .requests
+        .run_until_cancelled(Box::pin(join(writing, reading)))
+        .await;
 }
 
 async fn define(mut client: Client, name: &str, settings: Value) {
