@@ -104,9 +104,9 @@ proptest! {
     #[test]
     fn every_order_of_arrival_leaves_the_same_values(order in Just(vec![1, 2, 2, 3, 4, 4, 5, 5, 6]).prop_shuffle()) {
         let mut node = Harness::new();
-        node.run(define("h", "#", &[], 99));
+        node.batch(&[define("h", "#", &[], 99).into()]);
         for time in order {
-            node.run(Put { timestamp_us: Some(time), ..put("a", "x") });
+            node.batch(&[Put { timestamp_us: Some(time), ..put("a", "x") }.into()]);
         }
         let times = Vec::from_iter(versions(&mut node, "a").iter().map(|version| version.stamp.timestamp_us));
         prop_assert_eq!(times, [1, 2, 3, 4, 5, 6]);
@@ -172,7 +172,7 @@ fn check_past(steps: &[(u8, usize, u64)], keep_changes: u64) {
 #[test]
 fn skipped_and_deleted_values_are_hidden_at_once_and_then_dropped() {
     let mut node = Harness::new();
-    node.run(define("h", "a/#", &[], 99));
+    node.batch(&[define("h", "a/#", &[], 99).into()]);
     node.batch(&["a/secret", "a/secret", "a/b"].map(|name| put(name, "x").into()));
     assert_eq!(
         node.run(define("other", "+/secret", &[], 99)),
@@ -204,9 +204,11 @@ fn skipped_and_deleted_values_are_hidden_at_once_and_then_dropped() {
 #[test]
 fn size_is_bounded_without_housekeeping_and_age_with_it() {
     let mut node = Harness::new();
-    node.run(define("h", "#", &[], u64::MAX));
+    node.batch(&[define("h", "#", &[], u64::MAX).into()]);
     // One large value must displace hundreds of small ones.
-    node.batch(&Vec::from_iter((0..700).map(|at| put(&at.to_string(), "x").into())));
+    for small in Vec::from_iter((0..700).map(|at| put(&at.to_string(), "x").into())).chunks(256) {
+        node.batch(small);
+    }
     for _ in 0..5 {
         node.run(put("a", &"x".repeat(20_000)));
         assert!(node.state.histories().named("h").unwrap().bytes <= 52_000);
