@@ -305,7 +305,12 @@ fn dashboard_and_alert_rules_use_existing_metrics() {
 }
 
 /// Used by rules; the dashboard need not show them.
-const NOT_SHOWN: &[&str] = &["banyan_raft_has_leader", "banyan_raft_members"];
+const NOT_SHOWN: &[&str] = &[
+    "banyan_raft_has_leader",
+    "banyan_raft_members",
+    "banyan_issuer_fetch_failures_total",
+    "banyan_issuer_unknown_keys_total",
+];
 
 impl Node {
     /// The rows of the state that this node reads during `work`.
