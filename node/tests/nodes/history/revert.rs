@@ -6,17 +6,21 @@ use serde_json::{Value, json};
 
 use super::{TIMEOUT, assert_refused, column, get, import, run, start, write};
 
+/// The long form has `BANYAN_WRITES=10000`, the most that a delete by filter takes at one revision.
 #[test]
 fn a_repeated_undo_completes_one_whose_node_was_killed() {
-    let cluster = start(3, &[]);
+    let (cluster, count) = (
+        start(3, &[]),
+        banyan_testing::number_from_environment("BANYAN_WRITES", 2_000).min(10_000) as u64,
+    );
     import(
         &cluster,
-        (0..10_000).map(|at| json!({ "topic": format!("plant/{at:04}"), "payload": at.to_string() })),
+        (0..count).map(|at| json!({ "topic": format!("plant/{at:04}"), "payload": at.to_string() })),
     );
     let mistake = write(&cluster, "delete --filter plant/#");
     import(
         &cluster,
-        (0..100).map(|at| json!({ "topic": format!("plant/{at:02}99"), "payload": "later" })),
+        (0..count / 100).map(|at| json!({ "topic": format!("plant/{at:02}99"), "payload": "later" })),
     );
     let mut observer = Client::connect_soon(cluster.mqtt(0), &ConnectOptions::v5("observer"));
     observer.follow("plant/0000");
@@ -35,10 +39,10 @@ fn a_repeated_undo_completes_one_whose_node_was_killed() {
     cluster.wait_until_equal();
     let undone = run(&cluster, &format!("history undo {mistake} plant/# --yes"));
     assert!(
-        undone["kept"] == 100 && undone["written"].as_u64() < Some(9_900),
+        undone["kept"] == count / 100 && undone["written"].as_u64() < Some(count - count / 100),
         "{undone}"
     );
-    let expected = (0..10_000).map(|at| {
+    let expected = (0..count).map(|at| {
         if at % 100 == 99 {
             "later".to_owned()
         } else {
