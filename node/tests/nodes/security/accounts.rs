@@ -131,8 +131,8 @@ fn wrong_accounts_are_explained() {
         assert_eq!(name, "invalid-body", "{path} {body}");
         assert!(detail.contains(expected), "{path} {body}: {detail}");
     }
-    for name in ["a%23b", "%24x", "a%2Fb"] {
-        let (problem, _) = put(&node, ADMIN, &format!("/v1/security/users/{name}"), &json!({})).problem(400);
+    for name in ["roles/a%23b", "roles/%24x", "roles/a%2Fb", "users/a%0Ab"] {
+        let (problem, _) = get(&node, ADMIN, &format!("/v1/security/{name}")).problem(400);
         assert_eq!(problem, "invalid-parameter", "{name}");
     }
     add_user(&node, "ann", &["allow read a/#"]);
