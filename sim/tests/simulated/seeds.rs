@@ -28,6 +28,8 @@ const MUST_SEE: [&str; 5] = [
 ];
 /// Number of concurrent seeds, each in a separate process.
 const JOBS: u64 = 2;
+/// Seeds in which a scenario may search for a missing event.
+const FURTHER_SEEDS_MAX: u64 = 30;
 
 /// Runs `seeds`. Returns their coverage and violations.
 fn run_seeds(seeds: &Range<u64>) -> (Coverage, Vec<String>) {
@@ -82,6 +84,18 @@ fn run_scenario(scenario: &str, seeds: Range<u64>) -> Coverage {
     coverage
 }
 
+/// Runs `seeds`, and further ones until each of `events` has occurred: any change of timing in a node changes the events of a seed.
+fn cover_scenario(scenario: &str, seeds: Range<u64>, events: &[&str]) {
+    let mut further = seeds.end..seeds.end + FURTHER_SEEDS_MAX;
+    let mut coverage = run_scenario(scenario, seeds);
+    while let Some(missing) = events.iter().find(|name| coverage.get(name) == 0) {
+        let seed = further
+            .next()
+            .unwrap_or_else(|| panic!("these seeds contain no {missing}"));
+        coverage.merge(&run_scenario(scenario, seed..seed + 1));
+    }
+}
+
 #[test]
 fn the_bank_keeps_its_balances() {
     assert!(run_scenario("bank", 0..3).get(BANK_TRANSFERS) >= 100);
@@ -89,53 +103,46 @@ fn the_bank_keeps_its_balances() {
 
 #[test]
 fn views_equal_the_model() {
-    let coverage = run_scenario("views", 0..2);
-    for name in [VIEW_QUERIES, VIEW_PAIRS, VIEW_COPIES, VIEW_CHANGE_OVERS] {
-        assert!(coverage.get(name) > 0, "these seeds contain no {name}");
-    }
+    cover_scenario(
+        "views",
+        0..2,
+        &[VIEW_QUERIES, VIEW_PAIRS, VIEW_COPIES, VIEW_CHANGE_OVERS],
+    );
 }
 
 #[test]
 fn histories_equal_the_log() {
-    let coverage = run_scenario("history", 0..3);
-    for name in REQUIRED_OF_HISTORY {
-        assert!(coverage.get(name) > 0, "these seeds contain no {name}");
-    }
+    cover_scenario("history", 0..3, REQUIRED_OF_HISTORY);
 }
 
 #[test]
 fn emptied_disks_found_no_second_cluster() {
-    let coverage = run_scenario("founding", 3..5);
-    for name in REQUIRED_OF_FOUNDING {
-        assert!(coverage.get(name) > 0, "these seeds contain no {name}");
-    }
+    cover_scenario("founding", 3..5, REQUIRED_OF_FOUNDING);
 }
 
 #[test]
 fn a_cluster_follows_its_list() {
-    let mut coverage = run_scenario("listed", 0..2);
-    coverage.merge(&run_scenario("listed", 7..8));
-    for name in [LISTED_GROWTHS, LISTED_SHRINKS, LISTED_REPLACEMENTS, LISTED_RECOVERIES] {
-        assert!(coverage.get(name) > 0, "these seeds contain no {name}");
-    }
+    cover_scenario(
+        "listed",
+        0..2,
+        &[LISTED_GROWTHS, LISTED_SHRINKS, LISTED_REPLACEMENTS, LISTED_RECOVERIES],
+    );
 }
 
 #[test]
 fn a_fleet_loses_nothing_without_a_notice() {
     // Retention drops a message between its read and the command that puts it in flight.
     run_scenario("fleet", 38..39);
-    let coverage = run_scenario("fleet", 0..2);
-    for name in REQUIRED_OF_FLEET {
-        assert!(coverage.get(name) > 0, "these seeds contain no {name}");
-    }
+    cover_scenario("fleet", 0..2, REQUIRED_OF_FLEET);
 }
 
 #[test]
 fn a_mesh_converges_and_repeats_itself() {
-    let coverage = run_scenario("mesh", 1..2);
-    for name in [MESH_CONFLICTS, MESH_RESUMED_SYNCS, MESH_RESTORES, MESH_TRANSFERS] {
-        assert!(coverage.get(name) > 0, "these seeds contain no {name}");
-    }
+    cover_scenario(
+        "mesh",
+        1..2,
+        &[MESH_CONFLICTS, MESH_RESUMED_SYNCS, MESH_RESTORES, MESH_TRANSFERS],
+    );
     simulate(&["meta", "--scenario", "mesh", "--minutes", "0.1", "--seeds", "0..1"]);
 }
 
