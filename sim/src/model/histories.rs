@@ -92,7 +92,8 @@ impl Replay {
                 .is_some_and(|state| state.revision() > revert.unchanged_since)
             {
                 self.histories.overtaken += 1;
-            } else if let Some(value) = value {
+            } else if let Some(value) = value.filter(|value| value.expires_at_us.is_none_or(|at| at > self.log_time_us))
+            {
                 let put = Put {
                     topic,
                     payload: value.payload,

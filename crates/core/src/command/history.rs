@@ -146,6 +146,12 @@ impl Revert {
 }
 
 impl EarlierValue {
+    /// Whether it would have expired at the log time `now_us`.
+    #[must_use]
+    pub fn has_expired(&self, now_us: u64) -> bool {
+        self.expires_at_us.is_some_and(|time_us| time_us <= now_us)
+    }
+
     /// Size of metadata and payload.
     #[must_use]
     pub fn bytes(&self) -> usize {

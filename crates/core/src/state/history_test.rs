@@ -6,9 +6,10 @@ use proptest::prelude::*;
 
 use super::testing::{Harness, delete, delete_filter, put, topic};
 use super::*;
-use crate::command::{ChangeHistory, Condition, Delete, HistoryDefinition, Item, Operation, Put};
+use crate::command::{ChangeHistory, Condition, Delete, EarlierValue, HistoryDefinition, Item, Operation, Put, Revert};
 use crate::keyspace::history::{Stamp, Version};
 use crate::keyspace::{KeyKind, Selection, TopicRecord};
+use crate::metadata::Metadata;
 use crate::position::MessagePosition;
 use crate::store::{Direction, StoreSnapshot};
 use crate::topic::{TopicFilter, TopicName};
@@ -218,4 +219,37 @@ fn size_is_bounded_without_housekeeping_and_age_with_it() {
         node.items(&[Item::TrimHistories]);
         assert_eq!(row_count(&mut node) == 1, is_empty);
     }
+}
+
+#[test]
+fn the_time_of_its_entry_decides_which_values_a_revert_brings_back() {
+    let mut node = Harness::new();
+    node.batch(&[put("a", "now").into(), put("b", "now").into()]);
+    let earlier = |name, expires_at_us| {
+        let value = EarlierValue {
+            payload: "then".into(),
+            metadata: Metadata::empty(),
+            qos: 1,
+            expires_at_us: Some(expires_at_us),
+        };
+        (topic(name), Some(value))
+    };
+    let revert = Revert {
+        filter: filter("#"),
+        unchanged_since: 2,
+        publisher: "ana".into(),
+        topics: vec![earlier("a", node.now_us), earlier("b", node.now_us + 1_000_000)],
+    };
+    let counts = Reverted {
+        revision: 3,
+        written: 1,
+        deleted: 1,
+        kept: 0,
+        expired: 1,
+    };
+    assert_eq!(node.batch(&[revert.into()]).0, [Outcome::Reverted(counts)]);
+    assert_eq!(
+        ["a", "b"].map(|name| node.get(name).map(|record| record.payload())),
+        [None, Some("then".into())]
+    );
 }

@@ -88,7 +88,6 @@ impl Side {
             .map(|database| database.started_at_us);
         Self {
             parts: Arc::clone(parts),
-            // Names of users contain no colon.
             server: Server::Own(format!("{}{job}", banyan_security::JOB_USER_PREFIX)),
             path: format!("/couch/{}", encode(database.as_str())),
             label: "this cluster".to_owned(),

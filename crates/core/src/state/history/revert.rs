@@ -18,6 +18,8 @@ pub struct Reverted {
     pub deleted: u32,
     /// They have changed since, and stay.
     pub kept: u32,
+    /// Their earlier value has expired since the node has read it. Those that hold another value also count as deleted.
+    pub expired: u32,
 }
 
 impl State {
@@ -27,12 +29,15 @@ impl State {
         revision: u64,
         changes: &mut Vec<Change>,
     ) -> Result<Outcome, ApplyError> {
-        let mut counts = Reverted::default();
-        for (topic, value) in revert.topics {
+        let (mut counts, now_us) = (Reverted::default(), self.position.log_time_us);
+        for (topic, mut value) in revert.topics {
             let (publisher, timestamp_us, condition) = (revert.publisher.clone(), None, Condition::None);
             if self.current(&TopicKey::of(&topic))?.revision() > revert.unchanged_since && !planted(Bug::Clobber) {
                 counts.kept += 1;
-            } else if let Some(value) = value {
+                continue;
+            }
+            counts.expired += u32::from(value.take_if(|value| value.has_expired(now_us)).is_some());
+            if let Some(value) = value {
                 let put = Put {
                     topic,
                     payload: value.payload,

@@ -1,6 +1,7 @@
 //! `POST /v1/history/revert`: compares an earlier state with the present one, and proposes the differences.
 //!
-//! Apply checks again that each topic is unchanged. Topics that have their earlier value are no difference, so a repetition continues.
+//! Apply checks again that each topic is unchanged, and that its earlier value has not expired. Topics that have that value are no
+//! difference, so a repetition continues.
 
 use std::collections::VecDeque;
 
@@ -88,6 +89,7 @@ pub(crate) async fn post(http: Caller, uri: Uri, headers: HeaderMap, body: Body)
             answer.written += u64::from(counts.written);
             answer.deleted += u64::from(counts.deleted);
             answer.kept += u64::from(counts.kept);
+            answer.expired += u64::from(counts.expired);
         }
     }
     let mut answer = comparison.answer;
@@ -137,7 +139,12 @@ impl Comparison {
                 None => earlier.scan(selection, Direction::Ascending),
             }),
             unchanged_since,
-            now_us: http.service.log_time_us(),
+            // The estimate of this node may be ahead of the leader's clock, so it only serves for a forecast.
+            now_us: if request.dry_run {
+                http.service.log_time_us()
+            } else {
+                now.log_time_us
+            },
             names: http.service.control_names(),
             changes: VecDeque::new(),
             room: REQUEST_TOPICS_MAX,
@@ -165,9 +172,7 @@ impl Comparison {
         if now == then {
             return Ok(());
         }
-        let has_expired = then
-            .take_if(|value| value.expires_at_us.is_some_and(|time_us| time_us <= self.now_us))
-            .is_some();
+        let has_expired = then.take_if(|value| value.has_expired(self.now_us)).is_some();
         let is_changed = match &current {
             Some(record) => record.revision() > self.unchanged_since,
             None => !has_expired && self.past.was_deleted_after(&topic, self.unchanged_since)?,

@@ -12,7 +12,7 @@ use super::{list, single};
 use crate::http::access::Caller;
 use crate::http::extract::query::Query;
 use crate::http::history::Coverage;
-use crate::http::history::moment::{self};
+use crate::http::history::moment;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::render::Shown;
 use crate::http::respond::{gzip, render};
