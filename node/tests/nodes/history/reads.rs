@@ -1,5 +1,7 @@
 //! Earlier values, steps, earlier states, and the feed of every change.
 
+use std::io::{BufRead, BufReader};
+
 use banyan_mqtt::packet::Publish;
 use banyan_testing::client::{Client, ConnectOptions};
 use banyan_testing::cluster::Cluster;
@@ -7,7 +9,7 @@ use banyan_testing::packets::transaction;
 use banyan_testing::{banyanctl, wait};
 use serde_json::{Value, json};
 
-use super::{TIMEOUT, assert_refused, column, get, run, start, write};
+use super::{TIMEOUT, assert_refused, column, get, import, run, start, write};
 
 #[test]
 fn values_are_listed_by_time_and_summed_up_by_steps() {
@@ -145,4 +147,41 @@ fn each_read_as_of_a_revision_equals_the_read_at_that_revision() {
     run(&cluster, "history delete plant --yes");
     assert_refused(&cluster, "history show plant/a", "history create");
     cluster.wait_until_equal();
+}
+
+#[test]
+fn a_page_ends_after_a_bounded_amount_of_work() {
+    let cluster = start(1, &[]);
+    import(
+        &cluster,
+        (1..=6_500).map(|at| json!({ "topic": format!("plant/{at:04}"), "payload": at.to_string() })),
+    );
+    let first = get(&cluster, 0, "/v1/history?filter=%23&where=$==6500");
+    let second = get(
+        &cluster,
+        0,
+        &format!("/v1/history?cursor={}", first["next"].as_str().unwrap()),
+    );
+    assert_eq!(
+        [first, second].map(|page| column(&page, "payload")),
+        [json!([]), json!(["6500"])]
+    );
+}
+
+#[test]
+fn a_stream_of_every_change_breaks_when_topics_lose_their_history() {
+    let cluster = start(1, &[]);
+    run(&cluster, "put plant/a 1");
+    let path = "/v1/changes?every=true&filter=plant/%23";
+    let stream = ureq::get(cluster.url(0, &format!("{path}&feed=continuous")))
+        .call()
+        .unwrap();
+    let mut lines = BufReader::new(stream.into_body().into_reader())
+        .lines()
+        .map_while(Result::ok);
+    assert!(lines.any(|line| line.contains("plant/a")));
+    run(&cluster, "history set plant --skip plant/b");
+    run(&cluster, "put plant/c 1");
+    assert!(!lines.any(|line| line.contains("plant/c")));
+    assert_eq!(get(&cluster, 0, path)["partial"], true);
 }
