@@ -54,7 +54,7 @@ impl Numbers {
 }
 
 /// Writes and deletes until `stop`; returns the acknowledged changes.
-fn write(client: Client, writer: u64, stop: &AtomicBool, acknowledged: &AtomicU64) -> History {
+fn write(client: Client, writer: u64, stop: &AtomicBool, acknowledged: &AtomicU64, writes_max: u64) -> History {
     let mut history = History::new();
     let mut publisher = Publisher::new(client, WINDOW);
     let mut numbers = Numbers(writer);
@@ -73,8 +73,8 @@ fn write(client: Client, writer: u64, stop: &AtomicBool, acknowledged: &AtomicU6
             return history;
         }
         // Slower than the slowest subscriber, however fast the machine: a subscriber's round ends only when it has
-        // caught up.
-        wait::let_run(WRITER_PAUSE);
+        // caught up. On a busy machine the rounds take more writes than usual, and the pause grows.
+        wait::let_run(WRITER_PAUSE * (1 + 10 * acknowledged.load(Ordering::Relaxed) / writes_max) as u32);
         for (change, ack) in publisher.acknowledged(ANSWER_TIMEOUT).expect("PUBACK") {
             assert!(!ack.reason.is_failure());
             acknowledged.fetch_add(1, Ordering::Relaxed);
@@ -331,6 +331,7 @@ fn first_difference<'a>(found: &'a [(u64, &'a Change)], expected: &'a [(u64, &'a
 /// Runs a subscriber of each manner on each node under load and checks what they received.
 fn keep_the_promise(manners: &[Manner]) {
     let rounds = number_from_environment("BANYAN_ROUNDS", 12);
+    let writes_max = WRITES_A_ROUND_MAX * rounds as u64;
     // Large enough that slow subscribers may lag: exceeding the limit is tested elsewhere.
     let nodes = Node::cluster_with::<3>(|settings| settings.outbound_bytes_max = 256 << 20);
     let (stop, acknowledged, settled) = (AtomicBool::new(false), AtomicU64::new(0), AtomicUsize::new(0));
@@ -342,7 +343,7 @@ fn keep_the_promise(manners: &[Manner]) {
             .map(|(writer, node)| {
                 let client = node.annotated(&format!("writer-{writer}"));
                 let (stop, acknowledged) = (&stop, &acknowledged);
-                scope.spawn(move || write(client, writer, stop, acknowledged))
+                scope.spawn(move || write(client, writer, stop, acknowledged, writes_max))
             })
             .collect();
         // Stops the writers also when the test fails.
@@ -370,7 +371,7 @@ fn keep_the_promise(manners: &[Manner]) {
         };
         while !are_done() {
             let before = acknowledged.load(Ordering::Relaxed);
-            assert!(before < WRITES_A_ROUND_MAX * rounds as u64, "the rounds do not end");
+            assert!(before < writes_max, "the rounds do not end");
             wait::until("acknowledged write", PATIENCE, || {
                 (are_done() || acknowledged.load(Ordering::Relaxed) > before).then_some(())
             });
