@@ -141,6 +141,7 @@ impl Store for IndexStore {
             lsm.major_compact().map_err(store_error)?;
         }
         ingest::write(lsm, &SortedBatch::from(batch))?;
+        ingest::delete_replaced_tables(&self.0.database, lsm);
         let written = snapshot_of(&self.0.database, lsm);
         let _former = std::mem::replace(&mut *self.0.snapshot.write(), written);
         Ok(())

@@ -79,6 +79,15 @@ pub(super) fn write(lsm: &Keyspace, changes: &dyn SortedChanges) -> Result<(), S
     tables.finish().map_err(store_error)
 }
 
+/// Deletes the tables that compactions have replaced, and that no snapshot reads. fjall does so when it flushes, but not when it
+/// ingests: a copy of the state would stay on the disk until the next compaction ends.
+pub(super) fn delete_replaced_tables(database: &Database, lsm: &Keyspace) {
+    let unread = database.supervisor.snapshot_tracker.get_seqno_safe_to_gc();
+    if let Err(error) = lsm.tree.get_version_history_lock().maintenance(lsm.path(), unread) {
+        tracing::warn!(%error, "cannot delete replaced tables; the next write tries again");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::fs;
@@ -161,6 +170,21 @@ mod tests {
         store.lsm().major_compact().expect("compacts");
         drop(store);
         assert_eq!(rows(&*open(directory.path()).snapshot()), batch("b3 d5"));
+    }
+
+    #[test]
+    fn replaced_tables_are_deleted_before_the_next_compaction() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let store = open(directory.path());
+        let ingest = |rows| store.write(padded(batch(rows), BATCH_BYTES_MIN)).expect("writes");
+        ingest("a1");
+        let (first_table, reader) = (store.lsm().path().join("tables/0"), store.snapshot());
+        store.lsm().major_compact().expect("compacts");
+        ["a2", "a3"].into_iter().for_each(ingest);
+        assert!(first_table.exists() && rows(&*reader) == batch("a1"));
+        drop(reader);
+        ingest("a4");
+        assert!(!first_table.exists());
     }
 
     #[test]

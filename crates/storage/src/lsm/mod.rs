@@ -205,6 +205,7 @@ impl Store for LsmStore {
         let lsm = self.lsm();
         if ingest::is_worthwhile(&self.database, &lsm, changes) && ingest::wait_for_room(&self.database, &lsm) {
             ingest::write(&lsm, changes)?;
+            ingest::delete_replaced_tables(&self.database, &lsm);
         } else {
             self.write_to_journal(&lsm, changes)?;
         }
