@@ -48,6 +48,12 @@ impl Bounds {
         client: &Client,
         output: &mut Output<'_>,
     ) -> Result<(), CliError> {
+        let list: HistoryList = client.fetch(&Call::get("/v1/histories"))?;
+        if list.items.iter().any(|history| history.name == name) {
+            return Err(CliError::Failed(format!(
+                "the history {name} exists: change it with `history set`, or choose another name"
+            )));
+        }
         let defaults = HistorySettings {
             filter: filter.to_owned(),
             skip: Vec::new(),

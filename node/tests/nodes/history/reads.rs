@@ -132,6 +132,7 @@ fn each_read_as_of_a_revision_equals_the_read_at_that_revision() {
     assert_refused(&cluster, &format!("get office --as-of {revision}"), "history create");
     assert_refused(&cluster, &format!("list --as-of {}", revision + 99), "future");
     assert_refused(&cluster, "list --as-of -1h", "choose a later moment");
+    assert_refused(&cluster, "history create plant hall/#", "history set");
     assert_refused(&cluster, "history create other +/a --max-bytes 1M", "skip them");
     assert_refused(&cluster, "history set plant --skip vibration", "first level");
     assert_refused(&cluster, "history set plant --max-bytes 99999999G", "force");
