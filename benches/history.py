@@ -3,7 +3,8 @@
 
     cargo build --release -p banyan-node -p banyan-cli -p banyan-bench && benches/history.py
 
-Each run starts three new nodes. All experiments together take a quarter of an hour on two cores, and 10 GB of disk.
+Each run starts three new nodes. All experiments together take about 25 minutes on two cores. `reads` stores ten million
+changes at each node.
 """
 
 import argparse
@@ -23,7 +24,7 @@ FULL_RATE = "--inflight 128 --warmup 0"
 
 
 def main() -> None:
-    experiments = {each.__name__: each for each in (writes, scattered, latency, bounds, reads, presence)}
+    experiments = {each.__name__: each for each in (elsewhere, writes, scattered, latency, bounds, reads, presence)}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--bin", type=Path, default="target/release", help="where the programs are")
     parser.add_argument("--only", choices=experiments, nargs="+", default=list(experiments))
@@ -34,12 +35,12 @@ def main() -> None:
         experiments[name](options.bin, options.rounds)
 
 
-def writes(programs: Path, rounds: int) -> None:
-    """writes/s to 10,000 topics, as a ratio to those without a history"""
+def elsewhere(programs: Path, rounds: int) -> None:
+    """writes/s to 10,000 topics beside a history of others, as a ratio to those without a history"""
     with started(programs):
         write(programs, "--seconds 1")
         ratios = []
-        for turn in range(4 * rounds):
+        for turn in range(24 * rounds):
             rates = {}
             for has_history in (turn % 2 == 0, turn % 2 == 1):
                 with ExitStack() as stack:
@@ -48,7 +49,11 @@ def writes(programs: Path, rounds: int) -> None:
                         stack.callback(call, "/v1/histories/bench", "DELETE")
                     rates[has_history] = rate(programs, "--seconds 0.5 --warmup 0.1")
             ratios.append(rates[True] / rates[False])
-    say(f"a history elsewhere: {spread(ratios)}")
+    say(spread(ratios))
+
+
+def writes(programs: Path, rounds: int) -> None:
+    """the same with a history of these topics"""
     compare(programs, rounds, 10_000, "")
 
 
@@ -136,7 +141,7 @@ def presence(programs: Path, rounds: int) -> None:
 
     with started(programs) as cluster:
         duration(False)
-        say(spread([duration(False) / duration(True) for _ in range(2 * rounds)]))
+        say(spread([duration(False) / duration(True) for _ in range(4 * rounds)]))
 
 
 def call(path: str, method: str = "GET", body: object = None) -> Any:
