@@ -1,4 +1,4 @@
-//! A TCP proxy that delays all data, to simulate a long distance.
+//! A TCP proxy that delays all data, to simulate a long distance or a low bandwidth.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -18,6 +18,7 @@ const CHUNK_BYTES: usize = 64 * 1024;
 #[derive(Debug, Clone)]
 pub struct SlowLink {
     delay_us: Arc<AtomicU64>,
+    bytes_per_s: Arc<AtomicU64>,
 }
 
 impl SlowLink {
@@ -30,6 +31,7 @@ impl SlowLink {
         let listener = wait::until("free port", BIND_TIMEOUT, || TcpListener::bind(listen).ok());
         let link = Self {
             delay_us: Arc::default(),
+            bytes_per_s: Arc::new(u64::MAX.into()),
         };
         link.set_delay(delay);
         let accepting = link.clone();
@@ -51,11 +53,16 @@ impl SlowLink {
         self.delay_us.store(delay_us, Ordering::Relaxed);
     }
 
+    /// Limits each direction of each connection to `bytes_per_s`.
+    pub fn set_rate(&self, bytes_per_s: u64) {
+        self.bytes_per_s.store(bytes_per_s, Ordering::Relaxed);
+    }
+
     fn forward(&self, from: &TcpStream, to: &TcpStream) {
         let (mut from, mut to) = (from.try_clone().expect("a handle"), to.try_clone().expect("a handle"));
         to.set_nodelay(true).expect("an open socket");
         let (sender, under_way) = mpsc::channel::<(Instant, Vec<u8>)>();
-        let delay_us = Arc::clone(&self.delay_us);
+        let Self { delay_us, bytes_per_s } = self.clone();
         thread::spawn(move || {
             let mut buffer = vec![0; CHUNK_BYTES];
             while let Ok(count @ 1..) = from.read(&mut buffer) {
@@ -67,7 +74,8 @@ impl SlowLink {
         });
         thread::spawn(move || {
             for (arrives_at, bytes) in under_way {
-                thread::sleep(arrives_at.saturating_duration_since(Instant::now()));
+                let sending_us = bytes.len() as u64 * 1_000_000 / bytes_per_s.load(Ordering::Relaxed);
+                thread::sleep(arrives_at.saturating_duration_since(Instant::now()) + Duration::from_micros(sending_us));
                 if to.write_all(&bytes).is_err() {
                     break;
                 }

@@ -210,20 +210,23 @@ fn the_log_is_held_in_proportion_to_a_snapshot() {
 /// A follower that keeps receiving the log, but more slowly than it grows, must not fill the disk of the leader.
 #[test]
 fn the_log_is_purged_beyond_a_follower_that_is_too_slow() {
+    /// Three times what a leader holds.
+    const WRITTEN_MIB_MAX: usize = 768;
+    const STEP_MIB: usize = 16;
     let cluster = Cluster::new(3, SHORT_LOG);
     (0..AWAY).for_each(|index| cluster.spawn_with(index, &[("bootstrap_majority", "true")]));
     let leader = cluster.wait_for_leader();
     let link = cluster.spawn_behind_slow_link(AWAY, Duration::ZERO);
     cluster.wait_until_equal();
-    // With 8 MiB in flight, the log arrives at about 4 MiB per second.
-    link.set_delay(Duration::from_secs(1));
+    link.set_rate(MIB as u64);
     let mut writer = Client::connect_soon(cluster.mqtt(leader), &ConnectOptions::v5("writer"));
-    wait::until("log purged beyond the position of node 3", CATCH_UP_TIMEOUT, || {
-        (0..32).for_each(|_| write_large(&mut writer, 0, &vec![1; MIB]));
-        let stored = cluster.member(AWAY)?.last_log_index?;
-        (cluster.member(leader)?.purged_index? > stored).then_some(())
+    let is_purged = (0..WRITTEN_MIB_MAX / STEP_MIB).any(|_| {
+        (0..STEP_MIB).for_each(|_| write_large(&mut writer, 0, &vec![1; MIB]));
+        let purged = cluster.member(leader).expect("the leader answers").purged_index;
+        purged > cluster.member(AWAY).expect("node 3 answers").last_log_index
     });
-    link.set_delay(Duration::ZERO);
+    assert!(is_purged, "the log is still held for node 3");
+    link.set_rate(u64::MAX);
     cluster.wait_until_equal();
 }
 
