@@ -271,6 +271,19 @@ impl<N> Layered<N> {
         self.set(key, LayerEntry::Removed);
     }
 
+    /// As [`delete`](Self::delete), for a row that is neither hot nor noted. Searches once instead of twice, unless the row is new.
+    pub fn delete_old(&mut self, key: &[u8]) {
+        debug_assert!(!self.is_hot_or_noted(key, hash_of_key(key)));
+        let copy = LayerKey::new(Bytes::copy_from_slice(key));
+        let former = self.ordered.insert(copy, LayerEntry::Removed);
+        self.active_bytes -= former.as_ref().map_or(0, |entry| entry_bytes(key.len(), entry.value()));
+        if let Some(LayerEntry::New(_)) = former {
+            self.ordered.remove(&LayerKey::new(key));
+        } else {
+            self.active_bytes += entry_bytes(key.len(), None);
+        }
+    }
+
     fn set(&mut self, key: Bytes, entry: LayerEntry) {
         let (hash, key_bytes) = (hash_of_key(&key), key.len());
         let at = self.hot.find(&key, hash);

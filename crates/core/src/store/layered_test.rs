@@ -216,6 +216,18 @@ fn rows_deleted_before_the_next_checkpoint_are_not_written() {
 }
 
 #[test]
+fn delete_old_leaves_a_removal_unless_the_row_is_new() {
+    let mut layered = layered();
+    layered.put_new(key(0), value("new"));
+    layered.put(key(3), value("changed"));
+    for number in [0, 3, 3] {
+        layered.delete_old(&key(number));
+    }
+    assert_eq!(layered.active_bytes(), entry_bytes(key(3).len(), None));
+    assert_eq!(layered.freeze().to_batch(), [(key(3), None)]);
+}
+
+#[test]
 fn byte_count_matches_the_rows() {
     let mut layered = layered();
     layered.put(key(0), value("12345"));
@@ -320,6 +332,10 @@ proptest! {
                 Step::PutNew(number, content) if !model.contains_key(&key(number)) => {
                     layered.put_new(key(number), Bytes::from(vec![content; usize::from(content % 5)]));
                     model.insert(key(number), Bytes::from(vec![content; usize::from(content % 5)]));
+                }
+                Step::Delete(number) if number % 2 == 0 && !layered.is_hot_or_noted(&key(number), hash_of_key(&key(number))) => {
+                    layered.delete_old(&key(number));
+                    model.remove(&key(number));
                 }
                 Step::Delete(number) => {
                     layered.delete(key(number));

@@ -151,9 +151,8 @@ impl State {
         history.bytes -= (key.len() + value.len()) as u64 + u64::from(row.bytes);
         history.digest.replace_hash(Some(digest), None);
         self.position.session_digest.replace_hash(Some(digest), None);
-        // A copy, which does not keep a block of the store in memory.
-        self.layer.delete(Bytes::copy_from_slice(key));
+        self.layer.delete_old(key);
         row.versions()
-            .for_each(|stamp| self.layer.delete(past_key(&row.topic, stamp)));
+            .for_each(|stamp| self.layer.delete_old(&past_key(&row.topic, stamp)));
     }
 }
