@@ -88,9 +88,13 @@ impl TopicName {
     /// `text` as one level: `/`, `%` and the characters that a name cannot contain are percent-encoded.
     #[must_use]
     pub fn encode_level(text: &str) -> String {
+        let is_plain = |part: &str| Self::may_contain(part) && !part.contains(['/', '%']);
+        if is_plain(text) {
+            return text.to_owned();
+        }
         let mut level = String::new();
         for character in text.split_inclusive(|_| true) {
-            match Self::may_contain(character) && !matches!(character, "/" | "%") {
+            match is_plain(character) {
                 true => level.push_str(character),
                 false => level.extend(character.bytes().map(|byte| format!("%{byte:02X}"))),
             }

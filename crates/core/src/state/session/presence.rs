@@ -4,6 +4,7 @@
 //! values of the connected clients.
 
 use std::ops::Bound;
+use std::sync::LazyLock;
 
 use bytes::Bytes;
 
@@ -13,6 +14,12 @@ use crate::limits::SESSION_CHUNK_MAX;
 use crate::metadata::{Metadata, MetadataBuilder};
 use crate::security::Credential;
 use crate::state::{Applied, ApplyError, HistoryRefusal, Outcome, State, StateSnapshot};
+
+/// The properties of every value.
+static JSON: LazyLock<Metadata> = LazyLock::new(|| {
+    let built = MetadataBuilder::new().content_type("application/json").build();
+    built.expect("a short text")
+});
 
 /// The state of a client's connection.
 #[derive(Clone, Copy)]
@@ -122,10 +129,7 @@ impl State {
             let put = Put {
                 topic,
                 payload: attendance.payload(),
-                metadata: MetadataBuilder::new()
-                    .content_type("application/json")
-                    .build()
-                    .expect("a short text"),
+                metadata: JSON.clone(),
                 publisher: client_id.clone(),
                 timestamp_us,
                 expiry_s: (!is_online).then_some(setting.keep_s),
