@@ -81,7 +81,7 @@ use self::members::Members;
 use self::metrics::ConnectionGauges;
 use self::reader::Reader;
 pub use self::reader::{Consistency, ReadError};
-use self::readiness::Readiness;
+use self::readiness::{Readiness, WhileCopying};
 use self::sessions::Inspector;
 use self::status::Status;
 pub use self::status::{ClusterStatus, Identity, MemberRole, MemberStatus, NodeStatus};
@@ -104,8 +104,8 @@ pub struct ServiceSettings {
     pub data_dir: PathBuf,
     /// Counts client connections.
     pub connections: ConnectionGauges,
-    /// Whether requests are refused until this node has copied the state for the first time.
-    pub hides_partial_state: bool,
+    /// Which requests are served until this node has copied the state for the first time.
+    pub while_copying: WhileCopying,
     /// How clients are let in.
     pub authenticator: AuthenticatorSettings,
     /// The user properties that have a meaning.
@@ -190,7 +190,7 @@ impl Service {
             layers,
             &authenticator,
             &drain,
-            settings.hides_partial_state,
+            settings.while_copying,
             tasks,
         ));
         let status = Arc::new(Status::new(layers, &readiness, settings.identity.clone()));

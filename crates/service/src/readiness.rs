@@ -20,6 +20,17 @@ use crate::layers::Layers;
 /// A node is not ready if it needs longer than this to apply entries that it knows to be committed.
 const APPLY_LAG_MAX: Duration = Duration::from_secs(1);
 
+/// The requests that a new member serves while it copies the state. Its access rules are missing or outdated until then.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WhileCopying {
+    /// All: it begins with its cluster.
+    All,
+    /// Those for status and metrics.
+    Monitoring,
+    /// None that needs a right.
+    Nothing,
+}
+
 /// The readiness of this node.
 pub struct Readiness {
     replica: Arc<Replica>,
@@ -31,6 +42,7 @@ pub struct Readiness {
     drain: Arc<Drain>,
     /// When this node was last in contact with the cluster, and had applied everything committed by then.
     heard: watch::Receiver<Option<Instant>>,
+    while_copying: WhileCopying,
     /// Cleared once the state shows this node as a member.
     is_hidden: AtomicBool,
 }
@@ -40,7 +52,7 @@ impl Readiness {
         layers: &Layers,
         authenticator: &Arc<Authenticator>,
         drain: &Arc<Drain>,
-        hides_partial_state: bool,
+        while_copying: WhileCopying,
         tasks: &Tasks,
     ) -> Self {
         let (sender, heard) = watch::channel(None);
@@ -54,22 +66,30 @@ impl Readiness {
             authenticator: Arc::clone(authenticator),
             drain: Arc::clone(drain),
             heard,
-            is_hidden: AtomicBool::new(hides_partial_state),
+            while_copying,
+            is_hidden: AtomicBool::new(while_copying != WhileCopying::All),
         }
     }
 
-    /// Whether clients may use the state of this node. While a new member copies it, its access rules are missing or outdated.
+    /// Whether a request may use the state of this node; see [`WhileCopying`].
     ///
     /// # Errors
-    /// The reason why they may not, as readable text.
-    pub fn check_state(&self) -> Result<(), String> {
-        if self.is_hidden.load(Ordering::Acquire) {
+    /// The reason why it may not, as readable text.
+    pub fn check_state(&self, is_monitoring: bool) -> Result<(), String> {
+        let is_exempt = is_monitoring && self.while_copying == WhileCopying::Monitoring;
+        if self.is_hidden.load(Ordering::Acquire) && !is_exempt {
             if !self.replica.has_own_origin() {
                 return self.check();
             }
             self.is_hidden.store(false, Ordering::Release);
         }
         Ok(())
+    }
+
+    /// Whether this node has lost contact with a leader that has a quorum.
+    #[must_use]
+    pub fn is_cut_off(&self) -> bool {
+        self.alarms.is_raised(AlarmKind::NoQuorum)
     }
 
     /// Greatest possible age of this node's state: time since it was last in contact with the cluster and had applied
@@ -130,7 +150,7 @@ impl Readiness {
         if self.replica.leadership().leader.is_none() {
             return Err("no quorum: no leader is known".to_owned());
         }
-        if self.alarms.is_raised(AlarmKind::NoQuorum) {
+        if self.is_cut_off() {
             return Err("this node has no contact with a leader that has a quorum".to_owned());
         }
         if self.staleness().is_none_or(|age| age > APPLY_LAG_MAX) {

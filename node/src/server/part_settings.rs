@@ -13,6 +13,7 @@ use banyan_core::state::Retention;
 use banyan_runtime::metrics::process;
 use banyan_runtime::trace::TelemetrySettings;
 use banyan_security::AuthenticatorSettings;
+use banyan_service::readiness::WhileCopying;
 use banyan_service::{Identity, ServiceSettings};
 use banyan_settings::{Address, Entry, Settings};
 use banyan_storage::log::LogSettings;
@@ -38,7 +39,11 @@ pub(super) fn service_settings(
         data_dir: settings.data_dir.clone(),
         connections: listeners.connections.clone(),
         control_names: settings.control_names,
-        hides_partial_state: matches!(settings.entry, Entry::Listed(_)),
+        while_copying: match settings.entry {
+            Entry::Bootstrap(_) => WhileCopying::All,
+            Entry::Join(..) | Entry::None => WhileCopying::Monitoring,
+            Entry::Listed(_) => WhileCopying::Nothing,
+        },
         authenticator: AuthenticatorSettings {
             requires_credentials: settings.requires_credentials,
             awaits_administrator,

@@ -17,6 +17,7 @@ use banyan_core::state::Outcome;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_runtime::net::Peer;
 use banyan_security::{Access, Credentials, Login, LoginError, Permissions};
+use banyan_service::Consistency;
 use futures_util::StreamExt;
 
 use super::extract::query::Query;
@@ -114,6 +115,15 @@ impl Caller {
     /// topic exists.
     pub(super) fn require(&self, action: Action, topic: &TopicName) -> Result<(), Failure> {
         let required = self.access.require_topic(action, topic);
+        required.map_err(|refused| Failure::refused(&self.access, &refused))
+    }
+
+    /// Checks `right` by the latest rules of the cluster, which this node may not have yet. For actions that are no writes, so that apply
+    /// does not check them again.
+    pub(super) async fn require_latest(&self, right: ClusterRight) -> Result<(), Failure> {
+        let caught_up = self.service.reader().read(Consistency::Linearizable).await;
+        caught_up.map_err(|error| Failure::unavailable(&format!("{error}. Nothing was changed; try again.")))?;
+        let required = self.access.require(right);
         required.map_err(|refused| Failure::refused(&self.access, &refused))
     }
 
@@ -227,7 +237,7 @@ pub(super) async fn authorize(
         },
         is_exposed: peer.is_some_and(|peer| peer.is_exposed),
     };
-    let access = admit(http, &login).await?;
+    let access = admit(http, needs, &login).await?;
     if in_url.is_some() && !access.only_reads() {
         return Err(Failure::parameter(
             "access_token",
@@ -319,10 +329,10 @@ fn presented(headers: &HeaderMap) -> Credentials {
     credentials.unwrap_or_default()
 }
 
-async fn admit(http: &Http, login: &Login) -> Result<Arc<Access>, Failure> {
+async fn admit(http: &Http, needs: Needs, login: &Login) -> Result<Arc<Access>, Failure> {
     http.service
         .readiness()
-        .check_state()
+        .check_state(needs == Needs::Cluster(ClusterRight::Monitor))
         .map_err(|reason| Failure::unavailable(&reason))?;
     let authenticator = http.service.authenticator();
     let admitted = match authenticator.admit_now(login) {

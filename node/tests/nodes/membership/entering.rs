@@ -5,6 +5,33 @@ use banyan_testing::banyanctl;
 use super::*;
 use crate::certificates::{Authority, CLIENT, SERVER};
 
+/// The state that it has meanwhile lacks the access rules too.
+#[test]
+fn a_joining_node_shows_only_its_status_until_it_has_the_state() {
+    let cluster = Cluster::growing(2, 1, &[SMALL_FILES, &[("catch_up_rate_max", "1 MiB")]].concat());
+    cluster.start_node(0);
+    wait_for_feature_level(&cluster);
+    let mut topics = 0;
+    wait::until("purged log", READY_TIMEOUT, || {
+        topics += 1;
+        ureq::put(cluster.url(0, &format!("/v1/topics/{topics}")))
+            .send("x".repeat(500_000))
+            .unwrap();
+        cluster.member(0)?.purged_index
+    });
+    start_new(
+        &cluster,
+        1,
+        &banyanctl::ok(&cluster, &[0], "member add --learner --no-wait"),
+    );
+    let status = wait::until("answer of the new node", READY_TIMEOUT, || {
+        assert_eq!(cluster.get(1, "/metrics")?.0, 200);
+        let (status, _) = cluster.get(1, &format!("/v1/topics/{topics}?consistency=local"))?;
+        (status != 503).then_some(status)
+    });
+    assert_eq!(status, 200);
+}
+
 #[test]
 fn refused_join_reports_the_reason() {
     let cluster = Cluster::growing(4, 1, &[]);

@@ -13,6 +13,7 @@
 //! | [`first_administrator`] | nodes that admit no client without credentials |
 //! | [`forwarded`] | addresses of clients behind a reverse proxy |
 //! | [`history`] | earlier values within the present rules |
+//! | [`lagging`] | nodes that do not have the latest rules |
 //! | [`matrix`] | which requests each kind of client may send, as `docs/rights.md` shows them |
 //! | [`mistakes`] | what went wrong in other systems |
 //! | [`passwords`] | connections after a new password or narrower limits |
@@ -41,6 +42,7 @@ mod first_administrator;
 mod forwarded;
 mod guest;
 mod history;
+mod lagging;
 mod matrix;
 mod mistakes;
 mod passwords;

@@ -5,10 +5,10 @@ use axum::extract::Path;
 use axum::http::Uri;
 use banyan_api::drain::Drain;
 use banyan_api::problem::ProblemKind;
+use banyan_core::security::ClusterRight;
 use banyan_service::drain::{DrainOptions, DrainState};
 use banyan_service::drainer::{DrainError, DrainOrder, DrainReport};
 
-use crate::http::Http;
 use crate::http::access::Caller;
 use crate::http::extract::query::Query;
 use crate::http::respond::problem::Failure;
@@ -37,13 +37,20 @@ pub(crate) async fn undo(http: Caller, Path(id): Path<String>, uri: Uri) -> Resu
     order(&http, &id, DrainOrder::Undo).await
 }
 
-async fn order(http: &Http, id: &str, order: DrainOrder) -> Result<Json<Drain>, Failure> {
+async fn order(http: &Caller, id: &str, order: DrainOrder) -> Result<Json<Drain>, Failure> {
     let node_id = match id {
         "self" => http.service.node_id(),
         id => id
             .parse()
             .map_err(|_| Failure::new(ProblemKind::MemberNotFound, format!("{id} is not a node id.")))?,
     };
+    if node_id != http.service.node_id() && !matches!(order, DrainOrder::Report) {
+        match http.require_latest(ClusterRight::Operate).await {
+            // A drain needs no quorum. Without one, the rules of this node decide.
+            Err(_) if http.service.readiness().is_cut_off() && http.access.require(ClusterRight::Operate).is_ok() => {}
+            required => required?,
+        }
+    }
     let report = http.service.drainer().order(node_id, order).await?;
     Ok(Json(render(report)))
 }

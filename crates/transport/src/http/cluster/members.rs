@@ -9,10 +9,10 @@ use axum::http::Uri;
 use axum::response::IntoResponse;
 use banyan_api::cluster::{JoinToken, MembershipChange, Quorum};
 use banyan_api::problem::ProblemKind;
+use banyan_core::security::ClusterRight;
 use banyan_service::MemberPlan;
 use banyan_service::members::{IssuedToken, MemberRequest, MemberRequestError, quorum};
 
-use crate::http::Http;
 use crate::http::access::Caller;
 use crate::http::extract::query::Query;
 use crate::http::respond::problem::{Answer, Failure};
@@ -43,6 +43,7 @@ pub(crate) async fn add(http: Caller, uri: Uri) -> Answer {
         }
     };
     let lifetime = Duration::from_secs(lifetime_s);
+    http.require_latest(ClusterRight::Admin).await?;
     let (plan, issued) = http
         .service
         .members()
@@ -81,8 +82,9 @@ pub(crate) async fn lead(http: Caller, uri: Uri) -> Answer {
     change(&http, MemberRequest::Lead(query.number("to")?), &query).await
 }
 
-async fn change(http: &Http, request: MemberRequest, query: &Query) -> Answer {
+async fn change(http: &Caller, request: MemberRequest, query: &Query) -> Answer {
     let dry_run = query.flag("dry_run", false)?;
+    http.require_latest(ClusterRight::Operate).await?;
     let plan = http.service.members().change(request, dry_run).await?;
     Ok(answer(plan, dry_run, None))
 }

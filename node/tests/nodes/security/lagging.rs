@@ -1,0 +1,42 @@
+//! A node that does not have the latest rules gives no control over the cluster.
+
+use std::time::Duration;
+
+use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
+use banyan_testing::wait::until;
+
+use super::PASSWORD;
+use super::program::Shell;
+
+const LAGGING: usize = 2;
+
+#[test]
+fn members_change_only_by_the_latest_rules() {
+    let cluster = Cluster::new(3, &[]);
+    (0..LAGGING).for_each(|index| cluster.spawn_with(index, &[("bootstrap_majority", "true")]));
+    cluster.wait_for_leader();
+    let link = cluster.spawn_behind_slow_link(LAGGING, Duration::ZERO);
+    let shell = Shell::at(cluster.http(0));
+    until("administrator", READY_TIMEOUT, || {
+        (shell.run(&["user", "add", "admin", "--role", "admin"], PASSWORD).code == 0).then_some(())
+    });
+    cluster.wait_until_equal();
+
+    // The log stalls behind these values, while other requests between the nodes pass.
+    link.set_rate(32 * 1024);
+    for byte in 0..4 {
+        ureq::put(cluster.url(0, "/v1/topics/large"))
+            .send(vec![byte; 1_000_000])
+            .unwrap();
+    }
+    let enforced = shell.run(&["--login", "admin", "security", "enforce", "--yes"], PASSWORD);
+    assert_eq!(cluster.get(0, "/v1/topics/large").unwrap().0, 401, "{enforced:?}");
+
+    for path in ["members", "members/2/demote", "members/2/drain?force=true"] {
+        let answer = ureq::post(cluster.url(LAGGING, &format!("/v1/cluster/{path}"))).send_empty();
+        assert!(
+            matches!(answer, Err(ureq::Error::StatusCode(401 | 503))),
+            "{path}: {answer:?}"
+        );
+    }
+}
