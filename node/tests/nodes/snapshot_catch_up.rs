@@ -212,7 +212,6 @@ fn the_log_is_held_in_proportion_to_a_snapshot() {
 fn the_log_is_purged_beyond_a_follower_that_is_too_slow() {
     /// Three times what a leader holds.
     const WRITTEN_MIB_MAX: usize = 768;
-    const STEP_MIB: usize = 16;
     let cluster = Cluster::new(3, SHORT_LOG);
     (0..AWAY).for_each(|index| cluster.spawn_with(index, &[("bootstrap_majority", "true")]));
     let leader = cluster.wait_for_leader();
@@ -220,10 +219,9 @@ fn the_log_is_purged_beyond_a_follower_that_is_too_slow() {
     cluster.wait_until_equal();
     link.set_rate(MIB as u64);
     let mut writer = Client::connect_soon(cluster.mqtt(leader), &ConnectOptions::v5("writer"));
-    let is_purged = (0..WRITTEN_MIB_MAX / STEP_MIB).any(|_| {
-        (0..STEP_MIB).for_each(|_| write_large(&mut writer, 0, &vec![1; MIB]));
-        let purged = cluster.member(leader).expect("the leader answers").purged_index;
-        purged > cluster.member(AWAY).expect("node 3 answers").last_log_index
+    let is_purged = (0..WRITTEN_MIB_MAX).any(|_| {
+        write_large(&mut writer, 0, &vec![1; MIB]);
+        cluster.log(AWAY).contains("receiving a snapshot")
     });
     assert!(is_purged, "the log is still held for node 3");
     link.set_rate(u64::MAX);
