@@ -17,7 +17,8 @@ fn a_joining_node_shows_only_its_status_until_it_has_the_state() {
         ureq::put(cluster.url(0, &format!("/v1/topics/{topics}")))
             .send("x".repeat(500_000))
             .unwrap();
-        cluster.member(0)?.purged_index
+        // The snapshot takes several seconds.
+        cluster.member(0)?.purged_index.filter(|index| *index >= 16)
     });
     start_new(
         &cluster,
