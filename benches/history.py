@@ -3,7 +3,7 @@
 
     cargo build --release -p banyan-node -p banyan-cli -p banyan-bench && benches/history.py
 
-Each run starts three new nodes. All experiments together take about 25 minutes on two cores. `reads` stores ten million
+Each run starts three new nodes. All experiments together take about 50 minutes on two cores. `reads` stores ten million
 changes at each node.
 """
 
@@ -14,17 +14,19 @@ import time
 import urllib.request
 from contextlib import ExitStack, suppress
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any
 
-from cluster import URL, addresses, spread, write
-from scale import metric, say, started
+from cluster import HTTP, URL, addresses, nodes, playground, spread, write
+from scale import cpu_s, metric, say, started
 
 MIB = 1 << 20
 FULL_RATE = "--inflight 128 --warmup 0"
 
 
 def main() -> None:
-    experiments = {each.__name__: each for each in (elsewhere, writes, scattered, latency, bounds, reads, presence)}
+    functions = (elsewhere, writes, scattered, latency, bounds, small_bounds, reads, presence)
+    experiments = {each.__name__: each for each in functions}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--bin", type=Path, default="target/release", help="where the programs are")
     parser.add_argument("--only", choices=experiments, nargs="+", default=list(experiments))
@@ -78,7 +80,8 @@ def compare(programs: Path, rounds: int, topics: int, order: str) -> None:
 
 def latency(programs: Path, rounds: int) -> None:
     """p99 of 5,000 writes/s while a history is trimmed, as a ratio to that before"""
-    load, pairs = "--rate 5000 --seconds 3 --warmup 0.3", []
+    # Long enough that every measurement contains a checkpoint.
+    load, pairs = "--rate 5000 --seconds 20 --warmup 0.3", []
     with started(programs):
         define("bench/#", 1024 * MIB)
         write(programs, f"--count 300000 {FULL_RATE}")
@@ -91,8 +94,17 @@ def latency(programs: Path, rounds: int) -> None:
 
 
 def bounds(programs: Path, _: int) -> None:
-    """ten times keep_bytes at full rate"""
-    bound, most_bytes, most_disk = 128 * MIB, 0, 0
+    """ten times the default keep_bytes at full rate"""
+    overfill(programs, 1024 * MIB)
+
+
+def small_bounds(programs: Path, _: int) -> None:
+    """the same with 128 MiB"""
+    overfill(programs, 128 * MIB)
+
+
+def overfill(programs: Path, bound: int) -> None:
+    most_bytes, most_disk = 0, 0
     with started(programs) as cluster:
         # The log grows to its usual size first.
         write(programs, f"--count 1500000 {FULL_RATE}")
@@ -110,9 +122,7 @@ def reads(programs: Path, rounds: int) -> None:
     """times of reads"""
     with started(programs):
         define("bench/#", 8192 * MIB)
-        last, load = "/v1/history?topic=bench/few/0000050&order=desc&limit=100", f"--documents {FULL_RATE}"
-        write(programs, f"--prefix bench/few --topics 64 --count 10000 {load}")
-        few = statistics.median(seconds(last) for _ in range(200))
+        load = f"--documents {FULL_RATE}"
         write(programs, f"--prefix bench/one --topics 1 --connections 1 --count 100000 {load}")
         write(programs, f"--prefix bench/many --topics 100000 --count 100000 {load}")
         revision = call("/v1/histories")["revision"]
@@ -125,9 +135,27 @@ def reads(programs: Path, rounds: int) -> None:
             say(f"{name}: {spread([seconds(path) / seconds(listed) for _ in range(rounds)])} times a list of 100,000 topics")
         write(programs, f"--prefix bench/few --topics 64 --count {10_000_000 - status()['changes']} {load}")
         # The nodes finish their compactions.
-        time.sleep(10)
-        many = statistics.median(seconds(last) for _ in range(200))
-        say(f"the last 100 values among {status()['changes']:,} changes: {many / few:.2f} times {few * 1000:.1f} ms among 10,000")
+        while busy_cores() > 0.5:
+            pass
+        compare_last_values(programs)
+
+
+def busy_cores() -> float:
+    before = cpu_s()
+    time.sleep(2)
+    return (cpu_s() - before) / 2
+
+
+def compare_last_values(programs: Path) -> None:
+    """Alternates between the running cluster and one with few changes."""
+    last, offset = "/v1/history?topic=bench/few/0000050&order=desc&limit=100", 10
+    small = f"http://127.0.0.1:{HTTP + offset}"
+    with TemporaryDirectory() as folder, nodes([playground(programs, Path(folder), offset)], HTTP + offset, Path(folder)):
+        call("/v1/histories/bench", "PUT", {"filter": "bench/#"}, small)
+        write(programs, f"--prefix bench/few --topics 64 --count 10000 --documents {FULL_RATE}", offset)
+        pairs = [(seconds(last), seconds(last, small)) for _ in range(500)]
+    many, few = map(statistics.median, zip(*pairs, strict=True))
+    say(f"the last 100 values among {status()['changes']:,} changes: {many / few:.2f} times {few * 1000:.1f} ms among 10,000")
 
 
 def presence(programs: Path, rounds: int) -> None:
@@ -141,11 +169,12 @@ def presence(programs: Path, rounds: int) -> None:
 
     with started(programs) as cluster:
         duration(False)
-        say(spread([duration(False) / duration(True) for _ in range(4 * rounds)]))
+        turns = [{is_on: duration(is_on) for is_on in (turn % 2 == 0, turn % 2 == 1)} for turn in range(12 * rounds)]
+        say(spread([turn[False] / turn[True] for turn in turns]))
 
 
-def call(path: str, method: str = "GET", body: object = None) -> Any:
-    request = urllib.request.Request(URL + path, json.dumps(body).encode() if body else None, method=method)
+def call(path: str, method: str = "GET", body: object = None, url: str = URL) -> Any:
+    request = urllib.request.Request(url + path, json.dumps(body).encode() if body else None, method=method)
     with urllib.request.urlopen(request) as response:
         return json.load(response)
 
@@ -162,9 +191,9 @@ def rate(programs: Path, arguments: str) -> float:
     return float(write(programs, arguments)["acknowledged_per_s"])
 
 
-def seconds(path: str) -> float:
+def seconds(path: str, url: str = URL) -> float:
     began = time.perf_counter()
-    with urllib.request.urlopen(urllib.request.Request(URL + path, headers={"Accept": "application/x-ndjson"})) as response:
+    with urllib.request.urlopen(urllib.request.Request(url + path, headers={"Accept": "application/x-ndjson"})) as response:
         if response.read().count(b"\n", 0, 10_000) < 2:
             raise SystemExit(f"{path} has no rows")
     return time.perf_counter() - began
