@@ -62,7 +62,7 @@ fn exchange(client: &mut Client, subscribes: Vec<Subscribe>, messages: usize) ->
     client.flush().expect("sent");
     let (mut reasons, mut topics) = (Vec::new(), BTreeSet::new());
     while unanswered > 0 || topics.len() < messages {
-        match client.receive(DELIVERY_TIMEOUT).expect("SUBACK or a message") {
+        match client.receive(4 * DELIVERY_TIMEOUT).expect("SUBACK or a message") {
             Packet::SubAck(suback) => {
                 unanswered -= 1;
                 reasons.extend(suback.reasons);
@@ -115,7 +115,8 @@ fn home_assistant_sensors_have_values() {
 fn persistent_session_with_20_000_subscriptions() {
     const SUBSCRIPTIONS: usize = 20_000;
     const SENSORS: usize = 300;
-    let cluster = Cluster::start(3, &[]);
+    // Without optimisation, each node needs seconds of processor time for that entry, and they may apply it one after another.
+    let cluster = Cluster::start(3, &[("write_timeout_ms", "120000"), ("node_lost_s", "120")]);
     publish_all(&cluster, 0..SENSORS);
     let mut options = ConnectOptions::v3("many");
     options.connect.clean_start = false;
