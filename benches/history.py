@@ -184,7 +184,8 @@ def define(topics: str, keep_bytes: int) -> None:
 
 
 def status() -> Any:
-    return call("/v1/histories/bench")
+    # A linearizable read can time out while writes outrun compaction.
+    return call("/v1/histories/bench?consistency=local")
 
 
 def rate(programs: Path, arguments: str) -> float:
