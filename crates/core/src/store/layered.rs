@@ -87,6 +87,8 @@ pub struct Layered<N = ()> {
     /// snapshot.
     base_snapshot: Arc<dyn StoreSnapshot>,
     read_count: ReadCount,
+    /// A copy of the last new key, which is cheaper than a clone.
+    new_key: Vec<u8>,
 }
 
 impl<N> Layered<N> {
@@ -106,6 +108,7 @@ impl<N> Layered<N> {
             base,
             base_snapshot,
             read_count: ReadCount::default(),
+            new_key: Vec::new(),
         }
     }
 
@@ -223,15 +226,17 @@ impl<N> Layered<N> {
         }
         // A key without a value has no note.
         self.active_bytes += entry_bytes(key.len(), Some(&value));
-        let key = LayerKey::new(key);
+        key[..].clone_into(&mut self.new_key);
         // If this layer contains the key as removed, the layers below may still have a value. That is too rare to search for it first.
         if self
             .ordered
-            .insert(key.clone(), LayerEntry::New(value.clone()))
+            .insert(LayerKey::new(key), LayerEntry::New(value))
             .is_some()
+            && let Some(entry) = self.ordered.get_mut(&LayerKey::new(&self.new_key[..]))
+            && let LayerEntry::New(value) = entry
         {
-            self.active_bytes -= entry_bytes(key.bytes.len(), None);
-            self.ordered.insert(key, LayerEntry::Value(value));
+            self.active_bytes -= entry_bytes(self.new_key.len(), None);
+            *entry = LayerEntry::Value(std::mem::take(value));
         }
     }
 
