@@ -129,6 +129,7 @@ impl State {
             jobs: super::sync::read_jobs(&*snapshot)?,
             receipts: super::receipt::read_totals(&*snapshot)?,
             stored_histories: histories.clone(),
+            unwritten_changes: BTreeMap::new(),
             histories,
             presence: presence.unwrap_or_default(),
             membership,

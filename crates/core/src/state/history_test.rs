@@ -187,7 +187,7 @@ fn skipped_and_deleted_values_are_hidden_at_once_and_then_dropped() {
         node.run(define("h", "a/#", &[], 99)),
         Outcome::HistoryRefused(HistoryRefusal::OtherTopics)
     );
-    assert_eq!((versions(&mut node, "a/secret").len(), row_count(&mut node)), (1, 6));
+    assert_eq!((versions(&mut node, "a/secret").len(), row_count(&mut node)), (1, 4));
     assert!(!node.state.snapshot().past(Some(&[filter("a/#")])).unwrap().is_partial());
     node.items(&[Item::TrimHistories]);
     assert_eq!(row_count(&mut node), 3);
@@ -200,6 +200,32 @@ fn skipped_and_deleted_values_are_hidden_at_once_and_then_dropped() {
     }));
     node.items(&[Item::TrimHistories]);
     assert!(row_count(&mut node) == 0 && !node.state.histories().need_trim(u64::MAX, true));
+}
+
+#[test]
+fn readers_and_the_horizon_can_be_within_the_changes_of_one_entry() {
+    let mut node = Harness::new();
+    node.batch(&[define("h", "#", &[], 90).into()]);
+    node.batch(&Vec::from_iter(
+        (2..=201).map(|revision| put("a", &revision.to_string()).into()),
+    ));
+    node.checkpoint();
+    node.items(&[Item::TrimHistories]);
+    // The definition, the versions, and the last three of four pages.
+    assert_eq!(row_count(&mut node), 1 + 90 + 3);
+    let past = node.state.snapshot().past(None).unwrap();
+    assert_eq!(past.horizon().revision, 111);
+    for revision in 111..=201 {
+        let feed = past.changes_after(MessagePosition::end_of(revision), usize::MAX, usize::MAX, |_| true);
+        let payloads = feed
+            .unwrap()
+            .into_iter()
+            .map(|entry| entry.version.unwrap().record().unwrap().payload());
+        assert!(
+            payloads.eq((revision + 1..=201).map(|later| later.to_string())),
+            "after {revision}"
+        );
+    }
 }
 
 #[test]

@@ -177,6 +177,7 @@ pub use self::waiting::{MatchingChanges, Waiting, WaitingRow};
 use crate::feature::FeatureLevel;
 use crate::keyspace::OriginRow;
 use crate::keyspace::catalog::Catalog;
+use crate::keyspace::history::JournalChange;
 pub use crate::keyspace::meta::AppliedId;
 use crate::keyspace::meta::Position;
 use crate::keyspace::presence::PresenceRow;
@@ -213,6 +214,8 @@ pub struct State {
     histories: Histories,
     /// As `histories` were last written into the layer, which is after each entry.
     stored_histories: Histories,
+    /// Changes of the current entry that are not in a journal yet, by the index of their history.
+    unwritten_changes: BTreeMap<usize, Vec<JournalChange>>,
     /// Written like `members`.
     presence: PresenceRow,
     /// Written like `members`.

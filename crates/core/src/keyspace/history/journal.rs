@@ -1,7 +1,10 @@
-//! The changes of a history, in their order. A row describes the versions that its change has stored, so a trim need not read them.
+//! The changes of a history, in their order. Each describes the versions that it has stored, so a trim need not read them.
+//!
+//! A row costs more than its bytes, so consecutive changes of one log entry share a row: a *page*. Its key has the position of the last.
 //!
 //! ```text
-//! version 1 u8 | log time u64 | timestamp u64 | topic | is stored u8 | replaced stamp? | bytes u32 | digest u128
+//! page    version 1 u8 | log time u64 | count u16 | change*
+//! change  stamp | topic | is stored u8 | replaced stamp? | bytes u32 | digest u128
 //! ```
 
 use bytes::Bytes;
@@ -11,16 +14,14 @@ use crate::keyspace::FormatError;
 use crate::keyspace::record::read_versioned;
 use crate::position::MessagePosition;
 use crate::topic::TopicName;
-use crate::wire::{FieldReader, put_field, put_numbers, put_option};
+use crate::wire::{put_count, put_field, put_numbers, put_option};
 
-const POSITION_AT: usize = JOURNAL.len() + 8;
-const KEY_BYTES: usize = POSITION_AT + 12;
-/// Size of a value without its topic and the replaced stamp.
-const FIXED_BYTES: usize = 41;
+/// Size of a page without its changes.
+const HEADER_BYTES: usize = 11;
 
 /// One change of a topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct JournalRow {
+pub struct JournalChange {
     /// The topic.
     pub topic: TopicName,
     /// Timestamp and position of the change.
@@ -32,14 +33,32 @@ pub struct JournalRow {
     /// The value that it has replaced, and stored as a version.
     pub replaced: Option<Stamp>,
     /// Size of the rows of these versions.
-    pub bytes: u32,
+    pub version_bytes: u32,
     /// Their share of the digest.
-    pub digest: u128,
+    pub version_digest: u128,
 }
 
-/// Key of the change at `position` in the history `id`.
-#[must_use]
-pub fn journal_key(id: u64, position: MessagePosition) -> Bytes {
+impl JournalChange {
+    /// Its size in a page, without the topic and the replaced stamp.
+    pub const FIXED_BYTES: usize = 44;
+
+    /// The stamps of the versions that it has stored.
+    pub fn versions(&self) -> impl Iterator<Item = Stamp> {
+        self.replaced.into_iter().chain(self.is_stored.then_some(self.stamp))
+    }
+
+    /// The size that it adds to its history.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        self.encoded_bytes() as u64 + u64::from(self.version_bytes)
+    }
+
+    fn encoded_bytes(&self) -> usize {
+        Self::FIXED_BYTES + self.topic.len() + self.replaced.map_or(0, |_| Stamp::BYTES)
+    }
+}
+
+fn journal_key(id: u64, position: MessagePosition) -> Bytes {
     [
         &JOURNAL[..],
         &id.to_be_bytes(),
@@ -50,7 +69,7 @@ pub fn journal_key(id: u64, position: MessagePosition) -> Bytes {
     .into()
 }
 
-/// The bounds `lower <= key < upper` of the changes after `position`.
+/// The bounds `lower <= key < upper` of the pages with changes after `position`. The first may also have earlier ones.
 #[must_use]
 pub fn journal_range(id: u64, position: MessagePosition) -> (Bytes, Bytes) {
     (
@@ -59,45 +78,49 @@ pub fn journal_range(id: u64, position: MessagePosition) -> (Bytes, Bytes) {
     )
 }
 
-impl JournalRow {
-    /// The stamps of the versions that it has stored.
-    pub fn versions(&self) -> impl Iterator<Item = Stamp> {
-        self.replaced.into_iter().chain(self.is_stored.then_some(self.stamp))
+/// Key and value of a page of the history `id`; `None` without changes.
+#[must_use]
+pub fn encode_page(id: u64, changes: &[JournalChange]) -> Option<(Bytes, Bytes)> {
+    let last = changes.last()?;
+    let bytes = HEADER_BYTES + changes.iter().map(JournalChange::encoded_bytes).sum::<usize>();
+    let mut out = Vec::with_capacity(bytes);
+    out.push(VERSION);
+    put_numbers(&mut out, &[last.committed_at_us]);
+    put_count(&mut out, changes.len());
+    for change in changes {
+        change.stamp.encode(&mut out);
+        put_field(&mut out, change.topic.as_bytes());
+        out.push(change.is_stored.into());
+        put_option(&mut out, change.replaced, Stamp::encode);
+        out.extend(change.version_bytes.to_be_bytes());
+        out.extend(change.version_digest.to_be_bytes());
     }
+    debug_assert_eq!(out.len(), bytes);
+    Some((journal_key(id, last.stamp.position), out.into()))
+}
 
-    /// The stored form.
-    #[must_use]
-    pub fn encode(&self) -> Bytes {
-        let mut out = Vec::with_capacity(FIXED_BYTES + self.topic.len() + self.replaced.map_or(0, |_| Stamp::BYTES));
-        out.push(VERSION);
-        put_numbers(&mut out, &[self.committed_at_us, self.stamp.timestamp_us]);
-        put_field(&mut out, self.topic.as_bytes());
-        out.push(self.is_stored.into());
-        put_option(&mut out, self.replaced, Stamp::encode);
-        out.extend(self.bytes.to_be_bytes());
-        out.extend(self.digest.to_be_bytes());
-        out.into()
-    }
-
-    /// # Errors
-    /// The row is malformed.
-    pub fn parse(key: &Bytes, value: &Bytes) -> Result<Self, FormatError> {
-        if key.len() != KEY_BYTES {
-            return Err(FormatError::new("journal", "has a malformed key"));
-        }
-        read_versioned(value, VERSION, "journal", |reader| {
-            Ok(Self {
-                committed_at_us: reader.u64()?,
-                stamp: Stamp {
-                    timestamp_us: reader.u64()?,
-                    position: FieldReader::new(key, POSITION_AT..KEY_BYTES).position()?,
-                },
+/// The changes of a page: at least one.
+///
+/// # Errors
+/// The row is malformed.
+pub fn parse_page(key: &Bytes, value: &Bytes) -> Result<Vec<JournalChange>, FormatError> {
+    let changes = read_versioned(value, VERSION, "journal", |reader| {
+        let committed_at_us = reader.u64()?;
+        reader.list(|reader| {
+            Ok(JournalChange {
+                committed_at_us,
+                stamp: Stamp::decode(reader)?,
                 topic: reader.topic()?,
                 is_stored: reader.flag()?,
                 replaced: reader.option(Stamp::decode)?,
-                bytes: reader.u32()?,
-                digest: reader.u128()?,
+                version_bytes: reader.u32()?,
+                version_digest: reader.u128()?,
             })
         })
+    })?;
+    let id = key.strip_prefix(&JOURNAL).and_then(<[u8]>::first_chunk);
+    match id.zip(changes.last()) {
+        Some((id, last)) if *key == journal_key(u64::from_be_bytes(*id), last.stamp.position) => Ok(changes),
+        _ => Err(FormatError::new("journal", "has a malformed key")),
     }
 }

@@ -3,7 +3,7 @@
 //! | table | rest of the key | value | file |
 //! |---|---|---|---|
 //! | 0x01 | id u64 | [`History`] | this one |
-//! | 0x02 journal | id u64, revision u64, ordinal u32 | [`JournalRow`]: one change, and the versions that it has stored | `journal` |
+//! | 0x02 journal | id u64, revision u64, ordinal u32 | a page of [`JournalChange`]s | `journal` |
 //! | 0x03 past | topic with `/` as 0x01, 0x00, [`Stamp`] | [`Version`]: a replaced value, a late value or a deletion | `past` |
 //!
 //! ```text
@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-pub use self::journal::{JournalRow, journal_key, journal_range};
+pub use self::journal::{JournalChange, encode_page, journal_range, parse_page};
 pub use self::past::{Stamp, Version, VersionContent, past_bound, past_key, topic_key_of_past};
 use super::group::RevisionGap;
 use super::record::read_versioned;
@@ -54,7 +54,7 @@ pub struct History {
     pub horizon_us: u64,
     /// No change in the journal is older, microseconds of log time.
     pub oldest_us: u64,
-    /// Number of rows in the journal.
+    /// Number of changes in the journal.
     pub changes: u64,
     /// Size of those, and of their versions.
     pub bytes: u64,
@@ -169,7 +169,7 @@ impl History {
 pub fn validate(key: &Bytes, value: &Bytes) -> Result<(), FormatError> {
     match key.first_chunk() {
         Some(&DEFINITIONS) => History::parse(value).map(drop),
-        Some(&JOURNAL) => JournalRow::parse(key, value).map(drop),
+        Some(&JOURNAL) => parse_page(key, value).map(drop),
         Some(&PAST) => Version::parse(key, value).map(drop),
         _ => Err(FormatError::new("history", "has an unknown table")),
     }

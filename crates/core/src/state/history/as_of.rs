@@ -41,7 +41,7 @@ impl Past {
             .iter()
             .filter_map(|history| self.journal(history, position).next());
         let times: Vec<_> = next_changes
-            .map(|row| row.map(|row| row.committed_at_us))
+            .map(|read| read.map(|change| change.committed_at_us))
             .collect::<Result<_, _>>()?;
         let ceiling = times
             .iter()

@@ -1,11 +1,11 @@
 //! Histories: the replaced values of topics, within bounds.
 //!
 //! A value is copied when it is replaced, so the current one is never stored twice and a new history copies nothing. Each change
-//! appends a row to the *journal* of its history, and stores up to two *versions* of its topic (see [`crate::keyspace::history`]).
+//! is appended to the *journal* of its history, and stores up to two *versions* of its topic (see [`crate::keyspace::history`]).
 //!
 //! Invariants:
 //! - At most one history covers a topic.
-//! - A version exists as long as the journal row of the change that has stored it.
+//! - A version exists as long as the journal has the change that has stored it.
 //! - A version is *visible* if that change is after the horizon of the history that covers its topic now. So the rows of a deleted
 //!   history are hidden at once, also from its successor.
 //!
@@ -182,6 +182,7 @@ impl State {
 
     /// Ends an entry: writes the rows of the histories that it has changed.
     pub(super) fn settle_histories(&mut self) -> Result<(), ApplyError> {
+        self.write_journals();
         if Arc::ptr_eq(&self.histories.0, &self.stored_histories.0) {
             return Ok(());
         }

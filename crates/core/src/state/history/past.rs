@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use crate::keyspace::TopicRecord;
-use crate::keyspace::history::{History, JournalRow, Stamp, Version, journal_range, past_key};
+use crate::keyspace::history::{History, JournalChange, Stamp, Version, journal_range, parse_page, past_key};
 use crate::position::MessagePosition;
 use crate::security::{is_covered, meet};
 use crate::state::StateSnapshot;
@@ -57,7 +57,7 @@ pub enum HistoryError {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JournalEntry {
     /// Topic, position and time.
-    pub row: JournalRow,
+    pub change: JournalChange,
     /// `None` if the reader does not want it, or its topic is skipped now.
     pub version: Option<Version>,
 }
@@ -187,10 +187,10 @@ impl Past {
                     .next()
                     .transpose()?
                 {
-                    Some(row) if row.committed_at_us <= time_us => low = row.stamp.position.revision,
+                    Some(change) if change.committed_at_us <= time_us => low = change.stamp.position.revision,
                     later => {
                         high = middle;
-                        found = later.map_or(found, |row| found.min(row.stamp.position.revision - 1));
+                        found = later.map_or(found, |change| found.min(change.stamp.position.revision - 1));
                     }
                 }
             }
@@ -202,10 +202,18 @@ impl Past {
         &self,
         history: &History,
         after: MessagePosition,
-    ) -> impl Iterator<Item = Result<JournalRow, StoreError>> {
+    ) -> impl Iterator<Item = Result<JournalChange, StoreError>> {
         let (lower, upper) = journal_range(history.id, after);
         let rows = self.snapshot.store.range(&lower, Some(&upper), Direction::Ascending);
-        rows.map(|row| row.and_then(|(key, value)| JournalRow::parse(&key, &value).map_err(damaged)))
+        let pages = rows.map(|row| row.and_then(|(key, value)| parse_page(&key, &value).map_err(damaged)));
+        pages.flat_map(move |page| {
+            let error = page.as_ref().err().cloned();
+            let later = page
+                .into_iter()
+                .flatten()
+                .filter(move |change| change.stamp.position > after);
+            later.map(Ok).chain(error.map(Err))
+        })
     }
 
     /// The next changes after `position`, which must pass [`check`](Self::check): at most `rows_max`, and about `bytes_max` bytes of the
@@ -228,34 +236,37 @@ impl Past {
         let (mut entries, mut bytes) = (Vec::new(), 0);
         while entries.len() < rows_max && bytes < bytes_max {
             // An error comes first.
-            let fronts = journals
-                .iter_mut()
-                .filter_map(|journal| Some((journal.1.peek()?.as_ref().ok().map(|row| row.stamp.position), journal)));
+            let fronts = journals.iter_mut().filter_map(|journal| {
+                Some((
+                    journal.1.peek()?.as_ref().ok().map(|change| change.stamp.position),
+                    journal,
+                ))
+            });
             let first = fronts.min_by_key(|(position, _)| *position);
-            let Some((history, row)) = first.and_then(|(_, (history, rows))| Some((history, rows.next()?))) else {
+            let Some((history, change)) = first.and_then(|(_, (history, rows))| Some((history, rows.next()?))) else {
                 break;
             };
-            let row = row?;
-            let version = (history.definition.covers(&row.topic) && is_wanted(&row.topic))
-                .then(|| self.version_of(&row))
+            let change = change?;
+            let version = (history.definition.covers(&change.topic) && is_wanted(&change.topic))
+                .then(|| self.version_of(&change))
                 .transpose()?;
             bytes += version.as_ref().map_or(0, Version::bytes);
-            entries.push(JournalEntry { row, version });
+            entries.push(JournalEntry { change, version });
         }
         Ok(entries)
     }
 
-    fn version_of(&self, row: &JournalRow) -> Result<Version, StoreError> {
-        let key = past_key(&row.topic, row.stamp);
+    fn version_of(&self, change: &JournalChange) -> Result<Version, StoreError> {
+        let key = past_key(&change.topic, change.stamp);
         if let Some(value) = self.snapshot.store.get(&key)? {
             return Version::parse(&key, &value).map_err(damaged);
         }
         let current = self
             .snapshot
-            .get(&row.topic)?
+            .get(&change.topic)?
             .map(Version::current)
-            .filter(|version| version.stamp == row.stamp);
-        current.ok_or_else(|| StoreError(format!("a value of {:?} is missing from its history", row.topic)))
+            .filter(|version| version.stamp == change.stamp);
+        current.ok_or_else(|| StoreError(format!("a value of {:?} is missing from its history", change.topic)))
     }
 
     /// The visible versions of `topic` within `stamps`, among them its `current` record.

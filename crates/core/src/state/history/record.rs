@@ -1,9 +1,7 @@
 //! Adds changes and late values to the history of their topic.
 
-use bytes::Bytes;
-
 use super::past::stored_versions;
-use crate::keyspace::history::{JournalRow, Stamp, Version, VersionContent, journal_key, past_key};
+use crate::keyspace::history::{JournalChange, Stamp, Version, VersionContent, encode_page, past_key};
 use crate::position::MessagePosition;
 use crate::state::digest::{RowSum, row_hash};
 use crate::state::rows::{Current, TopicKey};
@@ -13,6 +11,8 @@ use crate::topic::TopicName;
 
 /// Number of versions of one timestamp with which a late write is compared. A client could create any number of them.
 const TWINS_MAX: usize = 16;
+/// Changes in one page of a journal: about a block of the store.
+const PAGE_CHANGES_MAX: usize = 64;
 
 impl State {
     /// Records that `version` replaces `current`, the state of `topic`.
@@ -78,34 +78,56 @@ impl State {
     }
 
     fn append_change(&mut self, at: usize, topic: &TopicName, version: &Version, replaced: Option<&Version>) {
-        let now_us = self.position.log_time_us;
-        let history = &mut self.histories.change()[at];
-        let (mut bytes, mut digest) = (0, 0_u128);
-        let mut put = |key: Bytes, value: Bytes| {
-            bytes += (key.len() + value.len()) as u32;
-            digest.replace_hash(None, Some(row_hash(&key, &value)));
-            self.layer.put_new(key, value);
-            (bytes, digest)
-        };
-        let mut row = JournalRow {
+        let mut change = JournalChange {
             topic: topic.clone(),
             stamp: version.stamp,
-            committed_at_us: now_us,
+            committed_at_us: self.position.log_time_us,
             is_stored: version.is_late || version.record().is_none(),
             replaced: replaced.map(|replaced| replaced.stamp),
-            bytes: 0,
-            digest: 0,
+            version_bytes: 0,
+            version_digest: 0,
         };
-        for stored in replaced.into_iter().chain(row.is_stored.then_some(version)) {
-            (row.bytes, row.digest) = put(past_key(topic, stored.stamp), stored.encode());
+        for stored in replaced.into_iter().chain(change.is_stored.then_some(version)) {
+            let (key, value) = (past_key(topic, stored.stamp), stored.encode());
+            change.version_bytes += (key.len() + value.len()) as u32;
+            change.version_digest.replace_row(&key, None, Some(&value));
+            self.layer.put_new(key, value);
         }
-        put(journal_key(history.id, version.stamp.position), row.encode());
-        if history.changes == 0 {
-            history.oldest_us = now_us;
-        }
-        history.changes += 1;
-        history.bytes += u64::from(bytes);
-        history.digest.replace_hash(None, Some(digest));
-        self.position.session_digest.replace_hash(None, Some(digest));
+        self.unwritten_changes.entry(at).or_default().push(change);
     }
+
+    /// Adds the changes of this entry to their journals.
+    pub(super) fn write_journals(&mut self) {
+        for (at, changes) in std::mem::take(&mut self.unwritten_changes) {
+            debug_assert!(changes.is_sorted_by_key(|change| change.stamp.position));
+            let history = &mut self.histories.change()[at];
+            if history.changes == 0 {
+                history.oldest_us = self.position.log_time_us;
+            }
+            history.changes += changes.len() as u64;
+            history.bytes += changes.iter().map(JournalChange::bytes).sum::<u64>();
+            changes
+                .chunks(PAGE_CHANGES_MAX)
+                .for_each(|page| self.put_page(at, page));
+        }
+    }
+
+    /// Stores a page, unless it is empty, and adds it to the digests with its versions.
+    pub(super) fn put_page(&mut self, at: usize, changes: &[JournalChange]) {
+        if let Some((key, value)) = encode_page(self.histories.0[at].id, changes) {
+            self.replace_history_hash(at, None, Some(page_hash(&key, &value, changes)));
+            self.layer.put_new(key, value);
+        }
+    }
+
+    pub(super) fn replace_history_hash(&mut self, at: usize, old: Option<u128>, new: Option<u128>) {
+        self.histories.change()[at].digest.replace_hash(old, new);
+        self.position.session_digest.replace_hash(old, new);
+    }
+}
+
+/// The share of a page and its versions in the digest.
+pub(super) fn page_hash(key: &[u8], value: &[u8], changes: &[JournalChange]) -> u128 {
+    let versions = changes.iter().map(|change| change.version_digest);
+    versions.fold(row_hash(key, value), u128::wrapping_add)
 }

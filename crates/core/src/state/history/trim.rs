@@ -5,20 +5,26 @@
 use bytes::Bytes;
 
 use super::Histories;
-use crate::keyspace::history::{History, HistoryBound, JournalRow, journal_range, past_key};
+use super::record::page_hash;
+use crate::keyspace::history::{History, HistoryBound, JournalChange, journal_range, parse_page, past_key};
 use crate::limits::HISTORY_CHUNK_CHANGES_MAX;
 use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
-use crate::state::digest::{RowSum, row_hash};
 use crate::state::{ApplyError, State};
-use crate::store::{Direction, StoreError, StoreSnapshot};
+use crate::store::{Direction, StoreSnapshot};
 
 /// A history may exceed `keep_bytes` by this fraction of it before entries trim it themselves.
 const OVERFLOW_DIVISOR: u64 = 32;
-/// Size of the smallest change.
-const CHANGE_BYTES_MIN: usize = 64;
-/// Rows of the journal that are read at a time.
-const READ_ROWS: usize = 128;
+/// Changes that are read at a time.
+const READ_CHANGES: usize = 256;
+
+/// A stored page of a journal.
+struct Page {
+    key: Bytes,
+    /// See [`page_hash`].
+    hash: u128,
+    changes: Vec<JournalChange>,
+}
 
 impl History {
     /// The bound by which its oldest change must go at `now_us`.
@@ -30,6 +36,24 @@ impl History {
         } else {
             self.is_too_old(now_us).then_some(HistoryBound::Age)
         }
+    }
+
+    /// Moves the horizon past `oldest` if a bound is exceeded, and returns whether it did.
+    fn move_horizon(&mut self, oldest: &JournalChange, now_us: u64) -> bool {
+        self.oldest_us = oldest.committed_at_us;
+        let Some(bound) = self.exceeded(now_us) else {
+            return false;
+        };
+        let position = oldest.stamp.position;
+        self.limited_by = Some(bound);
+        self.horizon_us = oldest.committed_at_us;
+        self.trimmed_through = if planted(Bug::Overtrim) {
+            position.previous()
+        } else {
+            position
+        };
+        self.gaps.retain(|gap| gap.through > position.revision);
+        true
     }
 
     fn is_too_old(&self, now_us: u64) -> bool {
@@ -60,6 +84,7 @@ impl Histories {
 
 impl State {
     pub(in crate::state) fn trim_histories(&mut self) -> Result<(), ApplyError> {
+        self.write_journals();
         let now_us = self.position.log_time_us;
         let has_work = |history: &&History| history.unswept.is_some() || history.exceeded(now_us).is_some();
         // Equal shares, so that a busy history does not delay the others.
@@ -78,7 +103,7 @@ impl State {
             let (before, after) = (&self.stored_histories.0[at], &self.histories.0[at]);
             let added_bytes = after.bytes.saturating_sub(before.bytes) as usize;
             if added_bytes > 0 && after.overflows() {
-                self.trim_history(at, &mut READ_ROWS.max(added_bytes / CHANGE_BYTES_MIN))?;
+                self.trim_history(at, &mut READ_CHANGES.max(added_bytes / JournalChange::FIXED_BYTES))?;
             }
         }
         Ok(())
@@ -87,23 +112,10 @@ impl State {
     fn trim_history(&mut self, at: usize, left: &mut usize) -> Result<(), ApplyError> {
         let now_us = self.position.log_time_us;
         while *left > 0 && self.histories.0[at].exceeded(now_us).is_some() {
-            let rows = self.journal_after(at, self.histories.0[at].trimmed_through, left)?;
-            for (key, value) in rows {
-                let row = JournalRow::parse(&key, &value)?;
-                let history = &mut self.histories.change()[at];
-                history.oldest_us = row.committed_at_us;
-                let Some(bound) = history.exceeded(now_us) else {
+            for page in self.pages_after(at, self.histories.0[at].trimmed_through, left)? {
+                if self.drop_changes(at, page, |history, change| history.move_horizon(change, now_us)) > 0 {
                     return Ok(());
-                };
-                history.limited_by = Some(bound);
-                history.horizon_us = row.committed_at_us;
-                history.trimmed_through = if planted(Bug::Overtrim) {
-                    row.stamp.position.previous()
-                } else {
-                    row.stamp.position
-                };
-                history.gaps.retain(|gap| gap.through > row.stamp.position.revision);
-                self.drop_change(at, &key, &value, &row);
+                }
             }
         }
         Ok(())
@@ -115,44 +127,59 @@ impl State {
             && let Some((after, through)) = self.histories.0[at].unswept
         {
             let mut unswept = None;
-            for (key, value) in self.journal_after(at, after, left)? {
-                let row = JournalRow::parse(&key, &value)?;
-                if !self.histories.0[at].definition.covers(&row.topic) {
-                    self.drop_change(at, &key, &value, &row);
-                }
-                unswept = (row.stamp.position.revision < through).then_some((row.stamp.position, through));
+            for page in self.pages_after(at, after, left)? {
+                self.drop_changes(at, page, |history, change| {
+                    unswept = (change.stamp.position.revision < through).then_some((change.stamp.position, through));
+                    !history.definition.covers(&change.topic)
+                });
             }
             self.histories.change()[at].unswept = unswept;
         }
         Ok(())
     }
 
-    /// The next rows, which are taken from `left`. The snapshot ends before they are deleted, so that the layer is not copied.
-    fn journal_after(
-        &self,
-        at: usize,
-        after: MessagePosition,
-        left: &mut usize,
-    ) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
+    /// The next pages, whose changes are taken from `left`. The snapshot ends before they are deleted, so that the layer is not copied.
+    fn pages_after(&self, at: usize, after: MessagePosition, left: &mut usize) -> Result<Vec<Page>, ApplyError> {
         let (lower, upper) = journal_range(self.histories.0[at].id, after);
         let store = self.layer.settled_snapshot();
-        let rows: Vec<_> = store
-            .range(&lower, Some(&upper), Direction::Ascending)
-            .take(READ_ROWS.min(*left))
-            .collect::<Result<_, _>>()?;
-        *left -= rows.len().max(1);
-        Ok(rows)
+        let mut rows = store.range(&lower, Some(&upper), Direction::Ascending);
+        let (mut pages, mut count) = (Vec::new(), 0);
+        while count < READ_CHANGES.min(*left)
+            && let Some((key, value)) = rows.next().transpose()?
+        {
+            let changes = parse_page(&key, &value)?;
+            count += changes.len();
+            let hash = page_hash(&key, &value, &changes);
+            pages.push(Page { key, hash, changes });
+        }
+        *left = left.saturating_sub(count.max(1));
+        Ok(pages)
     }
 
-    fn drop_change(&mut self, at: usize, key: &[u8], value: &[u8], row: &JournalRow) {
-        let history = &mut self.histories.change()[at];
-        let digest = row.digest.wrapping_add(row_hash(key, value));
-        history.changes -= 1;
-        history.bytes -= (key.len() + value.len()) as u64 + u64::from(row.bytes);
-        history.digest.replace_hash(Some(digest), None);
-        self.position.session_digest.replace_hash(Some(digest), None);
-        self.layer.delete_old(key);
-        row.versions()
-            .for_each(|stamp| self.layer.delete_old(&past_key(&row.topic, stamp)));
+    /// Drops the changes of `page` that `must_go`, with their versions. Returns the number that is left.
+    fn drop_changes(
+        &mut self,
+        at: usize,
+        mut page: Page,
+        mut must_go: impl FnMut(&mut History, &JournalChange) -> bool,
+    ) -> usize {
+        let (history, count) = (&mut self.histories.change()[at], page.changes.len());
+        page.changes.retain(|change| {
+            if !must_go(history, change) {
+                return true;
+            }
+            history.changes -= 1;
+            history.bytes -= change.bytes();
+            for stamp in change.versions() {
+                self.layer.delete_old(&past_key(&change.topic, stamp));
+            }
+            false
+        });
+        if page.changes.len() < count {
+            self.layer.delete_old(&page.key);
+            self.replace_history_hash(at, Some(page.hash), None);
+            self.put_page(at, &page.changes);
+        }
+        page.changes.len()
     }
 }

@@ -247,19 +247,19 @@ impl ChangeReader {
                 (self.position.revision, self.position.ordinal) = (snapshot.revision, u32::MAX);
                 return Ok((bytes, false));
             }
-            for JournalEntry { row, version } in entries {
+            for JournalEntry { change, version } in entries {
                 if out.len() == bounds.rows {
                     break;
                 }
                 (self.position.revision, self.position.ordinal) =
-                    (row.stamp.position.revision, row.stamp.position.ordinal);
+                    (change.stamp.position.revision, change.stamp.position.ordinal);
                 examined += render::weight(1, version.as_ref().map_or(0, Version::bytes));
-                if let Some(version) = version.filter(|version| self.selects(&row.topic, version.record())) {
-                    bytes += row.topic.len() + version.bytes();
+                if let Some(version) = version.filter(|version| self.selects(&change.topic, version.record())) {
+                    bytes += change.topic.len() + version.bytes();
                     out.push(ChangeItem {
                         cursor: self.position.to_string(),
-                        committed_at: Some(row.committed_at_us),
-                        ..history::item(&row.topic, &version, self.shown)
+                        committed_at: Some(change.committed_at_us),
+                        ..history::item(&change.topic, &version, self.shown)
                     });
                 }
             }
