@@ -8,7 +8,7 @@ import { leaderOf } from '../support/cluster.mjs'
 import { call } from '../support/http.mjs'
 import { kill, launch } from '../support/sandbox.mjs'
 import { closePages, fullyLoaded, openPage, see } from './support/browser.mjs'
-import { startNodes } from './support/data.mjs'
+import { startNodes, write } from './support/data.mjs'
 import { record, replay } from './support/replay.mjs'
 
 /** @import { Page } from 'playwright-core' */
@@ -100,18 +100,7 @@ async function measureFiles() {
     )
   }
   await reportFiles('all files', [...files.keys()], Infinity, Infinity)
-  const module = [...files.keys()].find((url) => url.endsWith('/chart.js')) ?? assert.fail()
-  report('a chart of 10,000 values, ms', await repeat(() => page.evaluate(drawChart, module)), 500)
   await closePages()
-}
-
-/** @param {string} module */
-async function drawChart(module) {
-  const start = performance.now()
-  const points = Array.from({ length: 10_000 }, (_, index) => [index * 1e6, Math.sin(index / 200) + Math.sin(index) / 10])
-  document.querySelector('main')?.replaceChildren((await import(module)).chart('Values', [{ name: 'Latest', points }]))
-  await new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve)))
-  return performance.now() - start
 }
 
 async function measureStarts() {
@@ -135,7 +124,12 @@ async function measureStarts() {
     '200 rows of a view, with the start of the page, ms',
     times.map(([, rows]) => rows),
   )
-  report('200 rows of a view, in an open page, ms', await repeat(openView), 500)
+  report(
+    '200 rows of a view, in an open page, ms',
+    await repeat(() => openScreen('views/values', 'tbody tr:nth-child(200)')),
+    500,
+  )
+  report('a chart of 10,000 stored values, in an open page, ms', await repeat(() => openScreen('history/wave', '.tall svg')), 500)
 }
 
 async function paintText() {
@@ -150,16 +144,20 @@ async function paintText() {
   return time
 }
 
-async function openView() {
+/** @type {(route: string, selector: string) => Promise<number>} */
+async function openScreen(route, selector) {
   const page = await openPage(address)
   await fullyLoaded(page)
-  const time = await page.evaluate(async () => {
-    const start = performance.now()
-    location.assign('#/views/values')
-    while (!document.querySelector('tbody tr:nth-child(200)')) await new Promise(requestAnimationFrame)
-    await new Promise(requestAnimationFrame)
-    return performance.now() - start
-  })
+  const time = await page.evaluate(
+    async ([route, selector]) => {
+      const start = performance.now()
+      location.assign(`#/${route}`)
+      while (!document.querySelector(selector)) await new Promise(requestAnimationFrame)
+      await new Promise(requestAnimationFrame)
+      return performance.now() - start
+    },
+    [route, selector],
+  )
   await closePages()
   return time
 }
@@ -238,6 +236,9 @@ for (const branch of BRANCHES)
 assert.equal((await nodes[0].get('topics?count=true')).count, TOPICS)
 await call('PUT', `${nodes[0].url}/v1/views/values`, { filter: `${BRANCHES[1]}/+`, key: '$.value', value: '$.name' })
 await becomes(async () => (await nodes[0].get('views/values')).state, 'active')
+await call('PUT', `${nodes[0].url}/v1/histories/wave`, { filter: 'wave', keep_bytes: 32 << 20 })
+const wave = range(10_000).map((at) => ({ topic: 'wave', json: Math.sin(at / 200), timestamp_us: (1.7e9 + at) * 1e6 }))
+await write(nodes[0], wave)
 const busyRoute = `topics/${(await nodes[0].get('topics?limit=1')).items[0].topic}`
 
 await measureFailover()
