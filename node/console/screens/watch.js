@@ -44,12 +44,10 @@ async function readStream(filter, signal, receive) {
 /** @type {OpenScreen} */
 export function open(root, { query }, signal) {
   const filter = query.get('filter') || '#'
-  /** @type {Received[]} newest first */
+  /** @type {Received[]} those that are not drawn yet, newest first */
   const messages = []
   /** @type {Content} */
   let status = 'Connecting…'
-  /** @type {Received | undefined} the message of the first row */
-  let drawn
   let paused = new AbortController()
   const [problem, rate, list] = [h('div', 'contents'), h('p', 'muted'), h('div', 'messages')]
   const choice = form(
@@ -71,11 +69,11 @@ export function open(root, { query }, signal) {
 
   function draw() {
     render(rate, paused.signal.aborted ? 'Paused. Messages that arrive now are not shown.' : status)
-    // The oldest rows move to the top for the new messages. The others keep their text, and need no new layout.
-    const [body, added] = [list.querySelector('tbody'), drawn ? messages.indexOf(drawn) : 0]
-    if (body?.rows.length === RATE && added > 0) body.prepend(...[...body.rows].slice(-added))
-    drawn = messages[0]
-    render(list, tableOf(messages, filter))
+    // Only new rows are built and laid out.
+    const [body, added] = [list.querySelector('tbody'), h('div', '', tableOf(messages.splice(0), filter))]
+    if (!body) return render(list, [...added.children])
+    body.prepend(...added.querySelectorAll('tbody tr'))
+    while (body.rows.length > RATE) body.deleteRow(-1)
   }
 
   async function watch() {
