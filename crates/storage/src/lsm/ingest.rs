@@ -20,6 +20,8 @@ pub(super) const BATCH_BYTES_MIN: usize = 16 * 1024 * 1024;
 const MEMTABLE_BYTES: (u64, u64) = (4 * 1024 * 1024, 64 * 1024 * 1024);
 /// Nothing is ingested at this many uncompacted tables, since a range reads all of them. At 30, fjall would halt the journal.
 const UNCOMPACTED_TABLES_MAX: usize = 25;
+/// Above this many, a batch waits for a running compaction.
+const UNCOMPACTED_TABLES_MANY: usize = 15;
 /// Interval at which a waiting batch checks the compaction.
 const COMPACTION_INTERVAL: Duration = Duration::from_millis(20);
 /// The most intervals that it waits: half a minute, which also delays a shutdown.
@@ -33,8 +35,8 @@ pub(super) fn is_worthwhile(database: &Database, lsm: &Keyspace, changes: &dyn S
     changes.bytes() >= BATCH_BYTES_MIN || (overflows && memtable_bytes_max < MEMTABLE_BYTES.1)
 }
 
-/// Waits, within a limit, while a compaction runs and `lsm` has no room for more tables. Returns whether it has room now. Otherwise the batch
-/// must go through the journal, which fjall halts if necessary.
+/// Waits while a compaction runs and `lsm` has many new tables: the more, the longer. So writers slow down in many short steps instead of one
+/// that outlasts their timeouts. Returns whether `lsm` has room now. Otherwise the batch must go through the journal, which fjall halts if necessary.
 ///
 /// Using the journal at once would take processor time from the compaction, and fill several memtables before it had to wait too.
 #[expect(
@@ -46,14 +48,17 @@ pub(super) fn wait_for_room(database: &Database, lsm: &Keyspace) -> bool {
 }
 
 fn pause_until_room(database: &Database, lsm: &Keyspace, mut pause: impl FnMut()) -> bool {
-    let has_room = || lsm.l0_table_count() < UNCOMPACTED_TABLES_MAX;
-    for _ in 0..COMPACTION_INTERVALS_MAX {
-        if has_room() || database.active_compactions() == 0 {
+    let intervals = || {
+        let surplus = lsm.l0_table_count().saturating_sub(UNCOMPACTED_TABLES_MANY);
+        surplus * COMPACTION_INTERVALS_MAX / (UNCOMPACTED_TABLES_MAX - UNCOMPACTED_TABLES_MANY)
+    };
+    for waited in 0..COMPACTION_INTERVALS_MAX {
+        if waited >= intervals() || database.active_compactions() == 0 {
             break;
         }
         pause();
     }
-    has_room()
+    lsm.l0_table_count() < UNCOMPACTED_TABLES_MAX
 }
 
 /// Writes `changes` to synced tables, and adds them to `lsm` in one step.
@@ -243,7 +248,10 @@ mod tests {
 
     /// Holds compactions at their first row until it is set.
     #[derive(Clone, Default)]
-    struct Release(Arc<OnceLock<()>>);
+    struct Release {
+        held: Arc<OnceLock<()>>,
+        set: Arc<OnceLock<()>>,
+    }
 
     impl Factory for Release {
         fn name(&self) -> &'static str {
@@ -260,19 +268,20 @@ mod tests {
 
     impl Drop for Releasing {
         fn drop(&mut self) {
-            self.0.0.get_or_init(|| ());
+            self.0.set.get_or_init(|| ());
         }
     }
 
     impl CompactionFilter for Release {
         fn filter_item(&mut self, _: ItemAccessor<'_>, _: &Context) -> lsm_tree::Result<Verdict> {
-            self.0.wait();
+            self.held.get_or_init(|| ());
+            self.set.wait();
             Ok(Verdict::Keep)
         }
     }
 
     #[test]
-    fn a_batch_waits_for_a_running_compaction_up_to_a_limit() {
+    fn batches_wait_longer_and_longer_for_a_running_compaction() {
         let directory = tempfile::tempdir().expect("a directory");
         let release = Release::default();
         let factory: Arc<dyn Factory> = Arc::new(release.clone());
@@ -284,14 +293,30 @@ mod tests {
         let lsm = database
             .keyspace("state", KeyspaceCreateOptions::default)
             .expect("opens");
+        let held = Arc::clone(&release.held);
         let mut releasing = Some(Releasing(release));
-        while lsm.l0_table_count() < UNCOMPACTED_TABLES_MAX || database.active_compactions() == 0 {
-            write(&lsm, &SortedBatch::from(batch("a1 z1"))).expect("ingests");
-        }
-        let mut pauses = 0;
-        assert!(!pause_until_room(&database, &lsm, || pauses += 1));
-        assert_eq!(pauses, COMPACTION_INTERVALS_MAX);
         let deadline = Instant::now() + Duration::from_secs(60);
+        for (tables, expected_s, has_room) in [
+            (15, 0, true),
+            (16, 3, true),
+            (20, 15, true),
+            (25, 30, false),
+            (27, 30, false),
+        ] {
+            while lsm.l0_table_count() < tables {
+                write(&lsm, &SortedBatch::from(batch("a1 z1"))).expect("ingests");
+                while lsm.l0_table_count() > 4 && held.get().is_none() {
+                    assert!(Instant::now() < deadline, "no compaction has begun");
+                    std::thread::yield_now();
+                }
+            }
+            let mut waited = Duration::ZERO;
+            assert_eq!(
+                pause_until_room(&database, &lsm, || waited += COMPACTION_INTERVAL),
+                has_room
+            );
+            assert_eq!(waited.as_secs(), expected_s, "with {tables} tables");
+        }
         let finish_compaction = || {
             releasing = None;
             while lsm.l0_table_count() >= UNCOMPACTED_TABLES_MAX {
