@@ -18,7 +18,7 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from cluster import HTTP, URL, addresses, nodes, playground, spread, write
-from scale import cpu_s, metric, say, started
+from scale import cpu_s, metric, rate, say, started
 
 MIB = 1 << 20
 FULL_RATE = "--inflight 128 --warmup 0"
@@ -49,7 +49,7 @@ def elsewhere(programs: Path, rounds: int) -> None:
                     if has_history:
                         define("elsewhere/#", MIB)
                         stack.callback(call, "/v1/histories/bench", "DELETE")
-                    rates[has_history] = rate(programs, "--seconds 0.5 --warmup 0.1")
+                    rates[has_history] = writes_per_s(programs, "--seconds 0.5 --warmup 0.1")
             ratios.append(rates[True] / rates[False])
     say(spread(ratios))
 
@@ -69,12 +69,12 @@ def compare(programs: Path, rounds: int, topics: int, order: str) -> None:
     for _ in range(rounds):
         with started(programs):
             write(programs, f"--topics {topics} --count {topics} {FULL_RATE}")
-            without = rate(programs, f"{load} --seconds 3")
+            without = writes_per_s(programs, f"{load} --seconds 3")
             # More than a checkpoint, so that its rows reach the disk before they are trimmed.
             define("bench/#", 64 * MIB)
             while not status()["limited_by"]:
                 write(programs, f"{load} --count 50000 {FULL_RATE}")
-            pairs.append((rate(programs, f"{load} --seconds 4 --warmup 0"), without))
+            pairs.append((writes_per_s(programs, f"{load} --seconds 4 --warmup 0"), without))
     say(f"all in a full history: {spread([one / other for one, other in pairs])} of {pairs[-1][1]:,.0f}")
 
 
@@ -135,15 +135,9 @@ def reads(programs: Path, rounds: int) -> None:
             say(f"{name}: {spread([seconds(path) / seconds(listed) for _ in range(rounds)])} times a list of 100,000 topics")
         write(programs, f"--prefix bench/few --topics 64 --count {10_000_000 - status()['changes']} {load}")
         # The nodes finish their compactions.
-        while busy_cores() > 0.5:
+        while rate(cpu_s, 2) > 0.5:
             pass
         compare_last_values(programs)
-
-
-def busy_cores() -> float:
-    before = cpu_s()
-    time.sleep(2)
-    return (cpu_s() - before) / 2
 
 
 def compare_last_values(programs: Path) -> None:
@@ -188,7 +182,7 @@ def status() -> Any:
     return call("/v1/histories/bench?consistency=local")
 
 
-def rate(programs: Path, arguments: str) -> float:
+def writes_per_s(programs: Path, arguments: str) -> float:
     return float(write(programs, arguments)["acknowledged_per_s"])
 
 
