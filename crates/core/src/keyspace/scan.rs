@@ -8,7 +8,7 @@ use bytes::Bytes;
 use super::KeyKind;
 use super::plan::{FilterPlan, Judgement, Next, STEPS_BEFORE_SEEK};
 use super::record::TopicRecord;
-use super::topic::{branch_end, subtree_range, topic_key, topic_of_key};
+use super::topic::{STORED_SEPARATOR, branch_end, subtree_range, topic_key, topic_of_key};
 use crate::store::{Direction, StoreError, StoreSnapshot};
 use crate::topic::{TopicFilter, TopicName};
 
@@ -114,6 +114,30 @@ fn judge_any(alternatives: &[Alternative], key: &[u8], direction: Direction, tar
     judgement
 }
 
+/// See [`Scan::limit_branches`].
+#[derive(Debug, Clone)]
+struct BranchLimit {
+    levels: usize,
+    rows_max: usize,
+    /// The key of the current branch, and the number of its rows so far.
+    branch: Vec<u8>,
+    rows: usize,
+}
+
+impl BranchLimit {
+    /// Counts the row with `key`, and returns whether its branch has enough.
+    fn count(&mut self, key: &[u8]) -> bool {
+        let mut separators = (1..key.len()).filter(|at| key[*at] == STORED_SEPARATOR);
+        let branch = &key[..separators.nth(self.levels.saturating_sub(1)).unwrap_or(key.len())];
+        if self.branch != branch {
+            branch.clone_into(&mut self.branch);
+            self.rows = 0;
+        }
+        self.rows += 1;
+        self.rows >= self.rows_max
+    }
+}
+
 /// A read of the selected topics of one snapshot, in key order or its reverse. See [`super::plan`] for how wildcards are
 /// read.
 ///
@@ -124,6 +148,7 @@ pub struct Scan {
     snapshot: Arc<dyn StoreSnapshot>,
     direction: Direction,
     mode: Mode,
+    branch_limit: Option<BranchLimit>,
     /// The remaining range: `lower <= key < upper`.
     lower: Bytes,
     upper: Bytes,
@@ -159,6 +184,7 @@ impl Scan {
             mode,
             lower,
             upper,
+            branch_limit: None,
             target: Vec::new(),
             rows_touched: 0,
             seeks: 0,
@@ -208,6 +234,18 @@ impl Scan {
     pub fn skip_branch(&mut self, topic: &TopicName, levels: usize) {
         debug_assert_eq!(self.direction, Direction::Ascending);
         self.lower = self.lower.clone().max(branch_end(topic, levels));
+    }
+
+    /// From now on, [skips](Self::skip_branch) the rest of each branch after `rows_max` rows, at least two. So one chunk can pass many
+    /// large branches.
+    pub fn limit_branches(&mut self, levels: usize, rows_max: usize) {
+        debug_assert!(self.direction == Direction::Ascending && rows_max > 1);
+        self.branch_limit = Some(BranchLimit {
+            levels,
+            rows_max,
+            branch: Vec::new(),
+            rows: 0,
+        });
     }
 
     /// Appends the next rows to `out`: at most `rows_max`, and no more once the appended topics and records have
@@ -323,7 +361,7 @@ impl Scan {
                 }
                 continue;
             }
-            let (matches, next) = match &self.mode {
+            let (matches, mut next) = match &self.mode {
                 Mode::Plan(plan) => {
                     let judgement = plan.judge(&key, self.direction, &mut self.target);
                     (judgement.matches, judgement.next)
@@ -338,6 +376,13 @@ impl Scan {
             if matches && take(&key, value)? {
                 chunk.rows_left -= 1;
                 chunk.bytes_left = chunk.bytes_left.saturating_sub(bytes);
+                if let Some(limit) = &mut self.branch_limit
+                    && limit.count(&key)
+                    && next != Next::End
+                {
+                    self.target = branch_end(&topic(&key)?, limit.levels).into();
+                    next = Next::Target;
+                }
             }
             jumping = next == Next::Target;
             stepped = 0;

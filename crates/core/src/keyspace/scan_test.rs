@@ -382,3 +382,16 @@ proptest! {
         prop_assert_eq!(read(&mut scan, rows_max), naive(&topics, selected, direction));
     }
 }
+
+proptest! {
+    #[test]
+    fn limited_branches_have_their_first_rows(topics in topics(), levels in 1..4_usize, rows_max in 1..9_usize) {
+        let store = store(topics.iter().map(String::as_str));
+        let all = scanned(&store, filter("#"), Ascending);
+        let branches = all.chunk_by(|one, next| one.split('/').take(levels).eq(next.split('/').take(levels)));
+        let expected: Vec<_> = branches.flat_map(|branch| branch.iter().take(2).cloned()).collect();
+        let mut scan = Scan::new(store.snapshot(), filter("#"), Ascending);
+        scan.limit_branches(levels, 2);
+        prop_assert_eq!(read(&mut scan, rows_max), expected);
+    }
+}

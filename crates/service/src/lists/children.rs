@@ -7,10 +7,10 @@ use banyan_budget::Reservation;
 use banyan_core::keyspace::TopicRecord;
 use banyan_core::topic::TopicName;
 
-use super::{List, ListError, PAGE_BYTES_MAX, Row};
+use super::{List, ListError, PAGE_BYTES_MAX, Pages, Row};
 
-/// Smallest number of rows read at a time, since each read begins with a search.
-const CHUNK_ROWS_MIN: usize = 16;
+/// Fewest and most rows that are read at a time, unless one branch needs more. Each read begins with a search, and may wait for a thread.
+const CHUNK_ROWS: (usize, usize) = (16, 128);
 /// Rows after which a page ends with the child that is being counted. Reading them takes some tenths of a second.
 const PAGE_ROWS: usize = 100 * (BENEATH_MAX + 2);
 
@@ -89,7 +89,11 @@ impl List {
         let levels = levels_below(parent);
         let mut items: Vec<Child> = Vec::new();
         // A child that has more beneath it is skipped after these.
-        let chunk_rows = CHUNK_ROWS_MIN.max(beneath_max + 2);
+        let branch_rows = beneath_max + 2;
+        if let Pages::Local(pages) = &self.pages {
+            pages.limit_branches(levels, branch_rows);
+        }
+        let chunk_rows = children_max.clamp(CHUNK_ROWS.0, CHUNK_ROWS.1).max(branch_rows);
         let (mut rows, mut bytes) = (0, 0);
         loop {
             let turn = items.is_empty().then_some(&mut *turn);

@@ -73,6 +73,11 @@ impl LocalPages {
             .take_if(|(ahead, _)| children::branch(ahead, levels) == branch);
     }
 
+    /// See [`Scan::limit_branches`].
+    pub(super) fn limit_branches(&self, levels: u16, rows_max: usize) {
+        self.scan.lock().limit_branches(levels.into(), rows_max);
+    }
+
     /// Reads a page of at most `rows_max` rows and about `bytes_max` bytes, and one more row to determine `more`.
     /// Yields to other tasks in between. A page that is cut short may be empty.
     pub(super) async fn next(&mut self, rows_max: usize, bytes_max: usize) -> Result<Page, StoreError> {
