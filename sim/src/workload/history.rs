@@ -63,7 +63,7 @@ pub async fn run(context: &Context, mut rng: StdRng) {
         join4(
             follow(client(), span),
             list(client(), span),
-            revert(client(), span),
+            revert(client(), client(), span),
             chart(client()),
         )
         .await
@@ -189,8 +189,8 @@ async fn list_at(client: &mut Client, moment: Moment) -> Option<()> {
     }
 }
 
-/// Reverts to earlier revisions, and undoes single ones, while the writers continue.
-async fn revert(mut client: Client, span: &Cell<Span>) {
+/// Reverts to earlier revisions, and undoes single ones, while the writers continue. `rival` tries to write between the comparison and the commit.
+async fn revert(mut client: Client, mut rival: Client, span: &Cell<Span>) {
     loop {
         client.pause(700).await;
         let (rng, span) = (&mut client.rng, span.get());
@@ -201,7 +201,13 @@ async fn revert(mut client: Client, span: &Cell<Span>) {
             span.revision
         };
         let request = json!({ "filter": filter, "to": to, "unchanged_since": unchanged_since });
-        if let Ok(lines) = client.send("POST", "/v1/history/revert", &request).await
+        rival.node = client.node;
+        let overtake = async {
+            rival.pause(40).await;
+            let body = transaction(&mut rival.rng);
+            rival.send("POST", "/v1/transactions", &body).await
+        };
+        if let (Ok(lines), _) = join(client.send("POST", "/v1/history/revert", &request), overtake).await
             && let changed @ 1.. = ["written", "deleted"]
                 .iter()
                 .filter_map(|name| lines[0][name].as_u64())
