@@ -223,7 +223,7 @@ pub const HISTORIES_MAX: usize = 64;
 /// Maximum number of filters that a history skips.
 pub const HISTORY_SKIPS_MAX: usize = 32;
 
-/// Maximum number of changes that one trim of histories examines.
+/// Maximum number of changes that one trim of histories examines, apart from the rest of each journal page that it has begun.
 pub const HISTORY_CHUNK_CHANGES_MAX: usize = 10_000;
 
 /// Maximum number of issuers.

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use super::KeyKind;
 use super::plan::{FilterPlan, Judgement, Next, STEPS_BEFORE_SEEK};
 use super::record::TopicRecord;
-use super::topic::{STORED_SEPARATOR, branch_end, subtree_range, topic_key, topic_of_key};
+use super::topic::{branch_end, branch_key, subtree_range, topic_key, topic_of_key};
 use crate::store::{Direction, StoreError, StoreSnapshot};
 use crate::topic::{TopicFilter, TopicName};
 
@@ -127,8 +127,7 @@ struct BranchLimit {
 impl BranchLimit {
     /// Counts the row with `key`, and returns whether its branch has enough.
     fn count(&mut self, key: &[u8]) -> bool {
-        let mut separators = (1..key.len()).filter(|at| key[*at] == STORED_SEPARATOR);
-        let branch = &key[..separators.nth(self.levels.saturating_sub(1)).unwrap_or(key.len())];
+        let branch = branch_key(key, self.levels);
         if self.branch != branch {
             branch.clone_into(&mut self.branch);
             self.rows = 0;

@@ -97,10 +97,13 @@ pub fn subtree_range(topic: &TopicName) -> (Bytes, Bytes) {
 
 /// The bound above a branch: above every topic whose first `levels` levels, at least one, are those of `topic`.
 pub fn branch_end(topic: &TopicName, levels: usize) -> Bytes {
-    let key = topic_key(topic);
-    let mut separators = key.iter().enumerate().filter(|(_, byte)| **byte == STORED_SEPARATOR);
-    let end = separators.nth(levels.saturating_sub(1)).map_or(key.len(), |(at, _)| at);
-    Bytes::from([&key[..end], &[STORED_SUBTREE_END]].concat())
+    Bytes::from([branch_key(&topic_key(topic), levels), &[STORED_SUBTREE_END]].concat())
+}
+
+/// The part of a topic's `key` that has its first `levels` levels, at least one.
+pub(super) fn branch_key(key: &[u8], levels: usize) -> &[u8] {
+    let mut separators = (1..key.len()).filter(|at| key[*at] == STORED_SEPARATOR);
+    &key[..separators.nth(levels.saturating_sub(1)).unwrap_or(key.len())]
 }
 
 #[cfg(test)]

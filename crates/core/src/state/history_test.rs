@@ -191,6 +191,7 @@ fn skipped_and_deleted_values_are_hidden_at_once_and_then_dropped() {
     assert!(!node.state.snapshot().past(Some(&[filter("a/#")])).unwrap().is_partial());
     node.items(&[Item::TrimHistories]);
     assert_eq!(row_count(&mut node), 3);
+    assert_eq!(node.state.histories().named("h").unwrap().changes, 1);
     node.batch(&["h", "other"].map(|name| {
         ChangeHistory {
             definition: None,
