@@ -212,8 +212,9 @@ fn any_below<K, T>(
     let Some(rest) = rest else {
         return branch.here.any(&mut *accept);
     };
-    let (level, below) = match rest.split_once(LEVEL_SEPARATOR) {
-        Some((level, below)) => (level, Some(below)),
+    // Levels are too short for the search of `split_once`.
+    let (level, below) = match rest.bytes().position(|byte| char::from(byte) == LEVEL_SEPARATOR) {
+        Some(at) => (&rest[..at], Some(&rest[at + 1..])),
         None => (rest, None),
     };
     if let Some(next) = branch.literals.get(level)
