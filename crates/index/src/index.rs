@@ -57,20 +57,20 @@ impl Index {
         self.remove(&topic, &old);
         self.add(&topic, new);
         match new.as_deref() {
-            Ok([]) => self.layer.delete(key),
-            _ => self.layer.put(key, format::encode(new)),
+            Ok([]) => self.layer.delete(&key),
+            _ => self.layer.put(&key, format::encode(new)),
         }
         Ok(Some(old.unwrap_or_default()))
     }
 
     fn remove(&mut self, topic: &[u8], entry: &Entry) {
         if entry.is_err() {
-            self.layer.delete(Kind::Error.key(topic));
+            self.layer.delete(&Kind::Error.key(topic));
             self.position.error_count = self.position.error_count.saturating_sub(1);
         }
         for (emission, row) in entry.iter().flatten().enumerate() {
             let place = format::row_place(row, topic, emission);
-            self.layer.delete(Kind::Row.key(&place));
+            self.layer.delete(&Kind::Row.key(&place));
             self.runs.run_of(&place).remove(&row.value);
             self.position.row_count = self.position.row_count.saturating_sub(1);
         }
@@ -78,13 +78,13 @@ impl Index {
 
     fn add(&mut self, topic: &[u8], entry: &Entry) {
         if let Err(fault) = entry {
-            self.layer.put(Kind::Error.key(topic), format::encode(fault));
+            self.layer.put(&Kind::Error.key(topic), format::encode(fault));
             self.position.error_count += 1;
         }
         for (emission, row) in entry.iter().flatten().enumerate() {
             let place = format::row_place(row, topic, emission);
             // A row that soon moves again leaves no deletion for readers to skip.
-            self.layer.put_new(Kind::Row.key(&place), row.value.clone());
+            self.layer.put_new(&Kind::Row.key(&place), row.value.clone());
             self.runs.run_of(&place).add(&row.value);
             self.position.row_count += 1;
         }
@@ -108,7 +108,7 @@ impl Index {
 
     pub(crate) fn checkpoint(&mut self) -> Result<(), StoreError> {
         self.runs.save(&mut self.layer)?;
-        self.layer.put(Kind::Position.key(&[]), format::encode(&self.position));
+        self.layer.put(&Kind::Position.key(&[]), format::encode(&self.position));
         let batch = self.layer.freeze().to_batch();
         self.layer.base().write(batch)?;
         self.layer.thaw();

@@ -101,8 +101,8 @@ impl RunWriter {
         self.settle(&layer.snapshot())?;
         for start in std::mem::take(&mut self.unsaved) {
             match self.runs.0.get(&start) {
-                Some(run) => layer.put(Kind::Run.key(&start), format::encode(&**run)),
-                None => layer.delete(Kind::Run.key(&start)),
+                Some(run) => layer.put(&Kind::Run.key(&start), format::encode(&**run)),
+                None => layer.delete(&Kind::Run.key(&start)),
             }
         }
         Ok(())

@@ -181,23 +181,23 @@ proptest! {
         let mut layered = Layered::<()>::new(std::sync::Arc::new(store.clone()));
         let key = |topic: &String| topic_key(&name(topic));
         for (topic, _) in topics.iter().filter(|(_, number)| **number < 3) {
-            layered.put(key(topic), if topics[topic] == 0 { record(topic) } else { record("old") });
+            layered.put(&key(topic), if topics[topic] == 0 { record(topic) } else { record("old") });
         }
         store.write(layered.freeze().to_batch()).unwrap();
         layered.thaw();
         for (topic, number) in &topics {
             match number {
-                1 | 3 => layered.put(key(topic), record(topic)),
-                2 => layered.delete(key(topic)),
-                4 => layered.put(key(topic), record("old")),
+                1 | 3 => layered.put(&key(topic), record(topic)),
+                2 => layered.delete(&key(topic)),
+                4 => layered.put(&key(topic), record("old")),
                 _ => {}
             }
         }
         layered.freeze();
         for (topic, number) in &topics {
             match number {
-                2 | 4 => layered.put(key(topic), record(topic)),
-                3 | 5 => layered.delete(key(topic)),
+                2 | 4 => layered.put(&key(topic), record(topic)),
+                3 | 5 => layered.delete(&key(topic)),
                 _ => {}
             }
         }

@@ -1,20 +1,21 @@
 //! New entries of backlogs that are not in the layer yet.
 //!
 //! Consecutive messages usually belong to different backlogs. So their entries are collected, and written backlog by backlog: then they
-//! find the nodes of the layer in the processor's cache, and the size of each backlog is indexed once.
+//! take one place in the layer, as a [`Run`], and the size of each backlog is indexed once.
 //!
 //! An entry is part of the digest at once. It is written before anything reads the rows or sizes of backlogs, so replicas may write it
 //! at different times.
-
-use bytes::Bytes;
 
 use super::State;
 use super::digest::RowSum;
 use crate::keyspace::backlog::{BacklogEntry, BacklogName, BacklogRow, VALUE_BYTES};
 use crate::position::MessagePosition;
+use crate::store::Run;
 
 /// Size of the collected rows at which they are written: a few thousand, which take a millisecond or two.
 const BYTES_MAX: usize = 256 * 1024;
+/// Initial capacity of a tail: a few rows.
+const TAIL_BYTES: usize = 256;
 
 /// The collected entries of all backlogs.
 #[derive(Debug, Default)]
@@ -44,7 +45,7 @@ impl Appended {
         let id = u16::try_from(self.tails.len()).expect("BYTES_MAX has room for fewer rows");
         self.tails.push(Tail {
             name,
-            rows: Vec::new(),
+            rows: Vec::with_capacity(TAIL_BYTES),
             count: 0,
             message_bytes: 0,
         });
@@ -81,11 +82,7 @@ impl State {
                 backlog.tail = None;
             });
             let key_bytes = tail.rows.len() / tail.count - VALUE_BYTES;
-            // Without the spare room of the vector.
-            let mut rows = Bytes::copy_from_slice(&tail.rows);
-            while !rows.is_empty() {
-                self.layer.put_new(rows.split_to(key_bytes), rows.split_to(VALUE_BYTES));
-            }
+            self.layer.put_run(Run::new(&tail.rows, key_bytes, VALUE_BYTES));
         }
     }
 }

@@ -6,8 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use bytes::Bytes;
-
 use super::group::Groups;
 use super::interest::Interest;
 use super::recent::{RecentPositions, StalePositions};
@@ -161,18 +159,17 @@ impl State {
     /// If another checkpoint is in progress.
     pub fn freeze(&mut self) -> FrozenState {
         self.write_appended();
-        self.layer
-            .put(Bytes::from_static(&POSITION_KEY), self.position.encode());
+        self.layer.put(&POSITION_KEY, self.position.encode());
         for node_id in std::mem::take(&mut self.changed.origins) {
             match self.origins.get(&node_id) {
-                Some(row) => self.layer.put(origin_key(node_id), row.encode()),
-                None => self.layer.delete(origin_key(node_id)),
+                Some(row) => self.layer.put(&origin_key(node_id), row.encode()),
+                None => self.layer.delete(&origin_key(node_id)),
             }
         }
         if std::mem::take(&mut self.changed.membership)
             && let Some(membership) = &self.membership
         {
-            self.layer.put(Bytes::from_static(&MEMBERSHIP_KEY), membership.clone());
+            self.layer.put(&MEMBERSHIP_KEY, membership.clone());
         }
         self.freezing = self.position.applied;
         FrozenState {

@@ -45,7 +45,7 @@ impl State {
         if key < self.fronts.expiry {
             self.fronts.expiry = key.clone();
         }
-        self.layer.put(key, Bytes::new());
+        self.layer.put(&key, Bytes::new());
     }
 
     /// Deletes up to `limit` records whose expiry is at log time or before, earliest first, at one revision.

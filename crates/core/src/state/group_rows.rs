@@ -17,7 +17,7 @@ impl State {
     pub(super) fn put_returned(&mut self, text: &Bytes, position: MessagePosition) {
         let key = returned_key(text, position);
         self.position.session_digest.replace_row(&key, None, Some(&[]));
-        self.layer.put_new(key, Bytes::new());
+        self.layer.put_new(&key, Bytes::new());
     }
 
     /// Removes the returned message at `position` from the group with `text`.
@@ -27,7 +27,7 @@ impl State {
         }
         let key = returned_key(text, position);
         self.position.session_digest.replace_row(&key, Some(&[]), None);
-        self.layer.delete(key);
+        self.layer.delete(&key);
     }
 
     /// Writes the rows of the groups that this entry has changed.
@@ -50,9 +50,9 @@ impl State {
                 .session_digest
                 .replace_row(&key, old.as_deref(), new.as_deref());
             match (old, new) {
-                (None, Some(new)) => self.layer.put_new(key, new),
-                (Some(_), Some(new)) => self.layer.put(key, new),
-                (_, None) => self.layer.delete(key),
+                (None, Some(new)) => self.layer.put_new(&key, new),
+                (Some(_), Some(new)) => self.layer.put(&key, new),
+                (_, None) => self.layer.delete(&key),
             }
         }
         Ok(())

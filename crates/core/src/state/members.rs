@@ -298,8 +298,8 @@ impl State {
             .session_digest
             .replace_row(&key, old.map(|row| &row[..]), new.as_deref());
         match new {
-            Some(new) => self.layer.put(key, new),
-            None => self.layer.delete(key),
+            Some(new) => self.layer.put(&key, new),
+            None => self.layer.delete(&key),
         }
     }
 

@@ -198,34 +198,35 @@ impl StalePositions {
         let removals = |stale: &[(u64, u32)]| stale.iter().map(|position| (*position, None)).collect::<Vec<_>>();
         let (mut changes, mut tombstones) = (removals(&self.changes), removals(&self.tombstones));
         let mut rows = layer.changes().peekable();
-        let is_before = |index: KeyKind, key: &Bytes| key.first() < Some(&(index as u8));
+        let is_before = |index: KeyKind, key: &[u8]| key.first() < Some(&(index as u8));
         // Topics and tombstones come before their indexes.
-        while let Some((key, value)) = rows.next_if(|(key, _)| is_before(KeyKind::Change, key)) {
-            match (KeyKind::of_key(key), value) {
+        while let Some(row) = rows.next_if(|row| is_before(KeyKind::Change, row.key())) {
+            let key = row.key();
+            match (KeyKind::of_key(key), row.to_value()) {
                 (Some(KeyKind::Topic), Some(value)) => {
-                    let record = TopicRecord::parse(value.clone()).map_err(damaged)?;
+                    let record = TopicRecord::parse(value).map_err(damaged)?;
                     changes.push(((record.revision(), record.ordinal()), Some(key)));
                 }
                 (Some(KeyKind::Tombstone), Some(value)) => {
-                    let Tombstone { revision, ordinal, .. } = Tombstone::parse(value).map_err(damaged)?;
+                    let Tombstone { revision, ordinal, .. } = Tombstone::parse(&value).map_err(damaged)?;
                     changes.push(((revision, ordinal), Some(key)));
                     tombstones.push(((revision, ordinal), Some(key)));
                 }
                 _ => {}
             }
-            take(key, value.map(Bytes::as_ref))?;
+            take(key, row.value())?;
         }
         take_index(KeyKind::Change, changes, take)?;
-        while let Some((key, value)) = rows.next_if(|(key, _)| is_before(KeyKind::TombstoneAge, key)) {
-            take(key, value.map(Bytes::as_ref))?;
+        while let Some(row) = rows.next_if(|row| is_before(KeyKind::TombstoneAge, row.key())) {
+            take(row.key(), row.value())?;
         }
         take_index(KeyKind::TombstoneAge, tombstones, take)?;
-        rows.try_for_each(|(key, value)| take(key, value.map(Bytes::as_ref)))
+        rows.try_for_each(|row| take(row.key(), row.value()))
     }
 }
 
 /// A position, and the key of the topic or tombstone that has it; `None` if it is stale.
-type IndexChange<'a> = ((u64, u32), Option<&'a Bytes>);
+type IndexChange<'a> = ((u64, u32), Option<&'a [u8]>);
 
 /// Passes `changes` to `take` as rows of the index `kind`, in key order.
 fn take_index(kind: KeyKind, mut changes: Vec<IndexChange<'_>>, take: &mut TakeRow<'_>) -> Result<(), StoreError> {

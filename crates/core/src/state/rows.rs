@@ -216,7 +216,7 @@ impl State {
         let expires_at_us = new.head.expires_at_us;
         if expired_at_us != expires_at_us {
             if let Some(time) = expired_at_us {
-                self.layer.delete(expiry_key(time, key.stored()));
+                self.layer.delete(&expiry_key(time, key.stored()));
             }
             if let Some(time) = expires_at_us {
                 self.index_expiry(time, key.stored());
@@ -243,11 +243,11 @@ impl State {
                 self.keep_superseded(topic, &key, &old.head)?;
                 self.recent.retire_record(&old.head);
                 if let Some(time) = old.head.expires_at_us {
-                    self.layer.delete(expiry_key(time, &stored));
+                    self.layer.delete(&expiry_key(time, &stored));
                 }
                 self.position.digest.replace_hash(Some(old.row_hash()), None);
                 self.position.topic_count -= 1;
-                self.layer.delete(key.bytes);
+                self.layer.delete(&key.bytes);
             }
             Current::Tombstone(old) => self.drop_tombstone(&stored, old),
             Current::Missing => {}
@@ -256,7 +256,7 @@ impl State {
         let row = tombstone.encode();
         self.position.digest.replace_row(&key, None, Some(&row));
         self.position.tombstone_count += 1;
-        self.layer.put(key, row);
+        self.layer.put(&key, row);
         self.recent.push_tombstone(tombstone, stored);
         Ok(())
     }
@@ -270,6 +270,6 @@ impl State {
             .digest
             .replace_row(&key, Some(&tombstone.to_bytes()), None);
         self.position.tombstone_count -= 1;
-        self.layer.delete(key);
+        self.layer.delete(&key);
     }
 }

@@ -24,7 +24,7 @@ pub fn hash_of_key(key: &[u8]) -> u64 {
 }
 
 #[derive(Debug)]
-pub(super) struct HotRow {
+pub(crate) struct HotRow {
     pub(super) key: Bytes,
     /// `None` if the row is removed.
     pub(super) value: Option<Bytes>,

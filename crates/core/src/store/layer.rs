@@ -1,62 +1,79 @@
-//! One layer of changes, ordered or hashed.
+//! One layer of changes, ordered, hashed or of runs.
 
 use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use imbl::OrdMap;
-use imbl::ordmap::RangedIter;
+use imbl::OrdSet;
+use imbl::ordset::RangedIter;
 use imbl::shared_ptr::DefaultSharedPtr;
 
 use super::Direction;
-use super::hot::{RowsInOrder, SealedRows};
-use super::layer_key::LayerKey;
+use super::hot::{HotRow, RowsInOrder, SealedRows};
+use super::ordered_row::{OrderedRow, SearchKey};
+use super::runs::{RunRow, RunRows, Runs};
 
-/// A changed key with its value; `None` if it is removed.
-pub(super) type LayerRow<'a> = (&'a Bytes, Option<&'a Bytes>);
-
-/// The state of a key in an ordered layer.
-#[derive(Debug, Clone)]
-pub(super) enum LayerEntry {
-    /// The key has this value.
-    Value(Bytes),
-    /// The key has this value and does not exist below this layer: if it is removed, the entry is dropped.
-    New(Bytes),
-    /// The key is removed.
-    Removed,
+/// A changed key with its value, in any kind of layer.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum LayerRow<'a> {
+    Ordered(&'a OrderedRow),
+    Hot(&'a HotRow),
+    Run(RunRow<'a>),
 }
 
-impl LayerEntry {
-    pub(super) fn value(&self) -> Option<&Bytes> {
+impl<'a> LayerRow<'a> {
+    pub(crate) fn key(self) -> &'a [u8] {
         match self {
-            Self::Value(value) | Self::New(value) => Some(value),
-            Self::Removed => None,
+            Self::Ordered(row) => row.key(),
+            Self::Hot(row) => &row.key,
+            Self::Run(row) => row.key(),
         }
     }
 
-    pub(super) fn into_value(self) -> Option<Bytes> {
+    /// `None` if the key is removed.
+    pub(crate) fn value(self) -> Option<&'a [u8]> {
         match self {
-            Self::Value(value) | Self::New(value) => Some(value),
-            Self::Removed => None,
+            Self::Ordered(row) => row.value(),
+            Self::Hot(row) => row.value.as_deref(),
+            Self::Run(row) => Some(row.value()),
+        }
+    }
+
+    /// As [`value`](Self::value), to be kept.
+    pub(crate) fn to_value(self) -> Option<Bytes> {
+        match self {
+            Self::Hot(row) => row.value.clone(),
+            Self::Ordered(_) | Self::Run(_) => self.to_pair().map(|(_, value)| value),
+        }
+    }
+
+    /// Key and value, to be kept; `None` if the key is removed.
+    pub(super) fn to_pair(self) -> Option<(Bytes, Bytes)> {
+        match self {
+            Self::Ordered(row) => row.to_pair(),
+            Self::Hot(row) => row.value.clone().map(|value| (row.key.clone(), value)),
+            Self::Run(row) => Some(row.to_pair()),
         }
     }
 }
 
-pub(super) type OrderedRows = OrdMap<LayerKey, LayerEntry>;
+pub(super) type OrderedRows = OrdSet<OrderedRow>;
 
 /// A layer that no longer changes. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(super) enum Layer {
     Ordered(OrderedRows),
     Hashed(Arc<SealedRows>),
+    Runs(Runs),
 }
 
 impl Layer {
-    /// `None` if this layer does not contain `key`, `Some(None)` if it removes it.
-    pub(super) fn get(&self, key: &[u8], hash: u64) -> Option<Option<&Bytes>> {
+    /// `None` if this layer does not contain `key`.
+    pub(super) fn get(&self, key: &[u8], hash: u64) -> Option<LayerRow<'_>> {
         match self {
-            Self::Ordered(rows) => rows.get(&LayerKey::new(key)).map(LayerEntry::value),
-            Self::Hashed(rows) => rows.get(key, hash).map(|row| row.value.as_ref()),
+            Self::Ordered(rows) => rows.get(&SearchKey::new(key)).map(LayerRow::Ordered),
+            Self::Hashed(rows) => rows.get(key, hash).map(LayerRow::Hot),
+            Self::Runs(runs) => runs.get(key).map(LayerRow::Run),
         }
     }
 
@@ -64,16 +81,17 @@ impl Layer {
     pub(super) fn range(&self, lower: &[u8], upper: Option<&[u8]>) -> LayerRange<'_> {
         match self {
             Self::Ordered(rows) => {
-                let upper = upper.map(LayerKey::new).map_or(Bound::Unbounded, Bound::Excluded);
-                LayerRange::Ordered(rows.range((Bound::Included(LayerKey::new(lower)), upper)))
+                let upper = upper.map(SearchKey::new).map_or(Bound::Unbounded, Bound::Excluded);
+                LayerRange::Ordered(rows.range((Bound::Included(SearchKey::new(lower)), upper)))
             }
             Self::Hashed(rows) => LayerRange::Hashed(rows.range(lower, upper)),
+            Self::Runs(runs) => LayerRange::Runs(runs.range(lower, upper)),
         }
     }
 
     pub(super) fn hashed(&self) -> Option<&SealedRows> {
         match self {
-            Self::Ordered(_) => None,
+            Self::Ordered(_) | Self::Runs(_) => None,
             Self::Hashed(rows) => Some(rows),
         }
     }
@@ -81,15 +99,17 @@ impl Layer {
 
 /// A range of a [`Layer`].
 pub(super) enum LayerRange<'a> {
-    Ordered(RangedIter<'a, LayerKey, LayerEntry, DefaultSharedPtr>),
+    Ordered(RangedIter<'a, OrderedRow, DefaultSharedPtr>),
     Hashed(RowsInOrder<'a>),
+    Runs(RunRows<'a>),
 }
 
 impl<'a> LayerRange<'a> {
     pub(super) fn next(&mut self, direction: Direction) -> Option<LayerRow<'a>> {
         match self {
-            Self::Ordered(rows) => step(rows, direction).map(|(key, entry)| (&key.bytes, entry.value())),
-            Self::Hashed(rows) => step(rows, direction).map(|row| (&row.key, row.value.as_ref())),
+            Self::Ordered(rows) => step(rows, direction).map(LayerRow::Ordered),
+            Self::Hashed(rows) => step(rows, direction).map(LayerRow::Hot),
+            Self::Runs(rows) => step(rows, direction).map(LayerRow::Run),
         }
     }
 }

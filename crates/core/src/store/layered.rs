@@ -3,7 +3,8 @@
 //! ```text
 //!   put_hot ──────► hot rows          a hash table
 //!   put, delete ──► ordered rows      a persistent map
-//!                   sealed layers     earlier hot and ordered rows since the last freeze; usually none
+//!   put_run ──────► runs              new rows side by side
+//!                   sealed layers     earlier rows of these three kinds since the last freeze; usually none
 //!                   frozen layers     being written to the store as one checkpoint
 //!                   base              the store
 //!   get, range ──►  the uppermost layer that contains the key decides
@@ -13,7 +14,7 @@
 //! runs concurrently with the writer:
 //!
 //! 1. [`Layered::freeze`]: all changes so far are frozen; later ones go to new, empty layers.
-//! 2. The caller writes [`FrozenLayer::changes`] to the store, on any thread.
+//! 2. The caller writes the [`FrozenLayer`] to the store, on any thread.
 //! 3. [`Layered::thaw`]: the store now contains the frozen changes, so their layers are dropped.
 //!
 //! Between 2 and 3 both contain the same values, so a snapshot is correct no matter which of them it reads.
@@ -35,18 +36,18 @@ use bytes::Bytes;
 
 use super::counted::ReadCount;
 use super::hot::{HotRows, SealedRows, hash_of_key};
-use super::layer::{Layer, LayerEntry, OrderedRows};
-use super::layer_key::LayerKey;
+use super::layer::{Layer, LayerRow, OrderedRows};
 use super::merge::{LayerRows, Merge};
 use super::notes::Notes;
+use super::ordered_row::{OrderedRow, Presence, SEPARATE_OVERHEAD_BYTES, SearchKey};
+use super::runs::{Run, Runs};
 use super::{Direction, RangeIter, Store, StoreError, StoreSnapshot, WriteBatch, preloaded};
-
-/// Memory of a layer entry in addition to its key and value, bytes: two handles, its share of a node that is three
-/// quarters full on average, and the allocator's overhead for two allocations.
-const ENTRY_OVERHEAD_BYTES: usize = 160;
 
 /// Every read passes all layers, so from this many sealed ones on a checkpoint is due.
 const SEALED_LAYERS_MANY: usize = 16;
+
+/// Fewer rows are not worth a run.
+const RUN_ROWS_MIN: usize = 4;
 
 /// Numbers of hot rows.
 #[derive(Debug, Clone, Copy)]
@@ -76,6 +77,7 @@ pub struct Layered<N = ()> {
     /// Notes of all other rows.
     notes: Notes<N>,
     ordered: OrderedRows,
+    runs: Runs,
     /// The sealed and the frozen layers, the uppermost first.
     below: Arc<[Layer]>,
     /// How many of those are frozen; `None` without a checkpoint in progress.
@@ -87,8 +89,6 @@ pub struct Layered<N = ()> {
     /// snapshot.
     base_snapshot: Arc<dyn StoreSnapshot>,
     read_count: ReadCount,
-    /// A copy of the last new key, which is cheaper than a clone.
-    new_key: Vec<u8>,
 }
 
 impl<N> Layered<N> {
@@ -102,13 +102,13 @@ impl<N> Layered<N> {
             hot_note_count: 0,
             notes: Notes::new(0),
             ordered: OrderedRows::new(),
+            runs: Runs::default(),
             below: Arc::default(),
             frozen_count: None,
             active_bytes: 0,
             base,
             base_snapshot,
             read_count: ReadCount::default(),
-            new_key: Vec::new(),
         }
     }
 
@@ -139,13 +139,14 @@ impl<N> Layered<N> {
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.read_count.add(1);
         let changed = self.change(key, hash_of_key(key));
-        changed.map_or_else(|| self.base.get(key), |value| Ok(value.cloned()))
+        changed.map_or_else(|| self.base.get(key), |row| Ok(row.to_value()))
     }
 
     /// As [`Layer::get`], for all layers.
-    fn change(&self, key: &[u8], hash: u64) -> Option<Option<&Bytes>> {
-        (self.hot.get(key, hash).map(|row| row.value.as_ref()))
-            .or_else(|| self.ordered.get(&LayerKey::new(key)).map(LayerEntry::value))
+    fn change(&self, key: &[u8], hash: u64) -> Option<LayerRow<'_>> {
+        (self.hot.get(key, hash).map(LayerRow::Hot))
+            .or_else(|| self.ordered.get(&SearchKey::new(key)).map(LayerRow::Ordered))
+            .or_else(|| self.runs.get(key).map(LayerRow::Run))
             .or_else(|| self.below.iter().find_map(|layer| layer.get(key, hash)))
     }
 
@@ -205,38 +206,51 @@ impl<N> Layered<N> {
         self.notes.preload(&hashes);
     }
 
-    /// Sets `key` to `value`. Stores both without copying: slices of a larger buffer keep that buffer in memory.
-    pub fn put(&mut self, key: Bytes, value: Bytes) {
-        if !self.is_hot(&key)
-            && let Some(LayerEntry::New(old) | LayerEntry::Value(old)) = self.ordered.get_mut(&LayerKey::new(&key[..]))
-        {
-            self.active_bytes = self.active_bytes + value.len() - old.len();
-            *old = value;
-            return self.notes.set(&key, hash_of_key(&key), None);
+    /// Sets `key` to `value`. May store the value without copying: a slice of a larger buffer then keeps that buffer in memory.
+    pub fn put(&mut self, key: &[u8], value: Bytes) {
+        if let Some(at) = self.forget_note(key) {
+            return self.replace_hot(at, Some(value));
         }
-        self.set(key, LayerEntry::Value(value));
+        if self.insert(OrderedRow::new(key, Presence::Value, value.clone())) == Some(Presence::New) {
+            self.insert(OrderedRow::new(key, Presence::New, value));
+        }
     }
 
     /// Sets `key`, which must not have a value, to `value`. If it is deleted before its layer is sealed, neither the value
     /// nor the deletion is written to the store.
-    pub fn put_new(&mut self, key: Bytes, value: Bytes) {
-        debug_assert_eq!(self.get(&key), Ok(None), "a new key must not have a value");
-        if self.is_hot(&key) {
-            return self.set(key, LayerEntry::Value(value));
-        }
+    pub fn put_new(&mut self, key: &[u8], value: Bytes) {
+        debug_assert_eq!(self.get(key), Ok(None), "a new key must not have a value");
         // A key without a value has no note.
-        self.active_bytes += entry_bytes(key.len(), Some(&value));
-        key[..].clone_into(&mut self.new_key);
-        // If this layer contains the key as removed, the layers below may still have a value. That is too rare to search for it first.
-        if self
-            .ordered
-            .insert(LayerKey::new(key), LayerEntry::New(value))
-            .is_some()
-            && let Some(entry) = self.ordered.get_mut(&LayerKey::new(&self.new_key[..]))
-            && let LayerEntry::New(value) = entry
+        if !self.hot.rows().is_empty()
+            && let Some(at) = self.hot.find(key, hash_of_key(key))
         {
-            self.active_bytes -= entry_bytes(self.new_key.len(), None);
-            *entry = LayerEntry::Value(std::mem::take(value));
+            return self.replace_hot(at, Some(value));
+        }
+        // If this layer contains the key as removed, the layers below may still have a value. That is too rare to search for it first.
+        if self.insert(OrderedRow::new(key, Presence::New, value)).is_some() {
+            let value = self.ordered.get(&SearchKey::new(key)).and_then(OrderedRow::to_pair);
+            let (_, value) = value.expect("the row was just inserted");
+            self.insert(OrderedRow::new(key, Presence::Value, value));
+        }
+    }
+
+    /// As [`put_new`](Self::put_new) for each row of `run`, none of which may be hot. Takes less time and memory if their keys increase.
+    pub fn put_run(&mut self, run: Run) {
+        let (first, last) = run.ends();
+        // A removal among the ordered rows would hide a row of the run.
+        let is_clear = || {
+            self.ordered
+                .range(SearchKey::new(first)..=SearchKey::new(last))
+                .next()
+                .is_none()
+        };
+        if run.count() >= RUN_ROWS_MIN && self.runs.fits(&run) && is_clear() {
+            debug_assert!(run.rows().all(|row| {
+                self.get(row.key()) == Ok(None) && !self.is_hot_or_noted(row.key(), hash_of_key(row.key()))
+            }));
+            self.active_bytes += self.runs.insert(run);
+        } else {
+            run.rows().for_each(|row| self.put_new(row.key(), row.to_pair().1));
         }
     }
 
@@ -244,9 +258,8 @@ impl<N> Layered<N> {
     /// of `key`. Returns the stored key; callers that also store the key should share this one.
     pub fn put_hot(&mut self, key: Bytes, hash: u64, value: Bytes, note: N) -> Bytes {
         debug_assert_eq!(hash, hash_of_key(&key));
-        self.active_bytes += entry_bytes(key.len(), Some(&value));
         if let Some(at) = self.hot.find(&key, hash) {
-            self.active_bytes -= entry_bytes(key.len(), self.hot.replace(at, Some(value)).as_ref());
+            self.replace_hot(at, Some(value));
             self.set_note(Some(at), &key, hash, Some(note));
             return self.hot.rows()[at].key.clone();
         }
@@ -259,71 +272,76 @@ impl<N> Layered<N> {
             self.hot_notes.push(None);
         }
         self.set_note(Some(at), &key, hash, Some(note));
+        self.active_bytes += hot_bytes(&key, Some(&value));
         self.hot.add(key.clone(), hash, value);
         key
     }
 
     /// Removes `key`, whether it exists or not.
-    pub fn delete(&mut self, key: Bytes) {
-        if !self.is_hot(&key)
-            && let Some(entry) = self.ordered.remove(&LayerKey::new(&key[..]))
-        {
-            self.active_bytes -= entry_bytes(key.len(), entry.value());
-            if let LayerEntry::New(_) = entry {
-                return;
-            }
+    pub fn delete(&mut self, key: &[u8]) {
+        if let Some(at) = self.forget_note(key) {
+            return self.replace_hot(at, None);
         }
-        self.set(key, LayerEntry::Removed);
+        match self.remove(key) {
+            Some(Presence::New) => {}
+            None if let Some(freed_bytes) = self.runs.remove_first(key) => self.active_bytes -= freed_bytes,
+            _ => _ = self.insert(OrderedRow::new(key, Presence::Removed, Bytes::new())),
+        }
     }
 
     /// As [`delete`](Self::delete), for a row that is neither hot nor noted. Searches once instead of twice, unless the row is new.
     pub fn delete_old(&mut self, key: &[u8]) {
         debug_assert!(!self.is_hot_or_noted(key, hash_of_key(key)));
-        let copy = LayerKey::new(Bytes::copy_from_slice(key));
-        let former = self.ordered.insert(copy, LayerEntry::Removed);
-        self.active_bytes -= former.as_ref().map_or(0, |entry| entry_bytes(key.len(), entry.value()));
-        if let Some(LayerEntry::New(_)) = former {
-            self.ordered.remove(&LayerKey::new(key));
-        } else {
-            self.active_bytes += entry_bytes(key.len(), None);
+        if self.insert(OrderedRow::new(key, Presence::Removed, Bytes::new())) == Some(Presence::New) {
+            self.remove(key);
         }
     }
 
-    fn set(&mut self, key: Bytes, entry: LayerEntry) {
-        let (hash, key_bytes) = (hash_of_key(&key), key.len());
-        let at = self.hot.find(&key, hash);
-        self.set_note(at, &key, hash, None);
-        self.active_bytes += entry_bytes(key_bytes, entry.value());
-        let replaced = match at {
-            // A hot row is never new: this layer already contains its key.
-            Some(at) => Some(self.hot.replace(at, entry.into_value())),
-            None => self
-                .ordered
-                .insert(LayerKey::new(key), entry)
-                .map(LayerEntry::into_value),
-        };
-        if let Some(replaced) = &replaced {
-            self.active_bytes -= entry_bytes(key_bytes, replaced.as_ref());
-        }
+    /// Discards the note of `key`, and returns the index of its row if that is hot.
+    fn forget_note(&mut self, key: &[u8]) -> Option<usize> {
+        let hash = hash_of_key(key);
+        let at = self.hot.find(key, hash);
+        self.set_note(at, key, hash, None);
+        at
     }
 
-    fn is_hot(&self, key: &Bytes) -> bool {
-        !self.hot.rows().is_empty() && self.hot.find(key, hash_of_key(key)).is_some()
+    fn replace_hot(&mut self, at: usize, value: Option<Bytes>) {
+        self.active_bytes += value.as_ref().map_or(0, Bytes::len);
+        self.active_bytes -= self.hot.replace(at, value).map_or(0, |former| former.len());
+    }
+
+    /// Adds `row` to the ordered rows, and returns the presence of the one that it replaces.
+    fn insert(&mut self, row: OrderedRow) -> Option<Presence> {
+        self.active_bytes += row.bytes();
+        let former = self.ordered.insert(row)?;
+        Some(self.release(former))
+    }
+
+    /// Removes `key` from the ordered rows, and returns its presence.
+    fn remove(&mut self, key: &[u8]) -> Option<Presence> {
+        let former = self.ordered.remove(&SearchKey::new(key))?;
+        Some(self.release(former))
+    }
+
+    fn release(&mut self, row: OrderedRow) -> Presence {
+        let presence = row.presence();
+        self.active_bytes -= row.release();
+        presence
     }
 
     /// Moves the hot rows to the ordered rows.
     fn fold(&mut self) {
         self.cache_hot_notes();
-        for row in self.hot.drain() {
-            let key_bytes = row.key.len();
-            let entry = row.value.map_or(LayerEntry::Removed, LayerEntry::Value);
-            if let Some(replaced) = self.ordered.insert(LayerKey::new(row.key), entry) {
-                self.active_bytes -= entry_bytes(key_bytes, replaced.value());
-            }
+        let mut hot = std::mem::take(&mut self.hot);
+        for row in hot.drain() {
+            self.active_bytes -= hot_bytes(&row.key, row.value.as_ref());
+            let presence = row.value.as_ref().map_or(Presence::Removed, |_| Presence::Value);
+            self.insert(OrderedRow::new(&row.key, presence, row.value.unwrap_or_default()));
         }
+        self.hot = hot;
     }
 
-    /// Turns the hot and the ordered rows into layers that no longer change.
+    /// Turns the hot rows, the ordered rows and the runs into layers that no longer change.
     fn seal(&mut self) {
         self.cache_hot_notes();
         let next = HotRows::with_capacity(self.hot.rows().len());
@@ -333,7 +351,11 @@ impl<N> Layered<N> {
         );
         let hot = (!hot.rows().is_empty()).then(|| Layer::Hashed(Arc::new(SealedRows::new(hot))));
         let ordered = (!ordered.is_empty()).then_some(Layer::Ordered(ordered));
-        let layers = hot.into_iter().chain(ordered).chain(self.below.iter().cloned());
+        let runs = (!self.runs.is_empty()).then(|| Layer::Runs(std::mem::take(&mut self.runs)));
+        let layers = [hot, ordered, runs]
+            .into_iter()
+            .flatten()
+            .chain(self.below.iter().cloned());
         self.below = layers.collect();
     }
 
@@ -360,6 +382,7 @@ impl<N> Layered<N> {
     pub fn settled_snapshot(&self) -> LayeredSnapshot {
         LayeredSnapshot {
             ordered: Layer::Ordered(self.ordered.clone()),
+            runs: (!self.runs.is_empty()).then(|| Layer::Runs(self.runs.clone())),
             below: Arc::clone(&self.below),
             base: Arc::clone(&self.base_snapshot),
             read_count: self.read_count.clone(),
@@ -426,8 +449,9 @@ fn sort_aside(layers: &[Layer]) {
     layers.iter().filter_map(Layer::hashed).for_each(SealedRows::sort_aside);
 }
 
-fn entry_bytes(key_bytes: usize, value: Option<&Bytes>) -> usize {
-    key_bytes + value.map_or(0, Bytes::len) + ENTRY_OVERHEAD_BYTES
+/// Approximate memory of a hot row, bytes.
+fn hot_bytes(key: &[u8], value: Option<&Bytes>) -> usize {
+    key.len() + value.map_or(0, Bytes::len) + SEPARATE_OVERHEAD_BYTES
 }
 
 /// The changes of one checkpoint. Cheap to clone.
@@ -440,17 +464,19 @@ pub struct FrozenLayer {
 impl FrozenLayer {
     /// The changes as one batch, in key order.
     pub fn to_batch(&self) -> WriteBatch {
-        self.changes()
-            .map(|(key, value)| (key.clone(), value.cloned()))
-            .collect()
+        let copy = |row: LayerRow<'_>| match row.to_pair() {
+            Some((key, value)) => (key, Some(value)),
+            None => (Bytes::copy_from_slice(row.key()), None),
+        };
+        self.changes().map(copy).collect()
     }
 
-    /// The changed keys in order, with their current values; `None` if they were removed.
-    pub fn changes(&self) -> impl Iterator<Item = (&Bytes, Option<&Bytes>)> {
+    /// The changed keys in order, with their current values.
+    pub(crate) fn changes(&self) -> impl Iterator<Item = LayerRow<'_>> {
         sort_aside(&self.layers);
         let ranges = self.layers.iter().map(|layer| layer.range(&[], None));
         let rows = LayerRows::new(ranges, Direction::Ascending);
-        preloaded(rows, |(key, value)| [Some(*key), *value])
+        preloaded(rows, |row| [Some(row.key()), row.value()])
     }
 
     /// Memory of the changes, bytes; see [`Layered::active_bytes`].
@@ -463,6 +489,7 @@ impl FrozenLayer {
 #[derive(Clone)]
 pub struct LayeredSnapshot {
     ordered: Layer,
+    runs: Option<Layer>,
     below: Arc<[Layer]>,
     base: Arc<dyn StoreSnapshot>,
     read_count: ReadCount,
@@ -476,7 +503,9 @@ impl LayeredSnapshot {
 
     /// The uppermost first.
     fn layers(&self) -> impl Iterator<Item = &Layer> {
-        std::iter::once(&self.ordered).chain(self.below.iter())
+        std::iter::once(&self.ordered)
+            .chain(&self.runs)
+            .chain(self.below.iter())
     }
 }
 
@@ -485,7 +514,7 @@ impl StoreSnapshot for LayeredSnapshot {
         self.read_count.add(1);
         let hash = hash_of_key(key);
         let changed = self.layers().find_map(|layer| layer.get(key, hash));
-        changed.map_or_else(|| self.base.get(key), |value| Ok(value.cloned()))
+        changed.map_or_else(|| self.base.get(key), |row| Ok(row.to_value()))
     }
 
     fn range<'a>(&'a self, lower: &[u8], upper: Option<&[u8]>, direction: Direction) -> RangeIter<'a> {

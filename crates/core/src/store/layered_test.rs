@@ -6,6 +6,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::store::MemoryStore;
+use crate::store::ordered_row::{PACKED_BYTES_MAX, PACKED_OVERHEAD_BYTES};
 
 type Model = BTreeMap<Bytes, Bytes>;
 
@@ -46,13 +47,19 @@ fn counted_bytes<N>(layered: &Layered<N>) -> usize {
     let ordered = Layer::Ordered(layered.ordered.clone());
     let sealed = &layered.below[..layered.below.len() - layered.frozen_count.unwrap_or(0)];
     // By key, because a range would sort.
-    let in_layers = sealed.iter().chain([&ordered]).flat_map(|layer| {
-        let entries = keys.iter().map(|key| (key, layer.get(key, hash_of_key(key))));
-        entries.filter_map(|(key, entry)| Some((key, entry?)))
+    let in_layers = (sealed.iter().chain([&ordered]))
+        .flat_map(|layer| keys.iter().filter_map(|key| layer.get(key, hash_of_key(key))));
+    let bytes = |row| match row {
+        LayerRow::Ordered(row) => row.bytes(),
+        LayerRow::Hot(row) => hot_bytes(&row.key, row.value.as_ref()),
+        LayerRow::Run(_) => 0,
+    };
+    let run_bytes = sealed.iter().map(|layer| match layer {
+        Layer::Runs(runs) => runs.bytes(),
+        _ => 0,
     });
-    (in_layers.chain(hot.map(|row| (&row.key, row.value.as_ref()))))
-        .map(|(key, value)| entry_bytes(key.len(), value))
-        .sum()
+    let row_bytes = in_layers.chain(hot.map(LayerRow::Hot)).map(bytes);
+    row_bytes.chain(run_bytes).sum::<usize>() + layered.runs.bytes()
 }
 
 /// The note of a row is its value, so that tests can compare it.
@@ -75,17 +82,17 @@ fn note(layered: &Layered<Bytes>, key: &Bytes) -> Option<Bytes> {
 fn the_uppermost_layer_decides() {
     let mut layered = layered();
     for (number, text) in [(0, "base"), (3, "base"), (6, "base"), (9, "base")] {
-        layered.put(key(number), value(text));
+        layered.put(&key(number), value(text));
     }
     let batch = layered.freeze().to_batch();
     layered.base().write(batch).unwrap();
     layered.thaw();
-    layered.put(key(3), value("frozen"));
-    layered.delete(key(6));
-    layered.put(key(9), value("frozen"));
+    layered.put(&key(3), value("frozen"));
+    layered.delete(&key(6));
+    layered.put(&key(9), value("frozen"));
     layered.freeze();
-    layered.put(key(6), value("active"));
-    layered.delete(key(9));
+    layered.put(&key(6), value("active"));
+    layered.delete(&key(9));
     let expected = [
         (key(0), value("base")),
         (key(3), value("frozen")),
@@ -99,7 +106,7 @@ fn the_uppermost_layer_decides() {
 #[test]
 fn hot_rows_are_above_the_ordered_ones_until_a_snapshot_folds_them() {
     let mut layered = layered();
-    layered.put(key(0), value("ordered"));
+    layered.put(&key(0), value("ordered"));
     put_hot(&mut layered, key(0), value("hot"));
     put_hot(&mut layered, key(3), value("hot"));
     assert_eq!(layered.get(&key(0)).unwrap(), Some(value("hot")));
@@ -113,10 +120,10 @@ fn hot_rows_are_above_the_ordered_ones_until_a_snapshot_folds_them() {
     assert_eq!(rows(&layered.snapshot(), &[], None, Direction::Ascending), expected);
     assert!(layered.hot.rows().is_empty());
     put_hot(&mut layered, key(0), value("hotter"));
-    layered.put(key(0), value("put"));
+    layered.put(&key(0), value("put"));
     assert_eq!(note(&layered, &key(0)), None, "a row written by `put` has no note");
     put_hot(&mut layered, key(3), value("hotter"));
-    layered.delete(key(3));
+    layered.delete(&key(3));
     assert_eq!(
         rows(&layered.snapshot(), &[], None, Direction::Ascending),
         [(key(0), value("put"))]
@@ -132,11 +139,11 @@ fn a_note_outlasts_snapshots_and_checkpoints_but_not_its_value() {
     let batch = layered.freeze().to_batch();
     layered.base().write(batch).unwrap();
     layered.thaw();
-    layered.delete(key(1));
+    layered.delete(&key(1));
     put_hot(&mut layered, key(2), value("between"));
     put_hot(&mut layered, key(2), value("new"));
     put_hot(&mut layered, key(3), value("new"));
-    layered.delete(key(3));
+    layered.delete(&key(3));
     let expected = [Some(value("old")), None, Some(value("new")), None];
     assert_eq!([0, 1, 2, 3].map(|number| note(&layered, &key(number))), expected);
     layered.snapshot();
@@ -199,17 +206,17 @@ fn a_full_table_of_hot_rows_is_sealed() {
 #[test]
 fn rows_deleted_before_the_next_checkpoint_are_not_written() {
     let mut layered = layered();
-    layered.put_new(key(0), value("short"));
-    layered.put_new(key(3), value("long"));
+    layered.put_new(&key(0), value("short"));
+    layered.put_new(&key(3), value("long"));
     assert_eq!(layered.get(&key(0)).unwrap(), Some(value("short")));
-    layered.delete(key(0));
+    layered.delete(&key(0));
     assert_eq!(layered.get(&key(0)).unwrap(), None);
     assert_eq!(layered.freeze().to_batch(), [(key(3), Some(value("long")))]);
     // The checkpoint in progress contains the row, so its deletion must be written too, even if the row is written
     // again.
-    layered.delete(key(3));
-    layered.put_new(key(3), value("again"));
-    layered.delete(key(3));
+    layered.delete(&key(3));
+    layered.put_new(&key(3), value("again"));
+    layered.delete(&key(3));
     layered.base().write(vec![(key(3), Some(value("long")))]).unwrap();
     layered.thaw();
     assert_eq!(layered.freeze().to_batch(), [(key(3), None)]);
@@ -218,25 +225,67 @@ fn rows_deleted_before_the_next_checkpoint_are_not_written() {
 #[test]
 fn delete_old_leaves_a_removal_unless_the_row_is_new() {
     let mut layered = layered();
-    layered.put_new(key(0), value("new"));
-    layered.put(key(3), value("changed"));
+    layered.put_new(&key(0), value("new"));
+    layered.put(&key(3), value("changed"));
     for number in [0, 3, 3] {
         layered.delete_old(&key(number));
     }
-    assert_eq!(layered.active_bytes(), entry_bytes(key(3).len(), None));
+    assert_eq!(layered.active_bytes(), key(3).len() + PACKED_OVERHEAD_BYTES);
     assert_eq!(layered.freeze().to_batch(), [(key(3), None)]);
 }
 
 #[test]
 fn byte_count_matches_the_rows() {
     let mut layered = layered();
-    layered.put(key(0), value("12345"));
-    assert_eq!(layered.active_bytes(), 1 + 5 + ENTRY_OVERHEAD_BYTES);
-    layered.put(key(0), value("1"));
-    assert_eq!(layered.active_bytes(), 1 + 1 + ENTRY_OVERHEAD_BYTES);
-    layered.delete(key(0));
-    assert_eq!(layered.active_bytes(), 1 + ENTRY_OVERHEAD_BYTES);
-    assert_eq!(layered.freeze().bytes(), 1 + ENTRY_OVERHEAD_BYTES);
+    layered.put(&key(0), value("12345"));
+    assert_eq!(layered.active_bytes(), 1 + 5 + PACKED_OVERHEAD_BYTES);
+    layered.put(&key(0), value("1"));
+    assert_eq!(layered.active_bytes(), 1 + 1 + PACKED_OVERHEAD_BYTES);
+    layered.delete(&key(0));
+    assert_eq!(layered.active_bytes(), 1 + PACKED_OVERHEAD_BYTES);
+    assert_eq!(layered.freeze().bytes(), 1 + PACKED_OVERHEAD_BYTES);
+    assert_eq!(layered.active_bytes(), 0);
+}
+
+#[test]
+fn replaced_large_values_count_while_the_tree_holds_them() {
+    let mut layered = layered();
+    let values: Vec<_> = (0..200).map(|_| Bytes::from(vec![0; 100 * PACKED_BYTES_MAX])).collect();
+    (0..200).for_each(|number| layered.put(&key(number), values[usize::from(number)].clone()));
+    (0..200).for_each(|number| layered.put(&key(number), Bytes::new()));
+    let held = values.iter().filter(|value| !value.is_unique()).count();
+    assert!((1..50).contains(&held), "{held}");
+    assert_eq!(layered.active_bytes() / values[0].len(), held);
+}
+
+#[test]
+fn a_new_row_stays_new_when_it_is_changed() {
+    let mut layered = layered();
+    layered.put_new(&key(0), value("first"));
+    layered.put(&key(0), value("second"));
+    assert_eq!(layered.get(&key(0)).unwrap(), Some(value("second")));
+    layered.delete(&key(0));
+    assert_eq!(layered.freeze().to_batch(), []);
+}
+
+/// Rows with these numbers, which must give keys of one length.
+fn run(numbers: &[u8], content: u8) -> Run {
+    let rows = numbers
+        .iter()
+        .flat_map(|number| [&key(*number)[..], &[content]].concat());
+    Run::new(&rows.collect::<Vec<_>>(), key(numbers[0]).len(), 1)
+}
+
+#[test]
+fn rows_deleted_from_the_front_of_a_run_are_not_written() {
+    let mut layered = layered();
+    layered.put_run(run(&[0, 3, 6, 9], b'x'));
+    assert!(layered.ordered.is_empty());
+    [0, 3, 9].iter().for_each(|number| layered.delete(&key(*number)));
+    let expected = [(key(6), Some(value("x"))), (key(9), None)];
+    assert_eq!(layered.freeze().to_batch(), expected);
+    layered.put_run(run(&[12, 15, 18, 21], b'x'));
+    [12, 15, 18, 21].iter().for_each(|number| layered.delete(&key(*number)));
     assert_eq!(layered.active_bytes(), 0);
 }
 
@@ -262,7 +311,7 @@ fn nothing_follows_an_error_of_the_base() {
     }
     let mut layered = layered();
     for number in [0, 6, 9] {
-        layered.put(key(number), Bytes::new());
+        layered.put(&key(number), Bytes::new());
     }
     let snapshot = LayeredSnapshot {
         base: Arc::new(Failing),
@@ -282,6 +331,7 @@ enum Step {
     PutHot(u8, u8),
     /// Puts a value if the key has none.
     PutNew(u8, u8),
+    PutRun(u8, usize, u8),
     Delete(u8),
     Freeze,
     Write,
@@ -295,6 +345,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         8 => (0..40_u8, any::<u8>()).prop_map(|(key, value)| Step::PutHot(key, value)),
         8 => (0..40_u8, any::<u8>()).prop_map(|(key, value)| Step::PutNew(key, value)),
         8 => (0..40_u8).prop_map(Step::Delete),
+        6 => (0..40_u8, 1..7_usize, any::<u8>()).prop_map(|(key, count, value)| Step::PutRun(key, count, value)),
         1 => Just(Step::Freeze),
         1 => Just(Step::Write),
         1 => Just(Step::Thaw),
@@ -322,7 +373,7 @@ proptest! {
         for step in steps {
             match step {
                 Step::Put(number, content) => {
-                    layered.put(key(number), Bytes::from(vec![content; usize::from(content % 5)]));
+                    layered.put(&key(number), Bytes::from(vec![content; usize::from(content % 5)]));
                     model.insert(key(number), Bytes::from(vec![content; usize::from(content % 5)]));
                 }
                 Step::PutHot(number, content) => {
@@ -330,15 +381,29 @@ proptest! {
                     model.insert(key(number), Bytes::from(vec![content; usize::from(content % 5)]));
                 }
                 Step::PutNew(number, content) if !model.contains_key(&key(number)) => {
-                    layered.put_new(key(number), Bytes::from(vec![content; usize::from(content % 5)]));
+                    layered.put_new(&key(number), Bytes::from(vec![content; usize::from(content % 5)]));
                     model.insert(key(number), Bytes::from(vec![content; usize::from(content % 5)]));
+                }
+                Step::PutRun(first, count, content) => {
+                    let is_new = |number: &u8| {
+                        let key = key(*number);
+                        !model.contains_key(&key) && !layered.is_hot_or_noted(&key, hash_of_key(&key))
+                    };
+                    let mut numbers: Vec<_> = (first..40).step_by(3).filter(is_new).take(count).collect();
+                    if content % 8 == 0 {
+                        numbers.reverse();
+                    }
+                    if !numbers.is_empty() {
+                        layered.put_run(run(&numbers, content));
+                    }
+                    model.extend(numbers.iter().map(|number| (key(*number), Bytes::from(vec![content]))));
                 }
                 Step::Delete(number) if number % 2 == 0 && !layered.is_hot_or_noted(&key(number), hash_of_key(&key(number))) => {
                     layered.delete_old(&key(number));
                     model.remove(&key(number));
                 }
                 Step::Delete(number) => {
-                    layered.delete(key(number));
+                    layered.delete(&key(number));
                     model.remove(&key(number));
                 }
                 Step::Freeze if !layered.is_frozen() => {
@@ -394,7 +459,7 @@ proptest! {
 #[test]
 fn lookups_and_the_rows_taken_from_ranges_are_counted() {
     let mut layered = layered();
-    (0..9).for_each(|number| layered.put(key(number), value("x")));
+    (0..9).for_each(|number| layered.put(&key(number), value("x")));
     let in_layer = layered.snapshot();
     let batch = layered.freeze().to_batch();
     layered.base().write(batch).unwrap();

@@ -35,10 +35,13 @@ impl<'a> Iterator for LayerRows<'a> {
     fn next(&mut self) -> Option<Self::Item> {
         let direction = self.direction;
         // Of equal rows, `min_by` returns the first.
-        let heads = self.ranges.iter().map(|(head, _)| *head);
-        let row = heads.min_by(|(one, _), (other, _)| compare(direction, one, other))?;
+        let heads = self.ranges.iter().map(|(head, _)| *head).enumerate();
+        let (first, row) = heads.min_by(|(_, one), (_, other)| compare(direction, one.key(), other.key()))?;
+        // The key of a single range is not loaded.
+        let mut index = 0;
         self.ranges.retain_mut(|(head, range)| {
-            let is_passed = std::ptr::eq(head.0, row.0) || head.0 == row.0;
+            let is_passed = index == first || head.key() == row.key();
+            index += 1;
             !is_passed || range.next(direction).map(|next| *head = next).is_some()
         });
         Some(row)
@@ -46,7 +49,7 @@ impl<'a> Iterator for LayerRows<'a> {
 }
 
 /// Compares two keys in the order of `direction`.
-fn compare(direction: Direction, one: &Bytes, other: &Bytes) -> Ordering {
+fn compare(direction: Direction, one: &[u8], other: &[u8]) -> Ordering {
     match direction {
         Direction::Ascending => one.cmp(other),
         Direction::Descending => other.cmp(one),
@@ -99,7 +102,7 @@ impl Iterator for Merge<'_> {
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
-            let Some((key, value)) = self.layers_head else {
+            let Some(row) = self.layers_head else {
                 return self.base_head.take().map(Ok).or_else(|| self.next_of_base());
             };
             if self.base_head.is_none() {
@@ -110,7 +113,7 @@ impl Iterator for Merge<'_> {
                 }
             }
             let order = match &self.base_head {
-                Some((base_key, _)) => compare(self.layers.direction, key, base_key),
+                Some((base_key, _)) => compare(self.layers.direction, row.key(), base_key),
                 None => Ordering::Less,
             };
             if order == Ordering::Greater {
@@ -120,8 +123,8 @@ impl Iterator for Merge<'_> {
                 self.base_head = None;
             }
             self.layers_head = self.layers.next();
-            if let Some(value) = value {
-                return Some(Ok((key.clone(), value.clone())));
+            if let Some(pair) = row.to_pair() {
+                return Some(Ok(pair));
             }
         }
     }

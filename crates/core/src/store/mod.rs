@@ -9,11 +9,12 @@
 mod counted;
 mod hot;
 mod layer;
-mod layer_key;
 mod layered;
 mod memory;
 mod merge;
 mod notes;
+mod ordered_row;
+mod runs;
 mod sorted;
 
 use bytes::Bytes;
@@ -21,6 +22,7 @@ use bytes::Bytes;
 pub use self::hot::{hash_of_key, seed_key_hashes};
 pub use self::layered::{FrozenLayer, Layered, LayeredSnapshot};
 pub use self::memory::MemoryStore;
+pub use self::runs::Run;
 pub use self::sorted::{SortedBatch, SortedChanges, TakeRow};
 pub(crate) use self::sorted::{batch_of, preloaded};
 

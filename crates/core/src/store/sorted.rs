@@ -68,7 +68,7 @@ impl SortedChanges for SortedBatch {
 /// memory: waiting for each in turn takes longer than writing it.
 pub(crate) fn preloaded<'a, T, const N: usize>(
     mut rows: impl Iterator<Item = T>,
-    parts: impl Fn(&T) -> [Option<&'a Bytes>; N],
+    parts: impl Fn(&T) -> [Option<&'a [u8]>; N],
 ) -> impl Iterator<Item = T> {
     let chunks = std::iter::from_fn(move || {
         let chunk: Vec<T> = rows.by_ref().take(PRELOADED_ROWS).collect();

@@ -91,7 +91,7 @@ impl State {
             let (key, value) = (past_key(topic, stored.stamp), stored.encode());
             change.version_bytes += (key.len() + value.len()) as u32;
             change.version_digest.replace_row(&key, None, Some(&value));
-            self.layer.put_new(key, value);
+            self.layer.put_new(&key, value);
         }
         self.unwritten_changes.entry(at).or_default().push(change);
     }
@@ -116,7 +116,7 @@ impl State {
     pub(super) fn put_page(&mut self, at: usize, changes: &[JournalChange]) {
         if let Some((key, value)) = encode_page(self.histories.0[at].id, changes) {
             self.replace_history_hash(at, None, Some(page_hash(&key, &value, changes)));
-            self.layer.put_new(key, value);
+            self.layer.put_new(&key, value);
         }
     }
 

@@ -126,10 +126,11 @@ impl State {
     }
 
     /// Replaces a row in the layer and in the digest.
-    pub(in crate::state) fn replace_row(&mut self, key: Bytes, old: Option<Bytes>, new: Option<Bytes>) {
+    pub(in crate::state) fn replace_row(&mut self, key: impl AsRef<[u8]>, old: Option<Bytes>, new: Option<Bytes>) {
+        let key = key.as_ref();
         self.position
             .session_digest
-            .replace_row(&key, old.as_deref(), new.as_deref());
+            .replace_row(key, old.as_deref(), new.as_deref());
         match (old, new) {
             (None, Some(new)) => self.layer.put_new(key, new),
             (Some(_), Some(new)) => self.layer.put(key, new),

@@ -102,8 +102,8 @@ impl State {
 
     fn store_secret(&mut self, name: &str, secret: &[u8]) {
         match secret {
-            [] => self.layer.delete(secret_key(name)),
-            _ => self.layer.put(secret_key(name), Bytes::copy_from_slice(secret)),
+            [] => self.layer.delete(&secret_key(name)),
+            _ => self.layer.put(&secret_key(name), Bytes::copy_from_slice(secret)),
         }
     }
 }
