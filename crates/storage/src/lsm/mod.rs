@@ -26,7 +26,8 @@ use banyan_core::store::{Replacement, SortedBatch, SortedChanges, Store, StoreEr
 use banyan_runtime::blocking;
 use bytes::Bytes;
 use fjall::compaction::Leveled;
-use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode};
+use fjall::config::CompressionPolicy;
+use fjall::{CompressionType, Database, Keyspace, KeyspaceCreateOptions, PersistMode};
 use parking_lot::{Mutex, RwLock};
 use rustix::process::{Resource, getrlimit};
 
@@ -179,7 +180,10 @@ fn open_database(directory: &Path, cache_bytes: u64, files_share: u64) -> fjall:
 /// Options for new contents. Existing contents keep the options that fjall has stored with them.
 fn state_options() -> KeyspaceCreateOptions {
     let leveled = Leveled::default().with_l0_threshold(TABLES_PER_COMPACTION);
-    KeyspaceCreateOptions::default().compaction_strategy(Arc::new(leveled))
+    // By default, new tables and the first level are not compressed. Under heavy writes they are several times the size of the state.
+    KeyspaceCreateOptions::default()
+        .compaction_strategy(Arc::new(leveled))
+        .data_block_compression_policy(CompressionPolicy::all(CompressionType::Lz4))
 }
 
 fn state_name(generation: u64) -> String {
@@ -419,6 +423,21 @@ mod tests {
         let all = pairs(store.snapshot().as_ref(), Direction::Ascending);
         assert_eq!(all.len(), count as usize - 1);
         assert_eq!(all[0], (key(1), Bytes::from("new")));
+    }
+
+    #[test]
+    fn new_tables_are_compressed_and_count_in_full_against_the_cache() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let cache_bytes = ingest::BATCH_BYTES_MIN as u64 / 2;
+        let store = LsmStore::open(directory.path(), cache_bytes).expect("opens");
+        assert!(!store.snapshot().may_block());
+        let value = Bytes::from(r#"{"celsius":21.5}"#.repeat(64));
+        let keys = (0..ingest::BATCH_BYTES_MIN / value.len()).map(|n| Bytes::copy_from_slice(&n.to_be_bytes()));
+        store
+            .write(keys.map(|key| (key, Some(value.clone()))).collect())
+            .expect("writes");
+        assert!((1..cache_bytes / 2).contains(&store.lsm().disk_space()));
+        assert!(store.snapshot().may_block());
     }
 
     #[test]

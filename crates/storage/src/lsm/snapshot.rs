@@ -11,9 +11,12 @@ use banyan_core::store::{Direction, RangeIter, StoreError, StoreSnapshot};
 use bytes::Bytes;
 use fjall::{Database, Keyspace, Snapshot};
 use lsm_tree::table::filter::standard_bloom::Builder as Filter;
-use lsm_tree::{AbstractTree, InternalValue, Memtable, SeqNo, Tree};
+use lsm_tree::{AbstractTree, InternalValue, Memtable, SeqNo, Table, Tree};
 
 use super::error::store_error;
+
+/// The size at which fjall ends a block of a table, before compression.
+const BLOCK_BYTES: u64 = 4096;
 
 // These are closures because `lsm_tree` does not export the types that they contain.
 /// Returns the rows between two bounds, without removals.
@@ -38,7 +41,7 @@ pub(super) struct LsmSnapshot {
 impl LsmSnapshot {
     /// A snapshot of `lsm`, which must not be written meanwhile. May wait for compaction.
     ///
-    /// Reads [may block](StoreSnapshot::may_block) unless the tables are smaller than `cached_bytes`.
+    /// Reads [may block](StoreSnapshot::may_block) unless the tables fit into a cache of `cached_bytes`.
     pub(super) fn new(database: &Database, lsm: &Keyspace, cached_bytes: u64) -> Self {
         let snapshot = database.snapshot();
         let seqno = snapshot.seqno();
@@ -50,12 +53,11 @@ impl LsmSnapshot {
             let bounds = (lower.map(<[u8]>::to_vec), upper.map(<[u8]>::to_vec));
             Box::new(Tree::create_internal_range(version.clone(), &bounds, seqno, None))
         });
-        let table_bytes = lsm.disk_space();
         Self {
             scan,
             lookup,
-            table_bytes,
-            may_block: table_bytes >= cached_bytes,
+            table_bytes: lsm.disk_space(),
+            may_block: uncompressed_bytes(lsm) >= cached_bytes,
             _snapshot: snapshot,
             _lsm: lsm.clone(),
         }
@@ -65,6 +67,17 @@ impl LsmSnapshot {
     pub(super) fn table_bytes(&self) -> u64 {
         self.table_bytes
     }
+}
+
+/// The least memory that the tables of `lsm` need in the cache.
+fn uncompressed_bytes(lsm: &Keyspace) -> u64 {
+    let bytes = |table: &Table| {
+        table
+            .metadata
+            .file_size
+            .max(table.metadata.data_block_count * BLOCK_BYTES)
+    };
+    lsm.tree.current_version().iter_tables().map(bytes).sum()
 }
 
 /// Searches `memtable`, then the current tables of `lsm` from new to old. Unlike a scan, this skips most tables by their filters.
