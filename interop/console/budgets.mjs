@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { text } from 'node:stream/consumers'
+import { setTimeout as pause } from 'node:timers/promises'
 
 import { becomes, eventually, range, report, ticks } from '../support/check.mjs'
 import { leaderOf } from '../support/cluster.mjs'
@@ -18,6 +19,8 @@ const RATE = Number(process.env.RATE ?? 10_000)
 const DURATION_S = Number(process.env.DURATION ?? 600)
 const ROUNDS = Number(process.env.ROUNDS ?? 9)
 const WARMUP_S = 1
+/** Time in which Chromium starts the processes of a new window and draws it, ms. */
+const WINDOW_MS = 1000
 /** Each has a hundredth of the topics. All changes are in the first. */
 const BRANCHES = range(100).map((index) => `site-${String(index).padStart(2, '0')}`)
 const SLOW_LINK = { offline: false, latency: 150, downloadThroughput: 200_000, uploadThroughput: 200_000 }
@@ -46,11 +49,12 @@ async function repeat(measure, rounds = ROUNDS) {
 }
 
 /**
- * Opens the console with an empty cache. Returns the times of the first paint, and of the first frame with `selector`.
+ * Opens the console with an empty cache, in a window that has been open for `waitMs`. Returns the times of the first paint, and of
+ * the first frame with `selector`.
  *
- * @type {(route: string, selector: string, link?: typeof SLOW_LINK) => Promise<number[]>}
+ * @type {(route: string, selector: string, options?: { link?: typeof SLOW_LINK, waitMs?: number }) => Promise<number[]>}
  */
-async function coldStart(route, selector, link) {
+async function coldStart(route, selector, { link, waitMs = WINDOW_MS } = {}) {
   const page = await openPage('about:blank')
   if (link) {
     const session = await page.context().newCDPSession(page)
@@ -61,6 +65,7 @@ async function coldStart(route, selector, link) {
     const check = () => requestAnimationFrame(document.querySelector(selector) ? () => performance.mark('shown') : check)
     check()
   }, selector)
+  await pause(waitMs)
   await page.goto(`${address}#/${route}`)
   // Polling from outside would take processor time from the page.
   const times = await page.evaluate(async () => {
@@ -103,10 +108,20 @@ async function measureFiles() {
   await closePages()
 }
 
+/** @type {(condition: string, waitMs: number) => Promise<void>} */
+async function reportStarts(condition, waitMs) {
+  const rounds = await repeat(() => coldStart('topics', '#row-20', { waitMs }))
+  for (const [index, name] of ['first paint', 'first rows'].entries())
+    report(
+      `${name} ${condition}, ms`,
+      rounds.map((times) => times[index]),
+    )
+}
+
 async function measureStarts() {
   for (const link of [undefined, SLOW_LINK]) {
     const where = link ? 'at 1.6 Mbit/s and 150 ms' : 'on loopback'
-    const times = await repeat(() => coldStart('topics', '#row-20', link))
+    const times = await repeat(() => coldStart('topics', '#row-20', { link }))
     report(
       `first paint ${where}, ms`,
       times.map(([paint]) => paint),
@@ -118,6 +133,7 @@ async function measureStarts() {
       link ? 2500 : 500,
     )
   }
+  await reportStarts('in a window that is still opening', 0)
   report('first paint of one line of text from the node, for comparison, ms', await repeat(paintText))
   const times = await repeat(() => coldStart('views/values', 'tbody tr:nth-child(200)'))
   report(
@@ -134,6 +150,7 @@ async function measureStarts() {
 
 async function paintText() {
   const page = await openPage('about:blank')
+  await pause(WINDOW_MS)
   await page.goto(`${nodes[0].url}/health/live`)
   const time = await page.evaluate(async () => {
     const read = () => performance.getEntriesByName('first-contentful-paint')[0]?.startTime
@@ -242,12 +259,7 @@ await write(nodes[0], wave)
 const busyRoute = `topics/${(await nodes[0].get('topics?limit=1')).items[0].topic}`
 
 await measureFailover()
-const quiet = await repeat(() => coldStart('topics', '#row-20'))
-for (const [index, name] of ['first paint', 'first rows'].entries())
-  report(
-    `${name} without changes, ms`,
-    quiet.map((times) => times[index]),
-  )
+await reportStarts('without changes', WINDOW_MS)
 const changes = startChanges(86_400)
 const [first, start] = [await nodes[0].get('children?limit=1'), performance.now()]
 await measureFiles()

@@ -8,7 +8,7 @@ import { becomes, eventually } from '../support/check.mjs'
 import { leaderOf } from '../support/cluster.mjs'
 import { call } from '../support/http.mjs'
 import { directory, freePort, launch, logTo } from '../support/sandbox.mjs'
-import { before, closePages, dialog, enter, fullyLoaded, go, openPage, press, row, see } from './support/browser.mjs'
+import { before, browser, closePages, dialog, enter, fullyLoaded, go, openPage, press, row, see } from './support/browser.mjs'
 import { numbered, startNodes, stored, untilAcquainted, write } from './support/data.mjs'
 
 const nodes = await startNodes()
@@ -122,6 +122,16 @@ test('behind nginx, under a path, the page outlives a node', async () => {
   await see(page, '0/s')
   await write(nodes[1], [{ topic: 'bell', payload: 'not buffered' }])
   await see(page, 'not buffered')
+})
+
+test('the page has its style behind a proxy with a stricter policy', async () => {
+  const context = await browser.newContext()
+  await context.route('**/console/', async (route) =>
+    route.fulfill({ response: await route.fetch(), headers: { 'Content-Security-Policy': "default-src 'self'" }, contentType: 'text/html' }),
+  )
+  const page = await context.newPage()
+  await page.goto(`${nodes[0].url}/console/`)
+  await becomes(() => page.evaluate(() => getComputedStyle(document.body).display), 'flex')
 })
 
 test('after an upgrade the page offers to reload', async () => {

@@ -89,6 +89,8 @@ on('unauthorized', async () => (await account()).signIn())
 on('account', () => showScreen({ isFresh: true }))
 addEventListener('hashchange', () => showScreen())
 
+// A proxy may add a content security policy that forbids the inserted style sheet.
+if (!document.styleSheets.length) document.head.append(h('link', { rel: 'stylesheet', href: import.meta.resolve('./style.css') }))
 if (parseAddress().name === 'topics') topics.prefetch()
 showTheme()
 showScreen()

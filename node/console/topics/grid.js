@@ -35,6 +35,7 @@ export class Grid {
   rows = []
   /** The index of the row that the keys act on. */
   #active = 0
+  #drawnCapacity = 0
   /** The topic that the panel shows. */
   selected = ''
 
@@ -50,7 +51,7 @@ export class Grid {
       this.draw()
       moved()
     }
-    new ResizeObserver(() => this.draw()).observe(this.element)
+    new ResizeObserver(() => this.capacity !== this.#drawnCapacity && this.draw()).observe(this.element)
   }
 
   /** @returns {Row | undefined} */
@@ -177,7 +178,8 @@ export class Grid {
   draw() {
     const titles = Object.keys(CELLS).filter((title) => !OPTIONAL.includes(title) || chosen.value.includes(title))
     const first = Math.max(0, this.#top - MARGIN_ROWS)
-    const drawn = this.rows.slice(first, this.#top + this.capacity + MARGIN_ROWS)
+    this.#drawnCapacity = this.capacity
+    const drawn = this.rows.slice(first, this.#top + this.#drawnCapacity + MARGIN_ROWS)
     render(
       this.#head,
       ['Name', ...titles].map((title) => h('div', { role: 'columnheader', 'data-title': title }, title)),

@@ -4,7 +4,7 @@ export const ABSENT = '–'
 
 /** @type {Intl.NumberFormatOptions} */
 const DIGITS = { maximumFractionDigits: 2, maximumSignificantDigits: 3, roundingPriority: 'morePrecision' }
-/** @type {Intl.NumberFormat | undefined} slow to create, and the first rows do not need it */
+/** @type {Intl.NumberFormat | undefined} slow to create, and the first screen does not need it */
 let numberFormat
 
 /** @typedef {(value: number | null | undefined) => string} Format */
@@ -23,7 +23,9 @@ const scaled = (step, units) =>
     return `${amount.toFixed(power && amount < 10 ? 1 : 0)} ${units[power]}`
   })
 
-export const number = orAbsent((value) => (numberFormat ??= new Intl.NumberFormat('en', DIGITS)).format(value))
+export const number = orAbsent((value) =>
+  /^\d{1,3}$/.test(String(value)) ? String(value) : (numberFormat ??= new Intl.NumberFormat('en', DIGITS)).format(value),
+)
 export const bytes = scaled(1024, ['B', 'KiB', 'MiB', 'GiB', 'TiB'])
 export const micros = scaled(1000, ['µs', 'ms', 's'])
 

@@ -12,16 +12,19 @@ use axum::http::{HeaderMap, Uri};
 use axum::response::{IntoResponse, Redirect, Response};
 use banyan_api::problem::ProblemKind;
 use banyan_runtime::blocking;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use ring::digest::{SHA256, digest};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::Http;
 use super::respond::gzip;
 use super::respond::problem::{Answer, Failure};
 
-/// The content security policy, up to the origins of the members. Without any trusted types, no text can become markup.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob:; base-uri 'none'; \
-    form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'; connect-src 'self'";
+/// The constant part of the content security policy. Without any trusted types, no text can become markup.
+const POLICY: &str = "default-src 'none'; script-src 'self'; img-src 'self' blob:; base-uri 'none'; \
+    form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
 
 /// The sources of the console.
 #[derive(Debug, Clone, Copy)]
@@ -58,10 +61,18 @@ pub(super) fn redirect(http: &Http, uri: &Uri, headers: &HeaderMap) -> Option<Re
     (is_meant && http.settings.console.is_some()).then(|| Redirect::temporary("console/").into_response())
 }
 
-pub(super) async fn page(State(http): State<Http>) -> Answer {
-    let (digest, html) = read(&http, "index.html").await?;
+pub(super) async fn page(State(http): State<Http>, request: HeaderMap) -> Answer {
+    let (digest, html) = read_text(&http, "index.html").await?;
+    let ((_, style), (_, icon)) = (
+        read_text(&http, "style.css").await?,
+        read_text(&http, "icon.svg").await?,
+    );
+    let html = (html.replace("DIGEST", &digest))
+        .replace("/* style.css */", &style)
+        .replace("<!-- icon.svg -->", &icon);
+    let policy = format!("{POLICY}; style-src 'self' '{}'; connect-src 'self'", style_hash(&html));
     let origins = http.service.history().origins().into_iter();
-    let policy = origins.fold(POLICY.to_owned(), |policy, origin| format!("{policy} {origin}"));
+    let policy = origins.fold(policy, |policy, origin| format!("{policy} {origin}"));
     let headers = [
         (CONTENT_TYPE, "text/html; charset=utf-8"),
         (CONTENT_SECURITY_POLICY, &policy),
@@ -69,7 +80,16 @@ pub(super) async fn page(State(http): State<Http>) -> Answer {
         (REFERRER_POLICY, "strict-origin"),
         (X_CONTENT_TYPE_OPTIONS, "nosniff"),
     ];
-    Ok((headers, String::from_utf8_lossy(&html).replace("DIGEST", &digest)).into_response())
+    Ok(gzip::if_accepted(&request, (headers, html).into_response()))
+}
+
+/// The source by which a content security policy permits the `style` element of `html`, and no other.
+fn style_hash(html: &str) -> String {
+    let element = html
+        .split_once("<style>")
+        .and_then(|(_, rest)| rest.split_once("</style>"));
+    let (style, _) = element.unwrap_or_default();
+    format!("sha256-{}", STANDARD.encode(digest(&SHA256, style.as_bytes())))
 }
 
 pub(super) async fn file(State(http): State<Http>, uri: Uri, request: HeaderMap) -> Answer {
@@ -91,6 +111,11 @@ pub(super) async fn file(State(http): State<Http>, uri: Uri, request: HeaderMap)
         (X_CONTENT_TYPE_OPTIONS, "nosniff"),
     ];
     Ok(gzip::if_accepted(&request, (headers, content).into_response()))
+}
+
+async fn read_text(http: &Http, name: &str) -> Result<(String, String), Failure> {
+    let (digest, content) = read(http, name).await?;
+    Ok((digest, String::from_utf8_lossy(&content).into_owned()))
 }
 
 async fn read(http: &Http, name: &str) -> Result<(String, Bytes), Failure> {

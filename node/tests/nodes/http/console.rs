@@ -34,6 +34,13 @@ fn files_are_cached_under_their_digest() {
 }
 
 #[test]
+fn the_page_contains_its_style_sheet_and_icon() {
+    let page = Node::start().get("/console/");
+    assert!(page.text().contains(include_str!("../../../console/style.css")));
+    assert!(page.text().contains(include_str!("../../../console/icon.svg")));
+}
+
+#[test]
 fn the_page_may_connect_to_members_only() {
     let nodes: [Node; 3] = Node::cluster();
     let origins = nodes.each_ref().map(|node| node.url.as_str());
