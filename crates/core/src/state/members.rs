@@ -274,7 +274,7 @@ impl State {
         let encoded = row.encode();
         let old = Arc::make_mut(&mut self.members).rows.insert(node_id, row);
         let old = old.map(|row| row.encode());
-        self.replace_member_row(member_key(node_id), old.as_ref(), Some(encoded));
+        self.replace_member_row(&member_key(node_id), old.as_ref(), Some(encoded));
     }
 
     fn set_token(&mut self, hash: TokenHash, row: Option<TokenRow>) {
@@ -284,22 +284,22 @@ impl State {
             None => tokens.remove(&hash),
         };
         self.replace_member_row(
-            token_key(&hash),
+            &token_key(&hash),
             old.map(|row| row.encode()).as_ref(),
             row.map(|row| row.encode()),
         );
     }
 
-    fn replace_member_row(&mut self, key: Bytes, old: Option<&Bytes>, new: Option<Bytes>) {
+    fn replace_member_row(&mut self, key: &[u8], old: Option<&Bytes>, new: Option<Bytes>) {
         if old == new.as_ref() {
             return;
         }
         self.position
             .session_digest
-            .replace_row(&key, old.map(|row| &row[..]), new.as_deref());
+            .replace_row(key, old.map(|row| &row[..]), new.as_deref());
         match new {
-            Some(new) => self.layer.put(&key, new),
-            None => self.layer.delete(&key),
+            Some(new) => self.layer.put(key, new),
+            None => self.layer.delete(key),
         }
     }
 

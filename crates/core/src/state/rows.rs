@@ -232,7 +232,7 @@ impl State {
     pub(super) fn store_tombstone(
         &mut self,
         topic: &TopicName,
-        key: TopicKey,
+        key: &TopicKey,
         current: &Current,
         tombstone: &Tombstone,
     ) -> Result<(), ApplyError> {
@@ -240,7 +240,7 @@ impl State {
         let stored = key.bytes.slice(1..);
         match current {
             Current::Record(old) => {
-                self.keep_superseded(topic, &key, &old.head)?;
+                self.keep_superseded(topic, key, &old.head)?;
                 self.recent.retire_record(&old.head);
                 if let Some(time) = old.head.expires_at_us {
                     self.layer.delete(&expiry_key(time, &stored));

@@ -187,7 +187,7 @@ impl State {
         };
         let kind = self.bury(
             &delete.topic,
-            key,
+            &key,
             &current,
             MessagePosition { revision, ordinal },
             deletion,
@@ -205,7 +205,7 @@ impl State {
     pub(super) fn bury(
         &mut self,
         topic: &TopicName,
-        key: TopicKey,
+        key: &TopicKey,
         current: &Current,
         position: MessagePosition,
         deletion: Deletion,
@@ -224,7 +224,7 @@ impl State {
             ),
         };
         if !(planted(Bug::Unrecorded) && position.ordinal > 0) {
-            self.record_change(topic, &key, current, version)?;
+            self.record_change(topic, key, current, version)?;
         }
         let tombstone = Tombstone {
             revision: position.revision,
@@ -283,7 +283,7 @@ impl State {
                     qos: 2,
                     cause: DeleteCause::Client,
                 };
-                let kind = self.bury(&topic, key, &current, MessagePosition { revision, ordinal }, deletion)?;
+                let kind = self.bury(&topic, &key, &current, MessagePosition { revision, ordinal }, deletion)?;
                 changes.push(Change {
                     revision,
                     ordinal,

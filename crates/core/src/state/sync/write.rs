@@ -138,7 +138,7 @@ impl State {
                 qos: QOS,
                 cause: DeleteCause::Client,
             };
-            self.bury(&topic, key, &current, MessagePosition { revision, ordinal }, deletion)?
+            self.bury(&topic, &key, &current, MessagePosition { revision, ordinal }, deletion)?
         };
         let change = Change {
             revision,
