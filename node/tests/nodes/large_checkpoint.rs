@@ -9,6 +9,7 @@ use banyan_mqtt::QoS;
 use banyan_testing::client::{Client, ConnectOptions, message};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::wait;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 const VALUE_BYTES: usize = 64 * 1024;
@@ -17,8 +18,10 @@ fn topic(number: usize) -> String {
     format!("large/{number}")
 }
 
+/// Text that does not compress, so that a table with one value is larger than it.
 fn value(number: usize) -> String {
-    format!("{number:08}").repeat(VALUE_BYTES / 8)
+    let word = |at: usize| xxh3_64_with_seed(&at.to_le_bytes(), number as u64);
+    (0..VALUE_BYTES / 16).map(|at| format!("{:016x}", word(at))).collect()
 }
 
 fn tables(data_dir: &Path) -> BTreeSet<PathBuf> {
@@ -31,7 +34,8 @@ fn tables(data_dir: &Path) -> BTreeSet<PathBuf> {
 
 #[test]
 fn acknowledged_writes_survive_kills_while_tables_are_written() {
-    let cluster = Cluster::start(1, &[("checkpoint_bytes", "16 MiB")]);
+    // Tables are written from 16 MiB on. With a short log, smaller checkpoints would come first.
+    let cluster = Cluster::start(1, &[("checkpoint_bytes", "17 MiB"), ("log_keep_bytes", "1 GiB")]);
     let mut acknowledged = 0;
     // A kill during the first table of a start, then during the second.
     for new_tables in [1, 2] {
