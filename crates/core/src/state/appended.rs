@@ -1,7 +1,7 @@
 //! New entries of backlogs that are not in the layer yet.
 //!
 //! Consecutive messages usually belong to different backlogs. So their entries are collected, and written backlog by backlog: then they
-//! take one place in the layer, as a [`Run`], and the size of each backlog is indexed once.
+//! take one place in the layer, as a [`Strip`], and the size of each backlog is indexed once.
 //!
 //! An entry is part of the digest at once. It is written before anything reads the rows or sizes of backlogs, so replicas may write it
 //! at different times.
@@ -10,7 +10,7 @@ use super::State;
 use super::digest::RowSum;
 use crate::keyspace::backlog::{BacklogEntry, BacklogName, BacklogRow, VALUE_BYTES};
 use crate::position::MessagePosition;
-use crate::store::Run;
+use crate::store::Strip;
 
 /// Size of the collected rows at which they are written: a few thousand, which take a millisecond or two.
 const BYTES_MAX: usize = 256 * 1024;
@@ -82,7 +82,7 @@ impl State {
                 backlog.tail = None;
             });
             let key_bytes = tail.rows.len() / tail.count - VALUE_BYTES;
-            self.layer.put_run(Run::new(&tail.rows, key_bytes, VALUE_BYTES));
+            self.layer.put_strip(Strip::new(&tail.rows, key_bytes, VALUE_BYTES));
         }
     }
 }

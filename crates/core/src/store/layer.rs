@@ -1,4 +1,4 @@
-//! One layer of changes, ordered, hashed or of runs.
+//! One layer of changes, ordered, hashed or of strips.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -11,14 +11,14 @@ use imbl::shared_ptr::DefaultSharedPtr;
 use super::Direction;
 use super::hot::{HotRow, RowsInOrder, SealedRows};
 use super::ordered_row::{OrderedRow, SearchKey};
-use super::runs::{RunRow, RunRows, Runs};
+use super::strips::{StripRow, StripRows, Strips};
 
 /// A changed key with its value, in any kind of layer.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum LayerRow<'a> {
     Ordered(&'a OrderedRow),
     Hot(&'a HotRow),
-    Run(RunRow<'a>),
+    Strip(StripRow<'a>),
 }
 
 impl<'a> LayerRow<'a> {
@@ -26,7 +26,7 @@ impl<'a> LayerRow<'a> {
         match self {
             Self::Ordered(row) => row.key(),
             Self::Hot(row) => &row.key,
-            Self::Run(row) => row.key(),
+            Self::Strip(row) => row.key(),
         }
     }
 
@@ -35,7 +35,7 @@ impl<'a> LayerRow<'a> {
         match self {
             Self::Ordered(row) => row.value(),
             Self::Hot(row) => row.value.as_deref(),
-            Self::Run(row) => Some(row.value()),
+            Self::Strip(row) => Some(row.value()),
         }
     }
 
@@ -43,7 +43,7 @@ impl<'a> LayerRow<'a> {
     pub(crate) fn to_value(self) -> Option<Bytes> {
         match self {
             Self::Hot(row) => row.value.clone(),
-            Self::Ordered(_) | Self::Run(_) => self.to_pair().map(|(_, value)| value),
+            Self::Ordered(_) | Self::Strip(_) => self.to_pair().map(|(_, value)| value),
         }
     }
 
@@ -52,7 +52,7 @@ impl<'a> LayerRow<'a> {
         match self {
             Self::Ordered(row) => row.to_pair(),
             Self::Hot(row) => row.value.clone().map(|value| (row.key.clone(), value)),
-            Self::Run(row) => Some(row.to_pair()),
+            Self::Strip(row) => Some(row.to_pair()),
         }
     }
 }
@@ -64,7 +64,7 @@ pub(super) type OrderedRows = OrdSet<OrderedRow>;
 pub(super) enum Layer {
     Ordered(OrderedRows),
     Hashed(Arc<SealedRows>),
-    Runs(Runs),
+    Strips(Strips),
 }
 
 impl Layer {
@@ -73,7 +73,7 @@ impl Layer {
         match self {
             Self::Ordered(rows) => rows.get(&SearchKey::new(key)).map(LayerRow::Ordered),
             Self::Hashed(rows) => rows.get(key, hash).map(LayerRow::Hot),
-            Self::Runs(runs) => runs.get(key).map(LayerRow::Run),
+            Self::Strips(strips) => strips.get(key).map(LayerRow::Strip),
         }
     }
 
@@ -85,13 +85,13 @@ impl Layer {
                 LayerRange::Ordered(rows.range((Bound::Included(SearchKey::new(lower)), upper)))
             }
             Self::Hashed(rows) => LayerRange::Hashed(rows.range(lower, upper)),
-            Self::Runs(runs) => LayerRange::Runs(runs.range(lower, upper)),
+            Self::Strips(strips) => LayerRange::Strips(strips.range(lower, upper)),
         }
     }
 
     pub(super) fn hashed(&self) -> Option<&SealedRows> {
         match self {
-            Self::Ordered(_) | Self::Runs(_) => None,
+            Self::Ordered(_) | Self::Strips(_) => None,
             Self::Hashed(rows) => Some(rows),
         }
     }
@@ -101,7 +101,7 @@ impl Layer {
 pub(super) enum LayerRange<'a> {
     Ordered(RangedIter<'a, OrderedRow, DefaultSharedPtr>),
     Hashed(RowsInOrder<'a>),
-    Runs(RunRows<'a>),
+    Strips(StripRows<'a>),
 }
 
 impl<'a> LayerRange<'a> {
@@ -109,7 +109,7 @@ impl<'a> LayerRange<'a> {
         match self {
             Self::Ordered(rows) => step(rows, direction).map(LayerRow::Ordered),
             Self::Hashed(rows) => step(rows, direction).map(LayerRow::Hot),
-            Self::Runs(rows) => step(rows, direction).map(LayerRow::Run),
+            Self::Strips(rows) => step(rows, direction).map(LayerRow::Strip),
         }
     }
 }

@@ -3,7 +3,7 @@
 //! ```text
 //!   put_hot ──────► hot rows          a hash table
 //!   put, delete ──► ordered rows      a persistent map
-//!   put_run ──────► runs              new rows side by side
+//!   put_strip ────► strips            new rows side by side
 //!                   sealed layers     earlier rows of these three kinds since the last freeze; usually none
 //!                   frozen layers     being written to the store as one checkpoint
 //!                   base              the store
@@ -39,15 +39,15 @@ use super::hot::{HotRows, SealedRows, hash_of_key};
 use super::layer::{Layer, LayerRow, OrderedRows};
 use super::merge::{LayerRows, Merge};
 use super::notes::Notes;
-use super::ordered_row::{OrderedRow, Presence, SEPARATE_OVERHEAD_BYTES, SearchKey};
-use super::runs::{Run, Runs};
+use super::ordered_row::{OrderedRow, RowState, SEPARATE_OVERHEAD_BYTES, SearchKey};
+use super::strips::{Strip, Strips};
 use super::{Direction, RangeIter, Store, StoreError, StoreSnapshot, WriteBatch, preloaded};
 
 /// Every read passes all layers, so from this many sealed ones on a checkpoint is due.
 const SEALED_LAYERS_MANY: usize = 16;
 
-/// Fewer rows are not worth a run.
-const RUN_ROWS_MIN: usize = 4;
+/// Fewer rows are not worth a strip.
+const STRIP_ROWS_MIN: usize = 4;
 
 /// Numbers of hot rows.
 #[derive(Debug, Clone, Copy)]
@@ -77,7 +77,7 @@ pub struct Layered<N = ()> {
     /// Notes of all other rows.
     notes: Notes<N>,
     ordered: OrderedRows,
-    runs: Runs,
+    strips: Strips,
     /// The sealed and the frozen layers, the uppermost first.
     below: Arc<[Layer]>,
     /// How many of those are frozen; `None` without a checkpoint in progress.
@@ -102,7 +102,7 @@ impl<N> Layered<N> {
             hot_note_count: 0,
             notes: Notes::new(0),
             ordered: OrderedRows::new(),
-            runs: Runs::default(),
+            strips: Strips::default(),
             below: Arc::default(),
             frozen_count: None,
             active_bytes: 0,
@@ -146,7 +146,7 @@ impl<N> Layered<N> {
     fn change(&self, key: &[u8], hash: u64) -> Option<LayerRow<'_>> {
         (self.hot.get(key, hash).map(LayerRow::Hot))
             .or_else(|| self.ordered.get(&SearchKey::new(key)).map(LayerRow::Ordered))
-            .or_else(|| self.runs.get(key).map(LayerRow::Run))
+            .or_else(|| self.strips.get(key).map(LayerRow::Strip))
             .or_else(|| self.below.iter().find_map(|layer| layer.get(key, hash)))
     }
 
@@ -211,8 +211,8 @@ impl<N> Layered<N> {
         if let Some(at) = self.forget_note(key) {
             return self.replace_hot(at, Some(value));
         }
-        if self.insert(OrderedRow::new(key, Presence::Value, value.clone())) == Some(Presence::New) {
-            self.insert(OrderedRow::new(key, Presence::New, value));
+        if self.insert(OrderedRow::new(key, RowState::Value, value.clone())) == Some(RowState::New) {
+            self.insert(OrderedRow::new(key, RowState::New, value));
         }
     }
 
@@ -227,30 +227,30 @@ impl<N> Layered<N> {
             return self.replace_hot(at, Some(value));
         }
         // If this layer contains the key as removed, the layers below may still have a value. That is too rare to search for it first.
-        if self.insert(OrderedRow::new(key, Presence::New, value)).is_some() {
+        if self.insert(OrderedRow::new(key, RowState::New, value)).is_some() {
             let value = self.ordered.get(&SearchKey::new(key)).and_then(OrderedRow::to_pair);
             let (_, value) = value.expect("the row was just inserted");
-            self.insert(OrderedRow::new(key, Presence::Value, value));
+            self.insert(OrderedRow::new(key, RowState::Value, value));
         }
     }
 
-    /// As [`put_new`](Self::put_new) for each row of `run`, none of which may be hot. Takes less time and memory if their keys increase.
-    pub fn put_run(&mut self, run: Run) {
-        let (first, last) = run.ends();
-        // A removal among the ordered rows would hide a row of the run.
+    /// As [`put_new`](Self::put_new) for each row of `strip`, none of which may be hot. Takes less time and memory if their keys increase.
+    pub fn put_strip(&mut self, strip: Strip) {
+        let (first, last) = strip.ends();
+        // A removal among the ordered rows would hide a row of the strip.
         let is_clear = || {
             self.ordered
                 .range(SearchKey::new(first)..=SearchKey::new(last))
                 .next()
                 .is_none()
         };
-        if run.count() >= RUN_ROWS_MIN && self.runs.fits(&run) && is_clear() {
-            debug_assert!(run.rows().all(|row| {
+        if strip.count() >= STRIP_ROWS_MIN && self.strips.fits(&strip) && is_clear() {
+            debug_assert!(strip.rows().all(|row| {
                 self.get(row.key()) == Ok(None) && !self.is_hot_or_noted(row.key(), hash_of_key(row.key()))
             }));
-            self.active_bytes += self.runs.insert(run);
+            self.active_bytes += self.strips.insert(strip);
         } else {
-            run.rows().for_each(|row| self.put_new(row.key(), row.to_pair().1));
+            strip.rows().for_each(|row| self.put_new(row.key(), row.to_pair().1));
         }
     }
 
@@ -283,16 +283,16 @@ impl<N> Layered<N> {
             return self.replace_hot(at, None);
         }
         match self.remove(key) {
-            Some(Presence::New) => {}
-            None if let Some(freed_bytes) = self.runs.remove_first(key) => self.active_bytes -= freed_bytes,
-            _ => _ = self.insert(OrderedRow::new(key, Presence::Removed, Bytes::new())),
+            Some(RowState::New) => {}
+            None if let Some(freed_bytes) = self.strips.remove_first(key) => self.active_bytes -= freed_bytes,
+            _ => _ = self.insert(OrderedRow::new(key, RowState::Removed, Bytes::new())),
         }
     }
 
     /// As [`delete`](Self::delete), for a row that is neither hot nor noted. Searches once instead of twice, unless the row is new.
     pub fn delete_old(&mut self, key: &[u8]) {
         debug_assert!(!self.is_hot_or_noted(key, hash_of_key(key)));
-        if self.insert(OrderedRow::new(key, Presence::Removed, Bytes::new())) == Some(Presence::New) {
+        if self.insert(OrderedRow::new(key, RowState::Removed, Bytes::new())) == Some(RowState::New) {
             self.remove(key);
         }
     }
@@ -310,23 +310,23 @@ impl<N> Layered<N> {
         self.active_bytes -= self.hot.replace(at, value).map_or(0, |former| former.len());
     }
 
-    /// Adds `row` to the ordered rows, and returns the presence of the one that it replaces.
-    fn insert(&mut self, row: OrderedRow) -> Option<Presence> {
+    /// Adds `row` to the ordered rows, and returns the state of the one that it replaces.
+    fn insert(&mut self, row: OrderedRow) -> Option<RowState> {
         self.active_bytes += row.bytes();
         let former = self.ordered.insert(row)?;
         Some(self.release(former))
     }
 
-    /// Removes `key` from the ordered rows, and returns its presence.
-    fn remove(&mut self, key: &[u8]) -> Option<Presence> {
+    /// Removes `key` from the ordered rows, and returns its state.
+    fn remove(&mut self, key: &[u8]) -> Option<RowState> {
         let former = self.ordered.remove(&SearchKey::new(key))?;
         Some(self.release(former))
     }
 
-    fn release(&mut self, row: OrderedRow) -> Presence {
-        let presence = row.presence();
+    fn release(&mut self, row: OrderedRow) -> RowState {
+        let state = row.state();
         self.active_bytes -= row.release();
-        presence
+        state
     }
 
     /// Moves the hot rows to the ordered rows.
@@ -335,13 +335,13 @@ impl<N> Layered<N> {
         let mut hot = std::mem::take(&mut self.hot);
         for row in hot.drain() {
             self.active_bytes -= hot_bytes(&row.key, row.value.as_ref());
-            let presence = row.value.as_ref().map_or(Presence::Removed, |_| Presence::Value);
-            self.insert(OrderedRow::new(&row.key, presence, row.value.unwrap_or_default()));
+            let state = row.value.as_ref().map_or(RowState::Removed, |_| RowState::Value);
+            self.insert(OrderedRow::new(&row.key, state, row.value.unwrap_or_default()));
         }
         self.hot = hot;
     }
 
-    /// Turns the hot rows, the ordered rows and the runs into layers that no longer change.
+    /// Turns the hot rows, the ordered rows and the strips into layers that no longer change.
     fn seal(&mut self) {
         self.cache_hot_notes();
         let next = HotRows::with_capacity(self.hot.rows().len());
@@ -351,8 +351,8 @@ impl<N> Layered<N> {
         );
         let hot = (!hot.rows().is_empty()).then(|| Layer::Hashed(Arc::new(SealedRows::new(hot))));
         let ordered = (!ordered.is_empty()).then_some(Layer::Ordered(ordered));
-        let runs = (!self.runs.is_empty()).then(|| Layer::Runs(std::mem::take(&mut self.runs)));
-        let layers = [hot, ordered, runs]
+        let strips = (!self.strips.is_empty()).then(|| Layer::Strips(std::mem::take(&mut self.strips)));
+        let layers = [hot, ordered, strips]
             .into_iter()
             .flatten()
             .chain(self.below.iter().cloned());
@@ -382,7 +382,7 @@ impl<N> Layered<N> {
     pub fn settled_snapshot(&self) -> LayeredSnapshot {
         LayeredSnapshot {
             ordered: Layer::Ordered(self.ordered.clone()),
-            runs: (!self.runs.is_empty()).then(|| Layer::Runs(self.runs.clone())),
+            strips: (!self.strips.is_empty()).then(|| Layer::Strips(self.strips.clone())),
             below: Arc::clone(&self.below),
             base: Arc::clone(&self.base_snapshot),
             read_count: self.read_count.clone(),
@@ -489,7 +489,7 @@ impl FrozenLayer {
 #[derive(Clone)]
 pub struct LayeredSnapshot {
     ordered: Layer,
-    runs: Option<Layer>,
+    strips: Option<Layer>,
     below: Arc<[Layer]>,
     base: Arc<dyn StoreSnapshot>,
     read_count: ReadCount,
@@ -504,7 +504,7 @@ impl LayeredSnapshot {
     /// The uppermost first.
     fn layers(&self) -> impl Iterator<Item = &Layer> {
         std::iter::once(&self.ordered)
-            .chain(&self.runs)
+            .chain(&self.strips)
             .chain(self.below.iter())
     }
 }

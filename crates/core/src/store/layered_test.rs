@@ -52,14 +52,14 @@ fn counted_bytes<N>(layered: &Layered<N>) -> usize {
     let bytes = |row| match row {
         LayerRow::Ordered(row) => row.bytes(),
         LayerRow::Hot(row) => hot_bytes(&row.key, row.value.as_ref()),
-        LayerRow::Run(_) => 0,
+        LayerRow::Strip(_) => 0,
     };
-    let run_bytes = sealed.iter().map(|layer| match layer {
-        Layer::Runs(runs) => runs.bytes(),
+    let strip_bytes = sealed.iter().map(|layer| match layer {
+        Layer::Strips(strips) => strips.bytes(),
         _ => 0,
     });
     let row_bytes = in_layers.chain(hot.map(LayerRow::Hot)).map(bytes);
-    row_bytes.chain(run_bytes).sum::<usize>() + layered.runs.bytes()
+    row_bytes.chain(strip_bytes).sum::<usize>() + layered.strips.bytes()
 }
 
 /// The note of a row is its value, so that tests can compare it.
@@ -269,22 +269,22 @@ fn a_new_row_stays_new_when_it_is_changed() {
 }
 
 /// Rows with these numbers, which must give keys of one length.
-fn run(numbers: &[u8], content: u8) -> Run {
+fn strip(numbers: &[u8], content: u8) -> Strip {
     let rows = numbers
         .iter()
         .flat_map(|number| [&key(*number)[..], &[content]].concat());
-    Run::new(&rows.collect::<Vec<_>>(), key(numbers[0]).len(), 1)
+    Strip::new(&rows.collect::<Vec<_>>(), key(numbers[0]).len(), 1)
 }
 
 #[test]
-fn rows_deleted_from_the_front_of_a_run_are_not_written() {
+fn rows_deleted_from_the_front_of_a_strip_are_not_written() {
     let mut layered = layered();
-    layered.put_run(run(&[0, 3, 6, 9], b'x'));
+    layered.put_strip(strip(&[0, 3, 6, 9], b'x'));
     assert!(layered.ordered.is_empty());
     [0, 3, 9].iter().for_each(|number| layered.delete(&key(*number)));
     let expected = [(key(6), Some(value("x"))), (key(9), None)];
     assert_eq!(layered.freeze().to_batch(), expected);
-    layered.put_run(run(&[12, 15, 18, 21], b'x'));
+    layered.put_strip(strip(&[12, 15, 18, 21], b'x'));
     [12, 15, 18, 21].iter().for_each(|number| layered.delete(&key(*number)));
     assert_eq!(layered.active_bytes(), 0);
 }
@@ -331,7 +331,7 @@ enum Step {
     PutHot(u8, u8),
     /// Puts a value if the key has none.
     PutNew(u8, u8),
-    PutRun(u8, usize, u8),
+    PutStrip(u8, usize, u8),
     Delete(u8),
     Freeze,
     Write,
@@ -345,7 +345,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         8 => (0..40_u8, any::<u8>()).prop_map(|(key, value)| Step::PutHot(key, value)),
         8 => (0..40_u8, any::<u8>()).prop_map(|(key, value)| Step::PutNew(key, value)),
         8 => (0..40_u8).prop_map(Step::Delete),
-        6 => (0..40_u8, 1..7_usize, any::<u8>()).prop_map(|(key, count, value)| Step::PutRun(key, count, value)),
+        6 => (0..40_u8, 1..7_usize, any::<u8>()).prop_map(|(key, count, value)| Step::PutStrip(key, count, value)),
         1 => Just(Step::Freeze),
         1 => Just(Step::Write),
         1 => Just(Step::Thaw),
@@ -384,7 +384,7 @@ proptest! {
                     layered.put_new(&key(number), Bytes::from(vec![content; usize::from(content % 5)]));
                     model.insert(key(number), Bytes::from(vec![content; usize::from(content % 5)]));
                 }
-                Step::PutRun(first, count, content) => {
+                Step::PutStrip(first, count, content) => {
                     let is_new = |number: &u8| {
                         let key = key(*number);
                         !model.contains_key(&key) && !layered.is_hot_or_noted(&key, hash_of_key(&key))
@@ -394,7 +394,7 @@ proptest! {
                         numbers.reverse();
                     }
                     if !numbers.is_empty() {
-                        layered.put_run(run(&numbers, content));
+                        layered.put_strip(strip(&numbers, content));
                     }
                     model.extend(numbers.iter().map(|number| (key(*number), Bytes::from(vec![content]))));
                 }

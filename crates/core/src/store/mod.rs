@@ -14,17 +14,17 @@ mod memory;
 mod merge;
 mod notes;
 mod ordered_row;
-mod runs;
 mod sorted;
+mod strips;
 
 use bytes::Bytes;
 
 pub use self::hot::{hash_of_key, seed_key_hashes};
 pub use self::layered::{FrozenLayer, Layered, LayeredSnapshot};
 pub use self::memory::MemoryStore;
-pub use self::runs::Run;
 pub use self::sorted::{SortedBatch, SortedChanges, TakeRow};
 pub(crate) use self::sorted::{batch_of, preloaded};
+pub use self::strips::Strip;
 
 /// The result of reading a range: keys and values in key order, or the error that ends the iteration.
 pub type RangeIter<'a> = Box<dyn Iterator<Item = Result<(Bytes, Bytes), StoreError>> + 'a>;

@@ -13,7 +13,7 @@ use equivalent::{Comparable, Equivalent};
 const HEAD_BYTES: usize = 16;
 /// A key and a value of up to this size together are copied into one allocation.
 pub(super) const PACKED_BYTES_MAX: usize = 512;
-/// The [`Presence`] and the length of the key (u16).
+/// The [`RowState`] and the length of the key (u16).
 const PACKED_HEADER_BYTES: usize = 3;
 /// Memory of a packed row in addition to its key and value, bytes: its share of a node, and the overhead of its allocation.
 pub(super) const PACKED_OVERHEAD_BYTES: usize = 96;
@@ -22,7 +22,7 @@ pub(super) const SEPARATE_OVERHEAD_BYTES: usize = 160;
 
 /// Whether a key has a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Presence {
+pub(super) enum RowState {
     /// It has one.
     Value,
     /// It has one, and does not exist below this layer: if it is removed, the row is dropped.
@@ -50,24 +50,24 @@ enum Body {
 
 #[derive(Debug)]
 struct LargeRow {
-    presence: Presence,
+    state: RowState,
     key: Bytes,
     value: Bytes,
 }
 
 impl OrderedRow {
     /// The `value` of a removed key is empty. A large one is stored without copying.
-    pub(super) fn new(key: &[u8], presence: Presence, value: Bytes) -> Self {
+    pub(super) fn new(key: &[u8], state: RowState, value: Bytes) -> Self {
         let body = if key.len() + value.len() <= PACKED_BYTES_MAX {
             let mut packed = [0; PACKED_HEADER_BYTES + PACKED_BYTES_MAX];
             let (value_at, [low, high]) = (PACKED_HEADER_BYTES + key.len(), (key.len() as u16).to_le_bytes());
-            packed[..PACKED_HEADER_BYTES].copy_from_slice(&[presence as u8, low, high]);
+            packed[..PACKED_HEADER_BYTES].copy_from_slice(&[state as u8, low, high]);
             packed[PACKED_HEADER_BYTES..value_at].copy_from_slice(key);
             packed[value_at..value_at + value.len()].copy_from_slice(&value);
             Body::Packed(packed[..value_at + value.len()].into())
         } else {
             let key = Bytes::copy_from_slice(key);
-            Body::Large(Arc::new(LargeRow { presence, key, value }))
+            Body::Large(Arc::new(LargeRow { state, key, value }))
         };
         let head = head_of(key);
         Self { head, body }
@@ -85,10 +85,10 @@ impl OrderedRow {
         }
     }
 
-    pub(super) fn presence(&self) -> Presence {
+    pub(super) fn state(&self) -> RowState {
         match &self.body {
-            Body::Packed(packed) => [Presence::Value, Presence::New, Presence::Removed][usize::from(packed[0])],
-            Body::Large(row) => row.presence,
+            Body::Packed(packed) => [RowState::Value, RowState::New, RowState::Removed][usize::from(packed[0])],
+            Body::Large(row) => row.state,
         }
     }
 
@@ -99,12 +99,12 @@ impl OrderedRow {
 
     /// `None` if the key is removed.
     pub(super) fn value(&self) -> Option<&[u8]> {
-        (self.presence() != Presence::Removed).then(|| self.parts().1)
+        (self.state() != RowState::Removed).then(|| self.parts().1)
     }
 
     /// Key and value, without copying them; `None` if the key is removed.
     pub(super) fn to_pair(&self) -> Option<(Bytes, Bytes)> {
-        (self.presence() != Presence::Removed).then(|| match &self.body {
+        (self.state() != RowState::Removed).then(|| match &self.body {
             Body::Packed(packed) => {
                 let mut value = Bytes::from_owner(Arc::clone(packed));
                 value.advance(PACKED_HEADER_BYTES);
@@ -197,7 +197,7 @@ mod tests {
         let ends: [&[u8]; 5] = [b"", b"\x01", b"\x01\0", b"\x01\xFF", b"\xFF"];
         let lengths = (0..=HEAD_BYTES + 1).chain([PACKED_BYTES_MAX - 1]);
         let keys: Vec<_> = (lengths.flat_map(|zeros| ends.map(|end| [&vec![0; zeros], end].concat()))).collect();
-        let row = |key: &[u8]| OrderedRow::new(key, Presence::Value, Bytes::from_static(b"\x01"));
+        let row = |key: &[u8]| OrderedRow::new(key, RowState::Value, Bytes::from_static(b"\x01"));
         for one in &keys {
             for other in &keys {
                 assert_eq!(row(one).cmp(&row(other)), one.cmp(other));
@@ -211,15 +211,12 @@ mod tests {
         let sizes = [0, 1, 255, 256, 257, PACKED_BYTES_MAX, PACKED_BYTES_MAX + 1];
         for (key_bytes, value_bytes) in sizes.into_iter().flat_map(|key| sizes.map(|value| (key, value))) {
             let (key, value) = (Bytes::from(vec![1; key_bytes]), Bytes::from(vec![2; value_bytes]));
-            for presence in [Presence::Value, Presence::New] {
-                let row = OrderedRow::new(&key, presence, value.clone());
-                assert_eq!(
-                    (row.presence(), row.key(), row.value()),
-                    (presence, &*key, Some(&*value))
-                );
+            for state in [RowState::Value, RowState::New] {
+                let row = OrderedRow::new(&key, state, value.clone());
+                assert_eq!((row.state(), row.key(), row.value()), (state, &*key, Some(&*value)));
                 assert_eq!(row.to_pair(), Some((key.clone(), value.clone())));
             }
-            let removed = OrderedRow::new(&key, Presence::Removed, Bytes::new());
+            let removed = OrderedRow::new(&key, RowState::Removed, Bytes::new());
             assert_eq!((removed.key(), removed.value(), removed.to_pair()), (&*key, None, None));
         }
     }

@@ -1,19 +1,19 @@
 //! New rows that arrive together and in order, such as the entries of one backlog.
 //!
-//! A *run* keeps them side by side in one buffer, and takes one place in a tree. Such rows are mostly deleted in the same order, which only
-//! shortens their run.
+//! A *strip* keeps them side by side in one buffer, and takes one place in a tree. Such rows are mostly deleted in the same order, which only
+//! shortens their strip.
 
 use std::ops::Bound;
 
 use bytes::{Buf, Bytes};
 use imbl::OrdMap;
 
-/// Memory of a run in addition to its rows, bytes.
-const RUN_OVERHEAD_BYTES: usize = 256;
+/// Memory of a strip in addition to its rows, bytes.
+const STRIP_OVERHEAD_BYTES: usize = 256;
 
 /// At least one row. All keys have the same size, and so have all values.
 #[derive(Debug, Clone)]
-pub struct Run {
+pub struct Strip {
     /// Keys and values, one after another.
     rows: Bytes,
     key_bytes: usize,
@@ -22,14 +22,14 @@ pub struct Run {
     bytes: usize,
 }
 
-/// A row of a run.
+/// A row of a strip.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct RunRow<'a> {
-    run: &'a Run,
+pub(crate) struct StripRow<'a> {
+    strip: &'a Strip,
     index: usize,
 }
 
-impl Run {
+impl Strip {
     /// Copies `rows`: keys of `key_bytes`, each followed by a value of `value_bytes`.
     ///
     /// # Panics
@@ -39,13 +39,13 @@ impl Run {
         let row_bytes = key_bytes + value_bytes;
         assert!(
             !rows.is_empty() && rows.len().is_multiple_of(row_bytes),
-            "a run consists of whole rows"
+            "a strip consists of whole rows"
         );
         Self {
             rows: Bytes::copy_from_slice(rows),
             key_bytes,
             row_bytes,
-            bytes: rows.len() + RUN_OVERHEAD_BYTES,
+            bytes: rows.len() + STRIP_OVERHEAD_BYTES,
         }
     }
 
@@ -53,11 +53,11 @@ impl Run {
         self.rows.len() / self.row_bytes
     }
 
-    fn row(&self, index: usize) -> RunRow<'_> {
-        RunRow { run: self, index }
+    fn row(&self, index: usize) -> StripRow<'_> {
+        StripRow { strip: self, index }
     }
 
-    pub(super) fn rows(&self) -> impl Iterator<Item = RunRow<'_>> {
+    pub(super) fn rows(&self) -> impl Iterator<Item = StripRow<'_>> {
         (0..self.count()).map(|index| self.row(index))
     }
 
@@ -80,84 +80,84 @@ impl Run {
     }
 }
 
-impl<'a> RunRow<'a> {
+impl<'a> StripRow<'a> {
     fn bytes(self) -> &'a [u8] {
-        &self.run.rows[self.index * self.run.row_bytes..][..self.run.row_bytes]
+        &self.strip.rows[self.index * self.strip.row_bytes..][..self.strip.row_bytes]
     }
 
     pub(super) fn key(self) -> &'a [u8] {
-        &self.bytes()[..self.run.key_bytes]
+        &self.bytes()[..self.strip.key_bytes]
     }
 
     pub(super) fn value(self) -> &'a [u8] {
-        &self.bytes()[self.run.key_bytes..]
+        &self.bytes()[self.strip.key_bytes..]
     }
 
     /// Key and value, without copying them.
     pub(super) fn to_pair(self) -> (Bytes, Bytes) {
-        let rows = &self.run.rows;
+        let rows = &self.strip.rows;
         (rows.slice_ref(self.key()), rows.slice_ref(self.value()))
     }
 }
 
-/// A range of [`Runs`].
-pub(super) type RunRows<'a> = Box<dyn DoubleEndedIterator<Item = RunRow<'a>> + 'a>;
+/// A range of [`Strips`].
+pub(super) type StripRows<'a> = Box<dyn DoubleEndedIterator<Item = StripRow<'a>> + 'a>;
 
-/// Runs that do not overlap, by their last keys. Cheap to clone.
+/// Strips that do not overlap, by their last keys. Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Runs(OrdMap<Bytes, Run>);
+pub(super) struct Strips(OrdMap<Bytes, Strip>);
 
-impl Runs {
+impl Strips {
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Whether the keys of `run` increase, and no other run reaches between them.
-    pub(super) fn fits(&self, run: &Run) -> bool {
-        let (first, last) = run.ends();
-        run.rows().is_sorted_by(|one, next| one.key() < next.key())
+    /// Whether the keys of `strip` increase, and no other strip reaches between them.
+    pub(super) fn fits(&self, strip: &Strip) -> bool {
+        let (first, last) = strip.ends();
+        strip.rows().is_sorted_by(|one, next| one.key() < next.key())
             && self.0.get_next(first).is_none_or(|(_, next)| last < next.ends().0)
     }
 
-    /// Adds a run that [`fits`](Self::fits), and returns its memory.
-    pub(super) fn insert(&mut self, run: Run) -> usize {
-        let bytes = run.bytes;
-        // A copy, since the tree may keep a key after its run.
-        self.0.insert(Bytes::copy_from_slice(run.ends().1), run);
+    /// Adds a strip that [`fits`](Self::fits), and returns its memory.
+    pub(super) fn insert(&mut self, strip: Strip) -> usize {
+        let bytes = strip.bytes;
+        // A copy, since the tree may keep a key after its strip.
+        self.0.insert(Bytes::copy_from_slice(strip.ends().1), strip);
         bytes
     }
 
-    pub(super) fn get(&self, key: &[u8]) -> Option<RunRow<'_>> {
-        let (_, run) = self.0.get_next(key)?;
-        Some(run.row(run.count_below(key))).filter(|row| row.key() == key)
+    pub(super) fn get(&self, key: &[u8]) -> Option<StripRow<'_>> {
+        let (_, strip) = self.0.get_next(key)?;
+        Some(strip.row(strip.count_below(key))).filter(|row| row.key() == key)
     }
 
-    /// Removes the row with `key` if it is the first of a run, and returns the memory that this frees.
+    /// Removes the row with `key` if it is the first of a strip, and returns the memory that this frees.
     pub(super) fn remove_first(&mut self, key: &[u8]) -> Option<usize> {
-        let (last, _) = self.0.get_next(key).filter(|(_, run)| run.row(0).key() == key)?;
+        let (last, _) = self.0.get_next(key).filter(|(_, strip)| strip.row(0).key() == key)?;
         if last == key {
-            return self.0.remove(key).map(|run| run.bytes);
+            return self.0.remove(key).map(|strip| strip.bytes);
         }
-        let run = self.0.get_mut(&last.clone())?;
-        run.rows.advance(run.row_bytes);
+        let strip = self.0.get_mut(&last.clone())?;
+        strip.rows.advance(strip.row_bytes);
         Some(0)
     }
 
     /// The rows with `lower <= key < upper`.
-    pub(super) fn range(&self, lower: &[u8], upper: Option<&[u8]>) -> RunRows<'_> {
+    pub(super) fn range(&self, lower: &[u8], upper: Option<&[u8]>) -> StripRows<'_> {
         let last = upper.and_then(|upper| self.0.get_next(upper));
         let end = last.map_or(Bound::Unbounded, |(last, _)| Bound::Included(&last[..]));
-        let runs = self.0.range::<_, [u8]>((Bound::Included(lower), end));
+        let strips = self.0.range::<_, [u8]>((Bound::Included(lower), end));
         let (lower, upper) = (lower.to_vec(), upper.map(<[u8]>::to_vec));
-        Box::new(runs.flat_map(move |(_, run)| {
-            let end = upper.as_ref().map_or(run.count(), |upper| run.count_below(upper));
-            (run.count_below(&lower)..end).map(|index| run.row(index))
+        Box::new(strips.flat_map(move |(_, strip)| {
+            let end = upper.as_ref().map_or(strip.count(), |upper| strip.count_below(upper));
+            (strip.count_below(&lower)..end).map(|index| strip.row(index))
         }))
     }
 
-    /// The memory of all runs.
+    /// The memory of all strips.
     #[cfg(test)]
     pub(super) fn bytes(&self) -> usize {
-        self.0.values().map(|run| run.bytes).sum()
+        self.0.values().map(|strip| strip.bytes).sum()
     }
 }
