@@ -90,10 +90,10 @@ impl HotRows {
     }
 
     /// Removes all rows, and keeps their memory for the next ones.
-    pub(super) fn drain(&mut self) -> impl Iterator<Item = HotRow> {
+    pub(super) fn clear(&mut self) {
         self.table.clear();
         self.ends = (0, 0);
-        self.rows.drain(..)
+        self.rows.clear();
     }
 
     /// The indexes of the rows in key order.

@@ -70,7 +70,8 @@ const HOT_LIMITS: HotLimits = HotLimits {
 pub struct Layered<N = ()> {
     hot: HotRows,
     limits: HotLimits,
-    /// Notes of the first hot rows, by index: a write that finds its note here need not look into the cache.
+    /// Notes of the first hot rows that were written again, by index: a write that finds its note here need not look into the cache.
+    /// The others stay in the cache, so frequent snapshots have none to move back.
     hot_notes: Vec<Option<N>>,
     /// How many of those are `Some`.
     hot_note_count: usize,
@@ -159,10 +160,11 @@ impl<N> Layered<N> {
 
     /// The note of the value of `key`, from [`put_hot`](Self::put_hot) or [`note_base_row`](Self::note_base_row), if it was kept.
     pub fn note(&self, key: &[u8], hash: u64) -> Option<&N> {
-        match self.hot.find(key, hash).and_then(|at| self.hot_notes.get(at)) {
-            Some(note) => note.as_ref(),
-            None => self.notes.get(key, hash),
-        }
+        (self.hot.find(key, hash).and_then(|at| self.hot_note(at))).or_else(|| self.notes.get(key, hash))
+    }
+
+    fn hot_note(&self, at: usize) -> Option<&N> {
+        self.hot_notes.get(at)?.as_ref()
     }
 
     /// Whether the row with `key` is hot or has a note. Otherwise a [`settled_snapshot`](Self::settled_snapshot) shows its current value.
@@ -170,20 +172,21 @@ impl<N> Layered<N> {
         self.hot.find(key, hash).is_some() || self.notes.get(key, hash).is_some()
     }
 
-    /// `at` is the index of the row if it is hot.
-    fn set_note(&mut self, at: Option<usize>, key: &[u8], hash: u64, note: Option<N>) {
-        match at.and_then(|at| self.hot_notes.get_mut(at)) {
-            Some(former) => {
-                self.hot_note_count += usize::from(note.is_some());
-                self.hot_note_count -= usize::from(std::mem::replace(former, note).is_some());
-            }
-            None => self.notes.set(key, hash, note),
+    /// Sets the note of the hot row with the index `at`, and takes its former one out of the cache.
+    fn set_hot_note(&mut self, at: usize, key: &[u8], hash: u64, note: N) {
+        if self.hot_notes.len() <= at {
+            self.hot_notes.resize_with(at + 1, || None);
+        }
+        if self.hot_notes[at].replace(note).is_none() {
+            self.hot_note_count += 1;
+            self.notes.set(key, hash, None);
         }
     }
 
     fn cache_hot_notes(&mut self) {
         self.hot_note_count = 0;
-        for (row, note) in self.hot.rows().iter().zip(self.hot_notes.drain(..)) {
+        let rows = self.hot.rows().iter().zip(self.hot_notes.drain(..));
+        for (row, note) in rows.filter(|(_, note)| note.is_some()) {
             self.notes.set(&row.key, row.hash, note);
         }
     }
@@ -191,18 +194,14 @@ impl<N> Layered<N> {
     /// Loads the notes and hot rows with these [hashes](hash_of_key) into the processor's cache. A write waits for memory three times in a
     /// row: for table, row and value. Here the loads of many rows overlap.
     pub fn preload(&self, mut hashes: Vec<u64>) {
-        let mut indexes = Vec::<usize>::with_capacity(hashes.len());
-        hashes.retain(|hash| {
-            let at = self.hot.guess(*hash);
-            indexes.extend(at);
-            at.is_none_or(|at| at >= self.hot_notes.len())
-        });
-        for at in indexes {
-            let row = &self.hot.rows()[at];
+        let indexes: Vec<_> = hashes.iter().map(|hash| self.hot.guess(*hash)).collect();
+        for at in indexes.iter().flatten() {
+            let row = &self.hot.rows()[*at];
             let value = row.value.as_ref().and_then(|value| value.first());
-            let note = self.hot_notes.get(at).map(Option::is_some);
-            black_box((row.key.first().copied(), value.copied(), note));
+            black_box((row.key.first().copied(), value.copied(), self.hot_note(*at).is_some()));
         }
+        let mut hot_notes = indexes.into_iter().map(|at| self.hot_note(at?));
+        hashes.retain(|_| hot_notes.next().flatten().is_none());
         self.notes.preload(&hashes);
     }
 
@@ -211,8 +210,8 @@ impl<N> Layered<N> {
         if let Some(at) = self.forget_note(key) {
             return self.replace_hot(at, Some(value));
         }
-        if self.insert(OrderedRow::new(key, RowState::Value, value.clone())) == Some(RowState::New) {
-            self.insert(OrderedRow::new(key, RowState::New, value));
+        if self.insert(OrderedRow::new(key, RowState::Value, &value)) == Some(RowState::New) {
+            self.insert(OrderedRow::new(key, RowState::New, &value));
         }
     }
 
@@ -227,10 +226,8 @@ impl<N> Layered<N> {
             return self.replace_hot(at, Some(value));
         }
         // If this layer contains the key as removed, the layers below may still have a value. That is too rare to search for it first.
-        if self.insert(OrderedRow::new(key, RowState::New, value)).is_some() {
-            let value = self.ordered.get(&SearchKey::new(key)).and_then(OrderedRow::to_pair);
-            let (_, value) = value.expect("the row was just inserted");
-            self.insert(OrderedRow::new(key, RowState::Value, value));
+        if self.insert(OrderedRow::new(key, RowState::New, &value)).is_some() {
+            self.insert(OrderedRow::new(key, RowState::Value, &value));
         }
     }
 
@@ -260,18 +257,16 @@ impl<N> Layered<N> {
         debug_assert_eq!(hash, hash_of_key(&key));
         if let Some(at) = self.hot.find(&key, hash) {
             self.replace_hot(at, Some(value));
-            self.set_note(Some(at), &key, hash, Some(note));
+            match at < self.limits.folded {
+                true => self.set_hot_note(at, &key, hash, note),
+                false => self.notes.set(&key, hash, Some(note)),
+            }
             return self.hot.rows()[at].key.clone();
         }
         if self.hot.rows().len() == self.limits.rows {
             self.seal();
         }
-        let at = self.hot.rows().len();
-        if at < self.limits.folded {
-            self.notes.set(&key, hash, None);
-            self.hot_notes.push(None);
-        }
-        self.set_note(Some(at), &key, hash, Some(note));
+        self.notes.set(&key, hash, Some(note));
         self.active_bytes += hot_bytes(&key, Some(&value));
         self.hot.add(key.clone(), hash, value);
         key
@@ -285,14 +280,14 @@ impl<N> Layered<N> {
         match self.remove(key) {
             Some(RowState::New) => {}
             None if let Some(freed_bytes) = self.strips.remove_first(key) => self.active_bytes -= freed_bytes,
-            _ => _ = self.insert(OrderedRow::new(key, RowState::Removed, Bytes::new())),
+            _ => _ = self.insert(OrderedRow::removed(key)),
         }
     }
 
     /// As [`delete`](Self::delete), for a row that is neither hot nor noted. Searches once instead of twice, unless the row is new.
     pub fn delete_old(&mut self, key: &[u8]) {
         debug_assert!(!self.is_hot_or_noted(key, hash_of_key(key)));
-        if self.insert(OrderedRow::new(key, RowState::Removed, Bytes::new())) == Some(RowState::New) {
+        if self.insert(OrderedRow::removed(key)) == Some(RowState::New) {
             self.remove(key);
         }
     }
@@ -301,7 +296,10 @@ impl<N> Layered<N> {
     fn forget_note(&mut self, key: &[u8]) -> Option<usize> {
         let hash = hash_of_key(key);
         let at = self.hot.find(key, hash);
-        self.set_note(at, key, hash, None);
+        match at.and_then(|at| self.hot_notes.get_mut(at)?.take()) {
+            Some(_) => self.hot_note_count -= 1,
+            None => self.notes.set(key, hash, None),
+        }
         at
     }
 
@@ -333,11 +331,14 @@ impl<N> Layered<N> {
     fn fold(&mut self) {
         self.cache_hot_notes();
         let mut hot = std::mem::take(&mut self.hot);
-        for row in hot.drain() {
+        for row in preloaded(hot.rows().iter(), |row| [Some(&row.key[..]), row.value.as_deref()]) {
             self.active_bytes -= hot_bytes(&row.key, row.value.as_ref());
-            let state = row.value.as_ref().map_or(RowState::Removed, |_| RowState::Value);
-            self.insert(OrderedRow::new(&row.key, state, row.value.unwrap_or_default()));
+            self.insert(match &row.value {
+                Some(value) => OrderedRow::new(&row.key, RowState::Value, value),
+                None => OrderedRow::removed(&row.key),
+            });
         }
+        hot.clear();
         self.hot = hot;
     }
 

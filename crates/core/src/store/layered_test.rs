@@ -151,6 +151,17 @@ fn a_note_outlasts_snapshots_and_checkpoints_but_not_its_value() {
 }
 
 #[test]
+fn only_rows_that_are_written_again_take_their_notes_out_of_the_cache() {
+    let mut layered = layered();
+    for number in [0, 1, 2, 1] {
+        put_hot(&mut layered, key(number), value("x"));
+    }
+    assert_eq!((layered.hot_note_count, layered.notes.count()), (1, 2));
+    layered.snapshot();
+    assert_eq!((layered.hot_note_count, layered.notes.count()), (0, 3));
+}
+
+#[test]
 fn a_hot_key_is_kept_once() {
     let mut layered = layered();
     let first = put_hot(&mut layered, key(1), value("x"));

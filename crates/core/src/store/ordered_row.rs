@@ -56,17 +56,22 @@ struct LargeRow {
 }
 
 impl OrderedRow {
-    /// The `value` of a removed key is empty. A large one is stored without copying.
-    pub(super) fn new(key: &[u8], state: RowState, value: Bytes) -> Self {
+    /// The row of a removed key.
+    pub(super) fn removed(key: &[u8]) -> Self {
+        Self::new(key, RowState::Removed, &Bytes::new())
+    }
+
+    /// A large `value` is stored without copying.
+    pub(super) fn new(key: &[u8], state: RowState, value: &Bytes) -> Self {
         let body = if key.len() + value.len() <= PACKED_BYTES_MAX {
             let mut packed = [0; PACKED_HEADER_BYTES + PACKED_BYTES_MAX];
             let (value_at, [low, high]) = (PACKED_HEADER_BYTES + key.len(), (key.len() as u16).to_le_bytes());
             packed[..PACKED_HEADER_BYTES].copy_from_slice(&[state as u8, low, high]);
             packed[PACKED_HEADER_BYTES..value_at].copy_from_slice(key);
-            packed[value_at..value_at + value.len()].copy_from_slice(&value);
+            packed[value_at..value_at + value.len()].copy_from_slice(value);
             Body::Packed(packed[..value_at + value.len()].into())
         } else {
-            let key = Bytes::copy_from_slice(key);
+            let (key, value) = (Bytes::copy_from_slice(key), value.clone());
             Body::Large(Arc::new(LargeRow { state, key, value }))
         };
         let head = head_of(key);
@@ -197,7 +202,7 @@ mod tests {
         let ends: [&[u8]; 5] = [b"", b"\x01", b"\x01\0", b"\x01\xFF", b"\xFF"];
         let lengths = (0..=HEAD_BYTES + 1).chain([PACKED_BYTES_MAX - 1]);
         let keys: Vec<_> = (lengths.flat_map(|zeros| ends.map(|end| [&vec![0; zeros], end].concat()))).collect();
-        let row = |key: &[u8]| OrderedRow::new(key, RowState::Value, Bytes::from_static(b"\x01"));
+        let row = |key: &[u8]| OrderedRow::new(key, RowState::Value, &Bytes::from_static(b"\x01"));
         for one in &keys {
             for other in &keys {
                 assert_eq!(row(one).cmp(&row(other)), one.cmp(other));
@@ -212,11 +217,11 @@ mod tests {
         for (key_bytes, value_bytes) in sizes.into_iter().flat_map(|key| sizes.map(|value| (key, value))) {
             let (key, value) = (Bytes::from(vec![1; key_bytes]), Bytes::from(vec![2; value_bytes]));
             for state in [RowState::Value, RowState::New] {
-                let row = OrderedRow::new(&key, state, value.clone());
+                let row = OrderedRow::new(&key, state, &value);
                 assert_eq!((row.state(), row.key(), row.value()), (state, &*key, Some(&*value)));
                 assert_eq!(row.to_pair(), Some((key.clone(), value.clone())));
             }
-            let removed = OrderedRow::new(&key, RowState::Removed, Bytes::new());
+            let removed = OrderedRow::removed(&key);
             assert_eq!((removed.key(), removed.value(), removed.to_pair()), (&*key, None, None));
         }
     }

@@ -99,6 +99,7 @@ fn a_topic_is_read_ahead_once_and_only_if_it_is_not_in_memory() {
     node.batch(&[put("a", "1").into()]);
     assert_eq!(pending(&node), None, "its row is hot");
     node.state.set_topic_cache_bytes(1 << 20);
+    node.batch(&[put("a", "1").into()]);
     node.checkpoint();
     assert_eq!(pending(&node), None, "its note is cached");
 }
