@@ -12,7 +12,7 @@ use bytes::Bytes;
 use super::KeyKind;
 use super::record::FormatError;
 
-const POSITION_BYTES: usize = 1 + 8 + 4;
+pub(crate) const POSITION_BYTES: usize = 1 + 8 + 4;
 
 /// Key of the change at `revision` and `ordinal`.
 #[must_use]

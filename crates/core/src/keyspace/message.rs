@@ -22,7 +22,7 @@
 use bytes::{BufMut, Bytes};
 
 use super::buffer::shared_buffer;
-use super::change::{position_key, position_of_key};
+use super::change::{POSITION_BYTES, position_bytes, position_of_key};
 use super::record::FormatError;
 use super::{KeyKind, TopicRecord};
 use crate::limits::{MESSAGE_BACKLOGS_MAX, TOPIC_BYTES_MAX};
@@ -299,8 +299,8 @@ const fn malformed(why: &'static str) -> FormatError {
 
 /// Key of the message at `position`.
 #[must_use]
-pub fn message_key(position: MessagePosition) -> Bytes {
-    position_key(KeyKind::Message, position.revision, position.ordinal)
+pub fn message_key(position: MessagePosition) -> [u8; POSITION_BYTES] {
+    position_bytes(KeyKind::Message, position.revision, position.ordinal)
 }
 
 /// Position of a key of kind 0x24.

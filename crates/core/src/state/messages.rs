@@ -21,9 +21,8 @@ use super::rows::TopicKey;
 use super::{ApplyError, Change, ChangeKind, DeleteCause, State};
 use crate::feature::HAS_BACKLOGS;
 use crate::keyspace::backlog::BacklogEntry;
-use crate::keyspace::change::position_bytes;
 use crate::keyspace::message::message_key;
-use crate::keyspace::{KeyKind, Message, MessageContent, RecordHead};
+use crate::keyspace::{Message, MessageContent, RecordHead};
 use crate::position::MessagePosition;
 use crate::topic::TopicName;
 
@@ -214,8 +213,7 @@ impl State {
         counts.message_count = counts.message_count + u64::from(new.is_some()) - u64::from(old.is_some());
         counts.message_bytes = counts.message_bytes + bytes(new.as_ref()) - bytes(old.as_ref());
         counts.held_bytes = counts.held_bytes + held_bytes(new.as_ref()) - held_bytes(old.as_ref());
-        let key = position_bytes(KeyKind::Message, position.revision, position.ordinal);
-        self.replace_row(key, old, new);
+        self.replace_row(message_key(position), old, new);
     }
 
     /// Holds the message at `position` for a delivery: it is stored until it has been released as often as it was held.
