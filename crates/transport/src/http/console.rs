@@ -36,20 +36,40 @@ pub struct Console {
 }
 
 impl Console {
-    /// Returns the digest of all files, and the content of the file `wanted`.
-    fn read(self, wanted: &str) -> (String, Option<Bytes>) {
-        let (mut digest, mut found) = (0, None);
-        for (name, embedded) in self.files {
+    fn read(self) -> Files {
+        let read = |&(name, embedded): &(&'static str, &'static [u8])| {
             let edited = self
                 .folder
                 .and_then(|folder| std::fs::read(Path::new(folder).join(name)).ok());
-            let content = edited.map_or(Bytes::from_static(embedded), Bytes::from);
-            digest = xxh3_64_with_seed(&content, digest);
-            if *name == wanted {
-                found = Some(content);
-            }
-        }
-        (format!("{digest:016x}"), found)
+            (name, edited.map_or(Bytes::from_static(embedded), Bytes::from))
+        };
+        Files(self.files.iter().map(read).collect())
+    }
+}
+
+/// The current content of each file, by name.
+struct Files(Vec<(&'static str, Bytes)>);
+
+impl Files {
+    async fn of(http: &Http) -> Result<Self, Failure> {
+        let Some(console) = http.settings.console else {
+            let detail = "The console is turned off at this node. To turn it on, remove the setting console = false.";
+            return Err(Failure::new(ProblemKind::RouteNotFound, detail));
+        };
+        Ok(match console.folder {
+            Some(_) => blocking::compute(move || console.read()).await,
+            None => console.read(),
+        })
+    }
+
+    fn digest(&self) -> String {
+        let digest = (self.0.iter()).fold(0, |digest, (_, content)| xxh3_64_with_seed(content, digest));
+        format!("{digest:016x}")
+    }
+
+    fn get(&self, wanted: &str) -> Result<&Bytes, Failure> {
+        let found = self.0.iter().find(|(name, _)| *name == wanted);
+        found.map(|(_, content)| content).ok_or_else(not_found)
     }
 }
 
@@ -62,14 +82,11 @@ pub(super) fn redirect(http: &Http, uri: &Uri, headers: &HeaderMap) -> Option<Re
 }
 
 pub(super) async fn page(State(http): State<Http>, request: HeaderMap) -> Answer {
-    let (digest, html) = read_text(&http, "index.html").await?;
-    let ((_, style), (_, icon)) = (
-        read_text(&http, "style.css").await?,
-        read_text(&http, "icon.svg").await?,
-    );
-    let html = (html.replace("DIGEST", &digest))
-        .replace("/* style.css */", &style)
-        .replace("<!-- icon.svg -->", &icon);
+    let files = Files::of(&http).await?;
+    let text = |name| files.get(name).map(|content| String::from_utf8_lossy(content));
+    let html = (text("index.html")?.replace("DIGEST", &files.digest()))
+        .replace("/* style.css */", &text("style.css")?)
+        .replace("<!-- icon.svg -->", &text("icon.svg")?);
     let policy = format!("{POLICY}; style-src 'self' '{}'; connect-src 'self'", style_hash(&html));
     let origins = http.service.history().origins().into_iter();
     let policy = origins.fold(policy, |policy, origin| format!("{policy} {origin}"));
@@ -101,8 +118,9 @@ pub(super) async fn file(State(http): State<Http>, uri: Uri, request: HeaderMap)
         Some((_, "svg")) => "image/svg+xml",
         _ => return Err(not_found()),
     };
-    let (digest, content) = read(&http, name).await?;
-    if version != digest {
+    let files = Files::of(&http).await?;
+    let content = files.get(name)?.clone();
+    if version != files.digest() {
         return Err(not_found());
     }
     let headers = [
@@ -111,24 +129,6 @@ pub(super) async fn file(State(http): State<Http>, uri: Uri, request: HeaderMap)
         (X_CONTENT_TYPE_OPTIONS, "nosniff"),
     ];
     Ok(gzip::if_accepted(&request, (headers, content).into_response()))
-}
-
-async fn read_text(http: &Http, name: &str) -> Result<(String, String), Failure> {
-    let (digest, content) = read(http, name).await?;
-    Ok((digest, String::from_utf8_lossy(&content).into_owned()))
-}
-
-async fn read(http: &Http, name: &str) -> Result<(String, Bytes), Failure> {
-    let Some(console) = http.settings.console else {
-        let detail = "The console is turned off at this node. To turn it on, remove the setting console = false.";
-        return Err(Failure::new(ProblemKind::RouteNotFound, detail));
-    };
-    let name = name.to_owned();
-    let (digest, content) = match console.folder {
-        Some(_) => blocking::compute(move || console.read(&name)).await,
-        None => console.read(&name),
-    };
-    Ok((digest, content.ok_or_else(not_found)?))
 }
 
 fn not_found() -> Failure {
