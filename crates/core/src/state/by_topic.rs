@@ -118,6 +118,7 @@ impl StateSnapshot {
         if filters.len() > FILTERS_MAX {
             return Ok(None);
         }
+        let rows = self.rows_changed_after(after);
         let (mut changes, mut count, mut bytes) = (Changes::new(), 0, 0);
         for filter in filters {
             let plan = FilterPlan::new(filter);
@@ -129,8 +130,8 @@ impl StateSnapshot {
                     bound[0] += kind as u8 - KeyKind::Topic as u8;
                     Bytes::from(bound)
                 });
-                let exact = plan.is_exact().then(|| self.store.get(&lower)).transpose()?.flatten();
-                let range = (!plan.is_exact()).then(|| self.store.range(&lower, Some(&upper), Direction::Ascending));
+                let exact = plan.is_exact().then(|| rows.get(&lower)).transpose()?.flatten();
+                let range = (!plan.is_exact()).then(|| rows.range(&lower, Some(&upper), Direction::Ascending));
                 let exact = exact.map(|value| Ok((lower.clone(), value)));
                 for row in exact.into_iter().chain(range.into_iter().flatten()) {
                     let (key, value) = row?;

@@ -182,6 +182,12 @@ impl RecentRows {
         })
     }
 
+    /// Whether it has a row at or before `position`. Then the store has none after that.
+    pub(super) fn begins_by(&self, position: (u64, u32)) -> bool {
+        let first = self.frozen.front().or(self.active.front());
+        first.is_some_and(|row| row.position() <= position)
+    }
+
     /// The stored topic of the row at `position`.
     pub(super) fn at(&self, position: (u64, u32)) -> Option<Bytes> {
         let row = self.starting_at(position).next()?;

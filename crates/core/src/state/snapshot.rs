@@ -1,5 +1,6 @@
 //! Queries on a snapshot of the state.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -27,6 +28,9 @@ use crate::position::MessagePosition;
 use crate::security::Directory;
 use crate::store::{Direction, LayeredSnapshot, StoreError, StoreSnapshot};
 use crate::topic::TopicName;
+
+/// The changes of this many revisions are passed in a few milliseconds, if they are in memory.
+const QUICK_REVISIONS: u64 = 8_192;
 
 /// The state after one log entry; later entries do not change it. Cheap to create and to clone; it retains memory and
 /// disk space until dropped.
@@ -247,7 +251,7 @@ impl StateSnapshot {
         let Some(first) = after.next() else {
             return Ok((Vec::new(), false));
         };
-        self.positions(|reader| {
+        self.positions_in(&self.rows_changed_after(after), |reader| {
             let (mut rows, mut bytes) = (Vec::new(), 0);
             for row in reader.changes_from(first) {
                 let row = row?;
@@ -265,6 +269,22 @@ impl StateSnapshot {
     #[must_use]
     pub fn may_block(&self) -> bool {
         self.store.may_block()
+    }
+
+    /// As [`may_block`](Self::may_block), for [`changes_within`](Self::changes_within) and
+    /// [`changes_by_topic`](Self::changes_by_topic). These read only memory if `after` is later than the last checkpoint. Far
+    /// behind, the first may pass any number of replaced changes.
+    #[must_use]
+    pub fn changes_may_block(&self, after: MessagePosition) -> bool {
+        self.revision.saturating_sub(after.revision) > QUICK_REVISIONS || self.rows_changed_after(after).may_block()
+    }
+
+    /// Rows that include the records and tombstones of all topics that have changed after `after`.
+    pub(super) fn rows_changed_after(&self, after: MessagePosition) -> Cow<'_, LayeredSnapshot> {
+        match self.recent_changes.begins_by((after.revision, after.ordinal)) {
+            true => Cow::Owned(self.store.without_base()),
+            false => Cow::Borrowed(&self.store),
+        }
     }
 
     /// The stored rows, for reading topics. Rows of kinds Meta and Origin are those of the last checkpoint.

@@ -459,10 +459,15 @@ impl StateSnapshot {
     }
 
     pub(super) fn positions<R>(&self, read: impl FnOnce(&PositionReader<'_>) -> R) -> R {
+        self.positions_in(&self.store, read)
+    }
+
+    /// As [`positions`](Self::positions), in a part of its rows.
+    pub(super) fn positions_in<R>(&self, rows: &LayeredSnapshot, read: impl FnOnce(&PositionReader<'_>) -> R) -> R {
         read(&PositionReader {
-            snapshot: &self.store,
+            snapshot: rows,
             recent: &self.recent_changes,
-            get: &|key| self.store.get(key),
+            get: &|key| rows.get(key),
             compacted_revision: self.compacted_revision,
         })
     }

@@ -12,7 +12,9 @@ use super::testing::*;
 use super::*;
 use crate::command::{Delete, Event, Item, Operation, Put};
 use crate::feature::FeatureLevel;
+use crate::keyspace::topic_key;
 use crate::position::MessagePosition;
+use crate::store::StoreSnapshot;
 use crate::topic::{TopicFilter, TopicName};
 
 const TOPICS: [&str; 5] = ["a", "a/b", "a/c", "b", "c/d"];
@@ -190,6 +192,12 @@ impl World {
                     .ok())
             );
         }
+        assert_eq!(
+            snapshot.changes_within(*cursor, usize::MAX, usize::MAX).unwrap().0,
+            snapshot
+                .changes_after(cursor.revision, cursor.ordinal, usize::MAX)
+                .unwrap()
+        );
         let waiting = snapshot.waiting_after(*cursor, rows_max, bytes_max).unwrap();
         let (found, through) = self.check(&snapshot, at, waiting, rows_max);
         self.model.held.extend(found.get(holds).map(Change::position));
@@ -397,4 +405,33 @@ proptest! {
         prop_assert_eq!(world.h.state.message_count(), 0);
         verify(&mut world.h.state);
     }
+}
+
+#[test]
+fn changes_since_the_last_checkpoint_are_read_without_the_store() {
+    let mut h = Harness::new();
+    let write = |h: &mut Harness, name| h.run_changes(put(name, "x")).1[0].position();
+    let stored = write(&mut h, "stored");
+    h.checkpoint();
+    let frozen = write(&mut h, "frozen");
+    let _checkpoint = h.state.freeze();
+    let active = write(&mut h, "active");
+    let snapshot = h.state.snapshot();
+    let topics = |after| {
+        let rows = snapshot.rows_changed_after(after);
+        ["stored", "frozen", "active"].map(|name| rows.get(&topic_key(&topic(name))).unwrap().is_some())
+    };
+    assert_eq!(topics(stored), [true; 3]);
+    assert_eq!([topics(frozen), topics(active)], [[false, true, true]; 2]);
+}
+
+#[test]
+fn a_read_of_changes_may_block_far_behind_even_in_memory() {
+    let mut h = Harness::new();
+    h.verifies = false;
+    let first = h.run_changes(put("a", "x")).1[0].position();
+    h.batch(&vec![put("a", "y").into(); 100]);
+    assert!(!h.state.snapshot().changes_may_block(first));
+    (0..100).for_each(|_| drop(h.batch(&vec![put("a", "z").into(); 100])));
+    assert!(h.state.snapshot().changes_may_block(first));
 }

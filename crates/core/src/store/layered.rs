@@ -41,7 +41,7 @@ use super::merge::{LayerRows, Merge};
 use super::notes::Notes;
 use super::ordered_row::{OrderedRow, RowState, SEPARATE_OVERHEAD_BYTES, SearchKey};
 use super::strips::{Strip, Strips};
-use super::{Direction, RangeIter, Store, StoreError, StoreSnapshot, WriteBatch, preloaded};
+use super::{Direction, MemoryStore, RangeIter, Store, StoreError, StoreSnapshot, WriteBatch, preloaded};
 
 /// Every read passes all layers, so from this many sealed ones on a checkpoint is due.
 const SEALED_LAYERS_MANY: usize = 16;
@@ -500,6 +500,12 @@ impl LayeredSnapshot {
     /// Lookups, and rows of ranges that have ended, in the map and all its snapshots.
     pub fn rows_read(&self) -> u64 {
         self.read_count.get()
+    }
+
+    /// The rows of its layers alone, as if the store below were empty.
+    pub(crate) fn without_base(&self) -> Self {
+        let base = MemoryStore::new().snapshot();
+        Self { base, ..self.clone() }
     }
 
     /// The uppermost first.

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::*;
-use crate::store::MemoryStore;
 use crate::store::ordered_row::{PACKED_BYTES_MAX, PACKED_OVERHEAD_BYTES};
 
 type Model = BTreeMap<Bytes, Bytes>;

@@ -176,7 +176,8 @@ impl ChangeReader {
             if examined >= bounds.examined {
                 return Ok((bytes, true));
             }
-            let (rows, may_be_more) = blocking::read(snapshot.may_block() || self.condition.is_some(), || {
+            let may_block = snapshot.changes_may_block(self.message_position()) || self.condition.is_some();
+            let (rows, may_be_more) = blocking::read(may_block, || {
                 let (rows, may_be_more) = self.read_chunk(snapshot, chunk_rows)?;
                 let rows = Vec::from_iter(
                     rows.into_iter()
