@@ -10,7 +10,7 @@ const WINDOW_ROWS_MAX = 2000
 /** Beyond this, other branches are closed. */
 const ROWS_MAX = 20_000
 /** The time for which a count is reused, for each counted topic. It limits the load of an open page on its node; ms. */
-const COUNT_REST_MS = 10
+const COUNT_REST_MS = 50
 
 /**
  * A line of the grid: the entry itself, or a link to the children before or after its window.
