@@ -19,6 +19,9 @@ const RATE = Number(process.env.RATE ?? 10_000)
 const DURATION_S = Number(process.env.DURATION ?? 600)
 const ROUNDS = Number(process.env.ROUNDS ?? 9)
 const WARMUP_S = 1
+const ROUND_S = 10
+/** Long enough to include the rarest request of a page, which counts a large branch. */
+const RECORDING_MS = 55_000
 /** Time in which Chromium starts the processes of a new window and draws it, ms. */
 const WINDOW_MS = 1000
 /** Each has a hundredth of the topics. All changes are in the first. */
@@ -207,19 +210,24 @@ async function measureEndurance(name, page) {
 }
 
 /**
- * The requests of ten pages, in alternating rounds with none.
+ * The requests of ten pages, in alternating rounds with none, and with as many requests that cost the nodes next to nothing.
  *
  * @param {import('./support/replay.mjs').Recording} recording
  */
 async function measureWrites(recording) {
-  /** @param {number} pages */
-  async function p99(pages) {
-    const replays = range(pages).map((index) => replay(recording, nodes[index % 3].url, Math.random() * recording.ms))
-    const [{ latency_us }] = await Promise.all([resultOf(startChanges(recording.ms / 1000 - WARMUP_S)), ...replays])
+  const loads = [[], recording.requests, recording.requests.map((sent) => ({ ...sent, path: '/health/live' }))]
+  /** @param {typeof recording.requests} requests */
+  async function p99(requests) {
+    const replays = range(10).map((index) => replay({ ...recording, requests }, nodes[index % 3].url, ROUND_S * 1000))
+    const [{ latency_us }] = await Promise.all([resultOf(startChanges(ROUND_S - WARMUP_S)), ...replays])
     return latency_us.p99 / 1000
   }
   const rounds = await repeat(
-    async (round) => (round % 2 ? [await p99(0), await p99(10)] : [await p99(10), await p99(0)].reverse()),
+    async (round) => {
+      const times = loads.map(() => 0)
+      for (const index of round % 2 ? [1, 0, 2] : [2, 0, 1]) times[index] = await p99(loads[index])
+      return times
+    },
     2 * ROUNDS + 1,
   )
   report('requests of one page per second', [(recording.requests.length * 1000) / recording.ms])
@@ -231,6 +239,10 @@ async function measureWrites(recording) {
     'p99 of writes with ten pages / without',
     rounds.map(([without, beside]) => beside / without),
     1.1,
+  )
+  report(
+    'the same with as many requests for /health/live, for comparison',
+    rounds.map(([without, , trivial]) => trivial / without),
   )
 }
 
@@ -270,7 +282,7 @@ await Promise.all(Object.entries(pages).map(([name, page]) => measureEndurance(n
 report('changes per second meanwhile', [
   (((await nodes[0].get('children?limit=1')).revision - first.revision) * 1000) / (performance.now() - start),
 ])
-const recording = await record(pages.Topics, 10_000)
+const recording = await record(pages.Topics, RECORDING_MS)
 await Promise.all([closePages(), kill(changes)])
 await measureWrites(recording)
 process.exit()
