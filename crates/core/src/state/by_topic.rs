@@ -132,6 +132,7 @@ impl StateSnapshot {
                 });
                 let exact = plan.is_exact().then(|| rows.get(&lower)).transpose()?.flatten();
                 let range = (!plan.is_exact()).then(|| rows.range(&lower, Some(&upper), Direction::Ascending));
+                let is_found = exact.is_some();
                 let exact = exact.map(|value| Ok((lower.clone(), value)));
                 for row in exact.into_iter().chain(range.into_iter().flatten()) {
                     let (key, value) = row?;
@@ -143,6 +144,10 @@ impl StateSnapshot {
                     if row.position() > after && filter.matches(&row.topic) {
                         changes.insert(row.position(), row);
                     }
+                }
+                // A topic with a record has no tombstone.
+                if is_found {
+                    break;
                 }
             }
         }
