@@ -215,7 +215,7 @@ async function measureEndurance(name, page) {
  * @param {import('./support/replay.mjs').Recording} recording
  */
 async function measureWrites(recording) {
-  const loads = [[], recording.requests, recording.requests.map((sent) => ({ ...sent, path: '/health/live' }))]
+  const trivialRequests = recording.requests.map((sent) => ({ ...sent, path: '/health/live' }))
   /** @param {typeof recording.requests} requests */
   async function p99(requests) {
     const replays = range(10).map((index) => replay({ ...recording, requests }, nodes[index % 3].url, ROUND_S * 1000))
@@ -224,25 +224,26 @@ async function measureWrites(recording) {
   }
   const rounds = await repeat(
     async (round) => {
-      const times = loads.map(() => 0)
-      for (const index of round % 2 ? [1, 0, 2] : [2, 0, 1]) times[index] = await p99(loads[index])
-      return times
+      // Measured in the order written: both loads are next to the one without requests, and change sides.
+      return round % 2
+        ? { pages: await p99(recording.requests), none: await p99([]), trivial: await p99(trivialRequests) }
+        : { trivial: await p99(trivialRequests), none: await p99([]), pages: await p99(recording.requests) }
     },
     2 * ROUNDS + 1,
   )
   report('requests of one page per second', [(recording.requests.length * 1000) / recording.ms])
   report(
     'p99 of writes without pages, ms',
-    rounds.map(([without]) => without),
+    rounds.map(({ none }) => none),
   )
   report(
     'p99 of writes with ten pages / without',
-    rounds.map(([without, beside]) => beside / without),
+    rounds.map(({ pages, none }) => pages / none),
     1.1,
   )
   report(
     'the same with as many requests for /health/live, for comparison',
-    rounds.map(([without, , trivial]) => trivial / without),
+    rounds.map(({ trivial, none }) => trivial / none),
   )
 }
 

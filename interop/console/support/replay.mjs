@@ -35,7 +35,10 @@ function unchunked(chunks) {
 function exchange(socket, method, path) {
   socket.write(`${method} ${path} HTTP/1.1\r\nHost: localhost\r\nAccept-Encoding: gzip\r\n\r\n`)
   let received = ''
-  return new Promise((resolve) => {
+  return new Promise((resolve, reject) => {
+    const fail = () => reject(new Error(`the node closed the connection before it answered ${method} ${path}`))
+    if (socket.destroyed) fail()
+    socket.removeAllListeners('close').on('close', fail)
     socket.removeAllListeners('data').on('data', (text) => {
       received += text
       const end = received.indexOf('\r\n\r\n')
