@@ -51,24 +51,35 @@ async function repeat(measure, rounds = ROUNDS) {
   return results
 }
 
+/** @typedef {{ link?: typeof SLOW_LINK, waitMs?: number }} Start */
+
 /**
- * Opens the console with an empty cache, in a window that has been open for `waitMs`. Returns the times of the first paint, and of
- * the first frame with `selector`.
+ * Returns a window with an empty cache that has been open for `waitMs`.
  *
- * @type {(route: string, selector: string, options?: { link?: typeof SLOW_LINK, waitMs?: number }) => Promise<number[]>}
+ * @type {(options?: Start) => Promise<Page>}
  */
-async function coldStart(route, selector, { link, waitMs = WINDOW_MS } = {}) {
+async function newWindow({ link, waitMs = WINDOW_MS } = {}) {
   const page = await openPage('about:blank')
   if (link) {
     const session = await page.context().newCDPSession(page)
     await session.send('Network.enable')
     await session.send('Network.emulateNetworkConditions', link)
   }
+  await pause(waitMs)
+  return page
+}
+
+/**
+ * Opens the console in a new window. Returns the times of the first paint, and of the first frame with `selector`.
+ *
+ * @type {(route: string, selector: string, options?: Start) => Promise<number[]>}
+ */
+async function coldStart(route, selector, options) {
+  const page = await newWindow(options)
   await page.addInitScript((selector) => {
     const check = () => requestAnimationFrame(document.querySelector(selector) ? () => performance.mark('shown') : check)
     check()
   }, selector)
-  await pause(waitMs)
   await page.goto(`${address}#/${route}`)
   // Polling from outside would take processor time from the page.
   const times = await page.evaluate(async () => {
@@ -111,33 +122,32 @@ async function measureFiles() {
   await closePages()
 }
 
-/** @type {(condition: string, waitMs: number) => Promise<void>} */
-async function reportStarts(condition, waitMs) {
-  const rounds = await repeat(() => coldStart('topics', '#row-20', { waitMs }))
-  for (const [index, name] of ['first paint', 'first rows'].entries())
+/**
+ * Each round also paints one line of text from the node, which shows how fast the computer is at that moment.
+ *
+ * @type {(condition: string, options?: Start, limits?: { paint?: number, rows?: number }) => Promise<void>}
+ */
+async function reportStarts(condition, options, limits = {}) {
+  const rounds = await repeat(async () => {
+    const [paint, rows] = await coldStart('topics', '#row-20', options)
+    return { paint, rows, line: await paintLine(options) }
+  })
+  for (const name of /** @type {const} */ (['paint', 'rows']))
     report(
-      `${name} ${condition}, ms`,
-      rounds.map((times) => times[index]),
+      `first ${name} ${condition}, ms`,
+      rounds.map((times) => times[name]),
+      limits[name],
     )
+  report(
+    `one line of text ${condition}, for comparison, ms`,
+    rounds.map(({ line }) => line),
+  )
 }
 
 async function measureStarts() {
-  for (const link of [undefined, SLOW_LINK]) {
-    const where = link ? 'at 1.6 Mbit/s and 150 ms' : 'on loopback'
-    const times = await repeat(() => coldStart('topics', '#row-20', { link }))
-    report(
-      `first paint ${where}, ms`,
-      times.map(([paint]) => paint),
-      link ? 1000 : 200,
-    )
-    report(
-      `first rows ${where}, ms`,
-      times.map(([, rows]) => rows),
-      link ? 2500 : 500,
-    )
-  }
-  await reportStarts('in a window that is still opening', 0)
-  report('first paint of one line of text from the node, for comparison, ms', await repeat(paintText))
+  await reportStarts('on loopback', {}, { paint: 200, rows: 500 })
+  await reportStarts('at 1.6 Mbit/s and 150 ms', { link: SLOW_LINK }, { paint: 1000, rows: 2500 })
+  await reportStarts('in a window that is still opening', { waitMs: 0 })
   const times = await repeat(() => coldStart('views/values', 'tbody tr:nth-child(200)'))
   report(
     '200 rows of a view, with the start of the page, ms',
@@ -151,9 +161,9 @@ async function measureStarts() {
   report('a chart of 10,000 stored values, in an open page, ms', await repeat(() => openScreen('history/wave', '.tall svg')), 500)
 }
 
-async function paintText() {
-  const page = await openPage('about:blank')
-  await pause(WINDOW_MS)
+/** @param {Start} [options] */
+async function paintLine(options) {
+  const page = await newWindow(options)
   await page.goto(`${nodes[0].url}/health/live`)
   const time = await page.evaluate(async () => {
     const read = () => performance.getEntriesByName('first-contentful-paint')[0]?.startTime
@@ -272,7 +282,7 @@ await write(nodes[0], wave)
 const busyRoute = `topics/${(await nodes[0].get('topics?limit=1')).items[0].topic}`
 
 await measureFailover()
-await reportStarts('without changes', WINDOW_MS)
+await reportStarts('without changes')
 const changes = startChanges(86_400)
 const [first, start] = [await nodes[0].get('children?limit=1'), performance.now()]
 await measureFiles()
