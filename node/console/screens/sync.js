@@ -62,12 +62,12 @@ function editDatabase(database) {
       field('Keep deletions, seconds', 'keep_deletions', database?.keep_deletions, {
         type: 'number',
         min: 0,
-        hint: 'For clients that are offline. At first one year.',
+        hint: 'For clients that are offline. The default is one year.',
       }),
       field('Pace, seconds', 'pace', database?.pace, {
         type: 'number',
         min: 0,
-        hint: 'Between revisions of a busy topic. At first 120.',
+        hint: 'Between revisions of a busy topic. The default is 120.',
       }),
     ),
     checkbox('Users share _local documents', 'shared_local', database?.shared_local),
