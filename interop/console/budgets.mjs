@@ -70,6 +70,22 @@ async function newWindow({ link, waitMs = WINDOW_MS } = {}) {
 }
 
 /**
+ * Waits for the performance entries with these `names`, and returns their times. Polling from outside would take processor time
+ * from the page.
+ *
+ * @type {(page: Page, names: string[]) => Promise<number[]>}
+ */
+const timesOf = (page, names) =>
+  page.evaluate(async (names) => {
+    const read = () => names.map((name) => performance.getEntriesByName(name)[0]?.startTime)
+    while (!read().every(Boolean)) {
+      if (performance.now() > 60_000) throw new Error(`${location.href} has not reached ${names.join(' and ')} after a minute`)
+      await new Promise((resolve) => setTimeout(resolve, 200))
+    }
+    return read()
+  }, names)
+
+/**
  * Opens the console in a new window. Returns the times of the first paint, and of the first frame with `selector`.
  *
  * @type {(route: string, selector: string, options?: Start) => Promise<number[]>}
@@ -81,12 +97,7 @@ async function coldStart(route, selector, options) {
     check()
   }, selector)
   await page.goto(`${address}#/${route}`)
-  // Polling from outside would take processor time from the page.
-  const times = await page.evaluate(async () => {
-    const read = () => ['first-contentful-paint', 'shown'].map((name) => performance.getEntriesByName(name)[0]?.startTime)
-    while (!read().every(Boolean) && performance.now() < 60_000) await new Promise((resolve) => setTimeout(resolve, 200))
-    return read()
-  })
+  const times = await timesOf(page, ['first-contentful-paint', 'shown'])
   await closePages()
   return times
 }
@@ -165,11 +176,7 @@ async function measureStarts() {
 async function paintLine(options) {
   const page = await newWindow(options)
   await page.goto(`${nodes[0].url}/health/live`)
-  const time = await page.evaluate(async () => {
-    const read = () => performance.getEntriesByName('first-contentful-paint')[0]?.startTime
-    while (!read()) await new Promise((resolve) => setTimeout(resolve, 200))
-    return read()
-  })
+  const [time] = await timesOf(page, ['first-contentful-paint'])
   await closePages()
   return time
 }
