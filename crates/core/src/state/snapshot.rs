@@ -29,7 +29,7 @@ use crate::security::Directory;
 use crate::store::{Direction, LayeredSnapshot, StoreError, StoreSnapshot};
 use crate::topic::TopicName;
 
-/// The changes of this many revisions are passed in a few milliseconds, if they are in memory.
+/// Reading the changes of this many revisions takes a few milliseconds, if they are in memory.
 const QUICK_REVISIONS: u64 = 8_192;
 
 /// The state after one log entry; later entries do not change it. Cheap to create and to clone; it retains memory and
@@ -272,14 +272,15 @@ impl StateSnapshot {
     }
 
     /// As [`may_block`](Self::may_block), for [`changes_within`](Self::changes_within) and
-    /// [`changes_by_topic`](Self::changes_by_topic). These read only memory if `after` is later than the last checkpoint. Far
-    /// behind, the first may pass any number of replaced changes.
+    /// [`changes_by_topic`](Self::changes_by_topic). These read only memory if `after` is later than the last checkpoint.
+    /// If `after` is many revisions old, `changes_within` can still be slow: it skips every change that a later one has replaced.
     #[must_use]
     pub fn changes_may_block(&self, after: MessagePosition) -> bool {
         self.revision.saturating_sub(after.revision) > QUICK_REVISIONS || self.rows_changed_after(after).may_block()
     }
 
-    /// Rows that include the records and tombstones of all topics that have changed after `after`.
+    /// Rows that include the records and tombstones of all topics that have changed after `after`: the layers alone if they
+    /// reach back that far, otherwise the layers and the store.
     pub(super) fn rows_changed_after(&self, after: MessagePosition) -> Cow<'_, LayeredSnapshot> {
         match self.recent_changes.begins_by((after.revision, after.ordinal)) {
             true => Cow::Owned(self.store.without_base()),
