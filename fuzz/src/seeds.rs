@@ -357,6 +357,7 @@ pub fn record_decode() -> Vec<Vec<u8>> {
         incarnation: 1,
         nonce: 2,
         next_sequence: 3,
+        applied_count: 0,
     };
     let position = Position {
         applied: Some(AppliedId {
@@ -420,6 +421,7 @@ pub(crate) fn operations() -> Vec<Operation> {
             limit: 3,
             publisher: publisher.clone(),
             unchanged_since: None,
+            found: None,
         }),
         Operation::Event(Event {
             topic,

@@ -21,7 +21,7 @@ pub(crate) struct Delete {
     /// Timestamp of the deletion, in Unix time; a deletion older than the stored value changes nothing
     #[arg(long, value_name = "TIME", conflicts_with = "filter")]
     timestamp: Option<String>,
-    /// Delete all topics that match this topic filter, at one revision
+    /// Delete the topics that match this topic filter, at one revision; many or large ones take several calls
     #[arg(long)]
     filter: Option<String>,
     /// With --filter: maximum number of topics to delete

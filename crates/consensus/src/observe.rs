@@ -9,6 +9,7 @@ use openraft::async_runtime::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::metrics::SerdeInstant;
 
+use crate::apply::slow::SlowEntries;
 use crate::replica::{Leadership, LogProgress, Replica};
 use crate::types::{LogId, NodeId};
 
@@ -17,6 +18,10 @@ use crate::types::{LogId, NodeId};
 pub struct ReplicaCounts {
     /// Log entries, applied one at a time.
     pub apply: Histogram,
+    /// Those of them that were slow.
+    pub slow_entries: SlowEntries,
+    /// Time for which this node, as the leader, has paused writes for compaction, microseconds.
+    pub write_pause_us: AtomicU64,
     /// Checkpoints, from the frozen layer to the synced store.
     pub checkpoint: Histogram,
     /// Snapshots of the leader that replaced this node's state.

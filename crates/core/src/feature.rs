@@ -17,7 +17,7 @@ use std::fmt;
 pub struct FeatureLevel(u16);
 
 /// The changes of each level, in order.
-pub const LEVELS: [LevelInfo; 4] = [
+pub const LEVELS: [LevelInfo; 5] = [
     LevelInfo {
         level: FeatureLevel(1),
         version: "0.1",
@@ -37,6 +37,11 @@ pub const LEVELS: [LevelInfo; 4] = [
         level: FeatureLevel(4),
         version: "0.3",
         what: "members refuse nodes of earlier versions, which can found a cluster of the same id again; a new password takes rights away and deletes sign-in tokens; fast members of shared groups get more messages at a time; retention of messages by filter; notices of dropped messages are repeated until acknowledged; certificate authorities as issuers; a write can refuse the default expiry of its subtree; writers can number their messages; a drain can delay wills; shared local documents, and checkpoints of users that only read; views of databases; issuers name their claims and the URL of their keys; user names of any characters, and password hashes of Mosquitto; histories, reverts and presence",
+    },
+    LevelInfo {
+        level: FeatureLevel(5),
+        version: "0.4",
+        what: "the index of names; the work of each log entry is bounded, and filters are searched before the log",
     },
 ];
 
@@ -111,6 +116,13 @@ pub const HAS_IMPORTED_USERS: FeatureLevel = FeatureLevel(4);
 
 /// The state contains histories, and the setting of presence.
 pub const HAS_HISTORY: FeatureLevel = FeatureLevel(4);
+
+/// The state contains the [index of names](crate::keyspace::name).
+pub const HAS_NAMES: FeatureLevel = FeatureLevel(5);
+
+/// Apply counts its work, and leaves what exceeds [`ENTRY_WORK_MAX`](crate::limits::ENTRY_WORK_MAX) to later entries. Commands with a
+/// filter may contain the topics that their node has [found](crate::command::Found).
+pub const BOUNDS_WORK: FeatureLevel = FeatureLevel(5);
 
 /// The changes of a level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -65,6 +65,22 @@ pub const TIMESTAMP_AHEAD_MAX_US: u64 = 5_000_000;
 /// Maximum number of topics that one delete by filter deletes.
 pub const DELETE_FILTER_TOPICS_MAX: u32 = 100_000;
 
+/// The *work* after which a log entry interrupts its batches, and at which each item of housekeeping ends. Work is counted in bytes:
+/// those that apply reads and writes beyond the entry itself, and a fixed number for each row.
+pub const ENTRY_WORK_MAX: usize = 8 * 1024 * 1024;
+
+/// The work that each batch may do even after that, so that one node's costly commands do not delay the ordinary ones of another.
+pub const BATCH_WORK_MIN: usize = 1024 * 1024;
+
+/// The work after which a command deletes no further topic by filter: about 10,000 small values.
+pub const DELETE_WORK_MAX: usize = 12 * 1024 * 1024;
+
+/// Most bytes of replaced values that one transaction copies, for histories and for sessions that have not received them.
+pub const TRANSACTION_COPIED_BYTES_MAX: usize = 32 * 1024 * 1024;
+
+/// Most bytes of topics that a node adds to one command as the result of its searches.
+pub const FOUND_BYTES_MAX: usize = 2 * 1024 * 1024;
+
 /// A transaction reads no further record once its results have this many bytes.
 pub const TRANSACTION_READ_BYTES_MAX: usize = 4 * 1024 * 1024;
 

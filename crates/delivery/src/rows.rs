@@ -8,7 +8,7 @@ use banyan_budget::SMALL_BYTES_MAX;
 use banyan_core::command::ReplayFrom;
 use banyan_core::keyspace::{Scan, Selection};
 use banyan_core::position::MessagePosition;
-use banyan_core::state::{MatchingChanges, StateSnapshot};
+use banyan_core::state::{ChangeScan, MatchingChanges, StateSnapshot};
 use banyan_core::store::{Direction, StoreError};
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_runtime::blocking;
@@ -18,12 +18,19 @@ use banyan_security::Readable;
 const CHUNK_ROWS: usize = 64;
 /// Approximate bytes per read.
 const CHUNK_BYTES: usize = 32 * 1024;
+/// Each read opens a range of the store. So both grow by as much again after each this many reads, which only a client that takes its
+/// messages reaches, up to [`GROWTH_MAX`] times.
+const READS_PER_GROWTH: usize = 256;
+const GROWTH_MAX: usize = 8;
 
 /// The rows of one subscription.
 pub struct Rows {
     /// What the client may read of the filter.
     readable: Readable,
     source: Source,
+    changes: ChangeScan,
+    /// Reads that have returned only small rows.
+    read_count: usize,
     read: VecDeque<Message>,
     /// The source before the last chunk, if that is one large row.
     before_large: Option<Source>,
@@ -65,6 +72,8 @@ impl Rows {
         Self {
             readable,
             source,
+            changes: ChangeScan::default(),
+            read_count: 0,
             read: VecDeque::new(),
             before_large: None,
         }
@@ -119,9 +128,16 @@ impl Rows {
     pub fn read_chunk(&mut self, snapshot: &StateSnapshot) -> Result<bool, StoreError> {
         let before = self.source.clone();
         self.before_large = None;
-        let more = self.read_rows(snapshot, CHUNK_ROWS)?;
+        let growth = (1 + self.read_count / READS_PER_GROWTH).min(GROWTH_MAX);
+        let more = self.read_rows(snapshot, growth * CHUNK_ROWS, growth * CHUNK_BYTES)?;
         match self.read.iter().position(|message| message.bytes() > SMALL_BYTES_MAX) {
-            None => {}
+            None => self.read_count += usize::from(!self.read.is_empty()),
+            // Only in a chunk of the first size is a large row always the last.
+            Some(_) if growth > 1 => {
+                (self.source, self.read_count) = (before, 0);
+                self.read.clear();
+                return self.read_chunk(snapshot);
+            }
             Some(0) => self.before_large = Some(before),
             Some(count) => {
                 self.read.truncate(count);
@@ -130,14 +146,14 @@ impl Rows {
                 } else {
                     self.read.clear();
                     self.source = before;
-                    self.read_rows(snapshot, count)?;
+                    self.read_rows(snapshot, count, CHUNK_BYTES)?;
                 }
             }
         }
         Ok(more)
     }
 
-    fn read_rows(&mut self, snapshot: &StateSnapshot, rows_max: usize) -> Result<bool, StoreError> {
+    fn read_rows(&mut self, snapshot: &StateSnapshot, rows_max: usize, bytes_max: usize) -> Result<bool, StoreError> {
         let log_time_us = snapshot.log_time_us;
         match &mut self.source {
             Source::Finished => Ok(false),
@@ -160,7 +176,7 @@ impl Rows {
             }
             Source::Scan(scan) => {
                 let mut found = Vec::with_capacity(CHUNK_ROWS);
-                let more = blocking::read(scan.may_block(), || scan.next_chunk(rows_max, CHUNK_BYTES, &mut found))?;
+                let more = blocking::read(scan.may_block(), || scan.next_chunk(rows_max, bytes_max, &mut found))?;
                 let messages = found
                     .iter()
                     .map(|(topic, record)| Message::of_record(topic, record, log_time_us));
@@ -168,8 +184,11 @@ impl Rows {
                 Ok(more || !self.read.is_empty())
             }
             Source::Changes(filter, after) => {
-                let read = || snapshot.changes_of(filter, *after, rows_max, CHUNK_BYTES);
-                let MatchingChanges { rows: changes, next } = blocking::read(snapshot.may_block(), read)?;
+                let filters = self.readable.among().unwrap_or(std::slice::from_ref(filter));
+                let read = || self.changes.read(snapshot, filters, *after, rows_max, bytes_max);
+                let MatchingChanges {
+                    rows: changes, next, ..
+                } = blocking::read(snapshot.may_block(), read)?;
                 if changes.is_empty() && next.is_none() {
                     return Ok(false);
                 }

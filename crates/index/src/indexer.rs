@@ -225,9 +225,12 @@ impl Indexer {
 
     /// Returns the position to continue after, unless all changes are indexed.
     fn index_changes(&mut self, step: &mut Step) -> Result<Option<MessagePosition>, IndexError> {
-        let changes = step
-            .state
-            .changes_of(self.mapper.filter(), step.after, CHUNK_RECORDS, CHUNK_BYTES)?;
+        let changes = step.state.changes_of(
+            std::slice::from_ref(self.mapper.filter()),
+            step.after,
+            CHUNK_RECORDS,
+            CHUNK_BYTES,
+        )?;
         let records = changes
             .rows
             .iter()

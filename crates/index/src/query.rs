@@ -4,7 +4,9 @@
 use std::ops::ControlFlow;
 
 use banyan_api::view::RecordError;
-use banyan_core::store::{Direction, StoreError};
+use banyan_core::keyspace::Selection;
+use banyan_core::store::{Direction, MemoryStore, Store, StoreError, StoreSnapshot, WriteBatch};
+use banyan_core::topic::TopicFilter;
 use banyan_document::key;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -19,6 +21,9 @@ const CHUNK_BYTES: usize = 1024 * 1024;
 
 /// A group with more rows is summed from runs, and skipped.
 const SMALL_GROUP_ROWS: u64 = 32;
+/// The most topics, and bytes of their records and rows, that a read by topic examines.
+const FEW_TOPICS_MAX: usize = 4_096;
+const FEW_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 /// The kind of items that a query returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -125,6 +130,59 @@ impl Query {
     /// # Errors
     /// The index or the state cannot be read.
     pub fn read(&self, snapshot: &IndexSnapshot, items_max: usize) -> Result<Chunk, StoreError> {
+        self.read_from(snapshot, &snapshot.index, items_max)
+    }
+
+    /// As [`read`](Self::read), for the rows of the topics that match one of `filters`, at a cost that follows their number. `None`
+    /// if they are many, or the query is not for rows.
+    ///
+    /// # Errors
+    /// The index or the state cannot be read.
+    pub fn read_by_topic(
+        &self,
+        snapshot: &IndexSnapshot,
+        filters: &[TopicFilter],
+        items_max: usize,
+    ) -> Result<Option<Chunk>, StoreError> {
+        if !matches!(self.subject, Subject::Rows | Subject::Records) {
+            return Ok(None);
+        }
+        let selection = Selection::Filter(snapshot.filter.clone());
+        let mut scan = snapshot.state.scan(selection, Direction::Ascending).among(filters);
+        let (mut rows, mut bytes, mut more) = (WriteBatch::new(), 0, true);
+        while more {
+            let mut records = Vec::new();
+            more = scan.next_chunk(FEW_TOPICS_MAX / 4, CHUNK_BYTES, &mut records)?;
+            if scan.rows_touched() > FEW_TOPICS_MAX as u64 {
+                return Ok(None);
+            }
+            for (topic, record) in records {
+                let topic_place = format::topic_place(&topic);
+                bytes += record.as_bytes().len();
+                for (emission, row) in format::rows_of(&snapshot.index, &topic)?.into_iter().enumerate() {
+                    bytes += row.bytes() + topic_place.len();
+                    rows.push((
+                        Kind::Row.key(&format::row_place(&row, &topic_place, emission)),
+                        Some(row.value),
+                    ));
+                }
+                if bytes > FEW_BYTES_MAX {
+                    return Ok(None);
+                }
+            }
+        }
+        let few = MemoryStore::new();
+        few.write(rows)?;
+        self.read_from(snapshot, &*few.snapshot(), items_max).map(Some)
+    }
+
+    /// `rows` is the index of `snapshot`, or a part of its rows.
+    fn read_from(
+        &self,
+        snapshot: &IndexSnapshot,
+        rows: &dyn StoreSnapshot,
+        items_max: usize,
+    ) -> Result<Chunk, StoreError> {
         let (mut chunk, mut bytes) = (Chunk::default(), 0);
         for (range_index, range) in self.ranges.iter().enumerate().rev() {
             let mut sink = |place, content| {
@@ -144,8 +202,8 @@ impl Query {
             };
             match self.subject {
                 Subject::Groups(level) => self.read_groups(snapshot, range, level, &mut sink)?,
-                Subject::Rows | Subject::Records => self.read_each(snapshot, range, Kind::Row, &mut sink)?,
-                Subject::Errors => self.read_each(snapshot, range, Kind::Error, &mut sink)?,
+                Subject::Rows | Subject::Records => self.read_each(snapshot, rows, range, Kind::Row, &mut sink)?,
+                Subject::Errors => self.read_each(snapshot, rows, range, Kind::Error, &mut sink)?,
             }
             if chunk.more {
                 break;
@@ -165,11 +223,12 @@ impl Query {
     fn read_each(
         &self,
         snapshot: &IndexSnapshot,
+        rows: &dyn StoreSnapshot,
         range: &KeyRange,
         kind: Kind,
         sink: &mut Sink<'_>,
     ) -> Result<(), StoreError> {
-        for row in range.read(&snapshot.index, kind, self.direction()) {
+        for row in range.read(rows, kind, self.direction()) {
             let (place, value) = row?;
             let content = self.content(snapshot, &place, value)?;
             if sink(place, content).is_break() {

@@ -1,6 +1,6 @@
 //! Events between nodes: one-way messages that bypass the log, on the lane of the origins.
 
-use banyan_core::command::{Batch, BatchBuilder, BatchId, Command, Event, Operation, ViewChange, Will};
+use banyan_core::command::{Batch, BatchBuilder, BatchId, Command, Event, Found, Operation, Step, ViewChange, Will};
 use banyan_core::wire::DecodeError;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
@@ -61,12 +61,15 @@ pub fn command_bytes(command: &Command) -> usize {
     let held = match &command.operation {
         write @ (Operation::Put(_)
         | Operation::Delete(_)
-        | Operation::DeleteFilter(_)
         | Operation::Event(_)
         | Operation::Sync(_)
         | Operation::Blind(_)) => write.written_bytes(),
         Operation::Transaction(transaction) => {
-            transaction.content_bytes() + (transaction.tests.len() + transaction.steps().count()) * PART_BYTES
+            let found: usize = transaction.steps().filter_map(Step::found).map(Found::bytes).sum();
+            transaction.content_bytes() + found + (transaction.tests.len() + transaction.steps().count()) * PART_BYTES
+        }
+        Operation::DeleteFilter(delete) => {
+            delete.filter.as_str().len() + delete.found.as_deref().map_or(0, Found::bytes)
         }
         Operation::Revert(revert) => revert.content_bytes(),
         Operation::ChangeHistory(change) => change

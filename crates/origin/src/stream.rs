@@ -43,6 +43,8 @@ const PROGRESS_MESSAGE_BYTES: usize = 16;
 
 /// Why a command is refused that would otherwise overtake an earlier one.
 pub const FOLLOWS_DROPPED: &str = "an earlier command of this connection was dropped";
+/// Why the outcome of a command is unknown although it was applied.
+const SKIPPED_BY_SNAPSHOT: &str = "a snapshot was installed meanwhile";
 
 /// A command that waits to be packed.
 #[derive(Debug)]
@@ -130,10 +132,12 @@ impl Drop for Reserved {
 struct InFlight {
     sequence: u64,
     batch: Bytes,
+    /// The number of its commands.
+    count: usize,
     sealed: Instant,
     /// Whether a leader may have the batch.
     handed: bool,
-    /// The waiting clients, one per command; empty once they were notified that the outcome is unknown.
+    /// The waiting clients, one per command that is not applied yet; empty once they were notified that the outcome is unknown.
     waiters: Vec<Waiter>,
     deadline: Instant,
     /// The rules by which the commands were authorized.
@@ -328,6 +332,7 @@ impl Stream {
         self.in_flight.push_back(InFlight {
             sequence,
             batch: batch.clone(),
+            count: waiters.len(),
             sealed: now,
             handed: false,
             waiters,
@@ -338,11 +343,11 @@ impl Stream {
         Some(batch)
     }
 
-    /// Keeps the commands of a batch that came back, to be authorized again.
-    fn take_back(&mut self, returned: InFlight) {
+    /// Keeps the commands of a batch that came back, from the index `first` on, to be authorized again.
+    fn take_back(&mut self, returned: InFlight, first: usize) {
         let batch = Batch::parse(returned.batch).expect("this node has sealed it");
         let mut waiters = returned.waiters.into_iter();
-        for mut command in batch.commands().flatten() {
+        for mut command in batch.commands().flatten().skip(first) {
             if let Operation::Blind(operation) = command.operation {
                 command.operation = *operation;
             }
@@ -433,46 +438,61 @@ impl Stream {
                 false
             }
             Disposition::Taken(outcomes) => {
-                let Some(oldest) = self.in_flight.pop_front() else {
-                    return false;
-                };
-                let now = Instant::now();
-                self.moved_at = Some(now);
-                assert_eq!(
-                    oldest.sequence, outcome.id.sequence,
-                    "the stream was applied out of order"
-                );
-                if outcomes.first() == Some(&Outcome::Reauthorize) {
-                    self.take_back(oldest);
-                    return false;
-                }
-                let mut counts = BatchCounts::new(now);
-                for (waiter, outcome) in oldest.waiters.into_iter().zip(outcomes) {
-                    let reply = match outcome {
-                        Outcome::TooLate => Err(ProposeError::Unavailable(
-                            "it reached the log after its deadline".to_owned(),
-                        )),
-                        outcome => Ok(outcome),
-                    };
-                    counts.answer(waiter, reply, &self.telemetry);
-                }
-                counts.add_to(&self.counts);
-                self.report(&counts.notable, &oldest.batch, oldest.sealed, now);
+                self.on_applied(outcome.id, outcomes, 0);
+                false
+            }
+            // The leader requests it again once it expects it.
+            Disposition::Interrupted { outcomes, left_count } => {
+                self.on_applied(outcome.id, outcomes, left_count);
                 false
             }
         }
     }
 
+    /// Handles the `outcomes` of those commands of the oldest batch that precede its last `left_count`.
+    fn on_applied(&mut self, id: BatchId, outcomes: Vec<Outcome>, left_count: usize) {
+        let Some(mut oldest) = self.in_flight.pop_front() else {
+            return;
+        };
+        let now = Instant::now();
+        self.moved_at = Some(now);
+        assert_eq!(oldest.sequence, id.sequence, "the stream was applied out of order");
+        let open_count = outcomes.len() + left_count;
+        let first = oldest.count - open_count;
+        for skipped in oldest.waiters.drain(..oldest.waiters.len().saturating_sub(open_count)) {
+            skipped.give_up(ProposeError::Unknown(SKIPPED_BY_SNAPSHOT.to_owned()), &self.counts);
+        }
+        if outcomes.first() == Some(&Outcome::Reauthorize) {
+            return self.take_back(oldest, first);
+        }
+        let mut counts = BatchCounts::new(now);
+        let answered = oldest.waiters.drain(..oldest.waiters.len().min(outcomes.len()));
+        for (waiter, outcome) in answered.zip(outcomes) {
+            let reply = match outcome {
+                Outcome::TooLate => Err(ProposeError::Unavailable(
+                    "it reached the log after its deadline".to_owned(),
+                )),
+                outcome => Ok(outcome),
+            };
+            counts.answer(waiter, reply, &self.telemetry);
+        }
+        counts.add_to(&self.counts);
+        self.report(&counts.notable, &oldest.batch, first, oldest.sealed, now);
+        if left_count > 0 {
+            self.in_flight.push_front(oldest);
+        }
+    }
+
     /// Reports individual commands of a batch that was `sealed` and `applied` at these times. They are decoded from the
-    /// batch, since few are reported.
-    fn report(&self, notable: &[Notable], batch: &Bytes, sealed: Instant, applied: Instant) {
+    /// batch, since few are reported. Their places count from its command `first`.
+    fn report(&self, notable: &[Notable], batch: &Bytes, first: usize, sealed: Instant, applied: Instant) {
         if notable.is_empty() {
             return;
         }
         let Ok(batch) = Batch::parse(batch.clone()) else {
             return;
         };
-        let mut commands = batch.commands().enumerate();
+        let mut commands = batch.commands().skip(first).enumerate();
         for Notable {
             at,
             source,
@@ -535,7 +555,7 @@ impl Stream {
             .is_some_and(|oldest| incarnation == mine && oldest.sequence < next_sequence)
         {
             if let Some(mut skipped) = self.in_flight.pop_front() {
-                skipped.give_up("a snapshot was installed meanwhile", &self.counts);
+                skipped.give_up(SKIPPED_BY_SNAPSHOT, &self.counts);
             }
         }
     }

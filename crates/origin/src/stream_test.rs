@@ -527,3 +527,35 @@ fn nothing_follows_a_change_of_rules_in_its_batch() {
         assert_eq!(Batch::parse(batch).expect("a batch").commands().count(), count);
     }
 }
+
+#[test]
+fn an_interrupted_batch_answers_each_client_with_its_own_outcome() {
+    let (mut stream, now) = (open_stream(), Instant::now());
+    let (commands, mut replies): (Vec<_>, Vec<_>) = (0..4).map(|_| command(now + Duration::from_secs(5))).unzip();
+    stream.enqueue(commands);
+    let batch = stream.next_batch(now, 0, 0).expect("a batch");
+    stream.mark_newest_handed();
+    // A snapshot has skipped the entry with the second command.
+    for (revision, left_count) in [(1, 3), (3, 1)] {
+        let disposition = Disposition::Interrupted {
+            outcomes: vec![Outcome::Published { revision }],
+            left_count,
+        };
+        stream.on_outcome(BatchOutcome {
+            disposition,
+            ..taken(1, Vec::new())
+        });
+        assert!(stream.in_flight().eq([batch.clone()]));
+    }
+    stream.on_outcome(taken(1, vec![Outcome::Reauthorize]));
+    let rest = stream.next_batch(now, 0, 0).expect("the last command again");
+    assert_eq!(Batch::parse(rest).unwrap().count(), 1);
+    stream.on_outcome(taken(2, vec![Outcome::Published { revision: 4 }]));
+    assert!(matches!(
+        replies.remove(1).try_recv(),
+        Ok(Err(ProposeError::Unknown(_)))
+    ));
+    for (mut reply, revision) in replies.into_iter().zip([1, 3, 4]) {
+        assert_eq!(reply.try_recv(), Ok(Ok(Outcome::Published { revision })));
+    }
+}

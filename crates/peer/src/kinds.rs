@@ -49,6 +49,8 @@ kinds! {
     CHUNK = 0x55,
     /// Requests the leader to fetch the keys of an issuer.
     ISSUER_KEYS = 0x56,
+    /// Requests whether the checkpoints or compactions of a node are behind.
+    STORAGE_BEHIND = 0x57,
     /// Requests the status of a node, for alarms.
     VITALS = 0x60,
     /// A node announces that it stops, because its state differs from that of the others.

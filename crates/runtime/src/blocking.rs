@@ -132,22 +132,39 @@ fn background() -> &'static Handle {
     runtime.handle()
 }
 
-/// Runs `work` on a new thread and waits for it. The threads that `work` starts have the low priority of background
-/// work.
+/// Runs `work` on a new thread and waits for it. Afterwards the threads that it has started, under the name `workers`, get the low
+/// priority of background work. `work` itself keeps the normal one: a busy machine must not delay the start of a node for minutes.
 ///
 /// # Errors
 /// The system cannot start a thread.
 ///
 /// # Panics
 /// If `work` does.
-pub fn run_where_workers_yield<T: Send>(work: impl FnOnce() -> T + Send) -> io::Result<T> {
+pub fn run_where_workers_yield<T: Send>(workers: &str, work: impl FnOnce() -> T + Send) -> io::Result<T> {
     std::thread::scope(|scope| {
-        let thread = std::thread::Builder::new().spawn_scoped(scope, || {
-            yield_to_others();
-            work()
-        });
-        Ok(thread?.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+        // A thread has the name of its parent until it has set its own.
+        let thread = std::thread::Builder::new()
+            .name(workers.to_owned())
+            .spawn_scoped(scope, work)?;
+        let result = thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        #[cfg(target_os = "linux")]
+        lower_threads_named(workers);
+        Ok(result)
     })
+}
+
+/// Errors are ignored: they only affect speed.
+#[cfg(target_os = "linux")]
+fn lower_threads_named(name: &str) {
+    for thread in std::fs::read_dir("/proc/self/task").into_iter().flatten().flatten() {
+        let id = thread
+            .file_name()
+            .to_str()
+            .and_then(|id| rustix::process::Pid::from_raw(id.parse().ok()?));
+        if id.is_some() && std::fs::read_to_string(thread.path().join("comm")).is_ok_and(|own| own.trim_end() == name) {
+            let _ = rustix::process::setpriority_process(id, BACKGROUND_NICE);
+        }
+    }
 }
 
 /// Lowers the priority of this thread, and of every thread that it starts, below those that serve clients.
@@ -192,6 +209,23 @@ mod tests {
         drop(runtime);
         let _entered = handle.enter();
         assert_eq!(run(|| 1).now_or_never(), None);
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn workers_get_a_low_priority_but_not_the_work_that_starts_them() {
+        let niceness = || rustix::process::getpriority_process(None).unwrap();
+        let (begin, begun) = std::sync::mpsc::channel();
+        let start = || {
+            (
+                niceness(),
+                std::thread::spawn(move || begun.recv().map(|()| niceness())),
+            )
+        };
+        let (of_work, worker) = run_where_workers_yield("test-worker", start).unwrap();
+        begin.send(()).unwrap();
+        assert_eq!(of_work, niceness());
+        assert!(worker.join().unwrap().unwrap() >= BACKGROUND_NICE);
     }
 
     #[tokio::test]

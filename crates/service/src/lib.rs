@@ -6,6 +6,7 @@
 //! | module | responsibility |
 //! |---|---|
 //! | [`reader`], [`writer`] | reads with a chosen consistency; commands and their outcomes |
+//! | [`deletes`] | the search before a delete by filter |
 //! | [`events`] | events of QoS 0, which bypass the log |
 //! | [`lists`], [`needle`] | lists of topics and their cursors; search for a text |
 //! | [`feeds`] | change feeds and message streams |
@@ -22,6 +23,7 @@
 
 pub mod clients;
 pub mod components;
+pub mod deletes;
 pub mod documents;
 pub mod drain;
 pub mod drainer;

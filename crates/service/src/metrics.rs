@@ -170,6 +170,18 @@ impl Service {
             &[],
             counts.apply.read(),
         );
+        families.counter(
+            "banyan_apply_slow",
+            "Log entries that took more than 250 ms to apply; the log names their commands.",
+            counts.slow_entries.count(),
+        );
+        families.counter_of(
+            "banyan_write_pause",
+            Unit::Seconds,
+            "Time for which this node, as the leader, has paused writes because compaction was behind.",
+            &[],
+            counts.write_pause_us.load(Ordering::Relaxed) as f64 / 1e6,
+        );
         families.histogram(
             "banyan_checkpoint",
             "Time to write a checkpoint.",
@@ -251,6 +263,11 @@ impl Service {
             "banyan_state_rows_read",
             "Rows of the state that were read from memory or disk, for clients and by the node itself.",
             snapshot.store().rows_read(),
+        );
+        families.gauge(
+            "banyan_names_indexed",
+            "1 once wildcards use the index of names; 0 until it is built after an upgrade or a restore.",
+            u64::from(snapshot.has_names()),
         );
         families.gauge(
             "banyan_sessions",

@@ -9,6 +9,7 @@ use banyan_peer::{Response, kinds};
 use bytes::Bytes;
 
 use crate::Service;
+use crate::deletes::STORAGE_BEHIND;
 use crate::drainer::DRAIN;
 use crate::issuer_keys::ISSUER_KEYS;
 use crate::lists::PAGE;
@@ -75,6 +76,9 @@ impl ServiceRequests {
             kinds::PAGE => {
                 self.ask(|service| PAGE.answer(body, async move |page| Ok(service.lists().answer_page(page).await)))
             }
+            kinds::STORAGE_BEHIND => self.ask(|service| {
+                STORAGE_BEHIND.answer(body, async move |()| Ok(service.writer().deletes().is_behind_here()))
+            }),
             kinds::INDEXES => self.ask(|service| service.views().answer_indexes(body)),
             kinds::CHUNK => self.ask(|service| Arc::clone(service.views()).answer_chunk(body)),
             kinds::MEMBERS => self.ask_to_complete(|service| {

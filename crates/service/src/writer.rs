@@ -9,12 +9,14 @@ use banyan_origin::{Completion, Origin, ProposeError, Reply};
 use banyan_runtime::trace::context;
 use banyan_security::Access;
 
+use crate::deletes::Deletes;
 use crate::layers::Layers;
 
 /// Writes to the state of the cluster.
 pub struct Writer {
     origin: Origin,
     alarms: Alarms,
+    deletes: Deletes,
 }
 
 impl Writer {
@@ -22,7 +24,14 @@ impl Writer {
         Self {
             origin: layers.origin.clone(),
             alarms: layers.alarms.clone(),
+            deletes: Deletes::new(layers),
         }
+    }
+
+    /// Prepares deletes by filter.
+    #[must_use]
+    pub const fn deletes(&self) -> &Deletes {
+        &self.deletes
     }
 
     /// Proposes `command` for a client with `access`. `completion` gets the outcome within the write timeout, when this node

@@ -305,7 +305,8 @@ settings! {
         CHECKPOINT_BYTES = checkpoint_bytes: usize, bytes(64 * MIB, MIB..=GIB), example "64 MiB",
             "Amount of changed data in memory that starts a checkpoint. The default shrinks with less than 1 GiB of memory";
         BLOCK_CACHE_BYTES = block_cache_bytes: u64, bytes(64 * MIB, MIB..=64 * GIB), example "64 MiB",
-            "Memory for recently read parts of the stored state. The default shrinks with less than 1 GiB of memory";
+            "Memory for recently read parts of the stored state. The default shrinks with less than 1 GiB of memory. With \
+             more than 2 GiB it is a thirty-second of the memory, up to 4 GiB";
         TOPIC_CACHE_BYTES = topic_cache_bytes: Option<usize>,
             Kind::Number { default: None, min: 0, max: 64 * GIB, bytes: true }, example "128 MiB",
             "Most memory for writes to replace values without reading them from storage; a topic takes 80 bytes and its \

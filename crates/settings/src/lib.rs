@@ -203,7 +203,7 @@ pub fn load(
     environment::read(environment, &mut values, &mut problems);
     flags::read(matches, &mut values, &mut problems);
     if let Some(memory_bytes) = process::memory_bytes_max() {
-        memory::shrink_defaults(memory_bytes, &mut values);
+        memory::size_defaults(memory_bytes, &mut values);
     }
     validated(values, problems)
 }

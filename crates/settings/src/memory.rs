@@ -1,4 +1,4 @@
-//! Smaller defaults for a machine or container with little memory.
+//! Defaults that follow the memory of the machine or container.
 
 use crate::keys::{self, Kind, MIB};
 use crate::value::{Source, Value, Values};
@@ -9,9 +9,16 @@ const FULL_BYTES: u64 = 1024 * MIB;
 const FIXED_BYTES: u64 = 128 * MIB;
 /// Smaller checkpoints and caches would save little, and cost much speed.
 const SIZE_BYTES_MIN: u64 = 4 * MIB;
+/// The block cache gets this fraction of a large memory, up to [`BLOCK_CACHE_BYTES_MAX`]. The operating system caches the files too.
+const BLOCK_CACHE_SHARE: u64 = 32;
+const BLOCK_CACHE_BYTES_MAX: u64 = 4096 * MIB;
 
-/// Lowers the sizes of caches and checkpoints that are not set, for a node with `memory_bytes`.
-pub(crate) fn shrink_defaults(memory_bytes: u64, values: &mut Values) {
+/// Chooses the sizes of caches and checkpoints that are not set, for a node with `memory_bytes`.
+pub(crate) fn size_defaults(memory_bytes: u64, values: &mut Values) {
+    if memory_bytes > 2 * FULL_BYTES {
+        let bytes = (memory_bytes / BLOCK_CACHE_SHARE).min(BLOCK_CACHE_BYTES_MAX) / MIB * MIB;
+        values.put_if_absent(&keys::BLOCK_CACHE_BYTES, Value::Number(bytes), Source::Default);
+    }
     let spare_bytes = memory_bytes.clamp(FIXED_BYTES, FULL_BYTES) - FIXED_BYTES;
     for key in [
         &keys::CHECKPOINT_BYTES,
@@ -37,7 +44,7 @@ mod tests {
         for (memory_mib, expected_mib) in [(64, 4), (256, 9), (512, 27), (1024, 64), (1 << 30, 64)] {
             let mut values = Values::default();
             values.put(&keys::BLOCK_CACHE_BYTES, Value::Number(100 * MIB), Source::Environment);
-            shrink_defaults(memory_mib * MIB, &mut values);
+            size_defaults(memory_mib * MIB, &mut values);
             assert_eq!(values.number(&keys::CHECKPOINT_BYTES).unwrap() / MIB, expected_mib);
             assert_eq!(values.number(&keys::BLOCK_CACHE_BYTES), Some(100 * MIB));
         }

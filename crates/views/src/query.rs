@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use banyan_core::planted::{Bug, planted};
 use banyan_core::security::ClusterRight;
+use banyan_core::store::StoreError;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_index::{Chunk, Content, IndexSnapshot, Item, Query, Subject};
 use banyan_peer::wire;
@@ -22,6 +23,8 @@ const PAGE_BYTES: usize = 4 * 1024 * 1024;
 
 /// Most items that are read at a time.
 const CHUNK_ITEMS: usize = 1_024;
+/// After this many hidden items, a query tries to read the rows of the topics that its client may read instead.
+const HIDDEN_ITEMS_MAX: usize = 256;
 
 /// Identifies a snapshot, and a node that has it.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
@@ -58,6 +61,8 @@ pub struct Reading {
     snapshot: Option<Arc<IndexSnapshot>>,
     cursor: Cursor,
     has_more: bool,
+    /// Items that were read and that the client may not see; `None` once it has proved to have too many topics to read by topic.
+    hidden_count: Option<usize>,
 }
 
 impl Views {
@@ -92,6 +97,7 @@ impl Views {
             snapshot: self.leases.get(cursor.id.key()),
             cursor,
             has_more: false,
+            hidden_count: Some(0),
         }
     }
 
@@ -120,11 +126,20 @@ impl Views {
         query: Query,
         items_max: usize,
     ) -> Result<Chunk, ViewError> {
+        self.read_in_turn(id, move || query.read(&snapshot, items_max.min(CHUNK_ITEMS)))
+            .await
+    }
+
+    async fn read_in_turn<T: Send + 'static>(
+        &self,
+        id: SnapshotId,
+        read: impl FnOnce() -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, ViewError> {
         let turn = Arc::clone(&self.query_turns).acquire_owned().await;
         let read = blocking::run(move || {
             // Held by the thread, which continues if the client disconnects.
             let _turn = turn;
-            query.read(&snapshot, items_max.min(CHUNK_ITEMS))
+            read()
         });
         read.await.map_err(|error| self.on_damage(id.definition, error))
     }
@@ -205,10 +220,17 @@ impl Reading {
         // One more shows whether the page is the last.
         let (mut unread, mut chunk_max) = (self.cursor.query.clone(), items_max.saturating_add(1));
         self.has_more = 'pages: loop {
-            let (filter, chunk) = self.fetch(&unread, chunk_max).await?;
+            let (filter, chunk) = match self.fetch_by_topic(&unread, chunk_max).await? {
+                Some(read) => read,
+                None => self.fetch(&unread, chunk_max).await?,
+            };
             let permissions = self.authorize(&filter)?;
             chunk.items.last().inspect(|last| unread.skip_through(last));
-            for item in chunk.items.into_iter().filter(|item| is_visible(item, &permissions)) {
+            for item in chunk.items {
+                if !is_visible(&item, &permissions) {
+                    self.hidden_count = self.hidden_count.map(|count| count + 1);
+                    continue;
+                }
                 if items.len() == items_max || bytes >= PAGE_BYTES {
                     break 'pages true;
                 }
@@ -257,6 +279,29 @@ impl Reading {
             Permissions::Ended(ended) => Err(ViewError::Refused(ended.into())),
             permissions => Ok(permissions),
         }
+    }
+
+    /// As [`fetch`](Self::fetch), without most hidden items. `None` unless many were hidden, and the client may read only a few topics.
+    async fn fetch_by_topic(
+        &mut self,
+        query: &Query,
+        items_max: usize,
+    ) -> Result<Option<(TopicFilter, Chunk)>, ViewError> {
+        let Some(snapshot) = self
+            .snapshot
+            .clone()
+            .filter(|_| self.hidden_count >= Some(HIDDEN_ITEMS_MAX))
+        else {
+            return Ok(None);
+        };
+        let (filter, query) = (snapshot.filter.clone(), query.clone());
+        let Some(readable) = self.access.among(&filter) else {
+            return Ok(None);
+        };
+        let read = move || query.read_by_topic(&snapshot, &readable, items_max.min(CHUNK_ITEMS));
+        let chunk = self.views.read_in_turn(self.cursor.id, read).await?;
+        self.hidden_count.take_if(|_| chunk.is_none());
+        Ok(chunk.map(|chunk| (filter, chunk)))
     }
 
     /// Reads the first items of `query`, whoever may see them. Also returns the filter of the view.

@@ -316,6 +316,7 @@ impl Run {
                 limit: u32::from(choices.u8() & 7),
                 publisher,
                 unchanged_since: None,
+                found: None,
             }),
             _ => Operation::Event(Event {
                 topic,

@@ -117,7 +117,7 @@ fn page_of_changes_ends_although_none_matches() {
     }
     send_until_served(&cluster, "PUT", "/v1/topics/wanted", "1");
     let page = |parameters: &str| {
-        let body = send_until_served(&cluster, "GET", &format!("/v1/changes?filter=wanted&{parameters}"), "");
+        let body = send_until_served(&cluster, "GET", &format!("/v1/changes?where=$==1&{parameters}"), "");
         serde_json::from_str::<Value>(&body).expect("a page")
     };
     let first = page("since=0");

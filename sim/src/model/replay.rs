@@ -166,6 +166,7 @@ impl Replay {
                 | Item::DropReceipts { .. }
                 | Item::TendDatabases
                 | Item::TrimHistories
+                | Item::IndexNames
                 | Item::SweepPresence => {}
                 Item::RaiseLevel(level) => self.feature_level = self.feature_level.max(level),
             }
@@ -186,6 +187,7 @@ impl Replay {
                 incarnation,
                 nonce,
                 next_sequence: 1,
+                applied_count: 0,
             },
         );
     }

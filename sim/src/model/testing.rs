@@ -54,6 +54,7 @@ pub(crate) fn delete_filter(filter: &str) -> Operation {
         limit: 10_000,
         publisher: Bytes::from_static(b"c1"),
         unchanged_since: None,
+        found: None,
     })
 }
 

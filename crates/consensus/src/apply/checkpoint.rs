@@ -9,8 +9,9 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use banyan_core::store::Store;
+use banyan_core::store::{SortedChanges, Store};
 use banyan_peer::wire;
+use banyan_runtime::blocking;
 use banyan_storage::fatal::FatalError;
 use openraft::Raft;
 use openraft::async_runtime::Instant as _;
@@ -26,6 +27,8 @@ use crate::types::{LogId, StoredMembership, TypeConfig};
 
 /// Longest time between two checkpoints while there are changes.
 const INTERVAL_MAX: Duration = Duration::from_secs(30);
+/// A mass delete that has paused for this long is written, so that the store can reclaim its rows.
+const MASS_DELETE_PAUSE: Duration = Duration::from_secs(3);
 /// Smallest growth of the log that starts a checkpoint, bytes.
 const LOG_BYTES_MIN: u64 = 1024 * 1024;
 /// Interval at which the growth of the log is checked.
@@ -65,7 +68,10 @@ pub async fn run(
                 // Repeated writes to a few topics fill the log but not the layer. This condition also limits the log
                 // that a restart replays.
                 let grown = log.counters().bytes - written_bytes >= log_bytes_between(log_keep_bytes);
-                if !grown && written_at.elapsed() < INTERVAL_MAX && !shared.fatal.is_stopping() {
+                // A delete also pauses to wait for compactions, which one more table would only delay.
+                let shrunk = shared.store.write_delay().is_zero()
+                    && shared.many_deleted_at.lock().take_if(|at| at.elapsed() >= MASS_DELETE_PAUSE).is_some();
+                if !grown && !shrunk && written_at.elapsed() < INTERVAL_MAX && !shared.fatal.is_stopping() {
                     continue;
                 }
             }
@@ -150,11 +156,19 @@ pub async fn write(shared: &Arc<SharedState>, log: &LogHandle) -> Result<Option<
     let store = Arc::clone(&shared.store);
     let watched = Arc::clone(&store);
     let mark = shared.mark.clone();
-    let written = banyan_runtime::blocking::run_in_background(move || {
+    // The previous one took longer than filling this layer. At a low priority, apply would soon have to wait.
+    let is_late = frozen.bytes() >= shared.checkpoint_bytes.saturating_add(shared.checkpoint_bytes / 4);
+    let write = move || {
         store.write_sorted(&frozen).map_err(|error| error.to_string())?;
         mark.write(applied.index).map_err(|error| error.to_string())?;
         Ok::<_, String>(frozen)
-    });
+    };
+    let written = async {
+        match is_late {
+            true => blocking::run(write).await,
+            false => blocking::run_in_background(write).await,
+        }
+    };
     let frozen = tokio::select! {
         biased;
         written = written => written?,
@@ -163,7 +177,7 @@ pub async fn write(shared: &Arc<SharedState>, log: &LogHandle) -> Result<Option<
     shared.state.lock().await.thaw();
     let rows = shared.store.snapshot();
     shared.layer_room.notify_one();
-    banyan_runtime::blocking::run_in_background(move || drop(frozen)).await;
+    blocking::run_in_background(move || drop(frozen)).await;
     let last_membership: StoredMembership = match membership {
         Some(encoded) => wire::decode(&encoded).map_err(|error| error.to_string())?,
         None => StoredMembership::default(),

@@ -10,14 +10,18 @@
 //! | `checkpoint` | writing the state to the store, and purging the log up to it |
 //! | `checkpoint_mark` | the record of the last completed checkpoint |
 //! | `brake` | slowing apply down while a checkpoint is late |
+//! | `compaction` | compacting the store beside checkpoints |
+//! | `slow` | reporting slow entries |
 //! | `digests` | digests that nodes compare to verify that their states are equal |
 
 pub(crate) mod brake;
 pub mod checkpoint;
 pub mod checkpoint_mark;
+pub(crate) mod compaction;
 pub mod digests;
 pub(crate) mod opening;
 pub(crate) mod read_ahead;
+pub(crate) mod slow;
 pub(crate) mod state_lock;
 pub mod state_machine;
 pub(crate) mod topic_cache;

@@ -39,12 +39,16 @@ use super::read_ahead::read_ahead;
 use super::state_lock::StateLock;
 use super::topic_cache::load_topic_cache;
 use crate::changes::{ChangeBatch, ChangeRing};
+use crate::leader::feedback::Feedback;
 use crate::log_hold::LogHold;
 use crate::log_store::LogHandle;
 use crate::observe::ReplicaCounts;
 use crate::snapshot::SnapshotData;
 use crate::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig, last_index};
 use crate::unfinished::Unfinished;
+
+/// Reads are noticeably slower until the store has dropped this many deleted topics.
+const MANY_DELETED_TOPICS: u64 = 200;
 
 /// The position up to which this node has applied the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -116,6 +120,9 @@ pub struct SharedState {
     pub(crate) layer_room: Notify,
     /// Size at which the active layer is checkpointed, bytes; see also [`Brake`].
     pub(crate) checkpoint_bytes: usize,
+    pub(crate) feedback: Mutex<Feedback>,
+    /// When an entry has last deleted [many topics](MANY_DELETED_TOPICS), unless a checkpoint has followed for that reason.
+    pub(crate) many_deleted_at: Mutex<Option<Instant>>,
     pub(crate) fatal: Fatal,
     pub(crate) counts: Arc<ReplicaCounts>,
 }
@@ -168,6 +175,8 @@ impl SharedState {
             checkpoint_bytes,
             fatal,
             counts: Arc::default(),
+            feedback: Mutex::default(),
+            many_deleted_at: Mutex::default(),
         };
         Arc::new(shared)
     }
@@ -300,7 +309,16 @@ impl SharedState {
     fn apply_to(&self, state: &mut State, id: AppliedId, entry: &Bytes) -> AppliedCommands {
         let begun = Instant::now();
         let entry = &banyan_core::state::altered(state, entry);
+        let (bytes_before, topics_before) = (state.active_bytes(), state.topic_count());
         let result = state.apply(id, entry);
+        if topics_before >= state.topic_count() + MANY_DELETED_TOPICS {
+            *self.many_deleted_at.lock() = Some(begun);
+        }
+        if let Ok(applied) = &result {
+            self.feedback
+                .lock()
+                .record(applied, state.active_bytes().saturating_sub(bytes_before));
+        }
         self.publish_definitions(state);
         self.record_digest(state, id);
         self.counts.apply.record(begun.elapsed());
@@ -316,13 +334,14 @@ impl SharedState {
     }
 
     async fn apply_commands(self: &Arc<Self>, id: AppliedId, entry: Bytes) -> io::Result<()> {
+        let begun = Instant::now();
         // Apply reports entries that cannot be parsed.
         let parsed = Entry::parse(entry.clone()).ok();
         if let Some(parsed) = &parsed {
             let read = read_ahead(&self.state, parsed).await;
             read.map_err(|error| self.fail(&error))?;
         }
-        let done = if parsed.is_some_and(|entry| entry.may_take_long()) {
+        let done = if parsed.as_ref().is_some_and(Entry::may_take_long) {
             let shared = Arc::clone(self);
             let work = move |state: &mut State| shared.apply_to(state, id, &entry);
             self.state.lend(work).await
@@ -339,6 +358,11 @@ impl SharedState {
             ApplyError::Level(unknown) => self.fail_at(unknown),
             other => self.fail(&other),
         })?;
+        if let Some(entry) = &parsed {
+            self.counts
+                .slow_entries
+                .record(id.index, entry, applied.changes.len(), begun.elapsed());
+        }
         self.follow_level(level)?;
         // Update readers first: a client that gets the outcome may read, subscribe or request changes at once.
         let former = self.publish_position(position);

@@ -214,6 +214,7 @@ async fn reads_go_on_while_very_many_topics_are_deleted() {
         limit: u32::MAX,
         publisher: Bytes::new(),
         unchanged_since: None,
+        found: None,
     });
     let entry = entry(&[batch(sequence, [delete])]);
     store.gate.set_closed(true);

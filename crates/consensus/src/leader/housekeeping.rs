@@ -130,6 +130,9 @@ impl Housekeeper {
         if state.is_presence_changing() {
             entry.push_item(&Item::SweepPresence);
         }
+        if state.names_due() {
+            entry.push_item(&Item::IndexNames);
+        }
         self.lose_nodes(&state, led_since, &mut entry);
         Ok(entry)
     }

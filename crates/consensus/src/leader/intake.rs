@@ -8,9 +8,12 @@
 //!
 //! Everything that waits while an earlier entry is in progress, or arrives while other tasks run for a moment, is packed into
 //! the next one, so entries grow with the load and an idle leader appends at once. The leader stamps log time on each entry.
+//!
+//! While compaction is behind, the intake pauses briefly after each entry. That slows down the writers of all nodes alike.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use banyan_core::command::{Batch, BatchId, EntryBuilder, Item, MemberChange};
@@ -29,6 +32,7 @@ use openraft::type_config::alias::CommittedLeaderIdOf;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+use super::feedback::PAUSE_MAX;
 use super::housekeeping::{Housekeeper, Round};
 use super::submissions::Queued;
 use crate::apply::state_machine::{SharedState, StateMachine};
@@ -99,13 +103,19 @@ pub async fn run(
         in_flight: FuturesUnordered::new(),
         housekeeping_since: None,
         housekeeping_continues_at: None,
+        paused_until: None,
     };
     let mut housekeeping = tokio::time::interval(HOUSEKEEPING_INTERVAL);
     housekeeping.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut waiting = Vec::new();
     loop {
-        let room = intake.in_flight.len() < ENTRIES_IN_FLIGHT_MAX;
-        let pause = OptionFuture::from(intake.housekeeping_continues_at.map(tokio::time::sleep_until));
+        let room = intake.in_flight.len() < ENTRIES_IN_FLIGHT_MAX && intake.paused_until.is_none();
+        let pause = OptionFuture::from(
+            intake
+                .paused_until
+                .or(intake.housekeeping_continues_at)
+                .map(tokio::time::sleep_until),
+        );
         tokio::select! {
             Some(entry) = intake.in_flight.next(), if !intake.in_flight.is_empty() => intake.on_written(entry),
             count = submissions.recv_many(&mut waiting, 1024), if room => {
@@ -119,7 +129,11 @@ pub async fn run(
                 intake.take(&mut waiting).await;
             }
             _ = housekeeping.tick(), if room => intake.run_housekeeping(Round::New).await,
-            Some(()) = pause, if room => intake.run_housekeeping(Round::Continued).await,
+            Some(()) = pause, if room || intake.paused_until.is_some() => {
+                if intake.paused_until.take().is_none() {
+                    intake.run_housekeeping(Round::Continued).await;
+                }
+            }
         }
     }
 }
@@ -137,6 +151,8 @@ struct Intake {
     housekeeping_since: Option<Instant>,
     /// When to propose what the last one has left.
     housekeeping_continues_at: Option<Instant>,
+    /// Nothing is proposed before this time.
+    paused_until: Option<Instant>,
 }
 
 /// The leader's state within one term.
@@ -356,6 +372,7 @@ impl Intake {
     /// Handles the end of an entry. A refused entry (leadership lost, or not confirmed by a quorum) loses its batches:
     /// expected sequences are reset, and the origins resend.
     fn on_written(&mut self, entry: WrittenEntry) {
+        self.take_feedback();
         if let Some(since) = self.housekeeping_since.take_if(|_| entry.waiting.origins.is_empty()) {
             // If clients wait, a pause as long as the entry took leaves most of the time to them, and more of it the busier the node is.
             let pause = match self.in_flight.is_empty() {
@@ -376,6 +393,27 @@ impl Intake {
         }
         let origins: BTreeSet<_> = entry.waiting.origins.into_iter().collect();
         origins.into_iter().for_each(|origin| (self.reject)(origin));
+    }
+
+    /// Requests interrupted batches again, and pauses if compaction is behind.
+    fn take_feedback(&mut self) {
+        let feedback = std::mem::take(&mut *self.shared.feedback.lock());
+        let pause = feedback.pause(self.shared.store.write_delay(), self.shared.checkpoint_bytes);
+        if !pause.is_zero() {
+            let now = Instant::now();
+            let from = self.paused_until.map_or(now, |until| until.max(now));
+            let until = *self.paused_until.insert((from + pause).min(now + PAUSE_MAX));
+            self.shared
+                .counts
+                .write_pause_us
+                .fetch_add((until - from).as_micros() as u64, Ordering::Relaxed);
+        }
+        for origin in feedback.interrupted {
+            if let Some(term) = &mut self.term {
+                term.expected.remove(&origin);
+            }
+            (self.reject)(origin);
+        }
     }
 
     async fn propose(&mut self, entry: EntryBuilder, waiting: Waiting) {

@@ -275,6 +275,12 @@ impl Replica {
         Arc::clone(&self.shared.store)
     }
 
+    /// Whether checkpoints or compactions are behind, so that a large change would slow down all writers.
+    #[must_use]
+    pub fn is_storage_behind(&self) -> bool {
+        self.shared.state.active_bytes() >= self.shared.checkpoint_bytes || !self.shared.store.write_delay().is_zero()
+    }
+
     /// Writes a last checkpoint and stops Raft. No proposals are allowed afterwards.
     pub async fn shutdown(&self) {
         self.stops.store(true, Ordering::Relaxed);

@@ -22,6 +22,7 @@ use tokio::sync::watch;
 use super::leadership::{follow_metrics, leadership_of, members_of};
 use super::{ClusterMember, Replica, read_index_round};
 use crate::apply::checkpoint;
+use crate::apply::compaction;
 use crate::apply::opening::open_state;
 use crate::apply::state_machine::{ApplyObserver, SharedState, StateMachine};
 use crate::apply::topic_cache::load_topic_cache;
@@ -167,6 +168,9 @@ impl Replica {
                 settings.log_keep_bytes,
             ),
         );
+        for _ in 0..shared.store.compactor_count() {
+            tasks.spawn("compaction", compaction::run(Arc::clone(&shared)));
+        }
         let config =
             Arc::new(raft_config(&settings.timings).map_err(|error| ReplicaOpenError::Consensus(error.to_string()))?);
         let clock = RaftClock::new();

@@ -84,6 +84,11 @@ fn transaction() -> Transaction {
         after: Some(topic.clone()),
         direction: crate::store::Direction::Descending,
         limit: 3,
+        found: Some(Box::new(Found {
+            revision: 4,
+            topics: vec![topic.clone()],
+            is_complete: false,
+        })),
     };
     Transaction {
         tests: expectations
@@ -153,6 +158,7 @@ fn operations() -> Vec<Operation> {
         limit: 10,
         publisher,
         unchanged_since: None,
+        found: None,
     }));
     let client_id = Bytes::from_static("probe-\u{e9}".as_bytes());
     for (will, clean_start) in [(None, false), (Some(will()), true)] {
@@ -187,6 +193,11 @@ fn operations() -> Vec<Operation> {
         limit: 1,
         unchanged_since: Some(0),
         publisher: Bytes::new(),
+        found: Some(Box::new(Found {
+            revision: 4,
+            topics: Vec::new(),
+            is_complete: true,
+        })),
     }));
     for defaults in [None, Some(0), Some(60)] {
         let defaults = defaults.map(|expiry_s| Defaults {
@@ -485,7 +496,7 @@ fn commands_round_trip() {
         (batch.id(), batch.deadline_us(), batch.count()),
         (ID, 99, commands().len())
     );
-    assert_eq!(batch.validate(), Ok(crate::feature::HAS_SEQUENCES));
+    assert_eq!(batch.validate(), Ok(crate::feature::BOUNDS_WORK));
     assert_eq!(decoded(&bytes), Ok(commands()));
 }
 

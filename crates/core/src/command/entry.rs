@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::{Batch, MemberChange};
-use crate::feature::{FeatureLevel, HAS_HISTORY, HAS_SYNC, HAS_TRANSACTIONS};
+use crate::feature::{FeatureLevel, HAS_HISTORY, HAS_NAMES, HAS_SYNC, HAS_TRANSACTIONS};
 use crate::wire::{DecodeError, FieldReader, put_block};
 
 const VERSION: u8 = 1;
@@ -21,6 +21,7 @@ const DROP_RECEIPTS: u8 = 9;
 const TEND_DATABASES: u8 = 10;
 const TRIM_HISTORIES: u8 = 11;
 const SWEEP_PRESENCE: u8 = 12;
+const INDEX_NAMES: u8 = 13;
 const RAISE_LEVEL: u8 = 16;
 const MEMBER_CHANGE: u8 = 17;
 
@@ -80,6 +81,8 @@ pub enum Item {
     TrimHistories,
     /// Bring the topics of some connected clients in line with a changed setting of presence.
     SweepPresence,
+    /// Add some of the topics that are older than the index of names to it.
+    IndexNames,
     /// Drop the receipts of idempotency keys that are old enough.
     DropReceipts {
         /// Maximum number of receipts; capped at [`crate::limits::RECEIPT_CHUNK_MAX`].
@@ -103,6 +106,7 @@ impl Item {
             Self::DropReceipts { .. } => HAS_TRANSACTIONS,
             Self::TendDatabases => HAS_SYNC,
             Self::TrimHistories | Self::SweepPresence => HAS_HISTORY,
+            Self::IndexNames => HAS_NAMES,
             _ => FeatureLevel::FIRST,
         }
     }
@@ -162,6 +166,7 @@ impl EntryBuilder {
             Item::TendDatabases => self.push_body(TEND_DATABASES, |_| {}),
             Item::TrimHistories => self.push_body(TRIM_HISTORIES, |_| {}),
             Item::SweepPresence => self.push_body(SWEEP_PRESENCE, |_| {}),
+            Item::IndexNames => self.push_body(INDEX_NAMES, |_| {}),
             Item::DropReceipts { limit } => {
                 self.push_body(DROP_RECEIPTS, |out| out.extend_from_slice(&limit.to_be_bytes()));
             }
@@ -237,7 +242,7 @@ impl Entry {
     pub fn may_take_long(&self) -> bool {
         self.items().map_while(Result::ok).any(|item| match item {
             Item::Batch(batch) => Batch::parse(batch).is_ok_and(|batch| batch.may_take_long()),
-            Item::TendDatabases => true,
+            Item::TendDatabases | Item::IndexNames => true,
             _ => false,
         })
     }
@@ -290,6 +295,7 @@ impl Items<'_> {
             TEND_DATABASES => Item::TendDatabases,
             TRIM_HISTORIES => Item::TrimHistories,
             SWEEP_PRESENCE => Item::SweepPresence,
+            INDEX_NAMES => Item::IndexNames,
             DROP_RECEIPTS => Item::DropReceipts { limit: body.u32()? },
             RAISE_LEVEL => {
                 let level = FeatureLevel::new(body.u16()?);

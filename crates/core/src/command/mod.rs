@@ -12,7 +12,7 @@
 //! Entry      version=1 u8 | time_us u64 | item*
 //! item       kind u8 | length u32 | body                 1 Batch, 2 OpenOrigin, 3 Expire, 4 Compact, 5 EndDue, 6 LoseNode,
 //!                                                        7 Trim, 8 Assign, 9 DropReceipts, 10 TendDatabases, 11 TrimHistories,
-//!                                                        12 SweepPresence, 16 RaiseLevel, 17 MemberChange
+//!                                                        12 SweepPresence, 13 IndexNames, 16 RaiseLevel, 17 MemberChange
 //! Batch      version u8 | node_id u64 | incarnation u64 | sequence u64 | deadline_us u64 | count u32 | command*
 //!            | rules u64 in version 2; 0 in version 1
 //! command    length u32 | key? | sender? | kind u8 | body
@@ -29,7 +29,8 @@
 //! Put        header | topic | publisher | metadata | payload, to the end, not empty
 //! Delete     header | topic | publisher | metadata
 //! Event      header | topic | publisher | metadata | payload, to the end
-//! DeleteFilter  limit u32 | filter | publisher
+//! DeleteFilter  limit u32 | filter | publisher | found, unless the body ends
+//! found      revision u64 | complete u8 | count u32 | topic*
 //! DeleteUnchanged  unchanged_since u64 | body of a DeleteFilter
 //! header     flags u8 | timestamp_us u64 if bit 0 | expiry_s u32 if bit 1 | revision u64 if bits 2-3 are 1
 //! flags      bits 2-3: 0 no condition, 1 revision, 2 absent, 3 present; bits 4-5: QoS; bit 6 of a delete: PUBLISH;
@@ -62,7 +63,8 @@
 //!                                                        5 payload, 6 JSON: length u32 | bytes
 //! step       kind u8 | body
 //!            1 Write: length u32 | kind u8 | body of a Put, Delete, DeleteFilter or Event      2 Get: topic
-//!            3 List: flags u8: bit 0 descending, bit 1 after | limit u32 | topic if bit 1 | count u16 | filter*
+//!            3 List: flags u8: bit 0 descending, bit 1 after, bit 2 found | limit u32 | topic if bit 1 | count u16 | filter*
+//!                    | found if bit 2
 //!            4 Patch: header as of an Event | topic | publisher | bytes_max u32 | length u32 | JSON
 //! SetDefaults  topic | flags u8: bit 0 sets | expiry_s u32 if bit 0, 0: none
 //! ChangeView name | condition as of Security | kind u8 | body
@@ -88,6 +90,7 @@ mod catalog;
 mod connection;
 mod defaults;
 mod entry;
+mod found;
 mod header;
 mod history;
 mod job;
@@ -98,6 +101,7 @@ mod progress;
 mod security;
 mod sender;
 mod subscribe;
+mod summary;
 mod sync;
 mod transaction;
 mod will;
@@ -108,6 +112,7 @@ pub use catalog::{ChangeView, ViewChange};
 pub use connection::{Connect, Disconnect, Kick, Redirect};
 pub use defaults::{Defaults, SetDefaults};
 pub use entry::{Entry, EntryBuilder, Item, Items};
+pub use found::Found;
 pub use header::Condition;
 pub use history::{ChangeHistory, EarlierValue, HistoryDefinition, Revert};
 pub use job::{ChangeJob, JobChange};

@@ -7,8 +7,8 @@ use super::{
     Unsubscribe,
 };
 use crate::feature::{
-    DELAYS_WILLS, DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_GROUP_WINDOWS, HAS_HISTORY, HAS_NEVER_EXPIRES,
-    HAS_SECURITY, HAS_TRANSACTIONS, HAS_VIEWS, STORES_GAPS,
+    BOUNDS_WORK, DELAYS_WILLS, DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_GROUP_WINDOWS, HAS_HISTORY,
+    HAS_NEVER_EXPIRES, HAS_SECURITY, HAS_TRANSACTIONS, HAS_VIEWS, STORES_GAPS,
 };
 use crate::wire::{DecodeError, FieldReader};
 
@@ -35,6 +35,9 @@ const REDIRECT: u8 = 20;
 const CHANGE_HISTORY: u8 = 21;
 const REVERT: u8 = 22;
 const SET_PRESENCE: u8 = 23;
+
+/// A SUBSCRIBE or UNSUBSCRIBE of this size can take milliseconds to apply, bytes.
+const MANY_FILTERS_BYTES: usize = 8 * 1024;
 
 /// One request of a client, or of a node on behalf of its clients. Each operation has its own outcome: a batch is not
 /// atomic.
@@ -105,6 +108,7 @@ impl Operation {
             }
             Self::Security(security) => security.change.feature_level(),
             Self::Blind(operation) => HAS_SECURITY.max(operation.feature_level()),
+            Self::Transaction(transaction) if transaction.steps().any(|step| step.found().is_some()) => BOUNDS_WORK,
             Self::Transaction(transaction) => transaction
                 .writes()
                 .map(Self::feature_level)
@@ -114,6 +118,7 @@ impl Operation {
             Self::Sync(sync) => sync.feature_level(),
             Self::Redirect(_) => DELAYS_WILLS,
             Self::ChangeHistory(_) | Self::Revert(_) | Self::SetPresence(_) => HAS_HISTORY,
+            Self::DeleteFilter(delete) if delete.found.is_some() => BOUNDS_WORK,
             Self::DeleteFilter(delete) if delete.unchanged_since.is_some() => HAS_TRANSACTIONS,
             Self::Progress(progress) if progress.window.is_some() => HAS_GROUP_WINDOWS,
             Self::Progress(progress) if progress.gap.or(progress.noticed).is_some() => STORES_GAPS,
@@ -138,8 +143,10 @@ impl Operation {
             Self::Blind(operation) => operation.lower_to(level),
             Self::Transaction(transaction) => {
                 for step in transaction.then.iter_mut().chain(&mut transaction.otherwise) {
-                    if let Step::Write(write) = step {
-                        write.lower_to(level);
+                    match step {
+                        Step::Write(write) => write.lower_to(level),
+                        Step::List(list) => drop(list.found.take_if(|_| level < BOUNDS_WORK)),
+                        Step::Get(_) | Step::Patch(_) => {}
                     }
                 }
             }
@@ -159,8 +166,8 @@ impl Operation {
                 progress.gap.take_if(|_| level < STORES_GAPS);
                 progress.noticed.take_if(|_| level < STORES_GAPS);
             }
-            Self::DeleteFilter(_)
-            | Self::Disconnect(_)
+            Self::DeleteFilter(delete) => drop(delete.found.take_if(|_| level < BOUNDS_WORK)),
+            Self::Disconnect(_)
             | Self::Subscribe(_)
             | Self::Unsubscribe(_)
             | Self::Release(_)
@@ -193,10 +200,11 @@ impl Operation {
         }
     }
 
-    /// Whether the encoded operation of `kind` is a delete by filter, a transaction, a revert, or about documents.
+    /// Whether the encoded operation of `kind` is a delete by filter, a transaction, a revert, about documents, or has many filters.
     pub(super) fn may_take_long(kind: u8, mut reader: FieldReader<'_>) -> bool {
         let kind = if kind == BLIND { reader.u8() } else { Ok(kind) };
         matches!(kind, Ok(DELETE_FILTER | DELETE_UNCHANGED | TRANSACTION | SYNC | REVERT))
+            || matches!(kind, Ok(SUBSCRIBE | UNSUBSCRIBE)) && reader.rest().len() >= MANY_FILTERS_BYTES
     }
 
     /// The topic of the encoded operation of `kind`, unchecked, if it is a put or a delete.

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use super::Found;
 use super::Operation;
 use super::header::{EVENT_FLAGS, Header};
 use crate::store::Direction;
@@ -86,6 +87,8 @@ pub struct ListStep {
     pub direction: Direction,
     /// Maximum number of topics.
     pub limit: u32,
+    /// The first matches.
+    pub found: Option<Box<Found>>,
 }
 
 impl Transaction {
@@ -188,8 +191,19 @@ const PATCH: u8 = 4;
 
 const DESCENDING: u8 = 0b01;
 const AFTER: u8 = 0b10;
+const FOUND: u8 = 0b100;
 
 impl Step {
+    /// What its node has found for its filters.
+    #[must_use]
+    pub fn found(&self) -> Option<&Found> {
+        match self {
+            Self::List(list) => list.found.as_deref(),
+            Self::Write(Operation::DeleteFilter(delete)) => delete.found.as_deref(),
+            _ => None,
+        }
+    }
+
     /// Whether it returns records and changes nothing.
     #[must_use]
     pub const fn is_read(&self) -> bool {
@@ -225,11 +239,13 @@ impl Step {
                 } else {
                     0
                 };
-                out.extend([LIST, order | list.after.as_ref().map_or(0, |_| AFTER)]);
+                let found = list.found.as_ref().map_or(0, |_| FOUND);
+                out.extend([LIST, order | found | list.after.as_ref().map_or(0, |_| AFTER)]);
                 out.extend_from_slice(&list.limit.to_be_bytes());
                 list.after.iter().for_each(|after| put_field(out, after.as_bytes()));
                 put_count(out, list.filters.len());
                 list.filters.iter().for_each(|filter| put_field(out, filter.as_bytes()));
+                list.found.iter().for_each(|found| found.encode(out));
             }
         }
     }
@@ -253,7 +269,7 @@ impl Step {
                 }))
             }
             LIST => {
-                let flags = reader.flags(DESCENDING | AFTER)?;
+                let flags = reader.flags(DESCENDING | AFTER | FOUND)?;
                 Ok(Self::List(ListStep {
                     direction: if flags & DESCENDING == 0 {
                         Direction::Ascending
@@ -263,6 +279,7 @@ impl Step {
                     limit: reader.u32()?,
                     after: (flags & AFTER != 0).then(|| reader.topic()).transpose()?,
                     filters: reader.list(FieldReader::filter)?,
+                    found: (flags & FOUND != 0).then(|| Found::decode(reader)).transpose()?,
                 }))
             }
             other => Err(DecodeError::Kind(other)),

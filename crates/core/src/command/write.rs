@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::Condition;
+use super::Found;
 use super::header::{DELETE_FLAGS, EVENT_FLAGS, Header, PUT_FLAGS};
 use crate::metadata::Metadata;
 use crate::topic::{TopicFilter, TopicName};
@@ -159,12 +160,14 @@ impl Delete {
 pub struct DeleteFilter {
     /// The filter.
     pub filter: TopicFilter,
-    /// At most this many; capped at [`crate::limits::DELETE_FILTER_TOPICS_MAX`].
+    /// At most this many; capped at [`crate::limits::DELETE_FILTER_TOPICS_MAX`], and by [`crate::limits::DELETE_WORK_MAX`].
     pub limit: u32,
     /// Topics that were written after this revision are kept.
     pub unchanged_since: Option<u64>,
     /// Client identifier or principal of the writer, UTF-8.
     pub publisher: Bytes,
+    /// The first matches, including those that are kept.
+    pub found: Option<Box<Found>>,
 }
 
 impl DeleteFilter {
@@ -173,18 +176,21 @@ impl DeleteFilter {
         out.extend_from_slice(&self.limit.to_be_bytes());
         put_field(out, self.filter.as_str().as_bytes());
         put_field(out, &self.publisher);
+        self.found.iter().for_each(|found| found.encode(out));
     }
 
     pub(super) fn decode(unchanged_since: Option<u64>, reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let limit = reader.u32()?;
         let filter = reader.filter()?;
         let publisher = reader.publisher()?;
+        let found = (!reader.is_at_end()).then(|| Found::decode(reader)).transpose()?;
         reader.finish()?;
         Ok(Self {
             filter,
             limit,
             unchanged_since,
             publisher,
+            found,
         })
     }
 }

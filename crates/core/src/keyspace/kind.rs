@@ -18,6 +18,8 @@ pub enum KeyKind {
     Catalog = 0x0B,
     /// The setting of presence.
     Presence = 0x0C,
+    /// Index: the names of records and tombstones, by their levels.
+    Name = 0x0F,
     /// A topic's record.
     Topic = 0x10,
     /// The remains of a deleted topic.
@@ -50,7 +52,7 @@ pub enum KeyKind {
 
 impl KeyKind {
     /// Every kind, in key order.
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 22] = [
         Self::Meta,
         Self::Origin,
         Self::Member,
@@ -58,6 +60,7 @@ impl KeyKind {
         Self::Defaults,
         Self::Catalog,
         Self::Presence,
+        Self::Name,
         Self::Topic,
         Self::Tombstone,
         Self::Change,

@@ -1,9 +1,10 @@
-//! Rows that exist once (kind 0x01): the position of the state, and the membership of the cluster.
+//! Rows that exist once (kind 0x01): the position of the state, the membership of the cluster, and the progress of an index.
 //!
 //! | key | value |
 //! |---|---|
 //! | 0x01 | [`Position`] |
 //! | 0x02 | membership, opaque bytes from the consensus library's adapter |
+//! | 0x03 | the next key to add to the [index of names](super::name); empty once that is complete, absent before it is begun |
 //!
 //! | offset | bytes | field of the position |
 //! |---|---|---|
@@ -30,7 +31,7 @@
 //! A program without support for levels reads only version 2: it opens its own data, and data that a newer program
 //! wrote before the level was raised.
 //!
-//! Both rows are written in the same batch as the checkpoint that they describe, so a crash never separates them from
+//! These rows are written in the same batch as the checkpoint that they describe, so a crash never separates them from
 //! the data.
 
 use bytes::Bytes;
@@ -52,6 +53,9 @@ pub const POSITION_KEY: [u8; 2] = [KeyKind::Meta as u8, 0x01];
 
 /// Key of the membership.
 pub const MEMBERSHIP_KEY: [u8; 2] = [KeyKind::Meta as u8, 0x02];
+
+/// Key of the progress of the index of names.
+pub const NAMES_KEY: [u8; 2] = [KeyKind::Meta as u8, 0x03];
 
 /// Identifies a log entry: the log id of Raft.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

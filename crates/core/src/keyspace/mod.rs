@@ -11,6 +11,7 @@
 //! | 0x0A Defaults | stored topic | [`crate::command::Defaults`] | they are set | [`defaults`] |
 //! | 0x0B Catalog | name of a view | [`DefinedView`](catalog::DefinedView) | the view is defined | [`catalog`] |
 //! | 0x0C Presence | none | [`PresenceRow`](presence::PresenceRow) | presence is on, or its topics are being deleted | [`presence`] |
+//! | 0x0F Name | list, stored topic | empty | the topic has a record or a tombstone, from feature level 5 on | [`name`] |
 //! | 0x10 Topic | stored topic | [`TopicRecord`] | the topic holds a value | [`topic`], [`record`] |
 //! | 0x11 Tombstone | stored topic | [`Tombstone`] | the topic was deleted recently | [`tombstone`] |
 //! | 0x12 Change | revision (u64), ordinal (u32) | stored topic | the topic has a record or a tombstone | [`change`] |
@@ -30,6 +31,7 @@
 //! A *stored topic* is a topic name with `/` as 0x00; see [`topic`] for the reason. [`scan`] reads topics by filter,
 //! prefix and range; [`plan`] determines the rows that a filter must visit.
 
+mod alternatives;
 pub mod backlog;
 mod buffer;
 pub mod catalog;
@@ -42,11 +44,14 @@ pub mod kind;
 pub mod member;
 pub mod message;
 pub mod meta;
+pub mod name;
+pub(crate) mod name_search;
 pub mod origin;
 pub mod plan;
 pub mod presence;
 pub mod receipt;
 pub mod record;
+pub(crate) mod remaining;
 pub mod scan;
 pub mod security;
 pub mod session;

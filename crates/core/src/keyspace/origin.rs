@@ -4,17 +4,20 @@
 //!
 //! | offset | bytes | field |
 //! |---|---|---|
-//! | 0 | 1 | format version, 1 |
+//! | 0 | 1 | format version: 1, or 2 while a batch is interrupted |
 //! | 1 | 8 | current incarnation |
 //! | 9 | 8 | nonce with which it was opened |
 //! | 17 | 8 | sequence of the next batch |
+//! | 25 | 2 | in version 2: number of its commands that are applied, not 0 |
 
 use bytes::Bytes;
 
 use super::KeyKind;
 use super::record::FormatError;
+use crate::wire::put_numbers;
 
 const VERSION: u8 = 1;
+const VERSION_INTERRUPTED: u8 = 2;
 const BYTES: usize = 25;
 
 /// The position of an origin.
@@ -26,22 +29,22 @@ pub struct OriginRow {
     pub nonce: u64,
     /// Sequence of the next accepted batch, from 1.
     pub next_sequence: u64,
+    /// Number of commands of that batch that earlier entries have applied.
+    pub applied_count: u16,
 }
 
 impl OriginRow {
     /// The stored form.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        Bytes::copy_from_slice(&self.to_bytes())
-    }
-
-    /// The stored form, on the stack.
-    pub(crate) fn to_bytes(self) -> [u8; BYTES] {
-        let mut bytes = [VERSION; BYTES];
-        bytes[1..9].copy_from_slice(&self.incarnation.to_be_bytes());
-        bytes[9..17].copy_from_slice(&self.nonce.to_be_bytes());
-        bytes[17..].copy_from_slice(&self.next_sequence.to_be_bytes());
-        bytes
+        let mut bytes = Vec::with_capacity(BYTES + 2);
+        bytes.push(VERSION);
+        put_numbers(&mut bytes, &[self.incarnation, self.nonce, self.next_sequence]);
+        if self.applied_count > 0 {
+            bytes[0] = VERSION_INTERRUPTED;
+            bytes.extend_from_slice(&self.applied_count.to_be_bytes());
+        }
+        bytes.into()
     }
 
     /// Reads the stored form.
@@ -49,17 +52,20 @@ impl OriginRow {
     /// # Errors
     /// The bytes are not an origin row: storage is damaged, or a newer version wrote it.
     pub fn parse(bytes: &[u8]) -> Result<Self, FormatError> {
-        let [version, rest @ ..]: [u8; BYTES] = bytes
-            .try_into()
-            .map_err(|_| FormatError::new("origin", "has a wrong length"))?;
-        if version != VERSION {
-            return Err(FormatError::new("origin", "has an unknown version"));
-        }
+        let wrong_length = || FormatError::new("origin", "has a wrong length");
+        let ([version, rest @ ..], tail) = bytes.split_first_chunk::<BYTES>().ok_or_else(wrong_length)?;
+        let applied_count = match (*version, tail) {
+            (VERSION, []) => 0,
+            (VERSION_INTERRUPTED, &[high, low]) if tail != [0, 0] => u16::from_be_bytes([high, low]),
+            (VERSION | VERSION_INTERRUPTED, _) => return Err(wrong_length()),
+            _ => return Err(FormatError::new("origin", "has an unknown version")),
+        };
         let u64_at = |at: usize| u64::from_be_bytes(std::array::from_fn(|i| rest[at + i]));
         Ok(Self {
             incarnation: u64_at(0),
             nonce: u64_at(8),
             next_sequence: u64_at(16),
+            applied_count,
         })
     }
 }
@@ -101,6 +107,7 @@ mod tests {
             incarnation: 1,
             nonce: 2,
             next_sequence: 3,
+            applied_count: 0,
         };
         assert_eq!(OriginRow::parse(&row.encode()), Ok(row));
         assert_eq!(origin_of_key(&origin_key(77)), Ok(77));
@@ -113,6 +120,7 @@ mod tests {
             incarnation: 1,
             nonce: 2,
             next_sequence: 3,
+            applied_count: 0,
         }
         .encode();
         assert!(OriginRow::parse(&row[1..]).is_err());

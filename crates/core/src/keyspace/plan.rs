@@ -44,13 +44,16 @@
 //!
 //! `regions/+/sites/7/devices/+` jumps twice for each region: from a region's first row to its site 7, and from the end
 //! of that site to the next region. Rows and ranges follow the number of branches at the wildcards, never the number of
-//! other topics. A wildcard over branches without a match (`+/+/x` with a million second levels and no `x`) must still
-//! visit each branch.
+//! other topics. A wildcard over branches without a match (`+/+/x` with a million second levels and no `x`) would still
+//! visit each branch; there a scan continues in the [index of names](super::name).
+
+use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 
 use super::KeyKind;
 use super::topic::{STORED_SEPARATOR, STORED_SUBTREE_END, put_stored};
+use crate::limits::TOPIC_LEVELS_MAX;
 use crate::store::Direction;
 use crate::topic::{FilterLevel, TopicFilter};
 
@@ -98,7 +101,7 @@ pub enum Next {
 }
 
 impl Judgement {
-    const MATCH: Self = Self {
+    pub(super) const MATCH: Self = Self {
         matches: true,
         next: Next::Row,
     };
@@ -163,6 +166,52 @@ impl FilterPlan {
     /// Whether every key within the bounds matches.
     pub fn is_subtree(&self) -> bool {
         self.tail.is_empty() && self.multi && !self.leading_wildcard
+    }
+
+    /// Whether the filter contains a `+`.
+    pub(crate) fn has_single_wildcard(&self) -> bool {
+        !self.tail.is_empty()
+    }
+
+    /// The literals after the first wildcard, with their depths from 0.
+    pub(crate) fn later_literals(&self) -> impl Iterator<Item = (usize, &[u8])> {
+        (self.prefix_levels()..)
+            .zip(&self.tail)
+            .filter_map(|(depth, level)| match level {
+                TailLevel::Literal(literal) => Some((depth, &literal[..])),
+                TailLevel::Single => None,
+            })
+    }
+
+    /// The numbers of levels that a match can have.
+    pub(crate) fn level_counts(&self) -> RangeInclusive<usize> {
+        let fewest = (self.prefix_levels() + self.tail.len()).max(1);
+        fewest..=if self.multi { TOPIC_LEVELS_MAX } else { fewest }
+    }
+
+    fn prefix_levels(&self) -> usize {
+        match self.leading_wildcard {
+            true => 0,
+            false => self.prefix.split(|byte| *byte == STORED_SEPARATOR).count(),
+        }
+    }
+
+    /// Whether a stored topic matches.
+    pub(crate) fn matches(&self, stored_topic: &[u8]) -> bool {
+        let Some(rest) = stored_topic.strip_prefix(&self.prefix[1..]) else {
+            return false;
+        };
+        let mut levels = rest.split(|byte| *byte == STORED_SEPARATOR);
+        let is_within = match self.leading_wildcard {
+            true => !rest.starts_with(b"$"),
+            // The last level of the prefix must end where the prefix does.
+            false => levels.next().is_some_and(<[u8]>::is_empty),
+        };
+        let agrees = |expected: &TailLevel| match (expected, levels.next()) {
+            (TailLevel::Literal(literal), Some(level)) => literal == level,
+            (_, level) => level.is_some(),
+        };
+        is_within && self.tail.iter().all(agrees) && (self.multi || levels.next().is_none())
     }
 
     /// Judges `key`, which is within the bounds. With [`Next::Target`], `target` contains the target; otherwise its

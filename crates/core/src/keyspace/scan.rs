@@ -1,4 +1,8 @@
 //! Reads topics by filter, subtree or range, in either direction and in chunks; a scan can be stopped and continued.
+//!
+//! A scan reads in two ways, with the same result. Where matches are dense, it reads *by range*: the records in their order, skipping
+//! as its [plan](super::plan) allows. Where they are sparse, it reads *by name*: it finds them in the [index of names](super::name),
+//! and looks up each record.
 
 use std::fmt;
 use std::sync::Arc;
@@ -6,8 +10,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::KeyKind;
+use super::alternatives::{Alternative, judge_any};
+use super::name_search::{Effort, NameIndex, NameSearch, NextName};
 use super::plan::{FilterPlan, Judgement, Next, STEPS_BEFORE_SEEK};
 use super::record::TopicRecord;
+use super::remaining::Remaining;
 use super::topic::{branch_end, branch_key, subtree_range, topic_key, topic_of_key};
 use crate::store::{Direction, StoreError, StoreSnapshot};
 use crate::topic::{TopicFilter, TopicName};
@@ -15,6 +22,16 @@ use crate::topic::{TopicFilter, TopicName};
 /// Maximum cost of one call of [`Scan::next_chunk`], in rows read; opening a range costs as much as
 /// [`STEPS_BEFORE_SEEK`] rows. This takes some milliseconds, so a scan with few matches does not block its thread.
 pub const CHUNK_COST_MAX: u32 = 16_384;
+/// Looking up a record costs as much as this many rows of a range.
+const LOOKUP_COST: u32 = 8;
+/// A scan changes to reading by name once the rows that did not match have cost this much more than lookups would have.
+const WASTE_MAX: u32 = 2 * STEPS_BEFORE_SEEK;
+/// Each this many bytes of such a row count as another row.
+const WASTED_ROW_BYTES: usize = 4096;
+/// Matches that are then read by name, before a range is tried again.
+const MATCHES_BY_NAME: usize = 1_024;
+/// The same at the start, for a filter with a literal after a wildcard.
+const FIRST_MATCHES_BY_NAME: usize = 32;
 
 /// The topics to read.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,78 +57,19 @@ enum Mode {
     /// At most one row matches: the one at the lower bound.
     Exact(Bytes),
     /// The filter plan decides.
-    Plan(FilterPlan),
+    Plan(Arc<FilterPlan>),
     /// One of the filters must match.
     AnyOf(Vec<Alternative>),
 }
 
-/// One of several filters.
-#[derive(Debug, Clone)]
-struct Alternative {
-    plan: FilterPlan,
-    /// The keys that can match: `lower <= key < upper`.
-    lower: Bytes,
-    upper: Bytes,
-}
-
-impl Alternative {
-    fn new(filter: &TopicFilter) -> Self {
-        let plan = FilterPlan::new(filter);
-        let (lower, upper) = plan.range();
-        Self { plan, lower, upper }
-    }
-
-    /// As [`FilterPlan::judge`], also for keys outside of the bounds.
-    fn judge(&self, key: &[u8], direction: Direction, target: &mut Vec<u8>) -> Judgement {
-        let (is_before, is_behind) = match direction {
-            Direction::Ascending => (*key < *self.lower, *key >= *self.upper),
-            Direction::Descending => (*key >= *self.upper, *key < *self.lower),
-        };
-        if !is_before && !is_behind {
-            return self.plan.judge(key, direction, target);
-        }
-        target.clear();
-        target.extend_from_slice(match direction {
-            Direction::Ascending => &self.lower,
-            Direction::Descending => &self.upper,
-        });
-        Judgement {
-            matches: false,
-            next: if is_before { Next::Target } else { Next::End },
+impl Mode {
+    fn plans(&self) -> Vec<Arc<FilterPlan>> {
+        match self {
+            Self::All | Self::Exact(_) => Vec::new(),
+            Self::Plan(plan) => vec![Arc::clone(plan)],
+            Self::AnyOf(alternatives) => alternatives.iter().map(|one| Arc::clone(&one.plan)).collect(),
         }
     }
-}
-
-/// Judges `key` by all `alternatives`: it matches if one matches, and the next key is the nearest that one of them names.
-fn judge_any(alternatives: &[Alternative], key: &[u8], direction: Direction, target: &mut Vec<u8>) -> Judgement {
-    let mut judgement = Judgement {
-        matches: false,
-        next: Next::End,
-    };
-    let mut candidate = Vec::new();
-    for alternative in alternatives {
-        let Judgement { matches, next } = alternative.judge(key, direction, &mut candidate);
-        judgement.matches |= matches;
-        judgement.next = match (judgement.next, next) {
-            (Next::Row, _) | (_, Next::Row) => Next::Row,
-            (former, Next::End) => former,
-            (Next::End, Next::Target) => {
-                std::mem::swap(target, &mut candidate);
-                Next::Target
-            }
-            (Next::Target, Next::Target) => {
-                let is_nearer = match direction {
-                    Direction::Ascending => candidate < *target,
-                    Direction::Descending => candidate > *target,
-                };
-                if is_nearer {
-                    std::mem::swap(target, &mut candidate);
-                }
-                Next::Target
-            }
-        };
-    }
-    judgement
 }
 
 /// See [`Scan::limit_branches`].
@@ -145,12 +103,16 @@ impl BranchLimit {
 #[derive(Clone)]
 pub struct Scan {
     snapshot: Arc<dyn StoreSnapshot>,
-    direction: Direction,
     mode: Mode,
     branch_limit: Option<BranchLimit>,
-    /// The remaining range: `lower <= key < upper`.
-    lower: Bytes,
-    upper: Bytes,
+    remaining: Remaining,
+    names: Option<NameIndex>,
+    /// Begun when it is first needed.
+    search: Option<NameSearch>,
+    /// Matches to read by name before the next range.
+    by_name: usize,
+    /// See [`WASTE_MAX`].
+    waste: u32,
     /// Buffer for the plan's target, reused to avoid an allocation per row.
     target: Vec<u8>,
     rows_touched: u64,
@@ -160,7 +122,7 @@ pub struct Scan {
 impl Scan {
     /// Reads the topics of `selection` from `snapshot`, beginning with the first one in `direction`.
     pub fn new(snapshot: Arc<dyn StoreSnapshot>, selection: Selection, direction: Direction) -> Self {
-        let (mode, (lower, upper)) = match selection {
+        let (mode, range) = match selection {
             Selection::Filter(filter) => {
                 let plan = FilterPlan::new(&filter);
                 let range = plan.range();
@@ -169,7 +131,7 @@ impl Scan {
                 } else if plan.is_subtree() {
                     Mode::All
                 } else {
-                    Mode::Plan(plan)
+                    Mode::Plan(Arc::new(plan))
                 };
                 (mode, range)
             }
@@ -179,10 +141,12 @@ impl Scan {
         };
         Self {
             snapshot,
-            direction,
             mode,
-            lower,
-            upper,
+            remaining: Remaining::new(range, direction),
+            names: None,
+            search: None,
+            by_name: 0,
+            waste: 0,
             branch_limit: None,
             target: Vec::new(),
             rows_touched: 0,
@@ -199,12 +163,20 @@ impl Scan {
         last: &TopicName,
     ) -> Self {
         let mut scan = Self::new(snapshot, selection, direction);
-        let key = topic_key(last);
-        match direction {
-            Direction::Ascending => scan.lower = scan.lower.max(successor(&key)),
-            Direction::Descending => scan.upper = scan.upper.min(key),
-        }
+        scan.remaining.pass(&topic_key(last));
         scan
+    }
+
+    /// Lets it use `names`, which must contain every topic that it is to return.
+    pub(crate) fn with_names(mut self, names: Option<NameIndex>) -> Self {
+        let may_be_sparse = |plan: &Arc<FilterPlan>| plan.later_literals().next().is_some();
+        let begins_by_name = names.is_some() && self.mode.plans().iter().any(may_be_sparse);
+        self.by_name = if begins_by_name { FIRST_MATCHES_BY_NAME } else { 0 };
+        Self {
+            names,
+            search: None,
+            ..self
+        }
     }
 
     /// Reads only the topics that also match one of `filters`, each once.
@@ -214,11 +186,8 @@ impl Scan {
         let lower = alternatives.iter().map(|alternative| &alternative.lower).min();
         let upper = alternatives.iter().map(|alternative| &alternative.upper).max();
         match (lower, upper) {
-            (Some(lower), Some(upper)) => {
-                self.lower = self.lower.max(lower.clone());
-                self.upper = self.upper.min(upper.clone());
-            }
-            _ => self.exhaust(),
+            (Some(lower), Some(upper)) => self.remaining.restrict(lower, upper),
+            _ => self.remaining.exhaust(),
         }
         self.mode = match self.mode {
             Mode::All => Mode::AnyOf(alternatives),
@@ -226,19 +195,20 @@ impl Scan {
             Mode::Plan(_) | Mode::AnyOf(_) => Mode::AnyOf(alternatives),
             Mode::Exact(key) => Mode::Exact(key),
         };
-        self
+        let names = self.names.take();
+        self.with_names(names)
     }
 
     /// Skips the rest of a branch: every topic whose first `levels` levels are those of `topic`. Only for scans in ascending order.
     pub fn skip_branch(&mut self, topic: &TopicName, levels: usize) {
-        debug_assert_eq!(self.direction, Direction::Ascending);
-        self.lower = self.lower.clone().max(branch_end(topic, levels));
+        debug_assert_eq!(self.remaining.direction, Direction::Ascending);
+        self.remaining.skip_to(&branch_end(topic, levels));
     }
 
     /// From now on, [skips](Self::skip_branch) the rest of each branch after `rows_max` rows, at least two. So one chunk can pass many
     /// large branches.
     pub fn limit_branches(&mut self, levels: usize, rows_max: usize) {
-        debug_assert!(self.direction == Direction::Ascending && rows_max > 1);
+        debug_assert!(self.remaining.direction == Direction::Ascending && rows_max > 1);
         self.branch_limit = Some(BranchLimit {
             levels,
             rows_max,
@@ -288,13 +258,34 @@ impl Scan {
         })
     }
 
+    /// Passes the next topics as [`next_chunk`](Self::next_chunk) does, if possible without reading their values. Returns their number,
+    /// and whether more can follow.
+    ///
+    /// # Errors
+    /// As `next_chunk`.
+    pub fn count_chunk(&mut self, rows_max: usize, bytes_max: usize) -> Result<(usize, bool), StoreError> {
+        let mut count = 0;
+        if self.names.as_ref().is_none_or(|names| names.with_deleted) {
+            let more = self.read(rows_max, bytes_max, &mut |_, value| {
+                count += usize::from(!value.is_empty());
+                Ok(!value.is_empty())
+            })?;
+            return Ok((count, more));
+        }
+        let mut effort = Effort::new(CHUNK_COST_MAX);
+        while count < rows_max && self.next_name(rows_max - count, &mut effort)?.is_some() {
+            count += 1;
+        }
+        Ok((count, !self.remaining.is_empty()))
+    }
+
     fn read(&mut self, rows_max: usize, bytes_max: usize, take: &mut impl Take) -> Result<bool, StoreError> {
-        if self.is_exhausted() || rows_max == 0 {
-            return Ok(!self.is_exhausted());
+        if self.remaining.is_empty() || rows_max == 0 {
+            return Ok(!self.remaining.is_empty());
         }
         if let Mode::Exact(key) = &self.mode {
             let key = key.clone();
-            self.exhaust();
+            self.remaining.exhaust();
             if let Some(value) = self.snapshot.get(&key)? {
                 self.rows_touched += 1;
                 take(&key, value)?;
@@ -304,11 +295,15 @@ impl Scan {
         let mut chunk = Chunk {
             rows_left: rows_max,
             bytes_left: bytes_max,
-            cost_left: CHUNK_COST_MAX,
+            effort: Effort::new(CHUNK_COST_MAX),
         };
-        while !self.is_exhausted() {
-            if self.read_range(&mut chunk, take)? == Reading::Chunk {
-                return Ok(!self.is_exhausted());
+        while !self.remaining.is_empty() {
+            let reading = match self.by_name {
+                0 => self.read_range(&mut chunk, take)?,
+                _ => self.read_by_name(&mut chunk, take)?,
+            };
+            if reading == Reading::Chunk {
+                return Ok(!self.remaining.is_empty());
             }
         }
         Ok(false)
@@ -330,104 +325,124 @@ impl Scan {
         self.seeks
     }
 
+    /// Passes the next match in the index of names. `None` at the end, and if the effort is used up.
+    fn next_name(&mut self, wanted: usize, effort: &mut Effort) -> Result<Option<Bytes>, StoreError> {
+        let names = self.names.as_ref().expect("only a scan with an index reads by name");
+        let begin = || NameSearch::new(names, &self.mode.plans(), self.remaining.direction);
+        let next = self
+            .search
+            .get_or_insert_with(begin)
+            .next(&mut self.remaining, wanted, effort)?;
+        self.rows_touched += std::mem::take(&mut effort.misses);
+        match next {
+            NextName::Key(key) => {
+                self.rows_touched += 1;
+                return Ok(Some(key));
+            }
+            NextName::Pending => {}
+            NextName::End => self.remaining.exhaust(),
+        }
+        Ok(None)
+    }
+
+    /// Reads one match by name.
+    fn read_by_name(&mut self, chunk: &mut Chunk, take: &mut impl Take) -> Result<Reading, StoreError> {
+        let Some(key) = self.next_name(chunk.rows_left.min(self.by_name), &mut chunk.effort)? else {
+            return Ok(Reading::Chunk);
+        };
+        self.by_name -= 1;
+        chunk.effort.spend(LOOKUP_COST);
+        let missing = || StoreError(format!("the index of names contains {key:?}, which has no record"));
+        let value = self.snapshot.get(&key)?.ok_or_else(missing)?;
+        if let Some(end) = self.take_match(&key, value, chunk, take)? {
+            self.remaining.skip_to(&end);
+        }
+        Ok(chunk.reading())
+    }
+
+    /// Passes a matching row to `take`. Returns the end of its branch if that has enough rows now.
+    fn take_match(
+        &mut self,
+        key: &Bytes,
+        value: Bytes,
+        chunk: &mut Chunk,
+        take: &mut impl Take,
+    ) -> Result<Option<Bytes>, StoreError> {
+        let bytes = key.len() - 1 + value.len();
+        if take(key, value)? {
+            chunk.rows_left -= 1;
+            chunk.bytes_left = chunk.bytes_left.saturating_sub(bytes);
+            if let Some(limit) = &mut self.branch_limit
+                && limit.count(key)
+            {
+                return Ok(Some(branch_end(&topic(key)?, limit.levels)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Counts a row that did not match, and changes to reading by name after too many.
+    fn count_waste(&mut self, value: &[u8]) {
+        if self.names.is_some() && !matches!(self.mode, Mode::All) {
+            self.waste += 1 + (value.len() / WASTED_ROW_BYTES) as u32;
+            if self.waste >= WASTE_MAX {
+                (self.waste, self.by_name) = (0, MATCHES_BY_NAME);
+            }
+        }
+    }
+
     /// Opens one range at the current position and reads until the chunk is full, the range is exhausted, or opening
-    /// another range is cheaper than skipping rows.
+    /// another range or reading by name is cheaper than skipping rows.
     fn read_range(&mut self, chunk: &mut Chunk, take: &mut impl Take) -> Result<Reading, StoreError> {
-        let snapshot = Arc::clone(&self.snapshot);
-        let mut rows = snapshot.range(&self.lower, Some(&self.upper), self.direction);
+        let (snapshot, direction) = (Arc::clone(&self.snapshot), self.remaining.direction);
         self.seeks += 1;
-        chunk.cost_left = chunk.cost_left.saturating_sub(STEPS_BEFORE_SEEK);
+        chunk.effort.spend(STEPS_BEFORE_SEEK);
         // While this is set, `self.target` is the key to skip to.
         let mut jumping = false;
         let mut stepped = 0;
-        loop {
-            let Some(next) = rows.next() else {
-                self.exhaust();
-                return Ok(Reading::Range);
-            };
-            let (key, value) = next?;
+        for row in snapshot.range(&self.remaining.lower, Some(&self.remaining.upper), direction) {
+            let (key, value) = row?;
             self.rows_touched += 1;
-            chunk.cost_left = chunk.cost_left.saturating_sub(1);
+            chunk.effort.spend(1);
             if jumping && self.is_before_target(&key) {
                 stepped += 1;
-                if chunk.cost_left == 0 || stepped == STEPS_BEFORE_SEEK {
-                    self.move_to_target();
-                    return Ok(if chunk.cost_left == 0 {
-                        Reading::Chunk
-                    } else {
-                        Reading::Range
-                    });
-                }
-                continue;
-            }
-            let (matches, mut next) = match &self.mode {
-                Mode::Plan(plan) => {
-                    let judgement = plan.judge(&key, self.direction, &mut self.target);
-                    (judgement.matches, judgement.next)
-                }
-                Mode::AnyOf(alternatives) => {
-                    let judgement = judge_any(alternatives, &key, self.direction, &mut self.target);
-                    (judgement.matches, judgement.next)
-                }
-                Mode::All | Mode::Exact(_) => (true, Next::Row),
-            };
-            let bytes = key.len() - 1 + value.len();
-            if matches && take(&key, value)? {
-                chunk.rows_left -= 1;
-                chunk.bytes_left = chunk.bytes_left.saturating_sub(bytes);
-                if let Some(limit) = &mut self.branch_limit
-                    && limit.count(&key)
-                    && next != Next::End
-                {
-                    self.target = branch_end(&topic(&key)?, limit.levels).into();
-                    next = Next::Target;
-                }
-            }
-            jumping = next == Next::Target;
-            stepped = 0;
-            if next == Next::End {
-                self.exhaust();
-                return Ok(Reading::Range);
-            }
-            if chunk.is_over() {
-                if jumping {
-                    self.move_to_target();
+                self.count_waste(&value);
+            } else {
+                let Judgement { matches, next } = match &self.mode {
+                    Mode::Plan(plan) => plan.judge(&key, direction, &mut self.target),
+                    Mode::AnyOf(alternatives) => judge_any(alternatives, &key, direction, &mut self.target),
+                    Mode::All | Mode::Exact(_) => Judgement::MATCH,
+                };
+                (jumping, stepped) = (next == Next::Target, 0);
+                if matches {
+                    self.waste = self.waste.saturating_sub(LOOKUP_COST);
+                    if let Some(end) = self.take_match(&key, value, chunk, take)? {
+                        (self.target, jumping) = (end.into(), true);
+                    }
                 } else {
-                    self.move_beyond(&key);
+                    self.count_waste(&value);
                 }
-                return Ok(Reading::Chunk);
+                if next == Next::End {
+                    break;
+                }
+            }
+            if chunk.reading() == Reading::Chunk || stepped == STEPS_BEFORE_SEEK || self.by_name > 0 {
+                match jumping {
+                    true => self.remaining.skip_to(&self.target),
+                    false => self.remaining.pass(&key),
+                }
+                return Ok(chunk.reading());
             }
         }
+        self.remaining.exhaust();
+        Ok(Reading::Range)
     }
 
     fn is_before_target(&self, key: &[u8]) -> bool {
-        match self.direction {
+        match self.remaining.direction {
             Direction::Ascending => *key < *self.target,
             Direction::Descending => *key >= *self.target,
         }
-    }
-
-    fn move_to_target(&mut self) {
-        let target = Bytes::copy_from_slice(&self.target);
-        match self.direction {
-            Direction::Ascending => self.lower = target,
-            Direction::Descending => self.upper = target,
-        }
-    }
-
-    fn move_beyond(&mut self, key: &Bytes) {
-        match self.direction {
-            Direction::Ascending => self.lower = successor(key),
-            Direction::Descending => self.upper = Bytes::copy_from_slice(key),
-        }
-    }
-
-    fn is_exhausted(&self) -> bool {
-        self.lower >= self.upper
-    }
-
-    fn exhaust(&mut self) {
-        self.upper = self.lower.clone();
     }
 }
 
@@ -435,10 +450,8 @@ impl fmt::Debug for Scan {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter
             .debug_struct("Scan")
-            .field("direction", &self.direction)
             .field("mode", &self.mode)
-            .field("lower", &self.lower)
-            .field("upper", &self.upper)
+            .field("remaining", &self.remaining)
             .field("rows_touched", &self.rows_touched)
             .field("seeks", &self.seeks)
             .finish_non_exhaustive()
@@ -454,12 +467,15 @@ impl<F: FnMut(&Bytes, Bytes) -> Result<bool, StoreError>> Take for F {}
 struct Chunk {
     rows_left: usize,
     bytes_left: usize,
-    cost_left: u32,
+    effort: Effort,
 }
 
 impl Chunk {
-    fn is_over(&self) -> bool {
-        self.rows_left == 0 || self.bytes_left == 0 || self.cost_left == 0
+    fn reading(&self) -> Reading {
+        match self.rows_left == 0 || self.bytes_left == 0 || self.effort.left == 0 {
+            true => Reading::Chunk,
+            false => Reading::Range,
+        }
     }
 }
 
@@ -470,11 +486,6 @@ enum Reading {
     Chunk,
     /// The range is exhausted or another one must be opened.
     Range,
-}
-
-/// The smallest key greater than `key`.
-fn successor(key: &[u8]) -> Bytes {
-    Bytes::from([key, &[0]].concat())
 }
 
 fn range_of(prefix: Option<&TopicName>, start: Option<&TopicName>, end: Option<&TopicName>) -> (Bytes, Bytes) {

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use super::work::{ROW_WORK, Work};
 use super::write::MissingExpiry;
 use super::{
     AppliedId, Assigned, BatchOutcome, Change, Closed, Disposition, OriginOpened, Outcome, Retention, State, invariants,
@@ -64,9 +65,11 @@ impl State {
         self.position.log_time_us = self.position.log_time_us.max(entry.time_us());
         self.restart_revisions();
         self.entry_read_bytes = 0;
+        self.work = Work::default();
         self.group_marks.served_rows = 0;
         let mut applied = Applied::default();
         for item in entry.items() {
+            self.work.begin_item();
             match item? {
                 Item::Batch(bytes) => self.apply_batch(&Batch::parse(bytes)?, &mut applied)?,
                 Item::OpenOrigin { node_id, nonce } => {
@@ -101,10 +104,12 @@ impl State {
                 Item::TendDatabases => self.tend_databases(&mut applied)?,
                 Item::TrimHistories => self.trim_histories()?,
                 Item::SweepPresence => self.sweep_presence(&mut applied)?,
+                Item::IndexNames => self.index_names()?,
                 Item::RaiseLevel(level) => {
                     level.check(FeatureLevel::KNOWN)?;
                     self.position.feature_level = self.position.feature_level.max(level);
                     self.begin_backlogs();
+                    self.begin_names();
                 }
                 Item::MemberChange(change) => self.change_members(&change, &mut applied)?,
             }
@@ -150,27 +155,22 @@ impl State {
         let disposition = match self.take_batch(batch.id()) {
             Err(disposition) => disposition,
             // The sequence advances, so that later batches are accepted.
-            Ok(()) if self.position.log_time_us > batch.deadline_us() => {
-                Disposition::Taken(self.refuse_late(batch, applied)?)
+            Ok(first) if self.position.log_time_us > batch.deadline_us() => {
+                self.apply_commands(batch, first, applied, Self::refuse_late)?
             }
-            Ok(()) if batch.rules() < self.directory.revoked() && !planted(Bug::P56) => {
-                Disposition::Taken(vec![Outcome::Reauthorize; batch.count()])
+            Ok(first) if batch.rules() < self.directory.revoked() && !planted(Bug::P56) => {
+                Disposition::Taken(vec![Outcome::Reauthorize; batch.count().saturating_sub(first)])
             }
-            Ok(()) => {
+            Ok(first) => {
                 self.preload(batch);
-                let mut outcomes = Vec::with_capacity(batch.count());
                 applied.changes.reserve(batch.count());
-                for command in batch.commands() {
-                    outcomes.push(self.apply_command(command?, batch.id(), applied)?);
-                    self.serve_groups(&mut applied.assigned)?;
-                }
-                Disposition::Taken(outcomes)
+                self.apply_commands(batch, first, applied, |state, command, id, applied| {
+                    let outcome = state.apply_command(command, id, applied)?;
+                    state.serve_groups(&mut applied.assigned)?;
+                    Ok(outcome)
+                })?
             }
         };
-        if let Disposition::Taken(outcomes) = &disposition {
-            // The origin matches outcomes to its clients by their order.
-            assert_eq!(outcomes.len(), batch.count(), "each command has one outcome");
-        }
         applied.batches.push(BatchOutcome {
             id: batch.id(),
             disposition,
@@ -178,23 +178,40 @@ impl State {
         Ok(())
     }
 
-    /// Refuses the commands of a batch that arrived after its deadline. Later commands of the same clients may be in
+    /// Calls `apply` for the commands of `batch` from the index `first` on, as far as the entry has room.
+    fn apply_commands(
+        &mut self,
+        batch: &Batch,
+        first: usize,
+        applied: &mut Applied,
+        apply: impl Fn(&mut Self, Command, BatchId, &mut Applied) -> Result<Outcome, ApplyError>,
+    ) -> Result<Disposition, ApplyError> {
+        // The origin matches outcomes to its clients by their order.
+        let mut outcomes = Vec::with_capacity(batch.count());
+        for (index, command) in batch.commands().enumerate().skip(first) {
+            let command = command?;
+            if self.is_batch_full(&command.operation) {
+                self.interrupt_batch(batch.id(), index);
+                let left_count = batch.count() - index;
+                return Ok(Disposition::Interrupted { outcomes, left_count });
+            }
+            self.work.begin_command();
+            outcomes.push(apply(self, command, batch.id(), applied)?);
+        }
+        Ok(Disposition::Taken(outcomes))
+    }
+
+    /// Refuses a command of a batch that arrived after its deadline. Later commands of the same clients may be in
     /// time but must not overtake the refused ones. So these connections accept only their own end, which is never too
     /// late.
-    fn refuse_late(&mut self, batch: &Batch, applied: &mut Applied) -> Result<Vec<Outcome>, ApplyError> {
-        let mut outcomes = Vec::with_capacity(batch.count());
-        for command in batch.commands() {
-            let command = command?;
-            if matches!(command.operation, Operation::Disconnect(_)) {
-                outcomes.push(self.apply_command(command, batch.id(), applied)?);
-                continue;
-            }
-            if let Some(Sender { fence, .. }) = command.sender {
-                self.take_no_more(fence, applied)?;
-            }
-            outcomes.push(Outcome::TooLate);
+    fn refuse_late(&mut self, command: Command, batch: BatchId, applied: &mut Applied) -> Result<Outcome, ApplyError> {
+        if matches!(command.operation, Operation::Disconnect(_)) {
+            return self.apply_command(command, batch, applied);
         }
-        Ok(outcomes)
+        if let Some(Sender { fence, .. }) = command.sender {
+            self.take_no_more(fence, applied)?;
+        }
+        Ok(Outcome::TooLate)
     }
 
     fn apply_command(
@@ -271,7 +288,7 @@ impl State {
         let outcome = match operation {
             Operation::Put(put) => self.put(put, MissingExpiry::Default, revision, changes)?,
             Operation::Delete(delete) => self.delete(delete, revision, changes)?,
-            Operation::DeleteFilter(delete_filter) => self.delete_filter(delete_filter, revision, changes)?,
+            Operation::DeleteFilter(delete_filter) => self.delete_filter(&delete_filter, revision, changes)?,
             Operation::Revert(revert) => self.revert(revert, revision, changes)?,
             Operation::Event(event) => self.event(event, false, revision, changes),
             Operation::Blind(operation) => return self.write_at(revision, *operation, Sight::Blind, applied),
@@ -306,6 +323,7 @@ impl State {
         for change in changes {
             let mut is_shared = false;
             for text in self.groups.matching(&change.topic) {
+                self.work.add(ROW_WORK);
                 is_shared |= self.offer(&text, change, assigned)?;
             }
             self.keep(change, is_shared);

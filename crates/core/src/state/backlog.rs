@@ -19,6 +19,7 @@ use bytes::Bytes;
 
 use super::interest::{Awaiting, BacklogSize, Contents};
 use super::waiting::damaged;
+use super::work::SMALL_WORK;
 use super::{ApplyError, OpenError, Retention, State, StateSnapshot};
 use crate::feature::HAS_BACKLOGS;
 use crate::keyspace::backlog::{BACKLOG_PREFIX, BacklogEntry, BacklogName, BacklogRow, entry_range, parse_entry};
@@ -131,12 +132,13 @@ impl State {
     }
 
     /// The highest mark of the backlogs of a session's own subscriptions.
-    pub(super) fn mark_of(&self, client_id: &Bytes) -> Option<MessagePosition> {
+    pub(super) fn mark_of(&mut self, client_id: &Bytes) -> Option<MessagePosition> {
         let marks = &self.interest.index.marks;
         if marks.is_empty() {
             return None;
         }
         let session = self.sessions.get(client_id)?;
+        self.work.add(session.subscriptions.len() * SMALL_WORK);
         let names = session
             .subscriptions
             .values()

@@ -4,6 +4,7 @@
 //! [backlog](super::backlog). Filters with many topics are left to the [read by position](super::waiting).
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -11,22 +12,62 @@ use super::backlog::entries_of;
 use super::waiting::damaged;
 use super::{ChangeRow, MatchingChanges, StateSnapshot, Waiting};
 use crate::keyspace::message::message_key;
+use crate::keyspace::name_search::{Effort, NameSearch, NextName};
 use crate::keyspace::plan::FilterPlan;
+use crate::keyspace::remaining::Remaining;
+use crate::keyspace::tombstone::tombstone_key;
 use crate::keyspace::topic::topic_of_stored;
 use crate::keyspace::{FormatError, KeyKind, Tombstone, TopicRecord};
 use crate::position::MessagePosition;
 use crate::store::{Direction, StoreError, StoreSnapshot};
 use crate::topic::TopicFilter;
 
-/// The most records and tombstones that one read examines.
-const TOPICS_MAX: usize = 1_024;
-/// The most bytes of those.
-const TOPIC_BYTES_MAX: usize = 1024 * 1024;
+/// The fewest and the most records and tombstones that one read may examine.
+const TOPICS_MAX: (u64, u64) = (1_024, 8_192);
+/// The bytes that it may examine for each of those.
+const TOPIC_BYTES: usize = 1024;
+/// Examining a topic costs about as much as passing this many changes of others.
+const TOPIC_COST: u64 = 16;
+/// The effort that a search in the index of names may take for each topic, in rows.
+const NAME_EFFORT: u32 = 8;
 /// The most filters of one read.
 const FILTERS_MAX: usize = 128;
 
+/// A reader that is more revisions behind than this tries to read by topic.
+const NEAR_REVISIONS: u64 = 1_024;
+
 /// Latest changes by position.
 type Changes = BTreeMap<MessagePosition, ChangeRow>;
+
+/// Reads the changes of some filters chunk by chunk: by topic while it is far behind and they have few topics, otherwise by position.
+#[derive(Debug, Default)]
+pub struct ChangeScan {
+    /// It has too many topics to read by topic.
+    is_wide: bool,
+}
+
+impl ChangeScan {
+    /// As [`StateSnapshot::changes_of`].
+    ///
+    /// # Errors
+    /// The store could not be read, or is damaged.
+    pub fn read(
+        &mut self,
+        snapshot: &StateSnapshot,
+        filters: &[TopicFilter],
+        after: MessagePosition,
+        rows_max: usize,
+        bytes_max: usize,
+    ) -> Result<MatchingChanges, StoreError> {
+        if !self.is_wide && snapshot.revision.saturating_sub(after.revision) > NEAR_REVISIONS {
+            match snapshot.changes_by_topic(filters, after, rows_max, bytes_max)? {
+                Some(changes) => return Ok(changes),
+                None => self.is_wide = true,
+            }
+        }
+        snapshot.changes_of(filters, after, rows_max, bytes_max)
+    }
+}
 
 impl StateSnapshot {
     /// As [`waiting_after`](Self::waiting_after), with at least the messages that a session with these `filters` waits for. `None` if
@@ -45,7 +86,7 @@ impl StateSnapshot {
         let Some(first) = after.next().filter(|_| has_backlogs) else {
             return Ok(None);
         };
-        let Some(mut changes) = self.latest_changes(filters, after)? else {
+        let Some(mut changes) = self.latest_changes(filters, after, rows_max, bytes_max)? else {
             return Ok(None);
         };
         let mut found: Vec<_> = changes.keys().copied().collect();
@@ -98,7 +139,7 @@ impl StateSnapshot {
         rows_max: usize,
         bytes_max: usize,
     ) -> Result<Option<MatchingChanges>, StoreError> {
-        let Some(changes) = self.latest_changes(filters, after)? else {
+        let Some(changes) = self.latest_changes(filters, after, rows_max, bytes_max)? else {
             return Ok(None);
         };
         let (mut matching, mut bytes) = (MatchingChanges::default(), 0);
@@ -113,45 +154,143 @@ impl StateSnapshot {
         Ok(Some(matching))
     }
 
-    /// The latest changes after `after` of the topics that match one of `filters`; `None` if too many would have to be examined.
-    fn latest_changes(&self, filters: &[TopicFilter], after: MessagePosition) -> Result<Option<Changes>, StoreError> {
+    /// The latest changes after `after` of the topics that match one of `filters`, at least as far as they reach `rows_max` or
+    /// `bytes_max`. `None` if too many would have to be examined.
+    fn latest_changes(
+        &self,
+        filters: &[TopicFilter],
+        after: MessagePosition,
+        rows_max: usize,
+        bytes_max: usize,
+    ) -> Result<Option<Changes>, StoreError> {
         if filters.len() > FILTERS_MAX {
             return Ok(None);
         }
+        // Each chunk examines all topics again. Up to this many, all chunks together cost less than a read by position.
+        let behind = self
+            .revision
+            .saturating_sub(after.revision)
+            .min(self.topic_count + self.tombstone_count);
+        let topics_max = (behind.saturating_mul(rows_max as u64) / TOPIC_COST)
+            .isqrt()
+            .clamp(TOPICS_MAX.0, TOPICS_MAX.1) as usize;
+        let mut oldest = Oldest {
+            after,
+            rows_max,
+            bytes_max,
+            changes: Changes::new(),
+            bytes: 0,
+            topics_left: topics_max,
+            bytes_left: topics_max * TOPIC_BYTES,
+        };
         let rows = self.rows_changed_after(after);
-        let (mut changes, mut count, mut bytes) = (Changes::new(), 0, 0);
         for filter in filters {
-            let plan = FilterPlan::new(filter);
-            for kind in [KeyKind::Topic, KeyKind::Tombstone] {
-                let (lower, upper) = plan.range();
-                // The keys of tombstones are those of topics with the next kind.
-                let [lower, upper] = [lower, upper].map(|bound| {
-                    let mut bound = bound.to_vec();
-                    bound[0] += kind as u8 - KeyKind::Topic as u8;
-                    Bytes::from(bound)
-                });
-                let exact = plan.is_exact().then(|| rows.get(&lower)).transpose()?.flatten();
-                let range = (!plan.is_exact()).then(|| rows.range(&lower, Some(&upper), Direction::Ascending));
-                let is_found = exact.is_some();
-                let exact = exact.map(|value| Ok((lower.clone(), value)));
-                for row in exact.into_iter().chain(range.into_iter().flatten()) {
-                    let (key, value) = row?;
-                    (count, bytes) = (count + 1, bytes + value.len());
-                    if count > TOPICS_MAX || bytes > TOPIC_BYTES_MAX {
-                        return Ok(None);
-                    }
-                    let row = change_row(kind, &key[1..], value).map_err(damaged)?;
-                    if row.position() > after && filter.matches(&row.topic) {
-                        changes.insert(row.position(), row);
-                    }
+            let plan = Arc::new(FilterPlan::new(filter));
+            let is_complete = match self.few_keys(&plan, oldest.topics_left)? {
+                Some(keys) => oldest.look_up(&*rows, &keys)?,
+                None => oldest.scan(&*rows, &plan)?,
+            };
+            if !is_complete {
+                return Ok(None);
+            }
+        }
+        Ok(Some(oldest.changes))
+    }
+
+    /// The keys of the topics of `plan` that may have a record or a tombstone. `None` if they are more than `count_max`, or if a range
+    /// is the better way to them.
+    fn few_keys(&self, plan: &Arc<FilterPlan>, count_max: usize) -> Result<Option<Vec<Bytes>>, StoreError> {
+        if plan.is_exact() {
+            return Ok(Some(vec![plan.range().0]));
+        }
+        let Some(names) = plan.has_single_wildcard().then(|| self.names(true)).flatten() else {
+            return Ok(None);
+        };
+        let mut search = NameSearch::new(&names, std::slice::from_ref(plan), Direction::Ascending);
+        let (mut remaining, mut keys) = (Remaining::all(Direction::Ascending), Vec::new());
+        let mut effort = Effort::new(count_max as u32 * NAME_EFFORT);
+        while keys.len() <= count_max {
+            match search.next(&mut remaining, count_max - keys.len(), &mut effort)? {
+                NextName::Key(key) => keys.push(key),
+                NextName::Pending => break,
+                NextName::End => return Ok(Some(keys)),
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Collects the oldest changes after a position. Its methods return `false` once it has examined too much.
+struct Oldest {
+    after: MessagePosition,
+    rows_max: usize,
+    bytes_max: usize,
+    changes: Changes,
+    /// Size of their records.
+    bytes: usize,
+    topics_left: usize,
+    bytes_left: usize,
+}
+
+impl Oldest {
+    fn look_up(&mut self, rows: &dyn StoreSnapshot, keys: &[Bytes]) -> Result<bool, StoreError> {
+        for key in keys {
+            let row = match rows.get(key)? {
+                Some(record) => Some((KeyKind::Topic, record)),
+                None => rows
+                    .get(&tombstone_key(&key[1..]))?
+                    .map(|row| (KeyKind::Tombstone, row)),
+            };
+            if !self.examine(row.as_ref().map_or(0, |(_, value)| value.len())) {
+                return Ok(false);
+            }
+            if let Some((kind, value)) = row {
+                self.add(change_row(kind, &key[1..], value).map_err(damaged)?);
+            }
+        }
+        Ok(true)
+    }
+
+    fn scan(&mut self, rows: &dyn StoreSnapshot, plan: &FilterPlan) -> Result<bool, StoreError> {
+        for kind in [KeyKind::Topic, KeyKind::Tombstone] {
+            // The keys of tombstones are those of topics with the next kind.
+            let [lower, upper] = <[Bytes; 2]>::from(plan.range()).map(|bound| {
+                let mut bound = bound.to_vec();
+                bound[0] += kind as u8 - KeyKind::Topic as u8;
+                bound
+            });
+            for row in rows.range(&lower, Some(&upper), Direction::Ascending) {
+                let (key, value) = row?;
+                if !self.examine(value.len()) {
+                    return Ok(false);
                 }
-                // A topic with a record has no tombstone.
-                if is_found {
-                    break;
+                if plan.matches(&key[1..]) {
+                    self.add(change_row(kind, &key[1..], value).map_err(damaged)?);
                 }
             }
         }
-        Ok(Some(changes))
+        Ok(true)
+    }
+
+    fn examine(&mut self, bytes: usize) -> bool {
+        let left = self.topics_left.checked_sub(1).zip(self.bytes_left.checked_sub(bytes));
+        (self.topics_left, self.bytes_left) = left.unwrap_or_default();
+        left.is_some()
+    }
+
+    fn add(&mut self, row: ChangeRow) {
+        let bytes_of = |row: &ChangeRow| row.record.as_ref().map_or(0, |record| record.as_bytes().len());
+        let bytes = bytes_of(&row);
+        if row.position() > self.after && self.changes.insert(row.position(), row).is_none() {
+            self.bytes += bytes;
+        }
+        while self.changes.len() > 1
+            && let Some(last_bytes) = self.changes.values().next_back().map(bytes_of)
+            && (self.changes.len() > self.rows_max || self.bytes - last_bytes >= self.bytes_max)
+        {
+            self.changes.pop_last();
+            self.bytes -= last_bytes;
+        }
     }
 }
 

@@ -135,6 +135,8 @@ impl State {
             sessions: Sessions::default(),
             touched: BTreeMap::new(),
             entry_read_bytes: 0,
+            work: super::work::Work::default(),
+            unindexed: super::names::read_unindexed(&*snapshot)?,
             groups: Groups::default(),
             group_marks: GroupMarks::default(),
             interest: Interest::default(),
@@ -183,6 +185,11 @@ impl State {
     #[must_use]
     pub fn base(&self) -> &Arc<dyn Store> {
         self.layer.base()
+    }
+
+    /// Reads the store through a new snapshot, after [`Store::refresh`]. No checkpoint may be in progress.
+    pub fn renew_base_snapshot(&mut self) {
+        self.layer.renew_base_snapshot();
     }
 
     /// The last log entry in the store.

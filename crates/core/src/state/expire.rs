@@ -6,6 +6,7 @@ use super::rows::{Current, TopicKey};
 use super::{ApplyError, Change, DeleteCause, Deletion, State};
 use crate::keyspace::expiry::{expiry_key, expiry_of_key};
 use crate::keyspace::record::FormatError;
+use crate::keyspace::sync::due_key;
 use crate::keyspace::tombstone::{tombstone_age_key, tombstone_age_of_key, tombstone_key};
 use crate::keyspace::topic::topic_of_stored;
 use crate::keyspace::{KeyKind, Tombstone};
@@ -16,7 +17,7 @@ use crate::metadata::Metadata;
 use crate::position::MessagePosition;
 use crate::store::{Direction, StoreError, StoreSnapshot};
 
-/// Where the indexes by expiry and by age begin. Both lose rows at their front, and the store passes over each deleted row until
+/// Where the indexes by expiry, by age and by due time begin. They lose rows at their front, and the store passes over each deleted row until
 /// its own compaction. So a search from the start of an index would take longer with every chunk.
 #[derive(Debug)]
 pub(super) struct Fronts {
@@ -24,6 +25,8 @@ pub(super) struct Fronts {
     expiry: Bytes,
     /// No tombstone has an earlier revision and ordinal.
     tombstones: (u64, u32),
+    /// No key of the due work of databases is lower.
+    pub(super) due: Bytes,
     /// See [`State::compaction_was_full`].
     compaction_was_full: bool,
 }
@@ -33,6 +36,7 @@ impl Default for Fronts {
         Self {
             expiry: expiry_key(0, &[]),
             tombstones: (0, 0),
+            due: due_key(0, &[]),
             compaction_was_full: false,
         }
     }
@@ -67,6 +71,9 @@ impl State {
         let due: Vec<_> = due.iter().map(parse).collect::<Result<_, FormatError>>()?;
         self.layer.preload(due.iter().map(|(_, key, _)| key.hash).collect());
         for (ordinal, (time, key, topic)) in (0_u32..).zip(due) {
+            if self.is_item_full() {
+                break;
+            }
             let current = self.current(&key)?;
             let Current::Record(record) = &current else {
                 return Err(FormatError::new("index by expiry", "contains a topic without a value").into());
@@ -153,6 +160,10 @@ impl State {
         let due = self.due_tombstones(limit.min(COMPACTION_CHUNK_TOMBSTONES_MAX))?;
         self.fronts.compaction_was_full = due.len() == limit as usize;
         for (stored, tombstone) in due {
+            if self.is_item_full() {
+                self.fronts.compaction_was_full = true;
+                break;
+            }
             if !self.revise_deleted(&stored)? {
                 self.fronts.compaction_was_full = false;
                 break;

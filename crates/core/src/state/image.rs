@@ -6,6 +6,7 @@
 //! | Origin, Security, Defaults, Catalog, Topic, Tombstone, Session, Subscription, Will, Group, Message, Receipt, Sync, Presence | yes | the digest includes them |
 //! | History | unless it is [left out](StateSnapshot::without_histories) | the digest includes it |
 //! | Change, Expiry, TombstoneAge | no | [`push_indexed`] creates them from topics and tombstones |
+//! | Name | no | the new cluster [builds it](super::names) while it serves |
 //! | Member | yes, but not in a new data directory | the digest includes it; the desired membership belongs to one cluster |
 //! | Secret | no | a backup must not give access to other servers; the digest leaves it out |
 //! | Meta | no | the position is stored separately; the membership belongs to one cluster |
@@ -65,7 +66,9 @@ const fn part_of(kind: KeyKind) -> Part {
         | KeyKind::Presence
         | KeyKind::History
         | KeyKind::Sync => Part::Sessions,
-        KeyKind::Meta | KeyKind::Change | KeyKind::Expiry | KeyKind::TombstoneAge | KeyKind::Secret => Part::Left,
+        KeyKind::Meta | KeyKind::Name | KeyKind::Change | KeyKind::Expiry | KeyKind::TombstoneAge | KeyKind::Secret => {
+            Part::Left
+        }
     }
 }
 
@@ -106,7 +109,7 @@ impl StateSnapshot {
     pub fn data_digest(&self) -> Digest {
         let mut sum = self.topics_digest.as_u128();
         for (node_id, row) in &*self.origins {
-            sum.replace_row(&origin_key(*node_id), Some(&row.to_bytes()), None);
+            sum.replace_row(&origin_key(*node_id), Some(&row.encode()), None);
         }
         Digest::new(sum)
     }

@@ -160,6 +160,12 @@ impl State {
         Ok(())
     }
 
+    /// Whether [`keep_superseded`](Self::keep_superseded) would copy this record.
+    pub(super) fn is_awaited(&self, topic: &TopicName, head: &RecordHead) -> bool {
+        self.interest.held.contains(head.position())
+            || self.may_be_awaited(head) && !self.interest.waiting(topic, head.position(), true).is_empty()
+    }
+
     /// The checks that are cheaper than a search of the filters.
     fn may_be_awaited(&self, head: &RecordHead) -> bool {
         let is_expired = head.expires_at_us.is_some_and(|time| time <= self.position.log_time_us);

@@ -17,6 +17,8 @@
 //! | `invariants` | the assertions after each entry |
 //! | `outcome` | the results, for the senders of commands, for subscribers and for nodes |
 //! | `write` | puts, deletes and events |
+//! | `delete_filter`, `matches` | deletes by filter; the topics of a filter in a command |
+//! | `work` | the bound on the work of an entry |
 //! | `transaction` | tests, and several reads and writes at one revision |
 //! | `receipt` | the stored outcomes of commands with an idempotency key |
 //! | `defaults` | expiry for a subtree |
@@ -26,6 +28,7 @@
 //! | `winner` | the newest timestamp wins: the exact rule |
 //! | `expire` | the leader's housekeeping: expired values and old tombstones |
 //! | `rows` | a topic's row with its indexes, counts and digest |
+//! | `names` | the index of names |
 //! | `topic_cache` | the size of the cache that saves writes a read, and loading it |
 //! | `lookups` | reading the topics of an entry before it is applied |
 //! | `session` | the connections, subscriptions and cursors of sessions; wills and presence |
@@ -86,6 +89,7 @@
 //!     rising order.
 //! 18. A change enters the history of its topic in the same step. So does a write without a condition that loses by its timestamp: it
 //!     takes a revision, unless the history has it already.
+//! 19. An entry that has done its share of work interrupts a batch between two commands. The next copy of the batch continues there.
 
 mod alter;
 mod appended;
@@ -95,6 +99,7 @@ mod by_topic;
 mod catalog;
 mod checkpoint;
 mod defaults;
+mod delete_filter;
 mod digest;
 mod expire;
 mod founding;
@@ -105,8 +110,10 @@ mod image;
 mod interest;
 mod invariants;
 mod lookups;
+mod matches;
 mod members;
 mod messages;
+mod names;
 mod origin;
 mod outcome;
 mod positions;
@@ -124,6 +131,7 @@ mod transaction;
 mod trim;
 mod waiting;
 mod winner;
+mod work;
 mod write;
 
 #[cfg(test)]
@@ -152,6 +160,7 @@ use bytes::Bytes;
 
 pub use self::alter::{Alter, alter_entries, altered};
 pub use self::apply::{Applied, ApplyError};
+pub use self::by_topic::ChangeScan;
 pub use self::checkpoint::{FrozenState, OpenError};
 pub use self::digest::Digest;
 pub use self::expire::TombstoneBounds;
@@ -161,6 +170,7 @@ pub use self::history::{Histories, HistoryError, HistoryRefusal, Horizon, Journa
 pub use self::image::{ImageError, ImageSum, push_indexed};
 pub use self::interest::BacklogSize;
 pub use self::lookups::Lookups;
+pub use self::matches::Search;
 pub use self::members::{Admission, EnterRefusal, Members};
 pub use self::outcome::{
     Assigned, BatchOutcome, Change, ChangeKind, CloseReason, Closed, DeleteCause, Deletion, Disposition, OriginOpened,
@@ -222,6 +232,9 @@ pub struct State {
     receipts: ReceiptTotals,
     /// Bytes of stored values that transactions and documents of the current entry have read.
     entry_read_bytes: usize,
+    work: work::Work,
+    /// The first key whose name may be missing from the index of names. Written like `members`.
+    unindexed: Option<Bytes>,
     /// Written like `position`.
     membership: Option<Bytes>,
     /// Which of `origins` and `membership` have changed since the last freeze.

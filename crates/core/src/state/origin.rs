@@ -30,6 +30,7 @@ impl State {
                     incarnation,
                     nonce,
                     next_sequence: 1,
+                    applied_count: 0,
                 };
                 self.set_origin(node_id, row);
                 row
@@ -48,8 +49,9 @@ impl State {
         }
     }
 
-    /// Accepts the batch `id` if it is the next of its origin; otherwise returns the reason for skipping it.
-    pub(super) fn take_batch(&mut self, id: BatchId) -> Result<(), Disposition> {
+    /// Accepts the batch `id` if it is the next of its origin, and returns the number of its commands that are applied already.
+    /// Otherwise returns the reason for skipping it.
+    pub(super) fn take_batch(&mut self, id: BatchId) -> Result<usize, Disposition> {
         let Some(row) = self.origins.get(&id.node_id).copied() else {
             return Err(Disposition::Fenced { incarnation: 0 });
         };
@@ -70,20 +72,31 @@ impl State {
             id.node_id,
             OriginRow {
                 next_sequence: id.sequence + 1,
+                applied_count: 0,
                 ..row
             },
         );
-        Ok(())
+        Ok(row.applied_count.into())
+    }
+
+    /// Expects the batch `id`, which was just taken, once more, and will then skip its first `applied_count` commands.
+    pub(super) fn interrupt_batch(&mut self, id: BatchId, applied_count: usize) {
+        let row = OriginRow {
+            next_sequence: id.sequence,
+            applied_count: applied_count as u16,
+            ..self.origins[&id.node_id]
+        };
+        self.set_origin(id.node_id, row);
     }
 
     fn set_origin(&mut self, node_id: u64, row: OriginRow) {
         // Copies the map only while a snapshot shares it; it has one entry per node.
         let origins: &mut BTreeMap<_, _> = Arc::make_mut(&mut self.origins);
-        let old = origins.insert(node_id, row).map(OriginRow::to_bytes);
+        let old = origins.insert(node_id, row).map(|old| old.encode());
         let key = origin_key_bytes(node_id);
         self.position
             .digest
-            .replace_row(&key, old.as_ref().map(<[u8; _]>::as_slice), Some(&row.to_bytes()));
+            .replace_row(&key, old.as_deref(), Some(&row.encode()));
         self.changed.origins.insert(node_id);
     }
 }

@@ -60,7 +60,7 @@ pub enum Outcome {
         count: u32,
         /// Number of topics that were kept because they had changed.
         kept: u64,
-        /// Whether more topics match than the limit allowed.
+        /// Whether more topics match than the limit or the work of one entry allowed.
         more: bool,
     },
     /// The event was assigned a revision. An empty retained message of a topic without a value is also an event.
@@ -79,7 +79,8 @@ pub enum Outcome {
         /// Why it is impossible.
         reason: PatchError,
     },
-    /// The values that a transaction compares or patches exceed [`crate::limits::TRANSACTION_EXAMINED_BYTES_MAX`]. Nothing changed.
+    /// The values that a transaction compares or patches exceed [`crate::limits::TRANSACTION_EXAMINED_BYTES_MAX`], or those that it
+    /// would copy exceed [`crate::limits::TRANSACTION_COPIED_BYTES_MAX`]. Nothing changed.
     TooCostly,
     /// The log entry has reached [`crate::limits::ENTRY_READ_BYTES_MAX`]. A transaction has changed nothing. The node proposes
     /// the command again.
@@ -167,8 +168,16 @@ pub struct BatchOutcome {
 /// Whether a batch was accepted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Disposition {
-    /// The batch was the next of its origin; contains the outcomes of its operations, in order.
+    /// The batch was the next of its origin; contains the outcomes of its operations, in order, except those that an earlier entry
+    /// has applied.
     Taken(Vec<Outcome>),
+    /// As `Taken`, but the entry had no room for the last commands. The origin sends the batch again, and later ones after it.
+    Interrupted {
+        /// The outcomes of the commands that this entry has applied; may be empty.
+        outcomes: Vec<Outcome>,
+        /// The number of commands that follow them.
+        left_count: usize,
+    },
     /// The batch was accepted before. Nothing changed.
     Duplicate,
     /// Earlier batches are missing. Nothing changed; the origin resends from `expected`.

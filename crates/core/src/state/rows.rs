@@ -5,6 +5,7 @@
 //!
 //! - a topic has a record, or a tombstone, or neither;
 //! - its position is in the index of changes, and that of its tombstone in the index by age (see [`super::recent`]);
+//! - its name is in the index of names (see [`super::names`]);
 //! - a record that expires has one row in the index of expiry;
 //! - a superseded record is stored as a message if a session waits for it (see [`super::messages`]);
 //! - a write enters the history of its topic, as a deletion does in [`State::bury`] (see [`super::history`]);
@@ -19,7 +20,7 @@ use crate::keyspace::expiry::expiry_key;
 use crate::keyspace::history::Version;
 use crate::keyspace::tombstone::tombstone_key;
 use crate::keyspace::topic::put_topic_key;
-use crate::keyspace::{FormatError, RecordHead, Tombstone, TopicRecord, topic_key};
+use crate::keyspace::{FormatError, KeyKind, RecordHead, Tombstone, TopicRecord, topic_key};
 use crate::store::{StoreError, hash_of_key};
 use crate::topic::TopicName;
 
@@ -179,10 +180,11 @@ impl State {
         self.layer.preload(hashes);
     }
 
-    /// The record of the topic with `key`, which has one.
-    pub(super) fn record(&self, key: &TopicKey) -> Result<TopicRecord, ApplyError> {
+    /// The record of the topic with `key`, which has one. Counts as work.
+    pub(super) fn record(&mut self, key: &TopicKey) -> Result<TopicRecord, ApplyError> {
         let value = self.layer.get(&key.bytes)?;
         let value = value.ok_or(FormatError::new("topic record", "is missing"))?;
+        self.work.add(value.len());
         Ok(TopicRecord::parse(value)?)
     }
 
@@ -206,10 +208,12 @@ impl State {
             Current::Tombstone(old) => {
                 self.drop_tombstone(key.stored(), old);
                 self.position.topic_count += 1;
+                self.index_name(KeyKind::Topic, key.stored(), true);
                 (None, None)
             }
             Current::Missing => {
                 self.position.topic_count += 1;
+                self.index_name(KeyKind::Topic, key.stored(), true);
                 (None, None)
             }
         };
@@ -247,6 +251,7 @@ impl State {
                 }
                 self.position.digest.replace_hash(Some(old.row_hash()), None);
                 self.position.topic_count -= 1;
+                self.index_name(KeyKind::Topic, &stored, false);
                 self.layer.delete(&key.bytes);
             }
             Current::Tombstone(old) => self.drop_tombstone(&stored, old),
@@ -256,7 +261,8 @@ impl State {
         let row = tombstone.encode();
         self.position.digest.replace_row(&key, None, Some(&row));
         self.position.tombstone_count += 1;
-        self.layer.put(&key, row);
+        self.index_name(KeyKind::Tombstone, &stored, true);
+        self.layer.put_cold(&key, &row);
         self.recent.push_tombstone(tombstone, stored);
         Ok(())
     }
@@ -270,6 +276,7 @@ impl State {
             .digest
             .replace_row(&key, Some(&tombstone.to_bytes()), None);
         self.position.tombstone_count -= 1;
+        self.index_name(KeyKind::Tombstone, stored_topic, false);
         self.layer.delete(&key);
     }
 }

@@ -24,6 +24,7 @@ use super::group::Group;
 use super::interest::Wants;
 use super::receiver::receiver;
 use super::waiting::{PositionReader, Waiting};
+use super::work::ROW_WORK;
 use super::{ApplyError, Assigned, Change, ChangeKind, Session, State};
 use crate::feature::{HAS_GROUP_WINDOWS, SERVES_GROUPS_ALIKE};
 use crate::gap::Gap;
@@ -180,7 +181,7 @@ impl State {
             let rows = self.serve(text, rows_max.max(GROUP_SERVE_ROWS), assigned)?;
             let bytes: usize = assigned[first..].iter().map(|one| payload_bytes(&one.change)).sum();
             self.group_marks.served_rows += rows + bytes / GROUP_SERVE_ROW_BYTES;
-            if self.group_marks.served_rows >= ENTRY_SERVE_ROWS_MAX {
+            if self.group_marks.served_rows >= ENTRY_SERVE_ROWS_MAX || self.is_item_full() {
                 break;
             }
         }
@@ -214,7 +215,7 @@ impl State {
     /// the number of messages read.
     fn serve(&mut self, text: &Bytes, rows_max: usize, assigned: &mut Vec<Assigned>) -> Result<usize, ApplyError> {
         let mut rows = 0;
-        while rows < rows_max {
+        while rows < rows_max && !self.is_item_full() {
             let Some(group) = self.groups.get(text).filter(|group| group.is_due()) else {
                 return Ok(rows);
             };
@@ -242,6 +243,7 @@ impl State {
         self.take_returned(text, position);
         self.mark_behind(text);
         let change = self.read_positions(|reader| reader.message_at(position))?;
+        self.work.add(ROW_WORK + change.as_ref().map_or(0, payload_bytes));
         let next = self.groups.get(text).and_then(Group::next_ready).cloned();
         let is_tracked = match (change, next) {
             (Some(change), Some(client_id)) if !self.is_expired(&change) => {
@@ -261,6 +263,13 @@ impl State {
         assigned: &mut Vec<Assigned>,
     ) -> Result<(), ApplyError> {
         let waiting = self.waiting_for_group(text, cursor, rows_max)?;
+        self.work.add(
+            waiting
+                .rows
+                .iter()
+                .map(|row| ROW_WORK + payload_bytes(&row.change))
+                .sum(),
+        );
         for row in waiting.rows {
             let change = row.change;
             let Some(group) = self.groups.get(text) else {

@@ -75,6 +75,8 @@ pub struct StateSnapshot {
     pub(super) presence: Option<Presence>,
     /// Set by [`Past::as_of`](super::Past::as_of): the topics are read from here.
     pub(super) earlier: Option<Arc<dyn StoreSnapshot>>,
+    /// Whether the index of names contains every topic that scans return.
+    pub(super) has_names: bool,
     pub(super) membership: Option<Bytes>,
     pub(super) sessions: OrdMap<Bytes, Kept>,
     pub(super) groups: Groups,
@@ -156,6 +158,7 @@ impl State {
             histories: self.histories.clone(),
             presence: self.presence.setting.clone(),
             earlier: None,
+            has_names: self.unindexed.is_none(),
             membership: self.membership.clone(),
             sessions: self.sessions.by_client(),
             connection_count: self.sessions.connection_count(),
@@ -214,13 +217,13 @@ impl StateSnapshot {
     /// Reads `selection` in `direction`. The scan holds its own snapshot.
     #[must_use]
     pub fn scan(&self, selection: Selection, direction: Direction) -> Scan {
-        Scan::new(self.topic_rows(), selection, direction)
+        Scan::new(self.topic_rows(), selection, direction).with_names(self.names(self.is_earlier()))
     }
 
     /// As [`scan`](Self::scan), beginning after `last`.
     #[must_use]
     pub fn resume_scan(&self, selection: Selection, direction: Direction, last: &TopicName) -> Scan {
-        Scan::resume_after(self.topic_rows(), selection, direction, last)
+        Scan::resume_after(self.topic_rows(), selection, direction, last).with_names(self.names(self.is_earlier()))
     }
 
     /// The latest changes of topics after the position (`revision`, `ordinal`), oldest first, at most `rows_max`. Fewer
@@ -271,8 +274,8 @@ impl StateSnapshot {
         self.store.may_block()
     }
 
-    /// As [`may_block`](Self::may_block), for [`changes_within`](Self::changes_within) and
-    /// [`changes_by_topic`](Self::changes_by_topic). These read only memory if `after` is later than the last checkpoint.
+    /// As [`may_block`](Self::may_block), for [`changes_within`](Self::changes_within) and [`changes_of`](Self::changes_of). These
+    /// read changes from memory if `after` is later than the last checkpoint.
     /// If `after` is many revisions old, `changes_within` can still be slow: it skips every change that a later one has replaced.
     #[must_use]
     pub fn changes_may_block(&self, after: MessagePosition) -> bool {
@@ -359,7 +362,7 @@ impl StateSnapshot {
     pub fn full_topics_digest(&self) -> Result<Digest, StoreError> {
         let mut sum = 0_u128;
         for (node_id, row) in &*self.origins {
-            sum.replace_row(&origin_key(*node_id), None, Some(&row.to_bytes()));
+            sum.replace_row(&origin_key(*node_id), None, Some(&row.encode()));
         }
         self.add_rows(&mut sum, &OF_TOPICS)?;
         Ok(Digest::new(sum))

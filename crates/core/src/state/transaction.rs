@@ -1,19 +1,20 @@
 //! Transactions: tests select a branch, whose steps run in order at one revision.
 
-use std::sync::Arc;
+use std::collections::BTreeSet;
 
+use super::matches::Search;
 use super::rows::{Current, TopicKey};
 use super::write::MissingExpiry;
 use super::{Applied, ApplyError, Outcome, State};
 use crate::authorize::Sight;
 use crate::command::{Condition, Expectation, ListStep, Operation, Patch, Put, Step, Test, Transaction};
+use crate::feature::BOUNDS_WORK;
 use crate::json::Json;
-use crate::keyspace::{Scan, Selection, TopicRecord, topic_key};
+use crate::keyspace::{TopicRecord, topic_key};
 use crate::limits::{
-    DELETE_FILTER_TOPICS_MAX, ENTRY_READ_BYTES_MAX, TRANSACTION_EXAMINED_BYTES_MAX, TRANSACTION_READ_BYTES_MAX,
-    TRANSACTION_SCAN_BYTES,
+    DELETE_FILTER_TOPICS_MAX, ENTRY_READ_BYTES_MAX, TRANSACTION_COPIED_BYTES_MAX, TRANSACTION_EXAMINED_BYTES_MAX,
+    TRANSACTION_READ_BYTES_MAX, TRANSACTION_SCAN_BYTES,
 };
-use crate::store::LayeredSnapshot;
 use crate::topic::TopicName;
 
 /// The outcome of a transaction that has run one of its branches.
@@ -85,26 +86,6 @@ impl Patch {
     }
 }
 
-impl ListStep {
-    /// The scan of its topics in `snapshot`.
-    #[must_use]
-    pub fn scan(&self, snapshot: LayeredSnapshot) -> Scan {
-        let (snapshot, all) = (
-            Arc::new(snapshot),
-            Selection::Range {
-                prefix: None,
-                start: None,
-                end: None,
-            },
-        );
-        let scan = match &self.after {
-            Some(after) => Scan::resume_after(snapshot, all, self.direction, after),
-            None => Scan::new(snapshot, all, self.direction),
-        };
-        scan.among(&self.filters)
-    }
-}
-
 /// The bytes of records that a transaction may still return.
 struct ReadBudget(usize);
 
@@ -152,6 +133,9 @@ impl State {
         } else {
             transaction.otherwise
         };
+        if self.position.feature_level >= BOUNDS_WORK && self.copies_too_much(&branch)? {
+            return Ok(Outcome::TooCostly);
+        }
         let mut steps = Vec::with_capacity(branch.len());
         for (index, step) in branch.into_iter().enumerate() {
             steps.push(match step {
@@ -182,6 +166,28 @@ impl State {
             revision: self.position.revision,
             results,
         })))
+    }
+
+    /// Whether histories and sessions would keep too many bytes of the values that the puts and deletes of `branch` replace.
+    fn copies_too_much(&mut self, branch: &[Step]) -> Result<bool, ApplyError> {
+        let topics = branch.iter().filter_map(|step| match step {
+            Step::Write(Operation::Put(put)) => Some(&put.topic),
+            Step::Write(Operation::Delete(delete)) => Some(&delete.topic),
+            _ => None,
+        });
+        let mut bytes = 0;
+        for topic in BTreeSet::from_iter(topics) {
+            let key = TopicKey::of(topic);
+            if let Current::Record(stored) = self.current(&key)?
+                && (self.histories.covering(topic).is_some() || self.is_awaited(topic, &stored.head))
+            {
+                bytes += self.record(&key)?.payload_bytes().len();
+                if bytes > TRANSACTION_COPIED_BYTES_MAX {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
     }
 
     fn run_steps(
@@ -249,17 +255,21 @@ impl State {
 
     fn list(&mut self, list: &ListStep, budget: &mut ReadBudget) -> Result<StepResult, ApplyError> {
         let limit = list.limit as usize;
-        let mut scan = list.scan(self.layer.sorted_snapshot());
-        let (mut found, mut bytes, mut rows_left) = (Vec::new(), 0, true);
-        while rows_left && found.len() < limit && bytes < budget.0 {
-            let count = found.len();
-            rows_left = scan.next_chunk(limit - count, budget.0 - bytes, &mut found)?;
-            bytes += found[count..].iter().map(row_bytes).sum::<usize>();
-        }
-        // One further row shows whether there are more, independent of where the chunks ended.
-        let count = found.len();
-        while rows_left && found.len() == count {
-            rows_left = scan.next_chunk(1, 1, &mut found)?;
+        let mut matches = self.matches(Search::of_list(list), list.found.as_deref())?;
+        let (mut found, mut bytes, mut is_full) = (Vec::new(), 0, false);
+        while !is_full && let Some((topic, record)) = self.next_match(&mut matches, limit + 1 - found.len())? {
+            let record = match record {
+                Some(record) => record,
+                None => match self.layer.get(&topic_key(&topic))? {
+                    Some(row) => TopicRecord::parse(row)?,
+                    None => continue,
+                },
+            };
+            // One further row shows whether there are more.
+            is_full = found.len() == limit || bytes >= budget.0;
+            let row = (topic, record);
+            bytes += row_bytes(&row);
+            found.push(row);
         }
         let before = budget.0;
         let result = budget.take(found, limit);

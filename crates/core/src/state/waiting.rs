@@ -17,6 +17,7 @@ use super::{Change, ChangeKind, ChangeRow, DeleteCause, Deletion, StateSnapshot}
 use crate::command::Event;
 use crate::keyspace::change::{change_key, change_of_key, position_bytes};
 use crate::keyspace::message::{message_key, message_of_key};
+use crate::keyspace::plan::FilterPlan;
 use crate::keyspace::record::FormatError;
 use crate::keyspace::tombstone::tombstone_key;
 use crate::keyspace::topic::{stored_topic, topic_of_stored};
@@ -54,6 +55,8 @@ pub struct MatchingChanges {
     pub rows: Vec<ChangeRow>,
     /// Position to continue after; `None` at the end of the state.
     pub next: Option<MessagePosition>,
+    /// The number of other changes that were examined.
+    pub passed_count: usize,
 }
 
 /// Most positions that one chunk of [`MatchingChanges`] examines.
@@ -215,7 +218,7 @@ impl PositionReader<'_> {
     }
 
     /// Rows of the index of changes from `first` to `last`, including stale ones.
-    fn index_between(
+    pub(super) fn index_between(
         &self,
         first: MessagePosition,
         last: MessagePosition,
@@ -388,48 +391,46 @@ impl From<ChangeRow> for WaitingRow {
 }
 
 impl StateSnapshot {
-    /// As [`changes_after`](Self::changes_after), for the topics of `filter`, with bounded effort. The records of other topics are not
-    /// read, and a small subtree is read by topic instead of behind many changes of others.
+    /// As [`changes_after`](Self::changes_after), for the topics of `filters`, with bounded effort. The records of other topics are not
+    /// read, and a few topics are read by topic instead of behind many changes of others.
     ///
     /// # Errors
     /// The store could not be read, or is damaged.
     pub fn changes_of(
         &self,
-        filter: &TopicFilter,
+        filters: &[TopicFilter],
         after: MessagePosition,
         rows_max: usize,
         bytes_max: usize,
     ) -> Result<MatchingChanges, StoreError> {
-        self.positions(|reader| {
-            let (mut rows, mut bytes) = (Vec::new(), 0);
-            for (examined, row) in after
-                .next()
-                .into_iter()
-                .flat_map(|first| reader.index_between(first, MessagePosition::END))
-                .enumerate()
-            {
+        let (mut changes, mut bytes) = (MatchingChanges::default(), 0);
+        let Some(first) = after.next() else {
+            return Ok(changes);
+        };
+        let plans: Vec<_> = filters.iter().map(FilterPlan::new).collect();
+        self.positions_in(&self.rows_changed_after(after), |reader| {
+            for row in reader.index_between(first, MessagePosition::END) {
                 let (position, stored) = row?;
-                if topic_of_stored(&stored).is_none_or(|topic| filter.matches(&topic))
+                if plans.iter().any(|plan| plan.matches(&stored))
                     && let Some(row) = reader.change_row(position, &stored)?
                 {
                     bytes += row.record.as_ref().map_or(0, |record| record.as_bytes().len());
-                    rows.push(row);
+                    changes.rows.push(row);
+                } else {
+                    changes.passed_count += 1;
                 }
-                let is_full = rows.len() >= rows_max || bytes >= bytes_max;
-                if is_full || examined >= EXAMINED_POSITIONS_MAX {
-                    if rows.is_empty()
-                        && let Some(changes) =
-                            self.changes_by_topic(std::slice::from_ref(filter), position, rows_max, bytes_max)?
+                let is_full = changes.rows.len() >= rows_max || bytes >= bytes_max;
+                if is_full || changes.passed_count > EXAMINED_POSITIONS_MAX {
+                    if changes.rows.is_empty()
+                        && let Some(changes) = self.changes_by_topic(filters, position, rows_max, bytes_max)?
                     {
                         return Ok(changes);
                     }
-                    return Ok(MatchingChanges {
-                        rows,
-                        next: Some(position),
-                    });
+                    changes.next = Some(position);
+                    break;
                 }
             }
-            Ok(MatchingChanges { rows, next: None })
+            Ok(changes)
         })
     }
 

@@ -188,7 +188,7 @@ impl World {
                     .changes_by_topic(std::slice::from_ref(filter), *cursor, rows_max.max(1), bytes_max.max(1))
                     .unwrap()),
                 all(snapshot
-                    .changes_of(filter, *cursor, rows_max.max(1), bytes_max.max(1))
+                    .changes_of(std::slice::from_ref(filter), *cursor, rows_max.max(1), bytes_max.max(1))
                     .ok())
             );
         }

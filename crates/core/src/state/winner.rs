@@ -43,7 +43,7 @@ impl State {
     /// Compares `put` with `timestamp_us` to `current`, the state of the topic with `key`. `Equal`: it is the same
     /// write.
     pub(super) fn compare_put(
-        &self,
+        &mut self,
         put: &Put,
         timestamp_us: u64,
         key: &TopicKey,

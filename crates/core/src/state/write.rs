@@ -1,22 +1,18 @@
 //! Writes and deletes topics, and assigns events their place in the order.
 
 use std::cmp::Ordering;
-use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::rows::{Current, StoredRecord, TopicKey};
+use super::rows::{Current, TopicKey};
 use super::winner::{compare_delete, condition_failed, not_newer};
+use super::work::ROW_WORK;
 use super::{ApplyError, Change, ChangeKind, DeleteCause, Deletion, Outcome, State};
-use crate::command::{Delete, DeleteFilter, Event, Put};
+use crate::command::{Delete, Event, Put};
 use crate::keyspace::history::{Version, VersionContent};
-use crate::keyspace::scan::{Scan, Selection};
 use crate::keyspace::{RecordFields, Tombstone};
-use crate::limits::DELETE_FILTER_TOPICS_MAX;
-use crate::metadata::Metadata;
 use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
-use crate::store::Direction;
 use crate::topic::TopicName;
 
 const MICROSECONDS_PER_SECOND: u64 = 1_000_000;
@@ -101,7 +97,7 @@ impl State {
     }
 
     /// Takes `revision` for the change that will follow `changes`, and returns its ordinal.
-    fn take_ordinal(&mut self, revision: u64, changes: &[Change]) -> u32 {
+    pub(super) fn take_ordinal(&mut self, revision: u64, changes: &[Change]) -> u32 {
         self.position.revision = revision;
         let previous = changes.last().filter(|change| change.revision == revision);
         previous.map_or(0, |change| change.ordinal + 1)
@@ -233,75 +229,9 @@ impl State {
             deleted_at_us: self.position.log_time_us,
         };
         self.store_tombstone(topic, key, current, &tombstone)?;
+        // In advance: groups get the deletions of a command only after the last one.
+        self.work.add(self.groups.matching(topic).len() * ROW_WORK);
         Ok(ChangeKind::Delete(Box::new(deletion)))
-    }
-}
-
-/// Number of topics read at a time: limits the memory that one command uses besides its changes.
-const CHUNK_TOPICS: usize = 256;
-const CHUNK_BYTES: usize = 1024 * 1024;
-
-impl State {
-    pub(super) fn delete_filter(
-        &mut self,
-        delete: DeleteFilter,
-        revision: u64,
-        changes: &mut Vec<Change>,
-    ) -> Result<Outcome, ApplyError> {
-        let limit = delete.limit.min(DELETE_FILTER_TOPICS_MAX);
-        // The scan reads a snapshot from before the command, so deletions do not affect it.
-        let snapshot = Arc::new(self.layer.sorted_snapshot());
-        let mut scan = Scan::new(snapshot, Selection::Filter(delete.filter), Direction::Ascending);
-        let (mut count, mut kept) = (0, 0);
-        let mut more = false;
-        let mut chunk = Vec::new();
-        loop {
-            // One row beyond the limit shows whether there are more.
-            let wanted = if kept == 0 {
-                (limit - count) as usize + 1
-            } else {
-                CHUNK_TOPICS
-            };
-            let rows_left = scan.next_chunk(wanted.min(CHUNK_TOPICS), CHUNK_BYTES, &mut chunk)?;
-            for (topic, record) in chunk.drain(..) {
-                if delete.unchanged_since.is_some_and(|since| record.revision() > since) {
-                    kept += 1;
-                    continue;
-                }
-                if count == limit {
-                    more = true;
-                    break;
-                }
-                let key = TopicKey::of(&topic);
-                let current = Current::Record(StoredRecord::of(&key, &record));
-                let timestamp_us = self.stamp(&current);
-                let ordinal = self.take_ordinal(revision, changes);
-                let deletion = Deletion {
-                    timestamp_us,
-                    publisher: delete.publisher.clone(),
-                    metadata: Metadata::empty(),
-                    qos: 2,
-                    cause: DeleteCause::Client,
-                };
-                let kind = self.bury(&topic, &key, &current, MessagePosition { revision, ordinal }, deletion)?;
-                changes.push(Change {
-                    revision,
-                    ordinal,
-                    topic,
-                    kind,
-                });
-                count += 1;
-            }
-            if more || !rows_left {
-                break;
-            }
-        }
-        Ok(Outcome::DeletedMany {
-            revision: self.position.revision,
-            count,
-            kept,
-            more,
-        })
     }
 }
 

@@ -1,4 +1,4 @@
-//! One layer of changes, ordered, hashed or of strips.
+//! One layer of changes, ordered, hashed, of strips or of unsorted keys.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -12,6 +12,7 @@ use super::Direction;
 use super::hot::{HotRow, RowsInOrder, SealedRows};
 use super::ordered_row::{OrderedRow, SearchKey};
 use super::strips::{StripRow, StripRows, Strips};
+use super::unsorted::{KeyChange, KeyChanges, UnsortedKeys};
 
 /// A changed key with its value, in any kind of layer.
 #[derive(Debug, Clone, Copy)]
@@ -19,6 +20,7 @@ pub(crate) enum LayerRow<'a> {
     Ordered(&'a OrderedRow),
     Hot(&'a HotRow),
     Strip(StripRow<'a>),
+    Key(KeyChange<'a>),
 }
 
 impl<'a> LayerRow<'a> {
@@ -27,6 +29,7 @@ impl<'a> LayerRow<'a> {
             Self::Ordered(row) => row.key(),
             Self::Hot(row) => &row.key,
             Self::Strip(row) => row.key(),
+            Self::Key(change) => change.key,
         }
     }
 
@@ -36,6 +39,7 @@ impl<'a> LayerRow<'a> {
             Self::Ordered(row) => row.value(),
             Self::Hot(row) => row.value.as_deref(),
             Self::Strip(row) => Some(row.value()),
+            Self::Key(change) => change.is_present.then_some(&[]),
         }
     }
 
@@ -43,6 +47,7 @@ impl<'a> LayerRow<'a> {
     pub(crate) fn to_value(self) -> Option<Bytes> {
         match self {
             Self::Hot(row) => row.value.clone(),
+            Self::Key(change) => change.is_present.then(Bytes::new),
             Self::Ordered(_) | Self::Strip(_) => self.to_pair().map(|(_, value)| value),
         }
     }
@@ -53,6 +58,7 @@ impl<'a> LayerRow<'a> {
             Self::Ordered(row) => row.to_pair(),
             Self::Hot(row) => row.value.clone().map(|value| (row.key.clone(), value)),
             Self::Strip(row) => Some(row.to_pair()),
+            Self::Key(change) => self.to_value().map(|value| (Bytes::copy_from_slice(change.key), value)),
         }
     }
 }
@@ -65,6 +71,7 @@ pub(super) enum Layer {
     Ordered(OrderedRows),
     Hashed(Arc<SealedRows>),
     Strips(Strips),
+    Keys(Arc<UnsortedKeys>),
 }
 
 impl Layer {
@@ -74,6 +81,7 @@ impl Layer {
             Self::Ordered(rows) => rows.get(&SearchKey::new(key)).map(LayerRow::Ordered),
             Self::Hashed(rows) => rows.get(key, hash).map(LayerRow::Hot),
             Self::Strips(strips) => strips.get(key).map(LayerRow::Strip),
+            Self::Keys(_) => None,
         }
     }
 
@@ -86,13 +94,25 @@ impl Layer {
             }
             Self::Hashed(rows) => LayerRange::Hashed(rows.range(lower, upper)),
             Self::Strips(strips) => LayerRange::Strips(strips.range(lower, upper)),
+            Self::Keys(keys) => LayerRange::Keys(keys.range(lower, upper)),
         }
     }
 
-    pub(super) fn hashed(&self) -> Option<&SealedRows> {
+    /// The number of rows that the next range may have to sort.
+    pub(super) fn unsorted(&self) -> usize {
         match self {
-            Self::Ordered(_) | Self::Strips(_) => None,
-            Self::Hashed(rows) => Some(rows),
+            Self::Ordered(_) | Self::Strips(_) => 0,
+            Self::Hashed(rows) => rows.unsorted(),
+            Self::Keys(keys) => keys.unsorted(),
+        }
+    }
+
+    /// Sorts them without waiting for another thread, and without letting one wait.
+    pub(super) fn sort_aside(&self) {
+        match self {
+            Self::Ordered(_) | Self::Strips(_) => {}
+            Self::Hashed(rows) => rows.sort_aside(),
+            Self::Keys(keys) => keys.sort_aside(),
         }
     }
 }
@@ -102,6 +122,7 @@ pub(super) enum LayerRange<'a> {
     Ordered(RangedIter<'a, OrderedRow, DefaultSharedPtr>),
     Hashed(RowsInOrder<'a>),
     Strips(StripRows<'a>),
+    Keys(KeyChanges<'a>),
 }
 
 impl<'a> LayerRange<'a> {
@@ -110,6 +131,7 @@ impl<'a> LayerRange<'a> {
             Self::Ordered(rows) => step(rows, direction).map(LayerRow::Ordered),
             Self::Hashed(rows) => step(rows, direction).map(LayerRow::Hot),
             Self::Strips(rows) => step(rows, direction).map(LayerRow::Strip),
+            Self::Keys(keys) => step(keys, direction).map(LayerRow::Key),
         }
     }
 }

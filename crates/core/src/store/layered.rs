@@ -4,7 +4,8 @@
 //!   put_hot ──────► hot rows          a hash table
 //!   put, delete ──► ordered rows      a persistent map
 //!   put_strip ────► strips            new rows side by side
-//!                   sealed layers     earlier rows of these three kinds since the last freeze; usually none
+//!   set_key ──────► unsorted keys     one buffer
+//!                   sealed layers     earlier rows of these four kinds since the last freeze; usually none
 //!                   frozen layers     being written to the store as one checkpoint
 //!                   base              the store
 //!   get, range ──►  the uppermost layer that contains the key decides
@@ -41,6 +42,7 @@ use super::merge::{LayerRows, Merge};
 use super::notes::Notes;
 use super::ordered_row::{OrderedRow, RowState, SEPARATE_OVERHEAD_BYTES, SearchKey};
 use super::strips::{Strip, Strips};
+use super::unsorted::UnsortedKeys;
 use super::{Direction, MemoryStore, RangeIter, Store, StoreError, StoreSnapshot, WriteBatch, preloaded};
 
 /// Every read passes all layers, so from this many sealed ones on a checkpoint is due.
@@ -79,11 +81,12 @@ pub struct Layered<N = ()> {
     notes: Notes<N>,
     ordered: OrderedRows,
     strips: Strips,
+    keys: UnsortedKeys,
     /// The sealed and the frozen layers, the uppermost first.
     below: Arc<[Layer]>,
     /// How many of those are frozen; `None` without a checkpoint in progress.
     frozen_count: Option<usize>,
-    /// Memory of all changes that are not frozen.
+    /// Memory of all changes that are not frozen, except `keys`.
     active_bytes: usize,
     base: Arc<dyn Store>,
     /// A snapshot of the base, created when it was opened or last thawed: creating one can cost more than the rest of a
@@ -104,6 +107,7 @@ impl<N> Layered<N> {
             notes: Notes::new(0),
             ordered: OrderedRows::new(),
             strips: Strips::default(),
+            keys: UnsortedKeys::default(),
             below: Arc::default(),
             frozen_count: None,
             active_bytes: 0,
@@ -210,8 +214,14 @@ impl<N> Layered<N> {
         if let Some(at) = self.forget_note(key) {
             return self.replace_hot(at, Some(value));
         }
-        if self.insert(OrderedRow::new(key, RowState::Value, &value)) == Some(RowState::New) {
-            self.insert(OrderedRow::new(key, RowState::New, &value));
+        self.put_cold(key, &value);
+    }
+
+    /// As [`put`](Self::put), for a row that is neither hot nor noted. Saves a search among the notes of all topics.
+    pub fn put_cold(&mut self, key: &[u8], value: &Bytes) {
+        debug_assert!(!self.is_hot_or_noted(key, hash_of_key(key)));
+        if self.insert(OrderedRow::new(key, RowState::Value, value)) == Some(RowState::New) {
+            self.insert(OrderedRow::new(key, RowState::New, value));
         }
     }
 
@@ -272,6 +282,12 @@ impl<N> Layered<N> {
         key
     }
 
+    /// Adds or removes the key that consists of `parts`, with an empty value. Much cheaper than [`put`](Self::put), but such a key must
+    /// not be written in another way, and is only read by the ranges of a [`snapshot`](Self::snapshot).
+    pub fn set_key(&mut self, parts: &[&[u8]], is_present: bool) {
+        self.keys.push(parts, is_present);
+    }
+
     /// Removes `key`, whether it exists or not.
     pub fn delete(&mut self, key: &[u8]) {
         if let Some(at) = self.forget_note(key) {
@@ -327,7 +343,7 @@ impl<N> Layered<N> {
         state
     }
 
-    /// Moves the hot rows to the ordered rows.
+    /// Moves the hot rows and the unsorted keys to the ordered rows.
     fn fold(&mut self) {
         self.cache_hot_notes();
         let mut hot = std::mem::take(&mut self.hot);
@@ -340,9 +356,15 @@ impl<N> Layered<N> {
         }
         hot.clear();
         self.hot = hot;
+        for change in std::mem::take(&mut self.keys).changes() {
+            self.insert(match change.is_present {
+                true => OrderedRow::new(change.key, RowState::Value, &Bytes::new()),
+                false => OrderedRow::removed(change.key),
+            });
+        }
     }
 
-    /// Turns the hot rows, the ordered rows and the strips into layers that no longer change.
+    /// Turns all active rows into layers that no longer change.
     fn seal(&mut self) {
         self.cache_hot_notes();
         let next = HotRows::with_capacity(self.hot.rows().len());
@@ -353,7 +375,9 @@ impl<N> Layered<N> {
         let hot = (!hot.rows().is_empty()).then(|| Layer::Hashed(Arc::new(SealedRows::new(hot))));
         let ordered = (!ordered.is_empty()).then_some(Layer::Ordered(ordered));
         let strips = (!self.strips.is_empty()).then(|| Layer::Strips(std::mem::take(&mut self.strips)));
-        let layers = [hot, ordered, strips]
+        self.active_bytes += self.keys.bytes();
+        let keys = (self.keys.count() > 0).then(|| Layer::Keys(Arc::new(std::mem::take(&mut self.keys))));
+        let layers = [hot, keys, ordered, strips]
             .into_iter()
             .flatten()
             .chain(self.below.iter().cloned());
@@ -363,7 +387,7 @@ impl<N> Layered<N> {
     /// A snapshot of the current state; later changes do not affect it. Takes time for the hot rows since the last snapshot,
     /// but only for a limited number of them.
     pub fn snapshot(&mut self) -> LayeredSnapshot {
-        match self.hot.rows().len() <= self.limits.folded {
+        match self.hot.rows().len().max(self.keys.count()) <= self.limits.folded {
             true => self.fold(),
             false => self.seal(),
         }
@@ -378,8 +402,8 @@ impl<N> Layered<N> {
         snapshot
     }
 
-    /// As [`snapshot`](Self::snapshot), except that rows written by [`put_hot`](Self::put_hot) may be outdated or missing.
-    /// O(1).
+    /// As [`snapshot`](Self::snapshot), except that rows written by [`put_hot`](Self::put_hot) or [`set_key`](Self::set_key) may be
+    /// outdated or missing. O(1).
     pub fn settled_snapshot(&self) -> LayeredSnapshot {
         LayeredSnapshot {
             ordered: Layer::Ordered(self.ordered.clone()),
@@ -392,7 +416,7 @@ impl<N> Layered<N> {
 
     /// Approximate memory of the changes since the last freeze, bytes: keys, values, and a fixed amount per entry.
     pub fn active_bytes(&self) -> usize {
-        self.active_bytes
+        self.active_bytes + self.keys.bytes()
     }
 
     /// Whether so many layers are sealed that a checkpoint should be written.
@@ -432,6 +456,11 @@ impl<N> Layered<N> {
     pub fn thaw(&mut self) {
         let frozen_count = self.frozen_count.take().expect("a layer is frozen");
         self.below = self.below[..self.below.len() - frozen_count].into();
+        self.renew_base_snapshot();
+    }
+
+    /// Takes a new snapshot of the store, for later snapshots of this map.
+    pub fn renew_base_snapshot(&mut self) {
         self.base_snapshot = self.base.snapshot();
     }
 
@@ -447,7 +476,7 @@ impl<N> Layered<N> {
 }
 
 fn sort_aside(layers: &[Layer]) {
-    layers.iter().filter_map(Layer::hashed).for_each(SealedRows::sort_aside);
+    layers.iter().for_each(Layer::sort_aside);
 }
 
 /// Approximate memory of a hot row, bytes.
@@ -534,8 +563,7 @@ impl StoreSnapshot for LayeredSnapshot {
     }
 
     fn may_block(&self) -> bool {
-        let sorts_long = |rows: &SealedRows| rows.unsorted() > HOT_LIMITS.folded;
-        self.base.may_block() || self.layers().filter_map(Layer::hashed).any(sorts_long)
+        self.base.may_block() || self.layers().any(|layer| layer.unsorted() > HOT_LIMITS.folded)
     }
 }
 

@@ -51,7 +51,7 @@ fn counted_bytes<N>(layered: &Layered<N>) -> usize {
     let bytes = |row| match row {
         LayerRow::Ordered(row) => row.bytes(),
         LayerRow::Hot(row) => hot_bytes(&row.key, row.value.as_ref()),
-        LayerRow::Strip(_) => 0,
+        LayerRow::Strip(_) | LayerRow::Key(_) => 0,
     };
     let strip_bytes = sealed.iter().map(|layer| match layer {
         Layer::Strips(strips) => strips.bytes(),
@@ -186,6 +186,32 @@ fn many_hot_rows_are_sorted_only_by_a_range_that_may_contain_them() {
     assert!(!other.may_block(), "all views share the order");
     (0..count).for_each(|number| drop(put_hot(&mut layered, key(number), value("y"))));
     assert!(!layered.sorted_snapshot().may_block());
+}
+
+#[test]
+fn the_last_change_of_an_unsorted_key_decides_whether_it_is_folded_or_sealed() {
+    let (mut layered, mut model) = (layered(), Model::new());
+    layered.limits.folded = 10;
+    for (round, count) in [4, 30, 7, 25, 40, 3].into_iter().enumerate() {
+        for step in 0..count {
+            let (key, is_present) = (key(step * 5 % 12), (usize::from(step) + round) % 5 < 3);
+            layered.set_key(&[&key], is_present);
+            match is_present {
+                true => model.insert(key, Bytes::new()),
+                false => model.remove(&key),
+            };
+        }
+        let (snapshot, lower, upper) = (layered.snapshot(), key(3), key(8));
+        for (lower, upper, direction) in [
+            (&[][..], None, Direction::Ascending),
+            (&lower[..], Some(&upper[..]), Direction::Descending),
+        ] {
+            assert_eq!(
+                rows(&snapshot, lower, upper, direction),
+                expected(&model, lower, upper, direction)
+            );
+        }
+    }
 }
 
 #[test]

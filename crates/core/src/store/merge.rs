@@ -9,23 +9,57 @@ use super::{Direction, RangeIter, StoreError};
 
 /// The rows of several layers in order, including removed ones.
 pub(super) struct LayerRows<'a> {
-    /// The ranges that have not ended, the uppermost first, each with its next row.
-    ranges: Vec<(LayerRow<'a>, LayerRange<'a>)>,
+    /// The ranges that have not ended, in the order of their next rows, and for equal keys the uppermost first.
+    ranges: Vec<Begun<'a>>,
     direction: Direction,
+}
+
+/// A range with its next row.
+struct Begun<'a> {
+    head: LayerRow<'a>,
+    /// The number of layers above it.
+    depth: usize,
+    rest: Box<LayerRange<'a>>,
+}
+
+impl Begun<'_> {
+    fn compare(&self, other: &Self, direction: Direction) -> Ordering {
+        compare(direction, self.head.key(), other.head.key()).then(self.depth.cmp(&other.depth))
+    }
 }
 
 impl<'a> LayerRows<'a> {
     /// `ranges` begin with the uppermost.
     pub(super) fn new(ranges: impl Iterator<Item = LayerRange<'a>>, direction: Direction) -> Self {
-        let begun = ranges.filter_map(|mut range| Some((range.next(direction)?, range)));
-        Self {
-            ranges: begun.collect(),
-            direction,
-        }
+        let begin = |(depth, mut rest): (_, LayerRange<'a>)| {
+            Some(Begun {
+                head: rest.next(direction)?,
+                depth,
+                rest: Box::new(rest),
+            })
+        };
+        let mut ranges: Vec<_> = ranges.enumerate().filter_map(begin).collect();
+        ranges.sort_by(|one, other| one.compare(other, direction));
+        Self { ranges, direction }
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.ranges.is_empty()
+    }
+
+    /// Advances the range with the index `at`, and moves it back to its place. Layers often have different kinds of keys, so that
+    /// mostly takes one comparison, however many there are.
+    fn advance(&mut self, mut at: usize) {
+        match self.ranges[at].rest.next(self.direction) {
+            Some(next) => self.ranges[at].head = next,
+            None => return drop(self.ranges.remove(at)),
+        }
+        while let [range, following, ..] = &mut self.ranges[at..]
+            && range.compare(following, self.direction).is_gt()
+        {
+            std::mem::swap(range, following);
+            at += 1;
+        }
     }
 }
 
@@ -33,17 +67,12 @@ impl<'a> Iterator for LayerRows<'a> {
     type Item = LayerRow<'a>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let direction = self.direction;
-        // Of equal rows, `min_by` returns the first.
-        let heads = self.ranges.iter().map(|(head, _)| *head).enumerate();
-        let (first, row) = heads.min_by(|(_, one), (_, other)| compare(direction, one.key(), other.key()))?;
         // The key of a single range is not loaded.
-        let mut index = 0;
-        self.ranges.retain_mut(|(head, range)| {
-            let is_passed = index == first || head.key() == row.key();
-            index += 1;
-            !is_passed || range.next(direction).map(|next| *head = next).is_some()
-        });
+        let row = self.ranges.first()?.head;
+        while self.ranges.get(1).is_some_and(|hidden| hidden.head.key() == row.key()) {
+            self.advance(1);
+        }
+        self.advance(0);
         Some(row)
     }
 }

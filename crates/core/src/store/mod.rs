@@ -16,6 +16,9 @@ mod notes;
 mod ordered_row;
 mod sorted;
 mod strips;
+mod unsorted;
+
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -94,6 +97,31 @@ pub trait Store: Send + Sync {
     /// # Errors
     /// The store cannot be written.
     fn begin_replacement(&self) -> Result<Box<dyn Replacement>, StoreError>;
+
+    /// The number of threads that should call [`compact`](Self::compact); 0 if it needs none.
+    fn compactor_count(&self) -> usize {
+        0
+    }
+
+    /// Does one step of the work that writes leave behind, such as reclaiming the space of removed rows. It may take minutes, and
+    /// may run beside writes. Returns whether it has changed the files: then [`refresh`](Self::refresh) is due, and more may be left.
+    ///
+    /// # Errors
+    /// Any failure is final for the store.
+    fn compact(&self) -> Result<bool, StoreError> {
+        Ok(false)
+    }
+
+    /// Lets later snapshots read the files that compactions have written, and deletes those that no snapshot reads. Must not run
+    /// beside a write. Returns whether earlier snapshots should be replaced by new ones, which have the same contents.
+    fn refresh(&self) -> bool {
+        false
+    }
+
+    /// The time that writers should take for each checkpoint, so that compaction catches up. Usually zero. Does not block.
+    fn write_delay(&self) -> Duration {
+        Duration::ZERO
+    }
 
     /// The failure of a background thread of the store, if any. Calls that depend on this thread may never return.
     fn failure(&self) -> Option<StoreError> {

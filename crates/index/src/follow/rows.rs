@@ -194,7 +194,12 @@ impl RowFollower {
     fn read_state(&mut self, reading: &mut Reading<'_>, after: MessagePosition) -> Result<(), StoreError> {
         self.is_in_history = false;
         let (IndexSnapshot { state, filter, .. }, visible) = (reading.snapshot, reading.visible);
-        let changes = state.changes_of(filter, after, reading.topics_left.saturating_add(1), READ_BYTES_MAX)?;
+        let changes = state.changes_of(
+            std::slice::from_ref(filter),
+            after,
+            reading.topics_left.saturating_add(1),
+            READ_BYTES_MAX,
+        )?;
         for change in changes.rows.into_iter().filter(|change| visible(&change.topic)) {
             if reading.is_full() {
                 return Ok(());

@@ -66,6 +66,7 @@ impl World {
                 limit: 10_000,
                 unchanged_since: None,
                 publisher: Bytes::new(),
+                found: None,
             }
             .into(),
         );

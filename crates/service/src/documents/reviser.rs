@@ -164,7 +164,8 @@ impl OpenSubtree {
                     .topics
                     .after(after)
                     .map_or(after, |next| next.skip_through.max(after));
-                let changes = snapshot.changes_of(&self.filter, after, STEP_TOPICS, STEP_BYTES)?;
+                let changes =
+                    snapshot.changes_of(std::slice::from_ref(&self.filter), after, STEP_TOPICS, STEP_BYTES)?;
                 let topics = changes.rows.into_iter().map(|row| row.topic).collect();
                 Ok((topics, changes.next.map(|next| Source::Changes(snapshot, next))))
             }

@@ -58,6 +58,8 @@ type ListSnapshots = Leases<u64, StateSnapshot>;
 const LIST_SNAPSHOTS_MAX: usize = 64;
 /// Rows read at a time to count them.
 const COUNT_CHUNK_ROWS: usize = 1_000;
+/// The same without their values, after that many.
+const COUNT_CHUNK_NAMES: usize = 8_192;
 
 /// Why a list could not be read.
 #[derive(Debug, thiserror::Error)]
@@ -375,6 +377,19 @@ impl List {
         loop {
             let rows_max = usize::try_from(count_max - count).unwrap_or(usize::MAX);
             let turn = &mut self.lists.broker.budgets().pages.take().await;
+            // The last row is read as a page, which shows exactly whether there are more.
+            if let Pages::Local(pages) = &mut self.pages
+                && count > 0
+                && rows_max > 1
+            {
+                let (rows, more) = pages.count((rows_max - 1).min(COUNT_CHUNK_NAMES)).await?;
+                count += rows as u64;
+                match (self.is_still_readable(), more) {
+                    (false, _) => return Err(ListError::RulesChanged),
+                    (true, false) => return Ok((count, false)),
+                    (true, true) => continue,
+                }
+            }
             let page = self
                 .next(rows_max.min(COUNT_CHUNK_ROWS), PAGE_BYTES_MAX, Some(turn))
                 .await?;

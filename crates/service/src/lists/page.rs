@@ -108,6 +108,15 @@ impl LocalPages {
         })
     }
 
+    /// Passes at most `rows_max` rows, which is not 0, without returning them. Returns their number, and whether more may follow.
+    pub(super) async fn count(&mut self, rows_max: usize) -> Result<(usize, bool), StoreError> {
+        if self.ahead.take().is_some() {
+            return Ok((1, true));
+        }
+        let scan = Arc::clone(&self.scan);
+        blocking::run_in_background(move || scan.lock().count_chunk(rows_max, PAGE_BYTES_MAX)).await
+    }
+
     /// As [`Scan::next_chunk`]. Once a scan has proved long, it leaves the threads that serve writes.
     async fn read_chunk(&mut self, rows_max: usize, bytes_max: usize, out: &mut Vec<Row>) -> Result<bool, StoreError> {
         if self.scan.lock().rows_touched() < SHORT_SCAN_ROWS as u64 {

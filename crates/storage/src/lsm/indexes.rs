@@ -18,7 +18,7 @@ use parking_lot::{Mutex, RwLock};
 
 use super::error::{opening_error, store_error};
 use super::snapshot::LsmSnapshot;
-use super::{ingest, open_database};
+use super::{compaction, ingest, open_database};
 use crate::{IndexStores, StoreOpenError};
 
 /// Block cache of each index, bytes.
@@ -29,6 +29,9 @@ const FILES_SHARE: u64 = 2048;
 
 /// Ingestion does not wait for compaction. At this many uncompacted tables, the writer compacts them itself.
 const UNCOMPACTED_TABLES_MAX: usize = 32;
+/// It also does so at this many removals, which queries would have to pass, if there is one for every [`ROWS_PER_REMOVAL`] rows.
+const REMOVALS_MIN: u64 = 10_000;
+const ROWS_PER_REMOVAL: u64 = 5;
 
 /// The stores of indexes outside of simulations.
 #[derive(Default)]
@@ -141,7 +144,11 @@ impl Store for IndexStore {
             lsm.major_compact().map_err(store_error)?;
         }
         ingest::write(lsm, &SortedBatch::from(batch))?;
-        ingest::delete_replaced_tables(&self.0.database, lsm);
+        let removals = compaction::removal_count(lsm);
+        if removals >= REMOVALS_MIN && removals * ROWS_PER_REMOVAL >= lsm.approximate_len() as u64 {
+            lsm.major_compact().map_err(store_error)?;
+        }
+        ingest::delete_replaced_tables(lsm, self.0.database.supervisor.snapshot_tracker.get_seqno_safe_to_gc());
         let written = snapshot_of(&self.0.database, lsm);
         let _former = std::mem::replace(&mut *self.0.snapshot.write(), written);
         Ok(())

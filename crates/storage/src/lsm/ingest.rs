@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use banyan_core::store::{SortedChanges, StoreError};
 use fjall::{Database, Keyspace};
-use lsm_tree::AbstractTree;
+use lsm_tree::{AbstractTree, SeqNo};
 
 use super::error::store_error;
 
@@ -18,10 +18,8 @@ use super::error::store_error;
 pub(super) const BATCH_BYTES_MIN: usize = 16 * 1024 * 1024;
 /// The lowest limit of the memtable, and the size at which fjall flushes it by itself.
 const MEMTABLE_BYTES: (u64, u64) = (4 * 1024 * 1024, 64 * 1024 * 1024);
-/// Nothing is ingested at this many uncompacted tables, since a range reads all of them. At 30, fjall would halt the journal.
-const UNCOMPACTED_TABLES_MAX: usize = 25;
-/// Above this many, a batch waits for a running compaction.
-const UNCOMPACTED_TABLES_MANY: usize = 15;
+/// At this many uncompacted tables a batch waits, since a range reads all of them. At 30, fjall would halt the journal.
+const UNCOMPACTED_TABLES_MAX: usize = 28;
 /// Interval at which a waiting batch checks the compaction.
 const COMPACTION_INTERVAL: Duration = Duration::from_millis(20);
 /// The most intervals that it waits: half a minute, which also delays a shutdown.
@@ -29,36 +27,29 @@ const COMPACTION_INTERVALS_MAX: usize = 1_500;
 
 /// Whether `changes` should be ingested. A small block cache stands for little memory: the memtable then stays about as small, because an
 /// ingestion flushes it. fjall's own limit cannot change once a store exists.
-pub(super) fn is_worthwhile(database: &Database, lsm: &Keyspace, changes: &dyn SortedChanges) -> bool {
-    let memtable_bytes_max = database.cache_capacity().max(MEMTABLE_BYTES.0);
+/// The same holds for any cache unless fjall `can_flush`.
+pub(super) fn is_worthwhile(database: &Database, lsm: &Keyspace, changes: &dyn SortedChanges, can_flush: bool) -> bool {
+    let memtable_bytes_max = database.cache_capacity().clamp(MEMTABLE_BYTES.0, MEMTABLE_BYTES.1);
     let overflows = lsm.tree.active_memtable().size() + changes.bytes() as u64 >= memtable_bytes_max;
-    changes.bytes() >= BATCH_BYTES_MIN || (overflows && memtable_bytes_max < MEMTABLE_BYTES.1)
+    changes.bytes() >= BATCH_BYTES_MIN || (overflows && (memtable_bytes_max < MEMTABLE_BYTES.1 || !can_flush))
 }
 
-/// Waits while a compaction runs and `lsm` has many new tables: the more, the longer. So writers slow down in many short steps instead of one
-/// that outlasts their timeouts. Returns whether `lsm` has room now. Otherwise the batch must go through the journal, which fjall halts if necessary.
-///
-/// Using the journal at once would take processor time from the compaction, and fill several memtables before it had to wait too.
+/// Waits for a limited time while `lsm` has too many uncompacted tables, and returns whether it has room now. This is rare, because the
+/// leader [slows writers down](super::compaction) long before.
 #[expect(
     clippy::disallowed_methods,
     reason = "fjall signals nothing, and the simulator has another store"
 )]
-pub(super) fn wait_for_room(database: &Database, lsm: &Keyspace) -> bool {
-    pause_until_room(database, lsm, || std::thread::sleep(COMPACTION_INTERVAL))
+pub(super) fn wait_for_room(lsm: &Keyspace) -> bool {
+    pause_until_room(lsm, || std::thread::sleep(COMPACTION_INTERVAL))
 }
 
-fn pause_until_room(database: &Database, lsm: &Keyspace, mut pause: impl FnMut()) -> bool {
-    let intervals = || {
-        let surplus = lsm.l0_table_count().saturating_sub(UNCOMPACTED_TABLES_MANY);
-        surplus * COMPACTION_INTERVALS_MAX / (UNCOMPACTED_TABLES_MAX - UNCOMPACTED_TABLES_MANY)
-    };
-    for waited in 0..COMPACTION_INTERVALS_MAX {
-        if waited >= intervals() || database.active_compactions() == 0 {
-            break;
-        }
-        pause();
-    }
-    lsm.l0_table_count() < UNCOMPACTED_TABLES_MAX
+fn pause_until_room(lsm: &Keyspace, mut pause: impl FnMut()) -> bool {
+    let has_room = || lsm.l0_table_count() < UNCOMPACTED_TABLES_MAX;
+    (0..COMPACTION_INTERVALS_MAX)
+        .take_while(|_| !has_room())
+        .for_each(|_| pause());
+    has_room()
 }
 
 /// Writes `changes` to synced tables, and adds them to `lsm` in one step.
@@ -84,10 +75,9 @@ pub(super) fn write(lsm: &Keyspace, changes: &dyn SortedChanges) -> Result<(), S
     tables.finish().map_err(store_error)
 }
 
-/// Deletes the tables that compactions have replaced, and that no snapshot reads. fjall does so when it flushes, but not when it
-/// ingests: a copy of the state would stay on the disk until the next compaction ends.
-pub(super) fn delete_replaced_tables(database: &Database, lsm: &Keyspace) {
-    let unread = database.supervisor.snapshot_tracker.get_seqno_safe_to_gc();
+/// Deletes the tables that compactions have replaced before the sequence number `unread`, and that no snapshot reads.
+/// fjall does so when it flushes, but not when it ingests: a copy of the state would stay on the disk until the next compaction ends.
+pub(super) fn delete_replaced_tables(lsm: &Keyspace, unread: SeqNo) {
     if let Err(error) = lsm.tree.get_version_history_lock().maintenance(lsm.path(), unread) {
         tracing::warn!(%error, "cannot delete replaced tables; the next write tries again");
     }
@@ -102,13 +92,13 @@ mod tests {
     use banyan_core::store::{Direction, SortedBatch, Store, StoreSnapshot, WriteBatch};
     use bytes::Bytes;
     use fjall::KeyspaceCreateOptions;
-    use fjall::compaction::Leveled;
     use fjall::compaction::filter::{CompactionFilter, Context, Factory, ItemAccessor, Verdict};
     use lsm_tree::AbstractTree;
     use tokio::time::Instant;
 
     use super::*;
-    use crate::lsm::{LsmSnapshot, LsmStore, state_name};
+    use crate::lsm::compaction::Compaction;
+    use crate::lsm::{LsmSnapshot, LsmStore};
 
     fn open(directory: &Path) -> LsmStore {
         LsmStore::open(directory, 64 << 20).expect("opens")
@@ -224,28 +214,6 @@ mod tests {
         assert_eq!(rows(&*open(directory.path()).snapshot()), batch("a1"));
     }
 
-    #[test]
-    fn nothing_is_ingested_while_compaction_is_far_behind() {
-        let directory = tempfile::tempdir().expect("a directory");
-        let database = Database::builder(directory.path()).open().expect("opens");
-        let never = Arc::new(Leveled::default().with_l0_threshold(u8::MAX));
-        let options = || KeyspaceCreateOptions::default().compaction_strategy(never);
-        let lsm = database.keyspace(&state_name(0), options).expect("opens");
-        let mut ingested = 0;
-        while wait_for_room(&database, &lsm) {
-            write(&lsm, &SortedBatch::from(batch("a1 z1"))).expect("ingests");
-            ingested += 1;
-            assert!(ingested < 2 * UNCOMPACTED_TABLES_MAX, "no limit");
-        }
-        assert!(ingested >= UNCOMPACTED_TABLES_MAX);
-        drop((lsm, database));
-
-        let store = open(directory.path());
-        store.write(padded(batch("a2"), BATCH_BYTES_MIN)).expect("writes");
-        assert_eq!(store.lsm().l0_table_count(), UNCOMPACTED_TABLES_MAX);
-        assert_eq!(rows(&*store.snapshot()), batch("a2 z1"));
-    }
-
     /// Holds compactions at their first row until it is set.
     #[derive(Clone, Default)]
     struct Release {
@@ -281,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn batches_wait_longer_and_longer_for_a_running_compaction() {
+    fn writers_slow_down_more_and_more_before_a_batch_waits_for_compaction() {
         let directory = tempfile::tempdir().expect("a directory");
         let release = Release::default();
         let factory: Arc<dyn Factory> = Arc::new(release.clone());
@@ -296,25 +264,25 @@ mod tests {
         let held = Arc::clone(&release.held);
         let mut releasing = Some(Releasing(release));
         let deadline = Instant::now() + Duration::from_secs(60);
-        for (tables, expected_s, has_room) in [
-            (15, 0, true),
-            (16, 3, true),
-            (20, 15, true),
-            (25, 30, false),
-            (27, 30, false),
+        let (compaction, before) = (Compaction::new(lsm.clone()), LsmSnapshot::new(&database, &lsm, 0));
+        for (tables, delay_ms, expected_s, has_room) in [
+            (14, 0, 0, true),
+            (15, 300, 0, true),
+            (24, 30_000, 0, true),
+            (28, 58_800, 30, false),
         ] {
             while lsm.l0_table_count() < tables {
-                write(&lsm, &SortedBatch::from(batch("a1 z1"))).expect("ingests");
+                compaction
+                    .observe(&SortedBatch::from(batch("a1 z1")), &before, |rows| write(&lsm, rows))
+                    .expect("ingests");
                 while lsm.l0_table_count() > 4 && held.get().is_none() {
                     assert!(Instant::now() < deadline, "no compaction has begun");
                     std::thread::yield_now();
                 }
             }
+            assert_eq!(compaction.write_delay().as_millis(), delay_ms);
             let mut waited = Duration::ZERO;
-            assert_eq!(
-                pause_until_room(&database, &lsm, || waited += COMPACTION_INTERVAL),
-                has_room
-            );
+            assert_eq!(pause_until_room(&lsm, || waited += COMPACTION_INTERVAL), has_room);
             assert_eq!(waited.as_secs(), expected_s, "with {tables} tables");
         }
         let finish_compaction = || {
@@ -324,7 +292,38 @@ mod tests {
                 std::thread::yield_now();
             }
         };
-        assert!(pause_until_room(&database, &lsm, finish_compaction));
+        assert!(pause_until_room(&lsm, finish_compaction));
+    }
+
+    #[test]
+    fn removed_rows_leave_the_disk_without_further_writes_also_after_reopening() {
+        for reopens in [false, true] {
+            let directory = tempfile::tempdir().expect("a directory");
+            let mut store = open(directory.path());
+            let rows_and_padding = padded(batch("a1"), BATCH_BYTES_MIN);
+            store.write(rows_and_padding.clone()).expect("writes");
+            let removals = rows_and_padding.into_iter().skip(1).map(|(key, _)| (key, None));
+            store.write(removals.chain(batch("a2")).collect()).expect("writes");
+            if reopens {
+                drop(store);
+                store = open(directory.path());
+            }
+            let bytes = || -> u64 {
+                let files = fs::read_dir(store.lsm().path().join("tables")).unwrap();
+                files.map(|file| file.unwrap().metadata().unwrap().len()).sum()
+            };
+            let (later, reader) = (Instant::now() + Duration::from_secs(60), store.snapshot());
+            assert!(store.compact_at(later).expect("compacts") && store.refresh());
+            assert!(
+                bytes() >= BATCH_BYTES_MIN as u64 && rows(&*reader) == batch("a2"),
+                "a reader keeps its tables"
+            );
+            drop(reader);
+            assert!(!store.compact_at(later).expect("has no work"));
+            assert!(bytes() < 10_000, "{} bytes", bytes());
+            drop(store);
+            assert_eq!(rows(&*open(directory.path()).snapshot()), batch("a2"));
+        }
     }
 
     #[test]

@@ -10,8 +10,10 @@
 //! restart.
 
 mod cache;
+mod compaction;
 mod creation;
 mod error;
+mod garbage;
 mod indexes;
 mod ingest;
 mod journals;
@@ -21,6 +23,7 @@ mod workers;
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use banyan_core::store::{Replacement, SortedBatch, SortedChanges, Store, StoreError, StoreSnapshot, WriteBatch};
 use banyan_runtime::blocking;
@@ -30,7 +33,9 @@ use fjall::config::CompressionPolicy;
 use fjall::{CompressionType, Database, Keyspace, KeyspaceCreateOptions, PersistMode};
 use parking_lot::{Mutex, RwLock};
 use rustix::process::{Resource, getrlimit};
+use tokio::time::Instant;
 
+use self::compaction::Compaction;
 use self::error::{opening_error, store_error};
 pub use self::indexes::LsmIndexStores;
 pub use self::journals::rewrite_journals;
@@ -47,6 +52,8 @@ const LOAD_FILE_SHARE: usize = 64;
 /// Number of new tables that start a compaction. Each has keys from all over the state, so a compaction rewrites the whole level below;
 /// on the other hand, a range reads all new tables. The sizes of the levels are multiples of it.
 const TABLES_PER_COMPACTION: u8 = 8;
+/// Tables of up to this size are taken to be in the cache, if they fit. Larger ones take too long to return there after a compaction.
+const CACHED_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// A [`Store`] in a directory.
 pub struct LsmStore {
@@ -56,25 +63,37 @@ pub struct LsmStore {
     /// Contents that were not current when the store was opened. They are kept until the first write: if the store is
     /// only read, `current` may not be on disk yet ([`rewrite_journals`]).
     abandoned: Mutex<Vec<Keyspace>>,
+    /// Earlier snapshots that may still be read. They are dropped here, so that no reader has to delete their tables.
+    retired: Mutex<Vec<Arc<LsmSnapshot>>>,
 }
 
+#[derive(Clone)]
 struct Current {
     generation: u64,
     lsm: Keyspace,
     /// Renewed by each write.
     snapshot: Arc<LsmSnapshot>,
+    compaction: Arc<Compaction>,
 }
 
 impl Current {
     fn new(database: &Database, generation: u64, lsm: Keyspace) -> Self {
-        // Tables that fit are cached soon after the start, when all rows are read to check their digest.
-        let snapshot = Arc::new(LsmSnapshot::new(database, &lsm, database.cache_capacity()));
         Self {
             generation,
+            snapshot: snapshot_of(database, &lsm),
+            compaction: Arc::new(Compaction::new(lsm.clone())),
             lsm,
-            snapshot,
         }
     }
+}
+
+fn snapshot_of(database: &Database, lsm: &Keyspace) -> Arc<LsmSnapshot> {
+    // Tables that fit are cached soon after the start, when all rows are read to check their digest.
+    Arc::new(LsmSnapshot::new(
+        database,
+        lsm,
+        database.cache_capacity().min(CACHED_BYTES_MAX),
+    ))
 }
 
 impl LsmStore {
@@ -122,6 +141,7 @@ impl LsmStore {
             database,
             store,
             abandoned: Mutex::new(abandoned),
+            retired: Mutex::default(),
         })
     }
 
@@ -133,6 +153,36 @@ impl LsmStore {
             .map_err(store_error)
     }
 
+    /// Replaces the snapshot of `contents`, which must not be written meanwhile.
+    fn renew_snapshot(&self, contents: Current) {
+        let snapshot = snapshot_of(&self.database, &contents.lsm);
+        let seqno = snapshot.seqno();
+        let mut current = self.current.write();
+        // A write that was given up after a failure may end after a replacement.
+        if current.generation == contents.generation {
+            current.snapshot = snapshot;
+        }
+        drop(current);
+        self.retired.lock().push(contents.snapshot);
+        ingest::delete_replaced_tables(&contents.lsm, seqno);
+        self.drop_unread_snapshots();
+    }
+
+    fn drop_unread_snapshots(&self) {
+        self.retired.lock().retain(|snapshot| Arc::strong_count(snapshot) > 1);
+    }
+
+    fn compact_at(&self, now: Instant) -> Result<bool, StoreError> {
+        self.drop_unread_snapshots();
+        let Current {
+            compaction, snapshot, ..
+        } = self.current.read().clone();
+        let seqno = snapshot.seqno();
+        drop(snapshot);
+        compaction.step(seqno, now)
+    }
+
+    #[cfg(test)]
     fn lsm(&self) -> Keyspace {
         self.current.read().lsm.clone()
     }
@@ -168,7 +218,7 @@ fn open_database(directory: &Path, cache_bytes: u64, files_share: u64) -> fjall:
     let files_max = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     // The least that fjall accepts, and its default.
     let cached_files = (files_max / files_share).clamp(10, 900) as usize;
-    blocking::run_where_workers_yield(|| {
+    blocking::run_where_workers_yield(workers::THREAD_NAME, || {
         cache::with_large_shards(|| Database::builder(directory).cache_size(cache_bytes))
             .max_cached_files(Some(cached_files))
             .worker_threads(1)
@@ -205,20 +255,37 @@ impl Store for LsmStore {
 
     fn write_sorted(&self, changes: &dyn SortedChanges) -> Result<(), StoreError> {
         self.remove_abandoned()?;
-        let generation = self.current.read().generation;
-        let lsm = self.lsm();
-        if ingest::is_worthwhile(&self.database, &lsm, changes) && ingest::wait_for_room(&self.database, &lsm) {
-            ingest::write(&lsm, changes)?;
-            ingest::delete_replaced_tables(&self.database, &lsm);
-        } else {
-            self.write_to_journal(&lsm, changes)?;
-        }
-        let written = Current::new(&self.database, generation, lsm);
-        let mut current = self.current.write();
-        // A write that was given up after a failure may end after a replacement.
-        let _former = (current.generation == generation).then(|| std::mem::replace(&mut *current, written));
-        drop(current);
+        let contents = self.current.read().clone();
+        let Current { lsm, compaction, .. } = &contents;
+        let is_ingested = !ingest::wait_for_room(lsm)
+            || ingest::is_worthwhile(&self.database, lsm, changes, !compaction.is_exclusive());
+        compaction.observe(changes, &*contents.snapshot, |changes| match is_ingested {
+            true => ingest::write(lsm, changes),
+            false => self.write_to_journal(lsm, changes),
+        })?;
+        self.renew_snapshot(contents);
         Ok(())
+    }
+
+    fn compactor_count(&self) -> usize {
+        compaction::thread_count()
+    }
+
+    fn compact(&self) -> Result<bool, StoreError> {
+        self.compact_at(Instant::now())
+    }
+
+    fn refresh(&self) -> bool {
+        let contents = self.current.read().clone();
+        let is_outdated = contents.snapshot.is_outdated(&contents.lsm);
+        if is_outdated {
+            self.renew_snapshot(contents);
+        }
+        is_outdated
+    }
+
+    fn write_delay(&self) -> Duration {
+        self.current.read().compaction.write_delay()
     }
 
     fn begin_replacement(&self) -> Result<Box<dyn Replacement>, StoreError> {

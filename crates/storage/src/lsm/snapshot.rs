@@ -32,9 +32,11 @@ pub(super) struct LsmSnapshot {
     /// `None` if a full memtable was waiting for its flush when this snapshot was created. Only a scan reaches that, and is slower.
     lookup: Option<Lookup>,
     table_bytes: u64,
+    /// Identifies its list of tables.
+    version_id: u64,
     may_block: bool,
     /// Dropped after the closures. Until then fjall keeps their tables too, so that its threads delete the files, not a reader.
-    _snapshot: Snapshot,
+    snapshot: Snapshot,
     _lsm: Keyspace,
 }
 
@@ -43,6 +45,7 @@ impl LsmSnapshot {
     ///
     /// Reads [may block](StoreSnapshot::may_block) unless the tables fit into a cache of `cached_bytes`.
     pub(super) fn new(database: &Database, lsm: &Keyspace, cached_bytes: u64) -> Self {
+        let version_id = lsm.tree.current_version().id();
         let snapshot = database.snapshot();
         let seqno = snapshot.seqno();
         let version = lsm.tree.get_version_history_lock().get_version_for_snapshot(seqno);
@@ -58,9 +61,20 @@ impl LsmSnapshot {
             lookup,
             table_bytes: lsm.disk_space(),
             may_block: uncompressed_bytes(lsm) >= cached_bytes,
-            _snapshot: snapshot,
+            snapshot,
+            version_id,
             _lsm: lsm.clone(),
         }
+    }
+
+    /// It shows the writes with lower sequence numbers.
+    pub(super) fn seqno(&self) -> SeqNo {
+        self.snapshot.seqno()
+    }
+
+    /// Whether `lsm` has other tables now. May wait for compaction.
+    pub(super) fn is_outdated(&self, lsm: &Keyspace) -> bool {
+        lsm.tree.current_version().id() != self.version_id
     }
 
     /// The size of its tables.
@@ -70,7 +84,7 @@ impl LsmSnapshot {
 }
 
 /// The least memory that the tables of `lsm` need in the cache.
-fn uncompressed_bytes(lsm: &Keyspace) -> u64 {
+pub(super) fn uncompressed_bytes(lsm: &Keyspace) -> u64 {
     let bytes = |table: &Table| {
         table
             .metadata
@@ -113,6 +127,7 @@ impl StoreSnapshot for LsmSnapshot {
         }
         let rows = (self.scan)(Bound::Included(lower), upper.map_or(Bound::Unbounded, Bound::Excluded));
         let read = |row: lsm_tree::Result<InternalValue>| match row {
+            Ok(row) if row.value.is_empty() => Ok((Bytes::from_owner(row.key.user_key), Bytes::new())),
             Ok(row) => Ok((Bytes::from_owner(row.key.user_key), Bytes::from_owner(row.value))),
             Err(error) => Err(read_error(error)),
         };

@@ -11,6 +11,9 @@ use parking_lot::Mutex;
 
 use crate::os_error::error_in;
 
+/// The name that fjall gives its threads.
+pub(super) const THREAD_NAME: &str = "fjall:worker";
+
 /// The latest error of a worker in this process, of the state or of an index.
 static FAILURE: Mutex<Option<String>> = Mutex::new(None);
 

@@ -1,36 +1,30 @@
-//! Refuses commands whose filters examine too many topics: every node scans them, and applies no other write meanwhile.
+//! Searches the filters of a transaction before it is proposed, and refuses it if they examine too many topics.
 //!
-//! The proposing node tries the scans on its own state. Apply cannot enforce the limit, because the cost of a scan may differ
-//! between versions.
+//! The command contains what was found, so apply searches only if other writes have deleted those topics meanwhile.
 
 use banyan_api::problem::ProblemKind;
-use banyan_core::command::{DeleteFilter, Operation, Step};
-use banyan_core::keyspace::Selection;
-use banyan_core::limits::{DELETE_FILTER_TOPICS_MAX, TRANSACTION_READ_BYTES_MAX};
+use banyan_core::command::{DeleteFilter, Found, Operation, Step};
+use banyan_core::limits::{DELETE_WORK_MAX, FOUND_BYTES_MAX, TRANSACTION_READ_BYTES_MAX};
 use banyan_core::security::meet;
-use banyan_core::state::StateSnapshot;
-use banyan_core::store::Direction;
+use banyan_core::state::{Search, StateSnapshot};
 
 use super::failure::Failure;
 
 /// Most topics that the filters of a command may examine, besides those that it deletes.
-const EXAMINED_TOPICS_MAX: usize = 50_000;
-
-/// Topics that are held at a time.
+pub(crate) const EXAMINED_TOPICS_MAX: usize = 50_000;
+/// Topics that are read at a time.
 const CHUNK_TOPICS: usize = 1_024;
 
-/// Tries the lists and deletes by filter of a branch of a transaction.
-pub(super) fn check_branch(branch: &[Step], snapshot: &StateSnapshot) -> Result<(), Failure> {
-    let (mut examined, mut deleted, mut single_count) = (0, 0, 0);
-    let mut by_filter = Vec::new();
+/// Searches the topics of the lists and deletes by filter of a branch, and lowers the limits of deletes to the work of one entry.
+pub(super) fn search_branch(branch: &mut [Step], snapshot: &StateSnapshot) -> Result<(), Failure> {
+    let (mut examined, mut deleted, mut single_count, mut work) = (0, 0, 0, 0);
+    let (mut by_filter, mut room) = (Vec::new(), FOUND_BYTES_MAX / 2);
     for step in branch {
-        let (mut scan, limit, filter) = match step {
-            Step::List(list) => (list.scan(snapshot.store().clone()), list.limit as usize, None),
-            Step::Write(Operation::DeleteFilter(DeleteFilter { filter, limit, .. })) => (
-                snapshot.scan(Selection::Filter(filter.clone()), Direction::Ascending),
-                *limit as usize,
-                Some(filter),
-            ),
+        let (search, limit, filter, found) = match step {
+            Step::List(list) => (Search::of_list(list), &mut list.limit, None, &mut list.found),
+            Step::Write(Operation::DeleteFilter(DeleteFilter {
+                filter, limit, found, ..
+            })) => (Search::ascending(filter, None), limit, Some(&*filter), found),
             other => {
                 single_count += usize::from(matches!(other, Step::Write(Operation::Delete(_))));
                 continue;
@@ -40,15 +34,27 @@ pub(super) fn check_branch(branch: &[Step], snapshot: &StateSnapshot) -> Result<
             .iter()
             .filter(|(earlier, _)| filter.is_none_or(|filter| meet(earlier, filter).is_some()));
         // Earlier steps may delete the first matches, and one further match decides `more`.
-        let wanted = single_count + overlapping.map(|(_, count)| count).sum::<usize>() + limit + 1;
-        let (mut found, mut rows_left, mut taken) = (0, true, 0);
-        while rows_left && found < wanted {
+        let spare = single_count + overlapping.map(|(_, count)| count).sum::<usize>() + 1;
+        let (mut scan, mut topics, mut rows_left, mut taken) = (search.scan(snapshot), Vec::new(), true, 0);
+        while rows_left && topics.len() < spare + *limit as usize {
             let mut rows = Vec::new();
-            rows_left = scan.next_chunk(wanted - found, TRANSACTION_READ_BYTES_MAX, &mut rows)?;
-            found += rows.len();
-            taken = filter.map_or(0, |_| found.min(limit));
-            let excused = (single_count + deleted + taken).min(DELETE_FILTER_TOPICS_MAX as usize);
-            if examined + scan.rows_touched() as usize > EXAMINED_TOPICS_MAX + excused {
+            rows_left = scan.next_chunk(
+                (spare + *limit as usize - topics.len()).min(CHUNK_TOPICS),
+                TRANSACTION_READ_BYTES_MAX,
+                &mut rows,
+            )?;
+            for (topic, record) in rows {
+                if filter.is_some() && taken < *limit as usize {
+                    if work >= DELETE_WORK_MAX {
+                        *limit = taken as u32;
+                    } else {
+                        work += DeleteFilter::expected_work(&topic, &record);
+                        taken += 1;
+                    }
+                }
+                topics.push(topic);
+            }
+            if examined + scan.rows_touched() as usize > EXAMINED_TOPICS_MAX + single_count + deleted + taken {
                 let detail = format!(
                     "The filters examine more than {EXAMINED_TOPICS_MAX} topics. Narrow them, or send these \
                      operations outside of the transaction."
@@ -59,29 +65,22 @@ pub(super) fn check_branch(branch: &[Step], snapshot: &StateSnapshot) -> Result<
         examined += scan.rows_touched() as usize;
         deleted += taken;
         by_filter.extend(filter.map(|filter| (filter.clone(), taken)));
+        room = found
+            .insert(Box::new(Found {
+                revision: snapshot.revision,
+                topics,
+                is_complete: !rows_left,
+            }))
+            .fit_into(room);
     }
     Ok(())
 }
 
-/// Tries a delete that keeps the topics written after `since`. Those do not count towards its limit.
-pub(crate) fn check_kept(delete: &DeleteFilter, since: u64, snapshot: &StateSnapshot) -> Result<(), Failure> {
-    let mut scan = snapshot.scan(Selection::Filter(delete.filter.clone()), Direction::Ascending);
-    let (mut kept, mut deleted, mut rows, mut rows_left) = (0, 0, Vec::new(), true);
-    while rows_left && deleted <= delete.limit {
-        rows_left = scan.next_chunk(CHUNK_TOPICS, TRANSACTION_READ_BYTES_MAX, &mut rows)?;
-        for (_, record) in rows.drain(..) {
-            match record.revision() > since {
-                true => kept += usize::from(deleted <= delete.limit),
-                false => deleted += 1,
-            }
-        }
-        if kept > EXAMINED_TOPICS_MAX {
-            let detail = format!(
-                "More than {EXAMINED_TOPICS_MAX} of these topics have changed since revision {since}. Narrow the filter, \
-                 or use a later revision."
-            );
-            return Err(Failure::new(ProblemKind::PayloadTooLarge, detail));
-        }
-    }
-    Ok(())
+/// The refusal of a delete that would keep too many topics, because they were written after `since`.
+pub(crate) fn too_many_kept(since: u64) -> Failure {
+    let detail = format!(
+        "More than {EXAMINED_TOPICS_MAX} of these topics have changed since revision {since}. Narrow the filter, or use a \
+         later revision."
+    );
+    Failure::new(ProblemKind::PayloadTooLarge, detail)
 }

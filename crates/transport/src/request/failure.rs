@@ -1,7 +1,7 @@
 //! Why a request was not served, as a problem (RFC 9457). Its kind depends on what the client should do next.
 
 use banyan_api::problem::{Problem, ProblemKind};
-use banyan_core::limits::{DEFAULTS_MAX, TRANSACTION_EXAMINED_BYTES_MAX};
+use banyan_core::limits::{DEFAULTS_MAX, TRANSACTION_COPIED_BYTES_MAX, TRANSACTION_EXAMINED_BYTES_MAX};
 use banyan_core::state::{HistoryRefusal, Outcome, PatchError, SyncRefusal};
 use banyan_core::store::StoreError;
 use banyan_core::topic::{TopicFilterError, TopicNameError};
@@ -102,8 +102,9 @@ impl Failure {
             Outcome::TooCostly => Self::new(
                 ProblemKind::PayloadTooLarge,
                 format!(
-                    "The values to compare and patch have more than {TRANSACTION_EXAMINED_BYTES_MAX} bytes. Compare \
-                     revisions instead, or split the transaction."
+                    "The values to compare and patch have more than {TRANSACTION_EXAMINED_BYTES_MAX} bytes, or the \
+                     replaced values that histories and sessions keep have more than {TRANSACTION_COPIED_BYTES_MAX}. \
+                     Compare revisions instead, or split the transaction."
                 ),
             ),
             Outcome::KeyReused => Self::new(

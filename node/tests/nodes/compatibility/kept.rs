@@ -5,7 +5,7 @@ use std::process::Command;
 
 use banyan_testing::cluster::Cluster;
 
-use super::{SETTINGS, archive, contents, level_3};
+use super::{SETTINGS, archive, contents, level_3, level_4};
 
 /// For each level, the data directory of a node that was stopped, and of one that was killed.
 const KEPT: &[&str] = &[
@@ -15,6 +15,8 @@ const KEPT: &[&str] = &[
     "level-2-killed",
     "level-3-stopped",
     "level-3-killed",
+    "level-4-stopped",
+    "level-4-killed",
 ];
 
 #[test]
@@ -34,6 +36,9 @@ fn data_of_earlier_versions_is_readable() {
         // The current program can also reopen the data after it has written to it.
         cluster.restart(0);
         cluster.wait_until_equal();
+        if *name >= "level-4" {
+            level_4::check(&cluster);
+        }
         if *name >= "level-3" {
             level_3::check(&cluster);
         }

@@ -17,7 +17,7 @@ use banyan_testing::{banyanctl, wait};
 use tokio::runtime::Runtime;
 
 use super::inputs::Target;
-use super::{SETTINGS, contents, inputs};
+use super::{SETTINGS, contents, inputs, level_4};
 use crate::in_process::Node;
 
 /// The node with the lower level.
@@ -28,7 +28,7 @@ const WRITES: u64 = 300;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The highest level of the previous version.
-const LEVEL_BEFORE: u16 = 3;
+const LEVEL_BEFORE: u16 = 4;
 
 /// The program of the old node, if it is not the current one with a setting.
 fn before() -> Option<OsString> {
@@ -101,11 +101,17 @@ fn mixed_versions_agree_until_feature_level_rises() {
         members.len(),
     );
 
-    let level_4 = ["history create all # --max-bytes 1M", "presence on"];
-    for line in level_4 {
-        assert!(banyanctl::run(&cluster, &[0], line).stderr.contains("level 4"));
+    // The old node applies a delete that a new one has searched.
+    for line in [
+        "history create all # --max-bytes 1M",
+        "put earlier/1/old old-value",
+        "put earlier/2/b other",
+        "delete --filter earlier/+/b",
+    ] {
+        banyanctl::ok(&cluster, &[0], line);
     }
-    banyanctl::ok(&cluster, &[OLD], "put earlier old-value");
+    cluster.wait_until_equal();
+    assert!(!level_4::has_names(&cluster));
 
     assert!(cluster.stop(OLD).success());
     cluster.use_program(OLD, env!("CARGO_BIN_EXE_banyan"));
@@ -120,10 +126,9 @@ fn mixed_versions_agree_until_feature_level_rises() {
     contents::check(&cluster);
     cluster.wait_until_equal();
 
-    for line in level_4.into_iter().chain(["delete earlier"]) {
-        banyanctl::ok(&cluster, &[OLD], line);
-    }
-    assert!(banyanctl::ok(&cluster, &[0], "history show earlier").contains("old-value"));
+    level_4::wait_for_names(&cluster);
+    assert!(banyanctl::ok(&cluster, &[OLD], "delete --filter +/+/old").starts_with("1 topic deleted"));
+    assert!(banyanctl::ok(&cluster, &[0], "history show earlier/1/old").contains("old-value"));
     cluster.wait_until_equal();
 
     // A downgrade is no longer possible.

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`contents`] | contents of the stored data directories |
 //! | [`level_3`] | their users, views and sync |
+//! | [`level_4`] | their history and presence |
 //! | [`inputs`] | inputs for clusters of every feature level |
 //! | [`kept`] | opens the stored directories and verifies them |
 //! | [`make`] | creates them |
@@ -13,6 +14,7 @@ mod contents;
 mod inputs;
 mod kept;
 mod level_3;
+mod level_4;
 mod make;
 mod mixed;
 

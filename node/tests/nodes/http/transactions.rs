@@ -141,19 +141,22 @@ fn a_refused_transaction_changes_nothing_and_names_the_operation() {
 #[test]
 fn filters_that_would_hold_up_all_nodes_are_refused() {
     let node = Node::start();
-    let put = |number| json!({ "put": { "topic": format!("t/{number}"), "json": 1 } });
-    transact(&node, &json!({ "then": Vec::from_iter((0..256).map(put)) }));
-    node.put("t/0/x", "1");
-    node.put("t/1/x", "1");
+    // The index of names does not help, since each literal alone is frequent.
+    node.put_all(
+        (200..500).map(|number| format!("t/{number}/{}", ["x/none", "none/x"][number % 2])),
+        "1",
+    );
+    node.put("t/0/x/x", "1");
+    node.put("t/1/x/x", "1");
     for name in ["list", "delete"] {
-        let scans = |count| json!({ "then": vec![json!({ name: { "filter": "t/+/none" } }); count] });
+        let scans = |count| json!({ "then": vec![json!({ name: { "filter": "t/+/none/none" } }); count] });
         assert_eq!(transact(&node, &scans(10)).status, 200);
         transact(&node, &scans(256)).is_problem(413, "payload-too-large");
     }
     // These lists end early, unless their first match is deleted before.
-    let mut steps = vec![json!({ "list": { "filter": "t/+/x", "limit": 1 } }); 256];
+    let mut steps = vec![json!({ "list": { "filter": "t/+/x/x", "limit": 1 } }); 256];
     assert_eq!(transact(&node, &json!({ "then": steps })).status, 200);
-    steps[0] = json!({ "delete": { "topic": "t/0/x" } });
+    steps[0] = json!({ "delete": { "topic": "t/0/x/x" } });
     transact(&node, &json!({ "then": steps })).is_problem(413, "payload-too-large");
 }
 

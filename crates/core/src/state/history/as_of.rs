@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::gap_memo::GapMemo;
 use super::past::{HistoryError, Past, stored_versions};
 use crate::keyspace::history::{Stamp, Version, past_bound, topic_key_of_past};
 use crate::keyspace::plan::{FilterPlan, STEPS_BEFORE_SEEK};
@@ -26,6 +27,8 @@ struct AsOf {
     ceiling: Option<Stamp>,
     /// The keys of the records that histories may cover: `lower <= key < upper`, in order and disjoint.
     ranges: Vec<(Bytes, Bytes)>,
+    records: GapMemo,
+    versions: GapMemo,
 }
 
 impl Past {
@@ -65,12 +68,27 @@ impl Past {
             revision,
             ceiling,
             ranges,
+            records: GapMemo::default(),
+            versions: GapMemo::default(),
         };
         Ok(StateSnapshot {
             revision,
             earlier: Some(Arc::new(earlier)),
+            // Each topic of that moment has a record or a tombstone now, unless that was dropped.
+            has_names: self.snapshot.has_names && self.snapshot.compacted_revision <= revision,
             ..self.snapshot.clone()
         })
+    }
+
+    /// The present state, whose scans also return each deleted topic that has versions, as an absent one.
+    ///
+    /// # Errors
+    /// The store cannot be read.
+    pub fn with_deleted(&self) -> Result<StateSnapshot, HistoryError> {
+        let mut state = self.as_of(self.snapshot.revision)?;
+        // Versions can outlast the tombstone of their topic, and so its name.
+        state.has_names &= self.snapshot.compacted_revision == 0;
+        Ok(state)
     }
 }
 
@@ -131,11 +149,12 @@ impl AsOf {
 
     fn versions(&self, lower: &[u8], upper: &[u8], direction: Direction) -> Peekable<RangeIter<'_>> {
         let rows: RangeIter<'_> = match lower < upper {
-            true => self
-                .past
-                .snapshot
-                .store
-                .range(&past_bound(lower), Some(&past_bound(upper)), direction),
+            true => self.versions.range(
+                &self.past.snapshot.store,
+                &past_bound(lower),
+                &past_bound(upper),
+                direction,
+            ),
             false => Box::new(std::iter::empty()),
         };
         rows.peekable()
@@ -165,10 +184,8 @@ impl StoreSnapshot for AsOf {
             let mut merge = Merge {
                 view: self,
                 records: self
-                    .past
-                    .snapshot
-                    .store
-                    .range(&lower, Some(&upper), direction)
+                    .records
+                    .range(&self.past.snapshot.store, &lower, &upper, direction)
                     .peekable(),
                 versions: self.versions(&lower, &upper, direction),
                 lower,

@@ -16,9 +16,10 @@
 //! | `trim` | dropping them |
 //! | `revert` | writing earlier values |
 //! | `past` | reading versions and journals |
-//! | `as_of` | the topics at an earlier revision |
+//! | `as_of`, `gap_memo` | the topics at an earlier revision |
 
 mod as_of;
+mod gap_memo;
 mod past;
 mod record;
 mod revert;
@@ -83,7 +84,7 @@ impl Histories {
     }
 
     /// The index of the history that covers `topic`.
-    fn covering(&self, topic: &TopicName) -> Option<usize> {
+    pub(super) fn covering(&self, topic: &TopicName) -> Option<usize> {
         self.0
             .iter()
             .position(|history| !history.is_deleted && history.definition.covers(topic))

@@ -59,11 +59,12 @@ impl State {
     }
 
     /// Whether the history has the same write or delete already.
-    fn has_twin(&self, at: usize, topic: &TopicName, version: &Version) -> Result<bool, ApplyError> {
+    fn has_twin(&mut self, at: usize, topic: &TopicName, version: &Version) -> Result<bool, ApplyError> {
         let (store, time_us) = (self.layer.settled_snapshot(), version.stamp.timestamp_us);
         let stamps = Stamp::before(time_us)..Stamp::before(time_us.saturating_add(1));
         for other in stored_versions(&store, topic, stamps, Direction::Descending).take(TWINS_MAX) {
             let other = other?;
+            self.work.add(other.bytes());
             let is_same = match (&other.content, &version.content) {
                 (VersionContent::Value(one), VersionContent::Value(other)) => {
                     (one.payload_bytes(), one.metadata_bytes()) == (other.payload_bytes(), other.metadata_bytes())

@@ -88,6 +88,7 @@ fn operation() -> impl Strategy<Value = Operation> {
             limit,
             publisher: Bytes::new(),
             unchanged_since: None,
+            found: None,
         })
     });
     prop_oneof![10 => put, 4 => delete, 1 => delete_filter, 1 => Just(event("a"))]

@@ -8,6 +8,7 @@ mod upkeep;
 
 use std::sync::Arc;
 
+use super::work::ROW_WORK;
 use super::{OpenError, Outcome, State};
 use crate::command::ChangeSecurity;
 use crate::keyspace::KeyKind;
@@ -114,6 +115,7 @@ impl State {
             .filter(|row| !matches!(row, SecurityRow::Settings(_)))
         {
             let key = row.key();
+            self.work.add(ROW_WORK);
             let old = former.row(row);
             self.replace_row(key, old, row.value());
         }

@@ -25,7 +25,7 @@ pub(super) fn waits_for(row: &SubscriptionRow) -> Option<(&TopicFilter, Wants)> 
 
 /// The cursor of a session as its filters count it. Moving it takes time for each subscription, so with many it is rounded down to a
 /// multiple of about as many revisions.
-fn hold_cursor(session: &Session) -> MessagePosition {
+pub(super) fn hold_cursor(session: &Session) -> MessagePosition {
     let count = session.subscriptions.len();
     if count <= EXACT_CURSOR_SUBSCRIPTIONS_MAX {
         return session.cursor;

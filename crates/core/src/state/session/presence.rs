@@ -85,7 +85,10 @@ impl State {
             if session.connection.is_some() {
                 self.announce(client_id, Attendance::Online(session.credential.as_ref()), applied)?;
             }
-            row.swept_through = (count == SESSION_CHUNK_MAX).then(|| String::from_utf8_lossy(client_id).into_owned());
+            if count == SESSION_CHUNK_MAX || self.is_item_full() {
+                row.swept_through = Some(String::from_utf8_lossy(client_id).into_owned());
+                break;
+            }
         }
         row.former.take_if(|_| row.swept_through.is_none());
         self.store_presence(row);

@@ -8,7 +8,7 @@ use super::subscribe::copied;
 use crate::command::{CaughtUp, Progress, Sent};
 use crate::gap::Gap;
 use crate::keyspace::{InFlight, Session};
-use crate::limits::{GROUP_WINDOW_MAX, GROUP_WINDOW_MIN};
+use crate::limits::{EXACT_CURSOR_SUBSCRIPTIONS_MAX, GROUP_WINDOW_MAX, GROUP_WINDOW_MIN};
 use crate::position::MessagePosition;
 use crate::state::{ApplyError, Outcome, State};
 
@@ -65,13 +65,14 @@ impl State {
         }
     }
 
-    /// Advances the cursors of idle sessions.
+    /// Advances the cursors of idle sessions. In a full entry, those with many subscriptions wait for the next such command.
     pub(in crate::state) fn caught_up(&mut self, caught_up: &CaughtUp) -> Result<Outcome, ApplyError> {
         let cursor = caught_up.cursor.min(MessagePosition::end_of(self.position.revision));
         for fence in &caught_up.fences {
             let session = self.sessions.client_of(*fence).and_then(|id| self.sessions.get(id));
             if let Some(old) = session
                 && old.cursor < cursor
+                && (old.subscriptions.len() <= EXACT_CURSOR_SUBSCRIPTIONS_MAX || !self.is_item_full())
             {
                 let session = Session::clone(&old);
                 self.replace_session(Some(&old), Some(Session { cursor, ..session }))?;

@@ -8,11 +8,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::holders::hold_cursor;
 use crate::keyspace::session::session_key;
 use crate::keyspace::subscription::subscription_key;
 use crate::keyspace::{InFlight, Session, SubscriptionRow, Subscriptions};
 use crate::position::MessagePosition;
 use crate::state::digest::RowSum;
+use crate::state::work::{ROW_WORK, SMALL_WORK};
 use crate::state::{ApplyError, State};
 use crate::topic::SubscriptionFilter;
 
@@ -26,7 +28,11 @@ impl State {
         self.touched
             .entry(client_id.clone())
             .or_insert_with(|| old.map(Session::encode));
+        self.work.add(old.map_or(0, |old| visiting_work(old, new.as_deref())));
         for_each_difference(old, new.as_deref(), |filter, old, new| {
+            // Each level is a branch in a tree of filters.
+            self.work
+                .add(filter.len() + (1 + filter.split(|byte| *byte == b'/').count()) * ROW_WORK);
             let (old, new) = (old.map(SubscriptionRow::encode), new.map(SubscriptionRow::encode));
             self.replace_row(subscription_key(&client_id, filter), old, new);
         });
@@ -137,6 +143,14 @@ impl State {
             (_, None) => self.layer.delete(key),
         }
     }
+}
+
+/// The work of replacing the session `old`, apart from the subscriptions that change.
+fn visiting_work(old: &Session, new: Option<&Session>) -> usize {
+    let visits_all =
+        new.is_some_and(|new| hold_cursor(old) != hold_cursor(new) || old.open_window() != new.open_window());
+    let subscriptions = if visits_all { old.subscriptions.len() } else { 0 };
+    subscriptions * ROW_WORK + (old.in_flight.len() + old.assigned.len() + old.inbound.len()) * SMALL_WORK
 }
 
 /// Messages of shared subscriptions that the session will not complete and that go to another member. Messages in

@@ -230,7 +230,7 @@ fn small_subtree_is_read_without_the_changes_of_others() {
     let changes = h
         .state
         .snapshot()
-        .changes_of(&filter("own/+"), MessagePosition::default(), 10, usize::MAX)
+        .changes_of(&[filter("own/+")], MessagePosition::default(), 10, usize::MAX)
         .unwrap();
     assert_eq!((changes.rows.len(), changes.next), (2, None));
 }

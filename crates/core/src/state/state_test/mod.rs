@@ -5,8 +5,8 @@ use bytes::Bytes;
 use super::testing::*;
 use super::{TombstoneBounds, *};
 use crate::command::{
-    BatchId, CaughtUp, Command, Condition, Delete, Disconnect, Item, Kick, Operation, Patch, Progress, Put, Release,
-    ReplayFrom, Sent, Step, Transaction, Unsubscribe, Will,
+    BatchId, CaughtUp, ChangeHistory, Command, Condition, Delete, Disconnect, HistoryDefinition, Item, Kick, Operation,
+    Patch, Progress, Put, Release, ReplayFrom, Sent, Step, Transaction, Unsubscribe, Will,
 };
 use crate::keyspace::Tombstone;
 use crate::keyspace::scan::Selection;
@@ -31,6 +31,7 @@ mod levels;
 mod lookups;
 mod members;
 mod messages;
+mod names;
 mod origins;
 mod receipts;
 mod security;
@@ -42,6 +43,7 @@ mod snapshots;
 mod timestamps;
 mod topic_cache;
 mod transactions;
+mod work;
 mod writes;
 
 fn put_at(text: &str, payload: &str, timestamp_us: u64) -> Put {
@@ -49,6 +51,24 @@ fn put_at(text: &str, payload: &str, timestamp_us: u64) -> Put {
         timestamp_us: Some(timestamp_us),
         ..put(text, payload)
     }
+}
+
+/// Creates a history of all topics.
+fn keep_history(node: &mut Harness) {
+    let definition = HistoryDefinition {
+        filter: "#".parse().unwrap(),
+        skip: Vec::new(),
+        keep_s: None,
+        keep_changes: None,
+        keep_bytes: 1 << 30,
+    };
+    let (name, condition, definition) = ("all".to_owned(), Condition::None, Some(Box::new(definition)));
+    node.batch(&[ChangeHistory {
+        name,
+        condition,
+        definition,
+    }
+    .into()]);
 }
 
 fn transaction(then: impl IntoIterator<Item = Step>) -> Operation {

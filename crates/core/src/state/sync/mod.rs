@@ -103,8 +103,8 @@ impl State {
     }
 
     /// Whether further work must wait for another log entry.
-    const fn is_entry_exhausted(&self) -> bool {
-        self.entry_read_bytes >= ENTRY_READ_BYTES_MAX
+    fn is_entry_exhausted(&self) -> bool {
+        self.entry_read_bytes >= ENTRY_READ_BYTES_MAX || self.is_item_full()
     }
 
     fn read_row(&mut self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
@@ -133,6 +133,7 @@ impl State {
             self.replace_row(key, Some(value.clone()), None);
         }
         if let Some(key) = new {
+            self.note_due(&key);
             self.replace_row(key, None, Some(value.clone()));
         }
     }

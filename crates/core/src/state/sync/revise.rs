@@ -76,7 +76,10 @@ impl State {
                 draft.document.tree.add_deletion(0);
             }
             Current::Tombstone(tombstone) => draft.document.tree.add_deletion(tombstone.timestamp_us),
-            _ => self.add_value(draft, &self.record(&key)?)?,
+            _ => {
+                let record = self.record(&key)?;
+                self.add_value(draft, &record)?;
+            }
         }
         draft.stand_for(&current);
         match draft.live_winner() == winner {

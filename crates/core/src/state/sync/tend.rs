@@ -4,9 +4,15 @@
 use bytes::Bytes;
 
 use super::revise::Urgency;
-use crate::command::DeleteFilter;
+use crate::authorize::Sight;
+use crate::command::{Condition, Delete, DeleteFilter};
+use crate::feature::BOUNDS_WORK;
 use crate::keyspace::sync::{Database, Document, Phase, Table, due_key, key_of_due};
+use crate::keyspace::{topic_key, topic_of_key};
 use crate::limits::{DELETE_FILTER_TOPICS_MAX, LOST_EDIT_AGE_US};
+use crate::metadata::Metadata;
+use crate::state::matches::Search;
+use crate::state::work::ROW_WORK;
 use crate::state::{Applied, ApplyError, Outcome, State};
 use crate::store::StoreError;
 use crate::topic::{TopicFilter, TopicName};
@@ -16,19 +22,40 @@ impl State {
     ///
     /// # Errors
     /// The store could not be read.
-    pub fn tending_due(&self, now_us: u64) -> Result<bool, StoreError> {
-        let (lower, upper) = due_through(now_us);
-        Ok(self.next_to_sweep().is_some() || self.first_row(&lower, &upper)?.is_some())
+    pub fn tending_due(&mut self, now_us: u64) -> Result<bool, StoreError> {
+        Ok(self.next_to_sweep().is_some() || self.due_rows(now_us)?.is_some())
+    }
+
+    /// The bounds of the rows that are due at `now_us`, if there are any.
+    fn due_rows(&mut self, now_us: u64) -> Result<Option<(Bytes, Bytes)>, StoreError> {
+        let upper = due_key(now_us.saturating_add(1), &[]);
+        if self.fronts.due >= upper {
+            return Ok(None);
+        }
+        let first = self
+            .first_row(&self.fronts.due, &upper)?
+            .map(|(key, _)| Bytes::copy_from_slice(&key));
+        self.fronts.due = first.as_ref().unwrap_or(&upper).clone();
+        Ok(first.map(|first| (first, upper)))
+    }
+
+    /// Must be called with the key of each new row of due work. Ignores other keys.
+    pub(super) fn note_due(&mut self, key: &Bytes) {
+        if Table::Due.rest(key).is_some() && *key < self.fronts.due {
+            self.fronts.due = key.clone();
+        }
     }
 
     pub(in crate::state) fn tend_databases(&mut self, applied: &mut Applied) -> Result<(), ApplyError> {
-        self.visit_rows(due_through(self.log_time_us()), |state, key, _| {
-            let key = key_of_due(&key)?;
-            match Table::Blob.rest(key).and_then(|id| id.try_into().ok()) {
-                Some(blob) => state.shrink_blob(blob),
-                None => state.tend_document(key),
-            }
-        })?;
+        if let Some(due) = self.due_rows(self.log_time_us())? {
+            self.visit_rows(due, |state, key, _| {
+                let key = key_of_due(&key)?;
+                match Table::Blob.rest(key).and_then(|id| id.try_into().ok()) {
+                    Some(blob) => state.shrink_blob(blob),
+                    None => state.tend_document(key),
+                }
+            })?;
+        }
         match self.next_to_sweep() {
             Some(name) => self.sweep(&name, applied),
             None => Ok(()),
@@ -46,6 +73,9 @@ impl State {
 
     /// Continues the sweep of the database `name`, if it has one.
     pub(super) fn sweep(&mut self, name: &TopicName, applied: &mut Applied) -> Result<(), ApplyError> {
+        if self.position.feature_level >= BOUNDS_WORK && !self.sweep_topics(name, applied)? {
+            return Ok(());
+        }
         let mut next = self.databases.0.get(name).and_then(|database| database.sweep.clone());
         if let Some(lower) = next {
             let (_, upper) = Table::Document.range_beneath(name);
@@ -68,10 +98,46 @@ impl State {
         Ok(())
     }
 
-    /// Deletes topics beneath `database` that were written before it was dropped. Returns whether none remain.
+    /// Deletes the next topics of a database that is dropped with them, except those written since. Returns whether none remain.
+    /// Meanwhile its `sweep` is the key of the last topic that was examined.
+    fn sweep_topics(&mut self, name: &TopicName, applied: &mut Applied) -> Result<bool, ApplyError> {
+        let is_deleting = |database: &&Database| database.phase == Phase::DeletingTopics;
+        let (Some(mut database), Some(filter)) =
+            (self.databases.0.get(name).filter(is_deleting).cloned(), topics_of(name))
+        else {
+            return Ok(true);
+        };
+        let after = database.sweep.as_ref().and_then(topic_of_key);
+        let mut matches = self.matches(Search::ascending(&filter, after), None)?;
+        let revision = self.position.revision + 1;
+        while !self.is_item_full() {
+            let Some((topic, Some(record))) = self.next_match(&mut matches, usize::MAX)? else {
+                (database.phase, database.sweep) = (Phase::Dropping, Some(Table::Document.range_beneath(name).0));
+                break;
+            };
+            self.work.add(ROW_WORK + record.as_bytes().len());
+            database.sweep = Some(topic_key(&topic));
+            if record.revision() <= database.revision {
+                let delete = Delete {
+                    topic,
+                    publisher: Bytes::new(),
+                    timestamp_us: None,
+                    condition: Condition::None,
+                    metadata: Metadata::empty(),
+                    qos: 2,
+                    is_publish: false,
+                };
+                self.write_at(revision, delete.into(), Sight::Full, applied)?;
+            }
+        }
+        let is_done = database.phase == Phase::Dropping;
+        self.store_database(database);
+        Ok(is_done)
+    }
+
+    /// As [`sweep_topics`](Self::sweep_topics), below its feature level: each step searches from the first topic.
     fn delete_topics(&mut self, database: &Database, applied: &mut Applied) -> Result<bool, ApplyError> {
-        // Names of databases leave room for these levels.
-        let Ok(filter) = TopicFilter::parse(&format!("{}/+/#", database.name)) else {
+        let Some(filter) = topics_of(&database.name) else {
             return Ok(true);
         };
         let delete = DeleteFilter {
@@ -79,6 +145,7 @@ impl State {
             limit: DELETE_FILTER_TOPICS_MAX / 10,
             publisher: Bytes::new(),
             unchanged_since: Some(database.revision),
+            found: None,
         };
         let outcome = self.write(delete.into(), applied)?;
         Ok(!matches!(outcome, Outcome::DeletedMany { more: true, .. }))
@@ -106,7 +173,7 @@ impl State {
     }
 }
 
-/// The bounds of the rows that are due at `now_us`.
-fn due_through(now_us: u64) -> (Bytes, Bytes) {
-    (due_key(0, &[]), due_key(now_us.saturating_add(1), &[]))
+/// The filter of the topics beneath the database `name`. Names of databases leave room for its levels.
+fn topics_of(name: &TopicName) -> Option<TopicFilter> {
+    TopicFilter::parse(&format!("{name}/+/#")).ok()
 }

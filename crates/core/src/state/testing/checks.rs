@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::keyspace::backlog::{BACKLOG_PREFIX, BacklogRow};
+use crate::keyspace::name::NameList;
 use crate::keyspace::security::SecurityRow;
 
 /// All rows except those of origins and meta, with the indexes as they would be stored.
@@ -56,9 +57,33 @@ pub(in crate::state) fn verify(state: &mut State) {
         (topic_count, tombstone_count)
     );
     verify_notes(state, &snapshot);
+    verify_names(&snapshot);
     verify_messages(state, &snapshot);
     verify_sessions(state, &snapshot);
     assert_eq!(snapshot.full_digest().unwrap(), state.digest());
+}
+
+/// Checks that a complete index of names has exactly the records and tombstones.
+pub(in crate::state) fn verify_names(snapshot: &StateSnapshot) {
+    let keys_of = |kind: KeyKind| {
+        let (lower, upper) = kind.range();
+        snapshot
+            .store()
+            .range(&lower, Some(&upper), Direction::Ascending)
+            .map(|row| row.unwrap().0)
+    };
+    let mut expected = Vec::new();
+    for kind in [KeyKind::Topic, KeyKind::Tombstone] {
+        for key in keys_of(kind) {
+            expected
+                .extend(NameList::all_of(&key[1..]).map(|list| list.with_key(kind, &key[1..], |parts| parts.concat())));
+        }
+    }
+    expected.sort();
+    assert!(
+        !snapshot.has_names() || keys_of(KeyKind::Name).eq(expected),
+        "the index of names differs from the rows"
+    );
 }
 
 /// Checks that every note belongs to a current record.
@@ -228,7 +253,7 @@ fn verify_rows(rows: &[(Bytes, Bytes)], revision_max: u64) -> (u64, u64) {
                 }
             }
             // Checked by `verify_sessions`.
-            KeyKind::Session | KeyKind::Subscription | KeyKind::Will => {}
+            KeyKind::Name | KeyKind::Session | KeyKind::Subscription | KeyKind::Will => {}
             KeyKind::Catalog => drop(crate::keyspace::catalog::DefinedView::parse(key, value).unwrap()),
             KeyKind::Presence => drop(crate::keyspace::presence::PresenceRow::parse(value).unwrap()),
             KeyKind::History => crate::keyspace::history::validate(key, value).unwrap(),

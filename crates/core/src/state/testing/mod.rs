@@ -74,6 +74,7 @@ pub(super) fn delete_filter(filter: &str, limit: u32) -> Operation {
         limit,
         publisher: Bytes::from_static(b"writer"),
         unchanged_since: None,
+        found: None,
     })
 }
 

@@ -8,7 +8,7 @@ use banyan_api::record::Record;
 use banyan_core::keyspace::TopicRecord;
 use banyan_core::keyspace::history::Version;
 use banyan_core::position::MessagePosition;
-use banyan_core::state::{ChangeRow, HistoryError, JournalEntry, StateSnapshot};
+use banyan_core::state::{ChangeRow, ChangeScan, HistoryError, JournalEntry, MatchingChanges, StateSnapshot};
 use banyan_core::store::StoreError;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_document::Condition;
@@ -25,8 +25,6 @@ use crate::http::respond::render::Shown;
 
 /// Rows read before the task yields to others.
 const CHUNK_ROWS: usize = 256;
-/// A reader that is more revisions behind than this tries to read by topic.
-const NEAR_REVISIONS: u64 = 1_024;
 /// Approximate size of a chunk, bytes.
 const CHUNK_BYTES: usize = 256 * 1024;
 /// Other tasks continue on another thread while more than this is rendered, bytes.
@@ -58,8 +56,7 @@ pub(crate) struct ChangeReader {
     pub(crate) every: Option<Coverage>,
     /// Set when it first waits. It remains sufficient, because `readable` only shrinks.
     watch: Option<ChangeWatch>,
-    /// It has too many topics to read by topic.
-    is_wide: bool,
+    scan: ChangeScan,
     /// Everything up to this position was read.
     pub(crate) position: Position,
 }
@@ -81,7 +78,7 @@ impl ChangeReader {
             condition: None,
             every: None,
             watch: None,
-            is_wide: false,
+            scan: ChangeScan::default(),
             position,
         }
     }
@@ -176,14 +173,20 @@ impl ChangeReader {
             if examined >= bounds.examined {
                 return Ok((bytes, true));
             }
-            let may_block = snapshot.changes_may_block(self.message_position()) || self.condition.is_some();
-            let (rows, may_be_more) = blocking::read(may_block, || {
-                let (rows, may_be_more) = self.read_chunk(snapshot, chunk_rows)?;
+            let may_block = self.may_block(snapshot);
+            let (rows, next) = blocking::read(may_block, || {
+                let MatchingChanges {
+                    rows,
+                    next,
+                    passed_count,
+                } = self.read_chunk(snapshot, chunk_rows)?;
+                examined += passed_count;
+                unyielded_rows += passed_count;
                 let rows = Vec::from_iter(
                     rows.into_iter()
                         .map(|row| (self.selects(&row.topic, row.record.as_ref()), row)),
                 );
-                Ok::<_, StoreError>((rows, may_be_more))
+                Ok::<_, StoreError>((rows, next))
             })?;
             for (is_selected, row) in rows {
                 if out.len() >= bounds.rows || bytes >= bounds.bytes {
@@ -198,9 +201,8 @@ impl ChangeReader {
                     out.push(blocking::read(row_bytes > INLINE_BYTES_MAX, || self.item(&row)));
                 }
             }
-            if !may_be_more {
-                break;
-            }
+            let Some(next) = next else { break };
+            (self.position.revision, self.position.ordinal) = (next.revision, next.ordinal);
             unyielded_rows += chunk_rows;
             if unyielded_rows >= CHUNK_ROWS {
                 unyielded_rows = 0;
@@ -268,24 +270,36 @@ impl ChangeReader {
         Ok((bytes, true))
     }
 
-    /// The next changes, which include those of its topics, and whether more may follow. Far behind, a reader of a few topics reads
-    /// only these, so that the traffic of others costs it nothing.
-    fn read_chunk(&mut self, snapshot: &StateSnapshot, rows_max: usize) -> Result<(Vec<ChangeRow>, bool), StoreError> {
+    /// Whether reading and selecting its next changes can block.
+    fn may_block(&self, snapshot: &StateSnapshot) -> bool {
+        // Such a filter may be read through the index of names, which is in the store however recent the changes are.
+        let mut filters = self.readable.filters().into_iter().flatten();
+        let reads_names = !self.is_watched() && filters.any(|filter| filter.as_str().contains('+'));
+        self.condition.is_some()
+            || reads_names && snapshot.may_block()
+            || snapshot.changes_may_block(self.message_position())
+    }
+
+    /// Whether its watch has the positions of the next changes, which is cheaper than a read by topic.
+    fn is_watched(&self) -> bool {
+        self.watch
+            .as_ref()
+            .is_some_and(|watch| watch.after(self.message_position()).is_some())
+    }
+
+    /// The next changes of its topics.
+    fn read_chunk(&mut self, snapshot: &StateSnapshot, rows_max: usize) -> Result<MatchingChanges, StoreError> {
         let after = self.message_position();
-        let is_far_behind = snapshot.revision.saturating_sub(after.revision) > NEAR_REVISIONS;
-        // A watch that has the positions of the next changes is cheaper still.
-        let is_watched = self.watch.as_ref().is_some_and(|watch| watch.after(after).is_some());
-        if let Some(filters) = self
-            .readable
-            .filters()
-            .filter(|_| is_far_behind && !is_watched && !self.is_wide)
-        {
-            match snapshot.changes_by_topic(filters, after, rows_max, CHUNK_BYTES)? {
-                Some(changes) => return Ok((changes.rows, changes.next.is_some())),
-                None => self.is_wide = true,
-            }
+        if let Some(filters) = self.readable.filters().filter(|_| !self.is_watched()) {
+            return self.scan.read(snapshot, filters, after, rows_max, CHUNK_BYTES);
         }
-        snapshot.changes_within(after, rows_max, CHUNK_BYTES)
+        let (rows, more) = snapshot.changes_within(after, rows_max, CHUNK_BYTES)?;
+        let next = rows.last().filter(|_| more).map(ChangeRow::position);
+        Ok(MatchingChanges {
+            rows,
+            next,
+            passed_count: 0,
+        })
     }
 
     fn selects(&self, topic: &TopicName, record: Option<&TopicRecord>) -> bool {

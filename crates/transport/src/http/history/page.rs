@@ -83,8 +83,7 @@ impl Values {
             keyspace::Selection::Filter(self.selection.filter.clone()),
             self.selection.direction,
         );
-        // Unlike the state itself, it has rows for the deleted topics.
-        let now = self.past.as_of(self.past.now().revision)?;
+        let now = self.past.with_deleted()?;
         let mut scan = self.readable.narrow(match &place {
             Some((topic, _)) => now.resume_scan(filter, direction, topic),
             None => now.scan(filter, direction),

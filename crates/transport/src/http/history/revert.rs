@@ -43,8 +43,8 @@ struct Comparison {
     unchanged_since: u64,
     now_us: u64,
     names: ControlNames,
-    /// Changes that are not proposed yet.
-    changes: VecDeque<(TopicName, Option<EarlierValue>)>,
+    /// Changes that are not proposed yet, each with the size of its larger value: the history copies the replaced one.
+    changes: VecDeque<((TopicName, Option<EarlierValue>), usize)>,
     /// Further changes that this request may make.
     room: usize,
     answer: RevertAnswer,
@@ -194,7 +194,8 @@ impl Comparison {
                 });
             }
             self.room -= 1;
-            self.changes.push_back((topic, then));
+            let bytes = topic.len() + now.iter().chain(&then).map(EarlierValue::bytes).max().unwrap_or(0);
+            self.changes.push_back(((topic, then), bytes));
         }
         Ok(())
     }
@@ -213,13 +214,13 @@ impl Comparison {
     /// The changes of the next revision, once no further one can join them.
     fn next_step(&mut self, bytes_max: usize) -> Option<Vec<(TopicName, Option<EarlierValue>)>> {
         let mut bytes = 0;
-        let fitting = self.changes.iter().take(STEP_TOPICS_MAX).take_while(|(topic, value)| {
-            bytes += topic.len() + value.as_ref().map_or(0, EarlierValue::bytes);
+        let fitting = self.changes.iter().take(STEP_TOPICS_MAX).take_while(|(_, size)| {
+            bytes += size;
             bytes <= bytes_max
         });
         let count = fitting.count().max(1);
         (count < self.changes.len() || count == self.changes.len() && self.scan.is_none())
-            .then(|| self.changes.drain(..count).collect())
+            .then(|| self.changes.drain(..count).map(|(change, _)| change).collect())
     }
 }
 

@@ -169,7 +169,7 @@ fn delete_topics() -> Description {
             TOPIC_NAME,
             "Instead of `filter`: deletes this topic, with the headers and answers of `DELETE /v1/topics/{topic}`.",
         )])
-        .explained("All at one revision. Needs the rights `read` and `delete` for the whole filter.")
+        .explained("At one revision; repeat it while `more` is true. Needs the rights `read` and `delete` for the whole filter.")
         .returns::<DeleteFilterAnswer>()
         .fails(&[InvalidFilter, PayloadTooLarge, TopicNotFound])
 }

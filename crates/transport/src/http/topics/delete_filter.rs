@@ -11,7 +11,7 @@ use banyan_core::limits::DELETE_FILTER_TOPICS_MAX;
 use banyan_core::state::Outcome;
 use banyan_core::store::Direction;
 use banyan_core::topic::TopicFilter;
-use banyan_runtime::blocking;
+use banyan_service::deletes::PreparedDelete;
 use banyan_service::lists::{Listing, PAGE_BYTES_MAX};
 
 use super::single;
@@ -66,19 +66,26 @@ async fn delete(http: &Caller, filter: TopicFilter, query: &Query, headers: &Hea
         limit,
         unchanged_since,
         publisher: http.publisher(),
+        found: None,
     };
     let operation = Operation::DeleteFilter(delete.clone());
     if query.flag("dry_run", false)? {
         http.authorize(&operation)?;
         return dry_run(http, filter, limit, unchanged_since, query).await;
     }
-    if let Some(since) = unchanged_since {
+    if unchanged_since.is_some() {
         require_upgrade(&http.service, "unchanged_since").await?;
-        http.authorize(&operation)?;
-        let snapshot = http.service.reader().local();
-        blocking::compute(move || cost::check_kept(&delete, since, &snapshot)).await?;
     }
-    match http.write(operation).await? {
+    http.authorize(&operation)?;
+    let prepared = http
+        .service
+        .writer()
+        .deletes()
+        .prepare(delete, cost::EXAMINED_TOPICS_MAX)
+        .await?;
+    let PreparedDelete { delete, turn: _turn } =
+        prepared.ok_or_else(|| cost::too_many_kept(unchanged_since.unwrap_or(0)))?;
+    match http.write(delete).await? {
         Outcome::DeletedMany {
             revision,
             count,

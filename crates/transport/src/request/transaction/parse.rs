@@ -235,6 +235,7 @@ fn delete(requester: &Requester, request: &api::DeleteOperation) -> Result<Opera
             limit: limit(given.unwrap_or(DELETE_FILTER_LIMIT_DEFAULT), DELETE_FILTER_TOPICS_MAX)?,
             unchanged_since: None,
             publisher,
+            found: None,
         })),
         _ => Err(Failure::body("Give either topic, or filter with an optional limit.")),
     }
@@ -257,6 +258,7 @@ fn list(requester: &Requester, request: &api::ListOperation) -> Result<ListStep,
             Some(Order::Asc) | None => Direction::Ascending,
         },
         limit: limit(request.limit.unwrap_or(LIMIT_DEFAULT as u32), LIMIT_MAX as u32)?,
+        found: None,
     })
 }
 

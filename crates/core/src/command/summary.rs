@@ -1,0 +1,64 @@
+//! Describes an entry for the log of a node.
+
+use std::collections::BTreeMap;
+
+use super::{Batch, Entry, Item, Operation};
+
+impl Entry {
+    /// Its kinds of commands and housekeeping, with their numbers, such as `1 delete by filter, 12 put`. Contains no text of users.
+    #[must_use]
+    pub fn summary(&self) -> String {
+        let mut counts = BTreeMap::<_, usize>::new();
+        for name in self.items().map_while(Result::ok).flat_map(names_of) {
+            *counts.entry(name).or_default() += 1;
+        }
+        let parts: Vec<_> = counts.iter().map(|(name, count)| format!("{count} {name}")).collect();
+        parts.join(", ")
+    }
+}
+
+fn names_of(item: Item) -> Vec<&'static str> {
+    vec![match item {
+        Item::Batch(bytes) => {
+            let batch = Batch::parse(bytes);
+            let commands = batch.iter().flat_map(Batch::commands).flatten();
+            return commands.map(|command| name_of(&command.operation)).collect();
+        }
+        Item::OpenOrigin { .. } => "start of a node",
+        Item::Expire { .. } => "expiry",
+        Item::Compact { .. } => "removal of tombstones",
+        Item::EndDue { .. } => "end of sessions",
+        Item::LoseNode { .. } => "loss of a node",
+        Item::Trim { .. } => "trim of messages",
+        Item::Assign { .. } => "assignment to groups",
+        Item::TendDatabases => "housekeeping of databases",
+        Item::TrimHistories => "trim of histories",
+        Item::SweepPresence => "sweep of presence",
+        Item::IndexNames => "indexing of names",
+        Item::DropReceipts { .. } => "removal of receipts",
+        Item::RaiseLevel(_) | Item::MemberChange(_) => "change of the cluster",
+    }]
+}
+
+fn name_of(operation: &Operation) -> &'static str {
+    match operation {
+        Operation::Blind(operation) => name_of(operation),
+        Operation::Put(_) => "put",
+        Operation::Delete(_) => "delete",
+        Operation::DeleteFilter(_) => "delete by filter",
+        Operation::Event(_) => "event",
+        Operation::Connect(_) => "connect",
+        Operation::Disconnect(_) | Operation::Redirect(_) | Operation::Kick(_) => "disconnect",
+        Operation::Subscribe(_) => "subscribe",
+        Operation::Unsubscribe(_) => "unsubscribe",
+        Operation::Release(_) | Operation::Progress(_) | Operation::CaughtUp(_) => "progress of sessions",
+        Operation::Transaction(_) => "transaction",
+        Operation::Sync(_) => "sync",
+        Operation::Revert(_) => "revert",
+        Operation::Security(_)
+        | Operation::SetDefaults(_)
+        | Operation::ChangeView(_)
+        | Operation::ChangeHistory(_)
+        | Operation::SetPresence(_) => "change of a definition",
+    }
+}

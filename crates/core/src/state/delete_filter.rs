@@ -1,0 +1,119 @@
+//! Deletes the topics of a filter, and searches them beforehand.
+
+use super::matches::{Matches, Search};
+use super::names::name_work;
+use super::rows::{Current, StoredRecord, TopicKey};
+use super::work::ROW_WORK;
+use super::{ApplyError, Change, DeleteCause, Deletion, Outcome, State, StateSnapshot};
+use crate::command::{DeleteFilter, Found};
+use crate::keyspace::TopicRecord;
+use crate::limits::{DELETE_FILTER_TOPICS_MAX, DELETE_WORK_MAX};
+use crate::metadata::Metadata;
+use crate::position::MessagePosition;
+use crate::store::StoreError;
+use crate::topic::TopicName;
+
+impl DeleteFilter {
+    fn keeps(&self, revision: u64) -> bool {
+        self.unchanged_since.is_some_and(|since| revision > since)
+    }
+
+    /// The work that a node expects of deleting `record`. Its value counts even if it is not copied, since apply may have to read it.
+    #[must_use]
+    pub fn expected_work(topic: &TopicName, record: &TopicRecord) -> usize {
+        2 * name_work(topic.len(), topic.levels().count()) + record.as_bytes().len()
+    }
+}
+
+impl State {
+    pub(super) fn delete_filter(
+        &mut self,
+        delete: &DeleteFilter,
+        revision: u64,
+        changes: &mut Vec<Change>,
+    ) -> Result<Outcome, ApplyError> {
+        let limit = delete.limit.min(DELETE_FILTER_TOPICS_MAX);
+        let mut matches = self.matches(Search::ascending(&delete.filter, None), delete.found.as_deref())?;
+        let (mut count, mut kept, mut more) = (0, 0, false);
+        // One topic beyond the limit shows whether there are more.
+        while !more && let Some((topic, record)) = self.next_match(&mut matches, (limit - count) as usize + kept + 1)? {
+            let key = TopicKey::of(&topic);
+            let current = match record {
+                Some(record) => Current::Record(StoredRecord::of(&key, &record)),
+                None => self.current(&key)?,
+            };
+            match current.value_revision() {
+                None => {}
+                Some(written) if delete.keeps(written) => kept += 1,
+                Some(_) if count == limit || self.is_delete_full() => more = true,
+                Some(_) => {
+                    let ordinal = self.take_ordinal(revision, changes);
+                    let deletion = Deletion {
+                        timestamp_us: self.stamp(&current),
+                        publisher: delete.publisher.clone(),
+                        metadata: Metadata::empty(),
+                        qos: 2,
+                        cause: DeleteCause::Client,
+                    };
+                    let kind = self.bury(&topic, &key, &current, MessagePosition { revision, ordinal }, deletion)?;
+                    changes.push(Change {
+                        revision,
+                        ordinal,
+                        topic,
+                        kind,
+                    });
+                    count += 1;
+                }
+            }
+        }
+        self.work.add(kept * ROW_WORK);
+        Ok(Outcome::DeletedMany {
+            revision: self.position.revision,
+            count,
+            kept: kept as u64,
+            more,
+        })
+    }
+}
+
+impl StateSnapshot {
+    /// Returns `delete` with the topics that it finds here, and with a lower limit if they are too much work for one entry. `None` if
+    /// it would keep more than `kept_max` topics.
+    ///
+    /// If `delete` contains an earlier search for its filter, this one continues it, and so passes no topic that was deleted before.
+    ///
+    /// # Errors
+    /// The store cannot be read or is damaged.
+    pub fn search_delete(&self, mut delete: DeleteFilter, kept_max: usize) -> Result<Option<DeleteFilter>, StoreError> {
+        let search = Search::ascending(&delete.filter, None);
+        let mut matches = self.positions(|reader| Matches::new(search, delete.found.as_deref(), reader))?;
+        let (mut topics, mut count, mut kept, mut work) = (Vec::new(), 0, 0, 0);
+        let mut is_complete = true;
+        while is_complete
+            && let Some((topic, record)) =
+                matches.next((delete.limit - count) as usize + kept + 1, |rest| rest.scan(self))?
+        {
+            let Some(record) = record.map_or_else(|| self.get(&topic), |record| Ok(Some(record)))? else {
+                continue;
+            };
+            if delete.keeps(record.revision()) {
+                kept += 1;
+            } else if count == delete.limit || work >= DELETE_WORK_MAX {
+                (delete.limit, is_complete) = (count, false);
+            } else {
+                count += 1;
+                work += DeleteFilter::expected_work(&topic, &record);
+            }
+            if kept > kept_max {
+                return Ok(None);
+            }
+            topics.push(topic);
+        }
+        delete.found = Some(Box::new(Found {
+            revision: self.revision,
+            topics,
+            is_complete,
+        }));
+        Ok(Some(delete))
+    }
+}

@@ -1,0 +1,106 @@
+//! Keeps the [index of names](crate::keyspace::name), and builds it for a state that has none.
+//!
+//! From its feature level on, every record and tombstone enters and leaves the index with its row. Rows of a lower level, or from a
+//! backup, are added by the leader's housekeeping, in key order. Reads use the index once that is done.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::work::{ROW_WORK, SMALL_WORK};
+use super::{ApplyError, State, StateSnapshot};
+use crate::feature::HAS_NAMES;
+use crate::keyspace::KeyKind;
+use crate::keyspace::meta::NAMES_KEY;
+use crate::keyspace::name::NameList;
+use crate::keyspace::name_search::NameIndex;
+use crate::store::{Direction, LayeredSnapshot, StoreError, StoreSnapshot};
+
+/// The first key whose name may be missing from the index; `None` if the index is complete.
+pub(super) fn read_unindexed(snapshot: &dyn StoreSnapshot) -> Result<Option<Bytes>, StoreError> {
+    let next = snapshot
+        .get(&NAMES_KEY)?
+        .unwrap_or(Bytes::from_static(&[KeyKind::Topic as u8]));
+    Ok(Some(next).filter(|next| !next.is_empty()))
+}
+
+/// The work of adding or removing a record or tombstone, without its value.
+pub(super) fn name_work(topic_bytes: usize, level_count: usize) -> usize {
+    ROW_WORK + (level_count + 2) * (topic_bytes + SMALL_WORK)
+}
+
+impl State {
+    /// Adds or removes the name of a stored topic whose row has the kind `row`.
+    pub(super) fn index_name(&mut self, row: KeyKind, stored_topic: &[u8], is_present: bool) {
+        if self.position.feature_level < HAS_NAMES {
+            return;
+        }
+        let mut level_count = 0;
+        for list in NameList::all_of(stored_topic) {
+            list.with_key(row, stored_topic, |key| self.layer.set_key(key, is_present));
+            level_count += 1;
+        }
+        self.work.add(name_work(stored_topic.len(), level_count));
+    }
+
+    /// Whether an [`IndexNames`](crate::command::Item::IndexNames) has work.
+    #[must_use]
+    pub fn names_due(&self) -> bool {
+        self.position.feature_level >= HAS_NAMES && self.unindexed.is_some()
+    }
+
+    /// Completes the index at once if the level permits and there is nothing to add.
+    pub(super) fn begin_names(&mut self) {
+        if self.names_due() && self.position.topic_count + self.position.tombstone_count == 0 {
+            self.set_unindexed(None);
+        }
+    }
+
+    /// Adds the next records and tombstones.
+    pub(super) fn index_names(&mut self) -> Result<(), ApplyError> {
+        let Some(lower) = self.unindexed.clone().filter(|_| self.names_due()) else {
+            return Ok(());
+        };
+        let (snapshot, (_, upper)) = (self.layer.sorted_snapshot(), KeyKind::Tombstone.range());
+        for row in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
+            let (key, value) = row?;
+            if self.is_item_full() {
+                self.set_unindexed(Some(Bytes::copy_from_slice(&key)));
+                return Ok(());
+            }
+            let kind = KeyKind::of_key(&key).expect("the range has records and tombstones");
+            self.index_name(kind, &key[1..], true);
+            self.work.add(value.len());
+        }
+        self.set_unindexed(None);
+        Ok(())
+    }
+
+    fn set_unindexed(&mut self, next: Option<Bytes>) {
+        self.layer.put(&NAMES_KEY, next.clone().unwrap_or_default());
+        self.unindexed = next;
+    }
+
+    /// The index in `rows`, a snapshot of the current state, if it is complete.
+    pub(super) fn names_in(&self, rows: &Arc<LayeredSnapshot>) -> Option<NameIndex> {
+        self.unindexed.is_none().then(|| NameIndex {
+            rows: rows.clone(),
+            with_deleted: false,
+        })
+    }
+}
+
+impl StateSnapshot {
+    /// Whether reads use the index of names.
+    #[must_use]
+    pub const fn has_names(&self) -> bool {
+        self.has_names
+    }
+
+    pub(super) fn names(&self, with_deleted: bool) -> Option<NameIndex> {
+        self.has_names.then(|| NameIndex {
+            rows: Arc::new(self.store.clone()),
+            with_deleted,
+        })
+    }
+}

@@ -1,0 +1,110 @@
+//! Short commands that cause much work are spread over entries.
+
+use super::*;
+use crate::feature::{BOUNDS_WORK, HAS_HISTORY};
+
+const MIB: usize = 1024 * 1024;
+
+fn name(number: usize) -> String {
+    format!("large/{number:02}")
+}
+
+/// A history, and 40 values of 1 MiB that expire after a minute.
+fn with_large_values(level: FeatureLevel) -> Harness {
+    let mut node = Harness::at(level);
+    node.verifies = false;
+    keep_history(&mut node);
+    let value = Put {
+        expiry_s: Some(60),
+        ..put("large", &"v".repeat(MIB))
+    };
+    for number in 0..40 {
+        node.batch(&[Put {
+            topic: topic(&name(number)),
+            ..value.clone()
+        }
+        .into()]);
+    }
+    node
+}
+
+fn overwrites(count: usize) -> Vec<Operation> {
+    (0..count).map(|number| put(&name(number), "small").into()).collect()
+}
+
+fn batch_of(node_id: u64, sequence: u64, operations: &[Operation]) -> Item {
+    Item::Batch(batch(
+        BatchId {
+            node_id,
+            incarnation: 1,
+            sequence,
+        },
+        u64::MAX,
+        operations,
+    ))
+}
+
+#[test]
+fn an_interrupted_batch_continues_in_order_and_once_also_after_a_restart() {
+    let mut node = with_large_values(BOUNDS_WORK);
+    node.items(&[1, 2].map(|node_id| Item::OpenOrigin { node_id, nonce: 1 }));
+    let (costly, later) = (
+        batch_of(1, 1, &overwrites(20)),
+        batch_of(1, 2, &[put(&name(20), "later").into()]),
+    );
+    let (mut changed, mut left) = (Vec::new(), Vec::new());
+    for sequence in 1..=4 {
+        let applied = node.items(&[costly.clone(), later.clone(), batch_of(2, sequence, &[event("other")])]);
+        let (other, own) = applied.changes.split_last().unwrap();
+        assert_eq!(other.topic, topic("other"), "another node does not wait");
+        changed.extend(own.iter().map(|change| change.topic.to_string()));
+        if let Disposition::Interrupted { outcomes, left_count } = &applied.batches[0].disposition {
+            left.push((outcomes.len(), *left_count));
+        }
+        node.checkpoint();
+        node.state = open(&node.store);
+        assert_eq!(node.state.snapshot().full_digest(), Ok(node.state.digest()));
+    }
+    assert_eq!(left, [(8, 12), (8, 4)]);
+    assert_eq!(changed, Vec::from_iter((0..=20).map(name)));
+}
+
+#[test]
+fn a_delete_by_filter_ends_at_its_work_with_more() {
+    let mut node = with_large_values(BOUNDS_WORK);
+    for expected in [(12, true), (12, true), (12, true), (4, false)] {
+        let outcome = node.batch(&[delete_filter("#", 100)]).0.remove(0);
+        assert!(
+            matches!(outcome, Outcome::DeletedMany { count, more, .. } if (count, more) == expected),
+            "{outcome:?}"
+        );
+    }
+}
+
+#[test]
+fn expiry_ends_at_its_work() {
+    let mut node = with_large_values(BOUNDS_WORK);
+    node.now_us += 60_000_000;
+    let counts = [(); 6].map(|()| node.items(&[Item::Expire { limit: 1_000 }]).changes.len());
+    assert_eq!(counts, [8, 8, 8, 8, 8, 0]);
+}
+
+#[test]
+fn a_transaction_that_would_copy_too_much_changes_nothing() {
+    let mut node = with_large_values(BOUNDS_WORK);
+    let mut run = |count| node.batch(&[transaction(overwrites(count).into_iter().map(Step::Write))]);
+    let (outcomes, applied) = run(33);
+    assert_eq!((outcomes, applied.changes), (vec![Outcome::TooCostly], Vec::new()));
+    assert_eq!(run(32).1.changes.len(), 32);
+}
+
+#[test]
+fn a_lower_level_applies_everything_at_once_as_its_version_does() {
+    for operations in [
+        overwrites(40),
+        vec![delete_filter("#", 100)],
+        vec![transaction(overwrites(40).into_iter().map(Step::Write))],
+    ] {
+        assert_eq!(with_large_values(HAS_HISTORY).batch(&operations).1.changes.len(), 40);
+    }
+}

@@ -1,0 +1,71 @@
+//! Bounds the time and memory of a log entry.
+//!
+//! A short command can cause much work: it may replace a large value that a history copies, or end a session with thousands of
+//! subscriptions. So apply counts its work, in bytes, and leaves the rest to later entries; a checkpoint can run between those.
+//! `docs/internals/bounds.md` has the bound of each command.
+//!
+//! The count decides outcomes. It must not depend on caches or checkpoints, and changing it needs a feature level.
+
+use super::State;
+use crate::command::Operation;
+use crate::feature::BOUNDS_WORK;
+use crate::limits::{BATCH_WORK_MIN, DELETE_WORK_MAX, ENTRY_WORK_MAX};
+
+/// The work of changing a row, in addition to its bytes.
+pub(super) const ROW_WORK: usize = 256;
+/// The work of a row in the index of names, in addition to its topic; also that of visiting an item of a list in memory.
+pub(super) const SMALL_WORK: usize = 32;
+
+/// The work of the current entry.
+#[derive(Debug, Default)]
+pub(super) struct Work {
+    done: usize,
+    /// `done` when the current item began.
+    before_item: usize,
+    /// `done` when the current command began, or the item if that has no commands.
+    before_command: usize,
+}
+
+impl Work {
+    pub(super) const fn add(&mut self, bytes: usize) {
+        self.done += bytes;
+    }
+
+    pub(super) const fn begin_item(&mut self) {
+        (self.before_item, self.before_command) = (self.done, self.done);
+    }
+
+    pub(super) const fn begin_command(&mut self) {
+        self.before_command = self.done;
+    }
+}
+
+impl State {
+    /// Whether the current item must leave further work to a later entry.
+    pub(super) fn is_item_full(&self) -> bool {
+        self.has_worked(self.work.before_item, ENTRY_WORK_MAX)
+    }
+
+    /// Whether the current command must delete no further topic by filter.
+    pub(super) fn is_delete_full(&self) -> bool {
+        self.has_worked(self.work.before_command, DELETE_WORK_MAX)
+    }
+
+    /// Whether the current batch must be interrupted before `next`.
+    pub(super) fn is_batch_full(&self, next: &Operation) -> bool {
+        self.has_worked(0, ENTRY_WORK_MAX)
+            && (changes_many(next) || self.has_worked(self.work.before_item, BATCH_WORK_MIN))
+    }
+
+    fn has_worked(&self, since: usize, bytes: usize) -> bool {
+        self.work.done - since >= bytes && self.position.feature_level >= BOUNDS_WORK
+    }
+}
+
+fn changes_many(operation: &Operation) -> bool {
+    match operation {
+        Operation::Blind(operation) => changes_many(operation),
+        Operation::DeleteFilter(_) | Operation::Transaction(_) | Operation::Revert(_) | Operation::Sync(_) => true,
+        _ => false,
+    }
+}
