@@ -18,6 +18,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
 use crate::client::{Client, ClientError, answer};
+use crate::noise;
 use crate::report::{Latency, rounded};
 
 /// Highest latency that is recorded exactly, µs.
@@ -251,6 +252,7 @@ impl Run {
                 }
                 while now < self.end && window.flights.len() < in_flight_max {
                     let mut payload = BytesMut::zeroed(options.payload);
+                    noise::fill_half(&mut payload);
                     let mut stamp = &mut payload[..STAMP_BYTES];
                     stamp.put_u64(index as u64);
                     stamp.put_u64(serial);

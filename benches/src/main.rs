@@ -33,6 +33,7 @@ mod fanout;
 mod fleet;
 mod load;
 mod message;
+mod noise;
 mod offline;
 mod publisher;
 mod record;

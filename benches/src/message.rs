@@ -1,8 +1,10 @@
-//! Writes that differ only in topic number, identifier and serial number: encoded once, copied and patched.
+//! Writes that differ only in topic number, identifier and payload: encoded once, copied and patched.
 
 use banyan_core::metadata::Metadata;
 use banyan_mqtt::packet::{Packet, ProtocolVersion, Publish, QoS};
 use bytes::{Bytes, BytesMut};
+
+use crate::noise;
 
 /// Digits of the topic number: `PREFIX/0001234`.
 pub(crate) const TOPIC_DIGITS: usize = 7;
@@ -16,26 +18,68 @@ const SERIAL_DIGITS: usize = 16;
 /// Smallest payload that has room for a document.
 pub(crate) const DOCUMENT_BYTES_MIN: u32 = 100;
 
+/// How a topic is named after its number.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Naming {
+    /// `PREFIX/0001234`
+    Number,
+    /// `PREFIX/SERIAL/state`, with the [serial number](device_serial) of a device.
+    Device,
+}
+
+impl Naming {
+    /// The levels after the prefix, for the number 0.
+    fn first(self) -> String {
+        match self {
+            Self::Number => "0".repeat(TOPIC_DIGITS),
+            Self::Device => format!("{}/state", device_serial(0)),
+        }
+    }
+
+    /// Changes the name with which `out` begins to that of the number `topic`.
+    fn patch(self, topic: u32, out: &mut [u8]) {
+        match self {
+            Self::Number => write_digits(topic.into(), &mut out[..TOPIC_DIGITS]),
+            Self::Device => {
+                let serial = device_serial(topic);
+                out[..serial.len()].copy_from_slice(serial.as_bytes());
+            }
+        }
+    }
+}
+
+/// 16 hexadecimal digits, in no order.
+pub(crate) fn device_serial(number: u32) -> String {
+    format!("{:016x}", noise::scramble(number.into()))
+}
+
 /// Encoded bytes of one write, to copy and patch: `head`, the topic number, `middle`, the payload, `tail`.
 #[derive(Debug, Clone)]
 pub(crate) struct Template {
     bytes: Bytes,
     topic_at: usize,
     payload_at: usize,
-    serial_digits: usize,
+    payload_bytes: usize,
+    naming: Naming,
 }
 
 impl Template {
     /// A write with `payload_bytes` of payload between the other parts.
     pub(crate) fn new(head: &[u8], middle: &[u8], payload_bytes: usize, tail: &[u8]) -> Self {
-        let topic_at = head.len();
-        let payload_at = topic_at + TOPIC_DIGITS + middle.len();
-        let bytes = [head, &[b'0'; TOPIC_DIGITS], middle, &vec![b'.'; payload_bytes], tail].concat();
+        Self::named(Naming::Number, head, middle, payload_bytes, tail)
+    }
+
+    /// As [`new`](Self::new), with other names.
+    pub(crate) fn named(naming: Naming, head: &[u8], middle: &[u8], payload_bytes: usize, tail: &[u8]) -> Self {
+        let (topic_at, name) = (head.len(), naming.first());
+        let payload_at = topic_at + name.len() + middle.len();
+        let bytes = [head, name.as_bytes(), middle, &vec![b'.'; payload_bytes], tail].concat();
         Self {
             bytes: bytes.into(),
             topic_at,
             payload_at,
-            serial_digits: payload_bytes.min(SERIAL_DIGITS),
+            payload_bytes,
+            naming,
         }
     }
 
@@ -44,14 +88,10 @@ impl Template {
         let start = out.len();
         out.extend_from_slice(&self.bytes);
         let write = &mut out[start..];
-        write_digits(
-            u64::from(topic),
-            &mut write[self.topic_at..self.topic_at + TOPIC_DIGITS],
-        );
-        write_digits(
-            serial,
-            &mut write[self.payload_at..self.payload_at + self.serial_digits],
-        );
+        self.naming.patch(topic, &mut write[self.topic_at..]);
+        let payload = &mut write[self.payload_at..][..self.payload_bytes];
+        noise::fill_half(payload);
+        write_digits(serial, &mut payload[..self.payload_bytes.min(SERIAL_DIGITS)]);
         write
     }
 }
@@ -67,8 +107,8 @@ pub(crate) struct Message {
 
 impl Message {
     /// A retained QoS 1 PUBLISH to a topic below `prefix`, with `payload_bytes` of payload.
-    pub(crate) fn new(version: ProtocolVersion, prefix: &str, payload_bytes: usize) -> Self {
-        let topic = format!("{prefix}/{:0TOPIC_DIGITS$}", 0);
+    pub(crate) fn new(version: ProtocolVersion, prefix: &str, naming: Naming, payload_bytes: usize) -> Self {
+        let topic = format!("{prefix}/{}", naming.first());
         let publish = Publish {
             dup: false,
             qos: QoS::AtLeastOnce,
@@ -91,8 +131,9 @@ impl Message {
         let packet_id_at = payload_at - properties_bytes - 2;
         debug_assert_eq!(&packet[packet_id_at - topic.len()..packet_id_at], topic.as_bytes());
         Self {
-            packet: Template::new(
-                &packet[..packet_id_at - TOPIC_DIGITS],
+            packet: Template::named(
+                naming,
+                &packet[..packet_id_at - naming.first().len()],
                 &packet[packet_id_at..payload_at],
                 payload_bytes,
                 &[],
@@ -112,7 +153,7 @@ impl Message {
     }
 }
 
-/// Turns the dots of `payload` into a document: one of 200 sites by topic, and a name and a value that differ with each write.
+/// Turns `payload` into a document: one of 200 sites by topic, and a name and a value that differ with each write.
 fn write_document(topic: u32, serial: u64, payload: &mut [u8]) {
     let scattered = serial.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32;
     let head = format!(
@@ -141,7 +182,7 @@ mod tests {
 
     fn round_trip(version: ProtocolVersion, payload_bytes: usize) -> Publish {
         let mut out = BytesMut::from(&b""[..]);
-        Message::new(version, "bench", payload_bytes).write(1234, 0x1234, 987_654, &mut out);
+        Message::new(version, "bench", Naming::Number, payload_bytes).write(1234, 0x1234, 987_654, &mut out);
         match decode(&mut out, Some(version), &DecodeLimits::default())
             .unwrap()
             .unwrap()
@@ -157,7 +198,9 @@ mod tests {
             let publish = round_trip(version, 20);
             assert_eq!(publish.topic, "bench/0001234");
             assert_eq!(publish.packet_id, Some(0x1234));
-            assert_eq!(publish.payload, "0000000000987654....");
+            assert!(publish.payload.starts_with(b"0000000000987654"));
+            let [one, other] = [(); 2].map(|()| round_trip(version, 200).payload);
+            assert!(one[..100] == other[..100] && one[100..108] != other[100..108] && !one[100..].contains(&b'.'));
             assert!(publish.retain && publish.qos == QoS::AtLeastOnce && !publish.dup);
             assert_eq!(round_trip(version, 3).payload, "654");
             assert_eq!(round_trip(version, 200).payload.len(), 200);

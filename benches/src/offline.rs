@@ -16,6 +16,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use crate::client::{Client, ClientError, Session, answer};
+use crate::noise;
 
 /// Session Expiry Interval of the sessions, seconds.
 const SESSION_EXPIRY_S: u32 = 24 * 3600;
@@ -251,7 +252,7 @@ impl Run {
                     topic_alias: None,
                     subscription_ids: Vec::new(),
                     metadata: Metadata::empty(),
-                    payload: Bytes::from(format!("{sent:0width$}", width = options.payload)),
+                    payload: noise::payload(format!("{sent:016}").as_bytes(), options.payload),
                 })));
                 sent += 1;
             }
@@ -295,7 +296,7 @@ impl Run {
             while let Some(packet) = client.next_packet()? {
                 match packet {
                     Packet::Publish(publish) => {
-                        let serial = std::str::from_utf8(&publish.payload)
+                        let serial = std::str::from_utf8(publish.payload.get(..16).unwrap_or_default())
                             .ok()
                             .and_then(|text| text.parse().ok());
                         if let Some(serial) = serial

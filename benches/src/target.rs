@@ -6,7 +6,7 @@ use banyan_mqtt::Packet;
 use banyan_mqtt::packet::{Ack, ProtocolVersion};
 
 use crate::client::{Client, ClientError};
-use crate::message::Message;
+use crate::message::{Message, Naming};
 
 /// A kind of system, with everything that its connections share.
 pub(crate) trait Target: 'static {
@@ -57,10 +57,10 @@ pub(crate) struct Mqtt {
 
 impl Mqtt {
     /// Messages to topics below `prefix`, each with `payload_bytes` of payload.
-    pub(crate) fn new(version: ProtocolVersion, prefix: &str, payload_bytes: usize) -> Self {
+    pub(crate) fn new(version: ProtocolVersion, prefix: &str, naming: Naming, payload_bytes: usize) -> Self {
         Self {
             version,
-            message: Message::new(version, prefix, payload_bytes),
+            message: Message::new(version, prefix, naming, payload_bytes),
         }
     }
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use banyan_mqtt::packet::ProtocolVersion;
 
 use crate::load::{self, End, Load, TopicOrder};
-use crate::message::{DOCUMENT_BYTES_MIN, TOPICS_MAX};
+use crate::message::{DOCUMENT_BYTES_MIN, Naming, TOPICS_MAX};
 use crate::report::Report;
 use crate::target::Mqtt;
 
@@ -21,6 +21,9 @@ pub(crate) struct Options {
     /// Write the topics in no particular order, as devices do, instead of by name.
     #[arg(long)]
     pub(crate) scattered: bool,
+    /// Name the topics PREFIX/SERIAL/state, with 16 hexadecimal digits in no order.
+    #[arg(long)]
+    pub(crate) devices: bool,
     /// Number of connections.
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) connections: u32,
@@ -106,7 +109,12 @@ pub(crate) async fn run(options: Options) -> Result<Report, String> {
             "--documents needs a --payload of at least {DOCUMENT_BYTES_MIN} bytes"
         ));
     }
-    let mut target = Mqtt::new(version, &options.prefix, options.payload as usize);
+    let naming = if options.devices {
+        Naming::Device
+    } else {
+        Naming::Number
+    };
+    let mut target = Mqtt::new(version, &options.prefix, naming, options.payload as usize);
     target.message.is_document = options.documents;
     let interrupted = async {
         let _interrupted = tokio::signal::ctrl_c().await;

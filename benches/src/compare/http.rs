@@ -1,4 +1,4 @@
-//! HTTP requests to find the leader of a cluster.
+//! Single HTTP requests, such as those that find the leader of a cluster.
 
 use std::time::Duration;
 
@@ -24,6 +24,18 @@ pub(super) async fn is_etcd_leader(address: &str) -> Result<bool, String> {
 }
 
 async fn request<T: DeserializeOwned>(address: &str, method: &str, path: &str, body: &str) -> Result<T, String> {
+    let answer = fetch(address, method, path, body, TIMEOUT).await?;
+    serde_json::from_str(&answer).map_err(|error| format!("{method} http://{address}{path}: {error}"))
+}
+
+/// The body of the answer, which must have the status 200 and arrive within `patience`.
+pub(super) async fn fetch(
+    address: &str,
+    method: &str,
+    path: &str,
+    body: &str,
+    patience: Duration,
+) -> Result<String, String> {
     let failed = |error: &dyn std::fmt::Display| format!("{method} http://{address}{path}: {error}");
     let exchange = async {
         let mut stream = TcpStream::connect(address).await?;
@@ -34,10 +46,10 @@ async fn request<T: DeserializeOwned>(address: &str, method: &str, path: &str, b
         stream.read_to_end(&mut answer).await?;
         Ok::<_, std::io::Error>(answer)
     };
-    let answer = timeout(TIMEOUT, exchange).await.map_err(|error| failed(&error))?;
+    let answer = timeout(patience, exchange).await.map_err(|error| failed(&error))?;
     let answer = answer.map_err(|error| failed(&error))?;
-    let body = successful_body(&answer).ok_or_else(|| failed(&"the status is not 200"))?;
-    serde_json::from_slice(body).map_err(|error| failed(&error))
+    let body = successful_body(&answer).ok_or_else(|| failed(&String::from_utf8_lossy(&answer)))?;
+    Ok(String::from_utf8_lossy(body).into_owned())
 }
 
 /// The body of an answer with status 200. HTTP/1.0 answers have no chunks.

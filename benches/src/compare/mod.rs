@@ -2,7 +2,7 @@
 //!
 //! | module | responsibility |
 //! |---|---|
-//! | `fleet`, `throughput`, `single`, `topics`, `sessions`, `failover`, `latency` | the kinds of work |
+//! | `fleet`, `throughput`, `single`, `topics`, `tree`, `sessions`, `failover`, `latency` | the kinds of work |
 //! | `options` | arguments, and the programs that they select |
 //! | `session` | the running systems, and the end on a signal |
 //! | `rounds` | measuring in turns |
@@ -12,7 +12,7 @@
 //! | `system` | how it is written to, and which server leads it |
 //! | `process` | server processes, their ports and their end |
 //! | `requests`, `nats`, `etcd` | the protocols beside MQTT, as far as a measurement needs them |
-//! | `http` | requests that find the leader |
+//! | `http` | single requests |
 //! | `cpu`, `probe`, `bare` | CPU time of a process; speed of disk and network; the least that three members take |
 //! | `spread`, `text`, `plot` | medians and ratios; tables; pictures |
 //!
@@ -44,6 +44,7 @@ mod system;
 mod text;
 mod throughput;
 mod topics;
+mod tree;
 
 use measurement::{Request, Shape};
 pub(crate) use options::Options;
@@ -62,6 +63,7 @@ pub(crate) async fn run(options: Options) -> Result<String, String> {
         Work::Fleet(fleet) => text(&fleet::run(&common, &systems, fleet).await?, common.json),
         Work::Single => text(&single::run(&common, &systems).await?, common.json),
         Work::Topics(topics) => text(&topics::run(&common, &systems, topics).await?, common.json),
+        Work::Tree(tree) => text(&tree::run(&common, &systems, tree).await?, common.json),
         Work::Sessions(sessions) => text(&sessions::run(&common, &systems, sessions).await?, common.json),
         Work::Failover => text(&failover::run(&common, &systems).await?, common.json),
         Work::Latency(latency) => text(&latency::run(&common, &systems, latency).await?, common.json),

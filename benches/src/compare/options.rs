@@ -12,6 +12,7 @@ use super::process;
 use super::sessions::SessionOptions;
 use super::system::{Kind, find_program};
 use super::topics::TopicOptions;
+use super::tree::TreeOptions;
 
 /// Longest measurement.
 const SECONDS_MAX: Duration = Duration::from_secs(3600);
@@ -40,6 +41,8 @@ pub(super) enum Work {
     Single,
     /// Writes per second and memory with more and more topics.
     Topics(TopicOptions),
+    /// Wildcards, counts and deletes in a tree of millions of topics. Takes a quarter of an hour and 15 GB of disk for each build.
+    Tree(TreeOptions),
     /// Queueing for offline MQTT sessions, and their return.
     Sessions(SessionOptions),
     /// Pause of writes when the leader is killed.
@@ -53,7 +56,7 @@ impl Work {
     fn systems(&self) -> &'static [Kind] {
         match self {
             Self::Write | Self::Single | Self::Topics(_) | Self::Latency(_) => Kind::value_variants(),
-            Self::Fleet(_) | Self::Sessions(_) => &[Kind::Banyan, Kind::Mosquitto],
+            Self::Fleet(_) | Self::Sessions(_) | Self::Tree(_) => &[Kind::Banyan, Kind::Mosquitto],
             Self::Put | Self::Get => &[Kind::Banyan, Kind::Redis],
             Self::Failover => &[Kind::Banyan, Kind::Etcd],
         }
@@ -65,6 +68,7 @@ impl Work {
             Self::Write | Self::Single | Self::Put | Self::Get => (self.systems(), 12),
             Self::Topics(_) => (&[Kind::Banyan, Kind::Mosquitto], 6),
             Self::Fleet(_) | Self::Sessions(_) => (&[Kind::Banyan, Kind::Mosquitto], 6),
+            Self::Tree(_) => (self.systems(), 3),
             Self::Failover => (&[Kind::Banyan], 20),
             Self::Latency(_) => (Kind::value_variants(), 2),
         }
@@ -78,11 +82,11 @@ pub(super) struct Common {
     /// the PATH].
     #[arg(long, global = true, value_name = "LABEL=PATH", value_parser = parse_build)]
     banyan: Vec<Build>,
-    /// Systems to compare, separated by commas [default: all; put, get: banyan,redis; fleet, topics, sessions: banyan,mosquitto; failover: banyan].
+    /// Systems to compare, separated by commas [default: all; put, get: banyan,redis; fleet, topics, tree, sessions: banyan,mosquitto; failover: banyan].
     /// Those that are not installed are skipped.
     #[arg(long, global = true, value_delimiter = ',', value_enum)]
     systems: Vec<Kind>,
-    /// Number of rounds; each measures every system once [default: 12; fleet, topics, sessions: 6; failover: 20; latency: 2].
+    /// Number of rounds; each measures every system once [default: 12; fleet, topics, sessions: 6; tree: 3; failover: 20; latency: 2].
     #[arg(long, global = true, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     rounds: Option<u32>,
     /// Seconds of each measurement.

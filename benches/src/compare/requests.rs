@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use bytes::Buf;
 
 use crate::client::ClientError;
-use crate::message::{TOPIC_DIGITS, Template};
+use crate::message::{Naming, TOPIC_DIGITS, Template};
 use crate::socket::Socket;
 use crate::target::{Answer, Target, Writer};
 
@@ -39,11 +39,11 @@ impl Requests {
         }
     }
 
-    pub(super) fn http(method: &str, prefix: &str, payload_bytes: usize) -> Self {
+    pub(super) fn http(method: &str, prefix: &str, naming: Naming, payload_bytes: usize) -> Self {
         let head = format!("{method} /v1/topics/{prefix}/");
         let middle = format!(" HTTP/1.1\r\nHost: localhost\r\nContent-Length: {payload_bytes}\r\n\r\n");
         Self {
-            request: Template::new(head.as_bytes(), middle.as_bytes(), payload_bytes, b""),
+            request: Template::named(naming, head.as_bytes(), middle.as_bytes(), payload_bytes, b""),
             parse: parse_http,
         }
     }

@@ -15,6 +15,7 @@ use super::process::{self, Process};
 use super::requests::Requests;
 use crate::client::ClientError;
 use crate::load::{self, Load, Measured};
+use crate::message::Naming;
 use crate::target::{Mqtt, Target, Writer};
 
 /// First level of all topics.
@@ -104,8 +105,8 @@ impl System {
     pub(super) async fn run(&self, request: Request, load: &Load) -> Measured {
         let never = std::future::pending();
         let requests = match (self.kind, request) {
-            (Kind::Banyan, Request::Put) => Requests::http("PUT", PREFIX, PAYLOAD_BYTES),
-            (Kind::Banyan, Request::Get) => Requests::http("GET", PREFIX, 0),
+            (Kind::Banyan, Request::Put) => Requests::http("PUT", PREFIX, Naming::Number, PAYLOAD_BYTES),
+            (Kind::Banyan, Request::Get) => Requests::http("GET", PREFIX, Naming::Number, 0),
             (Kind::Redis, Request::Get) => Requests::redis_get(PREFIX),
             (Kind::Redis, _) => Requests::redis_set(PREFIX, PAYLOAD_BYTES),
             (Kind::Banyan | Kind::Mosquitto, _) => return load::run(mqtt(PAYLOAD_BYTES), load, never).await,
@@ -186,7 +187,7 @@ impl System {
 }
 
 fn mqtt(payload_bytes: usize) -> Mqtt {
-    Mqtt::new(ProtocolVersion::V5, PREFIX, payload_bytes)
+    Mqtt::new(ProtocolVersion::V5, PREFIX, Naming::Number, payload_bytes)
 }
 
 async fn write_once(target: &impl Target, address: &str) -> Result<(), ClientError> {

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use banyan_core::metadata::Metadata;
 use banyan_mqtt::packet::{Packet, ProtocolVersion, Publish, QoS};
-use bytes::Bytes;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::client::{Client, ClientError, Session, answer};
 use crate::compare::measurement::PAYLOAD_BYTES;
+use crate::noise;
 
 /// Clients that connect at a time: fewer than the backlog of Mosquitto's listener.
 const CONNECTING_MAX: usize = 90;
@@ -82,7 +82,7 @@ pub(super) fn message(topic: String, retain: bool) -> Publish {
         topic_alias: None,
         subscription_ids: Vec::new(),
         metadata: Metadata::empty(),
-        payload: Bytes::from_static(&[b'.'; PAYLOAD_BYTES]),
+        payload: noise::payload(&[], PAYLOAD_BYTES),
     }
 }
 
@@ -120,8 +120,7 @@ impl Running {
     pub(super) fn start(clients: Vec<Client>, own: impl Fn(usize) -> Option<Publish>, counts: &Rc<Counts>) -> Self {
         let (stop, mut tasks) = (watch::Sender::new(()), JoinSet::new());
         for (number, client) in clients.into_iter().enumerate() {
-            let own = own(number).map(|own| Packet::Publish(Box::new(own)));
-            let running = run(client, own, Rc::clone(counts), stop.subscribe());
+            let running = run(client, own(number), Rc::clone(counts), stop.subscribe());
             tasks.spawn_local(async move { Ok((number, running.await?)) });
         }
         Self { tasks, stop }
@@ -137,7 +136,7 @@ impl Running {
 
 async fn run(
     mut client: Client,
-    own: Option<Packet>,
+    own: Option<Publish>,
     counts: Rc<Counts>,
     mut stop: watch::Receiver<()>,
 ) -> Result<Client, ClientError> {
@@ -145,7 +144,8 @@ async fn run(
     let (mut is_stopping, mut is_in_flight) = (false, false);
     loop {
         if let Some(own) = own.as_ref().filter(|_| !is_stopping && !is_in_flight) {
-            client.send(own);
+            let payload = noise::payload(&[], PAYLOAD_BYTES);
+            client.send(&Packet::Publish(Box::new(Publish { payload, ..own.clone() })));
             is_in_flight = true;
         }
         client.flush()?;
@@ -185,14 +185,18 @@ fn acknowledgement(packet: &Packet) -> Result<(), ClientError> {
 }
 
 /// Publishes a message to each of `topics` at once, and waits for the acknowledgements.
-pub(super) async fn publish(client: &mut Client, topics: impl Iterator<Item = String>) -> Result<(), ClientError> {
+pub(crate) async fn publish(
+    client: &mut Client,
+    topics: impl Iterator<Item = String>,
+    retain: bool,
+) -> Result<(), ClientError> {
     let mut in_flight = 0;
     for topic in topics {
         in_flight += 1;
         let packet_id = Some(in_flight);
         client.send(&Packet::Publish(Box::new(Publish {
             packet_id,
-            ..message(topic, false)
+            ..message(topic, retain)
         })));
     }
     client.flush()?;

@@ -2,7 +2,7 @@
 //!
 //! Every measurement starts its system anew, so that no sessions, backlog or free memory of an earlier one remain.
 
-mod devices;
+pub(super) mod devices;
 mod work;
 
 use std::collections::BTreeSet;

@@ -224,7 +224,12 @@ impl Fleet<'_> {
         let mut run_for = async |time: Duration| {
             let (watch, first) = (Stopwatch::start(self.system), steps);
             while watch.began.elapsed() < time {
-                devices::publish(&mut back_end, (steps * at_once..(steps + 1) * at_once).map(&topic)).await?;
+                devices::publish(
+                    &mut back_end,
+                    (steps * at_once..(steps + 1) * at_once).map(&topic),
+                    false,
+                )
+                .await?;
                 steps += 1;
                 counts.until_received(steps * received).await?;
             }
