@@ -3,6 +3,7 @@
 //! Every match of a filter is in the list of each of its literals, and in that of its number of levels. So a search may read any of
 //! these lists. It stays in one while that yields matches, and continues in the next after each topic that does not match. Each round
 //! passes a topic of the shortest list, whose length therefore bounds the cost, although no lengths are stored.
+//! Long topics are in no list of a literal, so a search examines each of them within its range.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use super::remaining::Remaining;
 use crate::limits::TOPIC_LEVELS_MAX;
 use crate::store::{Direction, RangeIter, StoreError, StoreSnapshot};
 
-/// Matches that each part reads at a time, at least.
+/// Matches that each part reads at a time, at least, if so many are wanted.
 const PART_MATCHES_MIN: usize = 4;
 /// Above every stored topic: UTF-8 has no such byte.
 const LIST_END: u8 = 0xFF;
@@ -64,7 +65,7 @@ pub(crate) struct NameSearch {
     parts: Vec<Part>,
 }
 
-/// The matches of one filter, or those of them with one kind of row or one number of levels.
+/// The matches of one filter, or those of them with one kind of row, one number of levels, or a long name.
 #[derive(Clone)]
 struct Part {
     /// `None`: every topic matches.
@@ -117,7 +118,8 @@ impl NameSearch {
         wanted: usize,
         effort: &mut Effort,
     ) -> Result<NextName, StoreError> {
-        let wanted = (wanted / self.parts.len().max(1)).max(PART_MATCHES_MIN);
+        // Never more than are wanted: the way to a further match may be long.
+        let wanted = (wanted / self.parts.len().max(1)).max(wanted.clamp(1, PART_MATCHES_MIN));
         for part in &mut self.parts {
             while part.found.pop_front_if(|key| !remaining.contains(key)).is_some() {}
             if part.found.is_empty() {
@@ -153,7 +155,7 @@ fn lists_of(plan: Option<&FilterPlan>, row: KeyKind) -> Vec<Vec<Bytes>> {
     if counts.start() == counts.end() {
         lists.push(prefix(NameList::Levels(*counts.start())));
     }
-    vec![lists]
+    vec![lists, vec![prefix(NameList::Long)]]
 }
 
 impl Part {

@@ -14,6 +14,7 @@ use crate::keyspace::KeyKind;
 use crate::keyspace::meta::NAMES_KEY;
 use crate::keyspace::name::NameList;
 use crate::keyspace::name_search::NameIndex;
+use crate::keyspace::topic::STORED_SEPARATOR;
 use crate::store::{Direction, LayeredSnapshot, StoreError, StoreSnapshot};
 
 /// The first key whose name may be missing from the index; `None` if the index is complete.
@@ -35,11 +36,10 @@ impl State {
         if self.position.feature_level < HAS_NAMES {
             return;
         }
-        let mut level_count = 0;
         for list in NameList::all_of(stored_topic) {
             list.with_key(row, stored_topic, |key| self.layer.set_key(key, is_present));
-            level_count += 1;
         }
+        let level_count = stored_topic.split(|byte| *byte == STORED_SEPARATOR).count();
         self.work.add(name_work(stored_topic.len(), level_count));
     }
 

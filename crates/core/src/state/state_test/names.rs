@@ -7,6 +7,7 @@ use proptest::test_runner::RngSeed;
 use super::*;
 use crate::command::{DeleteFilter, Found, ListStep};
 use crate::feature::{HAS_HISTORY, HAS_NAMES};
+use crate::keyspace::name::NameList;
 use crate::keyspace::{Scan, TopicRecord};
 use crate::topic::TopicName;
 
@@ -17,8 +18,8 @@ const ALL: Selection = Selection::Range {
     start: None,
     end: None,
 };
-/// Levels that are prefixes of each other, empty, and on both sides of `$` and `/`.
-const LEVELS: [&str; 7] = ["a", "a", "a!", "ab", "", "$a", "é"];
+/// Levels that are prefixes of each other, empty, and on both sides of `$` and `/`. `L` stands for so much that two make a long topic.
+const LEVELS: [&str; 8] = ["a", "a", "a!", "ab", "", "$a", "é", "L"];
 
 fn read(mut scan: Scan, rows_max: usize) -> Rows {
     let mut rows = Vec::new();
@@ -67,7 +68,7 @@ fn searched(snapshot: &StateSnapshot, filter: &TopicFilter, limit: u32, found: O
 fn path(levels: Vec<&'static str>) -> impl Strategy<Value = String> {
     prop::collection::vec(select(levels), 1..=4).prop_map(|levels| match levels.join("/") {
         empty if empty.is_empty() => "/".to_owned(),
-        path => path,
+        path => path.replace('L', &("a/".repeat(6) + &"b".repeat(230))),
     })
 }
 
@@ -284,4 +285,10 @@ fn the_index_is_built_in_steps_between_writes_and_restarts_and_again_after_a_res
         verify_names(&node.state.snapshot());
         node.restore();
     }
+}
+
+#[test]
+fn longest_topic_is_stored_only_twice_in_the_index() {
+    let stored = vec!["a".repeat(31); 32].join("\0");
+    assert_eq!(NameList::all_of(stored.as_bytes()).count(), 2);
 }
