@@ -35,7 +35,7 @@ pub(super) struct LsmSnapshot {
     /// Identifies its list of tables.
     version_id: u64,
     may_block: bool,
-    /// Dropped after the closures. Until then fjall keeps their tables too, so that its threads delete the files, not a reader.
+    /// Dropped after the closures, so that fjall knows of this reader until they have released their tables.
     snapshot: Snapshot,
     _lsm: Keyspace,
 }

@@ -71,7 +71,7 @@ fn a_memtable_that_waits_for_its_flush_is_read_without_waiting() {
 }
 
 #[test]
-fn replaced_tables_are_deleted_by_fjall_and_not_by_a_reader() {
+fn replaced_tables_are_deleted_by_the_writer_and_not_by_a_reader() {
     let directory = tempfile::tempdir().expect("a directory");
     let store = open(&directory);
     let lsm = store.lsm();
@@ -85,6 +85,7 @@ fn replaced_tables_are_deleted_by_fjall_and_not_by_a_reader() {
         files.map(|file| file.expect("an entry").path()).collect::<Vec<_>>()
     };
     rewrite();
+    assert!(store.refresh());
     let (snapshot, first) = (store.snapshot(), tables());
     (0..4).for_each(|_| rewrite());
     drop(snapshot);
