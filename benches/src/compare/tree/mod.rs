@@ -92,7 +92,7 @@ impl Part {
                 if values.is_empty() {
                     String::new()
                 } else {
-                    readable(median(values.into_iter()))
+                    readable(median(values))
                 }
             });
             Vec::from_iter([name.to_owned()].into_iter().chain(cells))
