@@ -127,6 +127,32 @@ fn the_flushed_index_never_speaks_of_replaced_entries() {
 }
 
 #[test]
+fn large_entries_do_not_end_a_read_from_the_files() {
+    let disk = MemoryDisk::new();
+    let settings = LogSettings {
+        segment_bytes: 16 << 20,
+        ..small_settings()
+    };
+    let open = || open_with(&disk, &settings).unwrap();
+    let sized = |(index, bytes)| LogEntry {
+        payload: vec![7; bytes].into(),
+        ..entry(1, index, b"")
+    };
+    let entries: Vec<_> = (0..).zip([10, 2 << 20, 2 << 20, 10]).map(sized).collect();
+    let log = open();
+    log.append(entries.clone(), ignore()).unwrap();
+    log.close().unwrap();
+    drop(log);
+    let log = open();
+    for (bytes_max, count) in [(usize::MAX, 4), (3 << 20, 2), (1 << 20, 1)] {
+        assert!(
+            log.read(0..4, bytes_max).unwrap() == entries[..count],
+            "up to {bytes_max} bytes"
+        );
+    }
+}
+
+#[test]
 fn a_hole_is_refused_and_changes_nothing() {
     let log = open(&MemoryDisk::new()).unwrap();
     log.append(vec![entry(1, 3, b"first")], ignore()).unwrap();

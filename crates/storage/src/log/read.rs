@@ -110,7 +110,9 @@ fn select(state: &State, range: Range<u64>, bytes_max: usize, one_at_least: bool
     let start = u64::from(positions.first()?.offset);
     let span_max = READ_BYTES_MAX.min(bytes_max as u64);
     let fits = |position: &&RecordPosition| u64::from(position.offset) + u64::from(position.bytes) - start <= span_max;
-    let count = positions.iter().take_while(fits).count().max(usize::from(one_at_least));
+    // A record above the size of one call is read alone. Only the caller's limit may end the range early.
+    let takes_first = one_at_least || positions[0].bytes as usize <= bytes_max;
+    let count = positions.iter().take_while(fits).count().max(usize::from(takes_first));
     Some(RecordBatch {
         number: segment.number,
         key: segment.key,
