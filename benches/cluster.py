@@ -1,13 +1,14 @@
 """Three nodes on loopback, for the scripts in this folder."""
 
 import json
+import secrets
 import statistics
 import subprocess
 import sys
 import time
 import urllib.request
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -57,10 +58,29 @@ def write(programs: Path, arguments: str, offset: int = 0) -> Any:
     return json.loads(subprocess.check_output(command))
 
 
+def call(path: str, method: str = "GET", body: object = None, url: str = URL) -> Any:
+    request = urllib.request.Request(url + path, json.dumps(body).encode() if body else None, method=method)
+    with urllib.request.urlopen(request) as response:
+        return json.load(response)
+
+
+def size(directory: Path) -> int:
+    total = 0
+    for file in directory.rglob("*"):
+        with suppress(FileNotFoundError):
+            total += file.stat().st_blocks * 512
+    return total
+
+
 def memory() -> str:
     with urllib.request.urlopen(f"{URL}/v1/cluster") as response:
         members = json.load(response)["members"]
     return "memory " + ", ".join(str((member["memory_bytes"] or 0) >> 20) for member in members) + " MiB"
+
+
+def value(length: int) -> str:
+    """A payload that is half random."""
+    return secrets.token_urlsafe(length)[: length // 2].rjust(length, ".")
 
 
 def spread(values: list[float]) -> str:

@@ -8,16 +8,15 @@ changes at each node.
 """
 
 import argparse
-import json
 import statistics
 import time
 import urllib.request
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from cluster import HTTP, URL, addresses, nodes, playground, spread, write
+from cluster import HTTP, URL, addresses, call, nodes, playground, size, spread, write
 from scale import cpu_s, metric, rate, say, started
 
 MIB = 1 << 20
@@ -167,12 +166,6 @@ def presence(programs: Path, rounds: int) -> None:
         say(spread([turn[False] / turn[True] for turn in turns]))
 
 
-def call(path: str, method: str = "GET", body: object = None, url: str = URL) -> Any:
-    request = urllib.request.Request(url + path, json.dumps(body).encode() if body else None, method=method)
-    with urllib.request.urlopen(request) as response:
-        return json.load(response)
-
-
 def define(topics: str, keep_bytes: int) -> None:
     call("/v1/histories/bench?force=true", "PUT", {"filter": topics, "keep_bytes": keep_bytes})
 
@@ -192,14 +185,6 @@ def seconds(path: str, url: str = URL) -> float:
         if response.read().count(b"\n", 0, 10_000) < 2:
             raise SystemExit(f"{path} has no rows")
     return time.perf_counter() - began
-
-
-def size(directory: Path) -> int:
-    total = 0
-    for file in directory.rglob("*"):
-        with suppress(FileNotFoundError):
-            total += file.stat().st_blocks * 512
-    return total
 
 
 if __name__ == "__main__":

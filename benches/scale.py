@@ -16,12 +16,12 @@ import sys
 import tempfile
 import time
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
-from cluster import HTTP, MQTT, PEER, URL, addresses, is_ready, spread, write
+from cluster import HTTP, MQTT, PEER, URL, addresses, is_ready, spread, value, write
 
 NODES = range(3)
 
@@ -120,7 +120,7 @@ def expiry(programs: Path) -> None:
     """500,000 values expire at the same time"""
     count, due = 500_000, int(time.time()) + 60
     with started(programs) as cluster:
-        cluster.load({"topic": f"old/{number}", "payload": "." * 128, "expires_at": due} for number in range(count))
+        cluster.load({"topic": f"old/{number}", "payload": value(128), "expires_at": due} for number in range(count))
         if time.time() > due:
             sys.exit("the first values expired before the last were written")
         until(lambda: metric("banyan_topics") < count)
@@ -144,8 +144,8 @@ def offline(programs: Path) -> None:
 class Cluster:
     """Three nodes, and their clients."""
 
-    def __init__(self, programs: Path, directory: Path, settings: dict[str, str]) -> None:
-        self.programs, self.directory, self.settings = programs, directory, settings
+    def __init__(self, programs: Path, directory: Path, settings: dict[str, str], cgroups: Sequence[Path]) -> None:
+        self.programs, self.directory, self.settings, self.cgroups = programs, directory, settings, cgroups
         self.nodes = [self.start(node) for node in NODES]
 
     def start(self, node: int) -> subprocess.Popen[bytes]:
@@ -153,6 +153,8 @@ class Cluster:
         flags = f"--node-id {node + 1} --bootstrap --members {members} --mqtt {address(node)}"
         flags += f" --http 127.0.0.1:{HTTP + node} --peer 127.0.0.1:{PEER + node}"
         command = [str(self.programs / "banyan"), "--data-dir", str(self.directory / str(node)), *flags.split()]
+        if self.cgroups:
+            command = ["sh", "-c", 'echo $$ > "$0/cgroup.procs" && exec "$@"', str(self.cgroups[node]), *command]
         with open(self.directory / "nodes.log", "ab") as log:
             return subprocess.Popen(command, stdout=log, stderr=log, env=os.environ | self.settings)
 
@@ -197,9 +199,9 @@ class Cluster:
 
 
 @contextmanager
-def started(programs: Path, **settings: str) -> Iterator[Cluster]:
+def started(programs: Path, cgroups: Sequence[Path] = (), /, **settings: str) -> Iterator[Cluster]:
     with tempfile.TemporaryDirectory(prefix="banyan-scale-") as name:
-        cluster = Cluster(programs, Path(name), settings)
+        cluster = Cluster(programs, Path(name), settings, cgroups)
         try:
             until(lambda: all(is_ready(HTTP + node) for node in NODES))
             until(has_latest_level)

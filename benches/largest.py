@@ -1,0 +1,210 @@
+#!/usr/bin/env python3
+"""The largest form of each command, on three nodes that are limited to 512 MiB each.
+
+    pip install paho-mqtt
+    cargo build --release -p banyan-node -p banyan-bench && benches/largest.py --cgroup /sys/fs/cgroup/DELEGATED
+
+The folder must be a control group in which you may create others, with the memory controller. All topics have a history
+and a sleeping subscriber, so each replaced value is copied twice. Fails if a node ends. Takes about five minutes.
+"""
+
+import argparse
+import sys
+import time
+import urllib.error
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from cluster import HTTP, MQTT, call, is_ready, value, write
+from paho.mqtt.client import Client
+from paho.mqtt.enums import CallbackAPIVersion
+from scale import NODES, Cluster, describe, metric, say, started, until
+
+LIMIT_BYTES = 512 << 20
+# Together they exceed the limit, even if each is copied only once.
+LARGE_COUNT, LARGE_BYTES = 140, (4 << 20) - 1024
+LARGE_TOPICS = [f"t/large/{number}" for number in range(LARGE_COUNT)]
+
+
+def main() -> None:
+    cases = {each.__name__: each for each in (delete, names, overwrite, revert, expiry, wills, database, subscribe)}
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--bin", type=Path, default="target/release", help="where the programs are")
+    parser.add_argument("--cgroup", type=Path, required=True)
+    parser.add_argument("--only", choices=cases, nargs="+", default=list(cases))
+    options = parser.parse_args()
+    for name in options.only:
+        print(f"{name}: {cases[name].__doc__}", flush=True)
+        # The nodes must outlive the whole work, however long the disk takes for it.
+        with limited(options.cgroup) as groups, started(options.bin, groups, BANYAN_WRITE_TIMEOUT_MS="60000") as cluster:
+            call("/v1/histories/all?force=true", "PUT", {"filter": "t/#"})
+            with connected("sleeper") as sleeper:
+                subscribe_all(sleeper, ["t/#"])
+            cases[name](cluster)
+
+
+def delete(cluster: Cluster) -> None:
+    """10,000 values of 60 kB are deleted by filter"""
+    write(cluster.programs, "--prefix t --topics 10000 --count 10000 --payload 60000 --inflight 2 --warmup 0")
+    with watched(cluster):
+        delete_all(10_000)
+
+
+def names(cluster: Cluster) -> None:
+    """5,000 topics with the longest and deepest names are created and deleted"""
+    with watched(cluster):
+        publish((f"t/{number:05}" + f"/{value(32)}" * 30, "v") for number in range(5_000))
+        delete_all(5_000)
+
+
+def overwrite(cluster: Cluster) -> None:
+    """a transaction, then single writes, replace the largest values by small ones"""
+    fill_large()
+    puts = [{"put": {"topic": topic, "payload": "small"}} for topic in LARGE_TOPICS]
+    with watched(cluster):
+        try:
+            call("/v1/transactions", "POST", {"then": puts})
+        except urllib.error.HTTPError as refusal:
+            say(f"a transaction of all gets {refusal.code}")
+        call("/v1/transactions", "POST", {"then": [{"list": {"filter": "t/#"}}, *puts[:8]]})
+        publish((topic, "small") for topic in LARGE_TOPICS)
+
+
+def revert(cluster: Cluster) -> None:
+    """a revert deletes the largest values"""
+    before = call("/v1/histories")["revision"]
+    fill_large()
+    with watched(cluster):
+        request = {"filter": "t/#", "to": before, "unchanged_since": call("/v1/histories")["revision"]}
+        call("/v1/history/revert", "POST", request)
+        until(is_empty)
+
+
+def expiry(cluster: Cluster) -> None:
+    """the largest values expire while the cluster is down, and so at once"""
+    call("/v1/defaults/t", "PUT", {"expiry_s": 20})
+    fill_large()
+    for node in cluster.nodes:
+        node.kill()
+        node.wait()
+    time.sleep(20)
+    cluster.nodes = [cluster.start(node) for node in NODES]
+    until(lambda: all(is_ready(HTTP + node) for node in NODES))
+    with watched(cluster):
+        until(is_empty)
+
+
+def wills(cluster: Cluster) -> None:
+    """a node restarts, and the wills of its clients delete the largest values"""
+    fill_large()
+    clients = [Client(CallbackAPIVersion.VERSION2, topic) for topic in LARGE_TOPICS]
+    for client, topic in zip(clients, LARGE_TOPICS, strict=True):
+        client.will_set(topic, "", qos=1, retain=True)
+        client.connect("127.0.0.1", MQTT + 2)
+    until(lambda: metric("banyan_sessions") > LARGE_COUNT)
+    cluster.nodes[2].kill()
+    cluster.nodes[2].wait()
+    cluster.nodes[2] = cluster.start(2)
+    until(lambda: is_ready(HTTP + 2))
+    with watched(cluster):
+        until(is_empty)
+
+
+def database(cluster: Cluster) -> None:
+    """a database is dropped with the largest values"""
+    call("/couch/t", "PUT")
+    fill_large()
+    with watched(cluster):
+        call("/couch/t", "DELETE")
+        until(is_empty)
+
+
+def subscribe(cluster: Cluster) -> None:
+    """one SUBSCRIBE has 20,000 filters of 4 levels, another of 32; then their sessions end"""
+    for levels in (4, 32):
+        with watched(cluster):
+            with connected("many") as client:
+                subscribe_all(client, [f"s/{number}" + "/level" * (levels - 2) for number in range(20_000)])
+            with connected("many", is_clean=True):
+                pass
+
+
+@contextmanager
+def limited(parent: Path) -> Iterator[list[Path]]:
+    """A control group for each node."""
+    groups = [parent / f"banyan-{node}" for node in NODES]
+    try:
+        for group in groups:
+            group.mkdir()
+            limit = "memory.max" if (group / "memory.max").exists() else "memory.limit_in_bytes"
+            (group / limit).write_text(str(LIMIT_BYTES))
+        yield groups
+    finally:
+        for group in filter(Path.exists, groups):
+            group.rmdir()
+
+
+@contextmanager
+def watched(cluster: Cluster) -> Iterator[None]:
+    """Writes a little during the block, and prints what the nodes have taken."""
+    try:
+        with cluster.writing(100) as writes:
+            yield
+    finally:
+        if any(node.poll() is not None for node in cluster.nodes):
+            sys.exit(f"a node has ended: {[node.poll() for node in cluster.nodes]}")
+    statuses = (Path(f"/proc/{node.pid}/status").read_text() for node in cluster.nodes)
+    peak = max(int(status.split("VmHWM:")[1].split()[0]) for status in statuses) >> 10
+    say(f"at most {peak} MiB; beside it, {describe(writes)}")
+
+
+@contextmanager
+def connected(client_id: str, is_clean: bool = False) -> Iterator[Client]:
+    client = Client(CallbackAPIVersion.VERSION2, client_id, clean_session=is_clean)
+    client.max_inflight_messages = 1_000
+    client.connect("127.0.0.1", MQTT)
+    client.loop_start()
+    try:
+        until(client.is_connected)
+        yield client
+    finally:
+        client.disconnect()
+        client.loop_stop()
+
+
+def subscribe_all(client: Client, filters: list[str]) -> None:
+    granted: list[object] = []
+    client.on_subscribe = lambda _client, _data, _id, reasons, _properties: granted.extend(reasons)
+    client.subscribe([(each, 1) for each in filters])
+    until(lambda: granted.count(1) == len(filters))
+
+
+def publish(values: Iterable[tuple[str, str]]) -> None:
+    with connected("writer", is_clean=True) as client:
+        sent = [client.publish(topic, payload, qos=1, retain=True) for topic, payload in values]
+        until(sent[-1].is_published)
+
+
+def fill_large() -> None:
+    payload = value(LARGE_BYTES - 2)
+    for topic in LARGE_TOPICS:
+        call(f"/v1/topics/{topic}", "PUT", payload)
+
+
+def delete_all(expected: int) -> None:
+    answers = [call("/v1/topics?filter=t/%23&limit=100000", "DELETE")]
+    while answers[-1]["more"]:
+        answers.append(call("/v1/topics?filter=t/%23&limit=100000", "DELETE"))
+    if sum(answer["deleted"] for answer in answers) != expected:
+        sys.exit(f"not all were deleted: {answers}")
+    say(f"{len(answers)} requests")
+
+
+def is_empty() -> bool:
+    """Whether all nodes have only the ten topics of the other writes."""
+    return all(metric("banyan_topics", node) <= 10 for node in NODES)
+
+
+if __name__ == "__main__":
+    main()
