@@ -34,6 +34,8 @@ pub struct LoadOptions {
     pub window: usize,
     /// Size of each payload.
     pub payload_bytes: usize,
+    /// Each writer creates new topics only during this many writes.
+    pub growing_writes: u64,
 }
 
 impl Default for LoadOptions {
@@ -43,6 +45,7 @@ impl Default for LoadOptions {
             roaming_writers: 2,
             window: 16,
             payload_bytes: 64,
+            growing_writes: u64::MAX,
         }
     }
 }
@@ -241,8 +244,8 @@ impl<'a> Writer<'a> {
     fn next_attempt(&self) -> Attempt {
         let (writer, number) = (self.writer, self.log.attempts.len() as u64);
         let topic = match number % 4 {
-            0 => format!("load/once/{writer}/{number}"),
-            1 | 2 => format!("load/own/{writer}/{}", number / 4 % TOPICS_REWRITTEN),
+            0 if number < self.options.growing_writes => format!("load/once/{writer}/{number}"),
+            0..=2 => format!("load/own/{writer}/{}", number / 4 % TOPICS_REWRITTEN),
             _ => format!("load/shared/{}", number / 4 % TOPICS_REWRITTEN),
         };
         let serial = Serial { writer, number };

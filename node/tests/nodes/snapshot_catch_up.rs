@@ -118,6 +118,8 @@ fn node_catches_up_under_load() {
     let cluster = Cluster::start(3, SMALL_FILES);
     let options = LoadOptions {
         payload_bytes: 1_000,
+        // Otherwise the state would grow during each catch-up, and make the next one longer.
+        growing_writes: 1_000,
         ..LoadOptions::default()
     };
     Load::run(&cluster, options, |load| {
