@@ -100,6 +100,11 @@ pub const SCENARIOS: &[Scenario] = &[
         turn: |plan| plan.knobs.begins_restored = true,
     },
     Scenario {
+        name: "interrupted",
+        about: "the swarm, while entries often leave the rest of a batch to a later one, as after too much work",
+        turn: |plan| plan.knobs.interrupts_batches = true,
+    },
+    Scenario {
         name: "bank",
         about: "eight clients move amounts between accounts by transactions, with crashes and partitions in every seed",
         turn: |plan| {

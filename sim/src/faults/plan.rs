@@ -239,6 +239,7 @@ impl Plan {
             tombstone_bounds: tombstone_bounds(seed, classes.contains(&Class::Knobs)),
             message_keep_bytes: KIB * KIB * KIB,
             begins_restored: false,
+            interrupts_batches: false,
         };
         if classes.contains(&Class::Knobs) {
             let mut pick = |choices: &[u64]| choices[random.random_range(0..choices.len())];

@@ -283,6 +283,8 @@ pub const LEADER_CHANGES: &str = "leader changes";
 pub const SNAPSHOT_INSTALLS: &str = "snapshot installs";
 /// Number of times an origin resent its batches in flight. Counted by the cluster.
 pub const ORIGIN_RESENDS: &str = "origin resends";
+/// Batches that an entry has applied in part.
+pub const SPLIT_BATCHES: &str = "batches split";
 /// Logs that ended with a torn record. Counted by the cluster.
 pub const TORN_TAILS: &str = "torn tails";
 /// Crashes just before or after a named step. Counted by the cluster.
@@ -375,6 +377,7 @@ impl Coverage {
                 }
             }
             coverage.add("batches not taken", replay.skipped().len() as u64);
+            coverage.add(SPLIT_BATCHES, replay.split_count());
             coverage.add("batches judged again", replay.returned_at().len() as u64);
             coverage.add("changes of rules", replay.rules().len() as u64);
             coverage.add("wills refused", replay.refused_wills().len() as u64);

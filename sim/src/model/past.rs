@@ -74,6 +74,12 @@ impl Replay {
         &self.skipped
     }
 
+    /// How often an entry has applied some commands of a batch, and left others.
+    #[must_use]
+    pub const fn split_count(&self) -> u64 {
+        self.split_count
+    }
+
     /// Writes in batches that were judged by older rules and went back to their origin, with their log indexes.
     #[must_use]
     pub fn returned(&self) -> &[(u64, Serial)] {

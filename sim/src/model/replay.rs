@@ -11,7 +11,7 @@ use banyan_core::keyspace::origin::{OriginRow, origin_key};
 use banyan_core::keyspace::tombstone::tombstone_key;
 use banyan_core::keyspace::{RecordFields, Tombstone, topic_key};
 use banyan_core::metadata::Metadata;
-use banyan_core::state::TombstoneBounds;
+use banyan_core::state::{TombstoneBounds, is_interruption_forced};
 use banyan_core::topic::TopicName;
 use banyan_core::wire::DecodeError;
 use banyan_core::{command, limits};
@@ -78,6 +78,7 @@ pub struct Replay {
     /// Log indexes of these batches.
     pub(super) returned_at: Vec<u64>,
     pub(super) origins_opened: u64,
+    pub(super) split_count: u64,
     /// Users, tokens and rules after every change, with its revision.
     pub(super) rules: Vec<(u64, Rules)>,
     pub(super) refused_wills: Vec<RefusedWill>,
@@ -230,17 +231,30 @@ impl Replay {
             }
         };
         let next_sequence = row.next_sequence + 1;
-        self.set_origin(id.node_id, OriginRow { next_sequence, ..row });
+        self.set_origin(
+            id.node_id,
+            OriginRow {
+                next_sequence,
+                applied_count: 0,
+                ..row
+            },
+        );
+        let commands = (0_u16..).zip(batch.commands()).skip(row.applied_count.into());
         let is_late = self.log_time_us > batch.deadline_us();
         if !is_late && batch.rules() < self.current_rules().revoked() {
-            for command in batch.commands() {
+            for (_, command) in commands {
                 let serial = describe(&command?.operation).and_then(|(_, request)| request.serial());
                 self.returned.extend(serial.map(|serial| (index, serial)));
             }
             self.returned_at.push(index);
             return Ok(());
         }
-        for command in batch.commands() {
+        for (applied_count, command) in commands {
+            if is_interruption_forced(self.feature_level, self.log_time_us, applied_count.into()) {
+                self.set_origin(id.node_id, OriginRow { applied_count, ..row });
+                self.split_count += u64::from(applied_count > row.applied_count);
+                break;
+            }
             let Command { sender, operation, key } = command?;
             // The end of a connection is never too late. Later commands of the connection must not overtake a late one.
             if let Some(Sender { fence, .. }) = sender

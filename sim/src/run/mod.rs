@@ -124,6 +124,7 @@ fn run_here(config: &RunConfig, pulse: &Pulse) -> Outcome {
     simulation::begin(stream(config.plan.seed, "consensus").random(), config.plan.blocking_max);
     thread::enable_fault_points(&config.plan);
     bugs::plant(config.bug);
+    banyan_core::state::force_interruptions(config.plan.knobs.interrupts_batches);
     thread::first_panic();
     let mut run = Run::new(config, trace.clone(), pulse);
     let result = catch_unwind(AssertUnwindSafe(|| run.whole()));

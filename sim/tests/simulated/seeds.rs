@@ -10,8 +10,8 @@ use banyan_sim::apart;
 use banyan_sim::invariants::coverage::{
     BANK_TRANSFERS, Coverage, LEADER_CHANGES, LISTED_GROWTHS, LISTED_RECOVERIES, LISTED_REPLACEMENTS, LISTED_SHRINKS,
     MESH_CONFLICTS, MESH_RESTORES, MESH_RESUMED_SYNCS, MESH_TRANSFERS, ORIGIN_RESENDS, REFUSED_CORRUPTIONS,
-    REFUSED_READS, REQUIRED_OF_FLEET, REQUIRED_OF_FOUNDING, REQUIRED_OF_HISTORY, SNAPSHOT_INSTALLS, VIEW_CHANGE_OVERS,
-    VIEW_COPIES, VIEW_PAIRS, VIEW_QUERIES,
+    REFUSED_READS, REQUIRED_OF_FLEET, REQUIRED_OF_FOUNDING, REQUIRED_OF_HISTORY, SNAPSHOT_INSTALLS, SPLIT_BATCHES,
+    VIEW_CHANGE_OVERS, VIEW_COPIES, VIEW_PAIRS, VIEW_QUERIES,
 };
 
 /// Together these contain every event in [`MUST_SEE`]. Rarer events are required of a set of a hundred seeds
@@ -99,6 +99,11 @@ fn cover_scenario(scenario: &str, seeds: Range<u64>, events: &[&str]) {
 #[test]
 fn the_bank_keeps_its_balances() {
     assert!(run_scenario("bank", 0..3).get(BANK_TRANSFERS) >= 100);
+}
+
+#[test]
+fn interrupted_batches_are_applied_once() {
+    cover_scenario("interrupted", 0..1, &[SPLIT_BATCHES]);
 }
 
 #[test]

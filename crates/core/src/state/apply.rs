@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use super::interruptions::is_interruption_forced;
 use super::work::{ROW_WORK, Work};
 use super::write::MissingExpiry;
 use super::{
@@ -190,7 +191,9 @@ impl State {
         let mut outcomes = Vec::with_capacity(batch.count());
         for (index, command) in batch.commands().enumerate().skip(first) {
             let command = command?;
-            if self.is_batch_full(&command.operation) {
+            if self.is_batch_full(&command.operation)
+                || is_interruption_forced(self.position.feature_level, self.position.log_time_us, index)
+            {
                 self.interrupt_batch(batch.id(), index);
                 let left_count = batch.count() - index;
                 return Ok(Disposition::Interrupted { outcomes, left_count });

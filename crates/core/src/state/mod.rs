@@ -18,7 +18,7 @@
 //! | `outcome` | the results, for the senders of commands, for subscribers and for nodes |
 //! | `write` | puts, deletes and events |
 //! | `delete_filter`, `matches` | deletes by filter; the topics of a filter in a command |
-//! | `work` | the bound on the work of an entry |
+//! | `work`, `interruptions` | the bound on the work of an entry; its effect in simulations |
 //! | `transaction` | tests, and several reads and writes at one revision |
 //! | `receipt` | the stored outcomes of commands with an idempotency key |
 //! | `defaults` | expiry for a subtree |
@@ -108,6 +108,7 @@ mod group_rows;
 mod history;
 mod image;
 mod interest;
+mod interruptions;
 mod invariants;
 mod lookups;
 mod matches;
@@ -169,6 +170,7 @@ pub use self::group::Group;
 pub use self::history::{Histories, HistoryError, HistoryRefusal, Horizon, JournalEntry, Past, Reverted};
 pub use self::image::{ImageError, ImageSum, push_indexed};
 pub use self::interest::BacklogSize;
+pub use self::interruptions::{force_interruptions, is_interruption_forced};
 pub use self::lookups::Lookups;
 pub use self::matches::Search;
 pub use self::members::{Admission, EnterRefusal, Members};

@@ -57,6 +57,8 @@ pub struct Knobs {
     pub tombstone_bounds: TombstoneBounds,
     /// Whether the cluster begins with a restored state, one without topics.
     pub begins_restored: bool,
+    /// Whether entries often leave the rest of a batch to a later one.
+    pub interrupts_batches: bool,
 }
 
 /// Reason why a process ended by itself.
