@@ -55,8 +55,13 @@ impl Search {
     /// Reads these topics in `snapshot`.
     #[must_use]
     pub fn scan(&self, snapshot: &StateSnapshot) -> Scan {
+        self.scan_by_range(snapshot).with_names(snapshot.names(false))
+    }
+
+    /// As [`scan`](Self::scan), without the index of names.
+    #[must_use]
+    pub fn scan_by_range(&self, snapshot: &StateSnapshot) -> Scan {
         self.scan_rows(Arc::new(snapshot.store.clone()))
-            .with_names(snapshot.names(false))
     }
 
     fn scan_rows(&self, rows: Arc<dyn StoreSnapshot>) -> Scan {

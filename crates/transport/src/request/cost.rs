@@ -4,6 +4,7 @@
 
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{DeleteFilter, Found, Operation, Step};
+use banyan_core::keyspace::Scan;
 use banyan_core::limits::{DELETE_WORK_MAX, FOUND_BYTES_MAX, TRANSACTION_READ_BYTES_MAX};
 use banyan_core::security::meet;
 use banyan_core::state::{Search, StateSnapshot};
@@ -17,6 +18,15 @@ const CHUNK_TOPICS: usize = 1_024;
 
 /// Searches the topics of the lists and deletes by filter of a branch, and lowers the limits of deletes to the work of one entry.
 pub(super) fn search_branch(branch: &mut [Step], snapshot: &StateSnapshot) -> Result<(), Failure> {
+    // A few filters examine fewer topics without the index, such as those that skip a subtree of long names.
+    search_with(branch, snapshot, Search::scan).or_else(|_| search_with(branch, snapshot, Search::scan_by_range))
+}
+
+fn search_with(
+    branch: &mut [Step],
+    snapshot: &StateSnapshot,
+    open: fn(&Search, &StateSnapshot) -> Scan,
+) -> Result<(), Failure> {
     let (mut examined, mut deleted, mut single_count, mut work) = (0, 0, 0, 0);
     let (mut by_filter, mut room) = (Vec::new(), FOUND_BYTES_MAX / 2);
     for step in branch {
@@ -35,7 +45,7 @@ pub(super) fn search_branch(branch: &mut [Step], snapshot: &StateSnapshot) -> Re
             .filter(|(earlier, _)| filter.is_none_or(|filter| meet(earlier, filter).is_some()));
         // Earlier steps may delete the first matches, and one further match decides `more`.
         let spare = single_count + overlapping.map(|(_, count)| count).sum::<usize>() + 1;
-        let (mut scan, mut topics, mut rows_left, mut taken) = (search.scan(snapshot), Vec::new(), true, 0);
+        let (mut scan, mut topics, mut rows_left, mut taken) = (open(&search, snapshot), Vec::new(), true, 0);
         while rows_left && topics.len() < spare + *limit as usize {
             let mut rows = Vec::new();
             rows_left = scan.next_chunk(

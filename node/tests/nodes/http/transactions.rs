@@ -139,6 +139,15 @@ fn a_refused_transaction_changes_nothing_and_names_the_operation() {
 }
 
 #[test]
+fn filters_that_skip_a_subtree_of_long_names_are_accepted() {
+    let node = Node::start();
+    let tail = format!("/{}", "x".repeat(20)).repeat(16);
+    node.put_all((0..1_000).map(|number| format!("t/0/long/{number}{tail}")), "1");
+    let lists = vec![json!({ "list": { "filter": "t/+/none" } }); 60];
+    assert_eq!(transact(&node, &json!({ "then": lists })).status, 200);
+}
+
+#[test]
 fn filters_that_would_hold_up_all_nodes_are_refused() {
     let node = Node::start();
     // The index of names does not help, since each literal alone is frequent.
