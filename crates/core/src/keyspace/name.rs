@@ -34,12 +34,21 @@ impl<'a> NameList<'a> {
     pub(crate) fn all_of(stored_topic: &'a [u8]) -> impl Iterator<Item = Self> {
         let levels = || stored_topic.split(|byte| *byte == STORED_SEPARATOR);
         let count = levels().count();
-        let is_long = count * stored_topic.len() > LISTED_BYTES_MAX;
+        let is_long = is_long(stored_topic.len(), count);
         let by_level = levels().enumerate().skip(1).take_while(move |_| !is_long);
         by_level
             .map(|(depth, level)| Self::Level(depth, level))
             .chain(is_long.then_some(Self::Long))
             .chain([Self::Levels(count)])
+    }
+
+    /// The number of lists that contain a topic of this size.
+    pub(crate) const fn count_of(topic_bytes: usize, level_count: usize) -> usize {
+        if is_long(topic_bytes, level_count) {
+            2
+        } else {
+            level_count
+        }
     }
 
     /// Passes the parts of the key of a stored topic, whose row has the kind `row`, to `take`.
@@ -51,4 +60,8 @@ impl<'a> NameList<'a> {
             Self::Level(depth, level) => take(&[&[kind, row, depth as u8], level, &[STORED_SEPARATOR], stored_topic]),
         }
     }
+}
+
+const fn is_long(topic_bytes: usize, level_count: usize) -> bool {
+    topic_bytes * level_count > LISTED_BYTES_MAX
 }

@@ -60,9 +60,13 @@ impl Remaining {
 
     /// Continues beyond `key`. Never moves back.
     pub(crate) fn pass(&mut self, key: &[u8]) {
-        self.skip_to(key);
-        if self.direction == Direction::Ascending && self.lower == key {
-            self.lower.push(0);
+        match self.direction {
+            Direction::Ascending if *key >= *self.lower => {
+                key.clone_into(&mut self.lower);
+                self.lower.push(0);
+            }
+            Direction::Ascending => {}
+            Direction::Descending => self.skip_to(key),
         }
     }
 

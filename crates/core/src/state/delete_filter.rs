@@ -13,6 +13,9 @@ use crate::position::MessagePosition;
 use crate::store::StoreError;
 use crate::topic::TopicName;
 
+/// The work of a delete that exceeds [`DELETE_WORK_MAX`]. Its client must repeat it in any case, and other writes wait less for small parts.
+const PART_WORK: usize = DELETE_WORK_MAX / 4;
+
 impl DeleteFilter {
     fn keeps(&self, revision: u64) -> bool {
         self.unchanged_since.is_some_and(|since| revision > since)
@@ -55,13 +58,7 @@ impl State {
                         qos: 2,
                         cause: DeleteCause::Client,
                     };
-                    let kind = self.bury(&topic, &key, &current, MessagePosition { revision, ordinal }, deletion)?;
-                    changes.push(Change {
-                        revision,
-                        ordinal,
-                        topic,
-                        kind,
-                    });
+                    changes.push(self.bury(topic, &key, &current, MessagePosition { revision, ordinal }, deletion)?);
                     count += 1;
                 }
             }
@@ -89,6 +86,8 @@ impl StateSnapshot {
         let mut matches = self.positions(|reader| Matches::new(search, delete.found.as_deref(), reader))?;
         let (mut topics, mut count, mut kept, mut work) = (Vec::new(), 0, 0, 0);
         let mut is_complete = true;
+        // The topics that a part deletes, and those that it passes.
+        let (mut part_count, mut part_length) = (0, 0);
         while is_complete
             && let Some((topic, record)) =
                 matches.next((delete.limit - count) as usize + kept + 1, |rest| rest.scan(self))?
@@ -98,9 +97,17 @@ impl StateSnapshot {
             };
             if delete.keeps(record.revision()) {
                 kept += 1;
-            } else if count == delete.limit || work >= DELETE_WORK_MAX {
-                (delete.limit, is_complete) = (count, false);
+            } else if count == delete.limit {
+                is_complete = false;
+            } else if work >= DELETE_WORK_MAX {
+                (delete.limit, is_complete) = (part_count, false);
+                topics.push(topic);
+                topics.truncate(part_length + 1);
+                break;
             } else {
+                if work < PART_WORK {
+                    part_count += 1;
+                }
                 count += 1;
                 work += DeleteFilter::expected_work(&topic, &record);
             }
@@ -108,6 +115,9 @@ impl StateSnapshot {
                 return Ok(None);
             }
             topics.push(topic);
+            if count == part_count {
+                part_length = topics.len();
+            }
         }
         delete.found = Some(Box::new(Found {
             revision: self.revision,

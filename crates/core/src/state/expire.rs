@@ -89,13 +89,7 @@ impl State {
                 qos: 2,
                 cause: DeleteCause::Expired,
             };
-            let kind = self.bury(&topic, &key, &current, MessagePosition { revision, ordinal }, deletion)?;
-            changes.push(Change {
-                revision,
-                ordinal,
-                topic,
-                kind,
-            });
+            changes.push(self.bury(topic, &key, &current, MessagePosition { revision, ordinal }, deletion)?);
         }
         Ok(())
     }

@@ -27,7 +27,7 @@ pub(super) fn read_unindexed(snapshot: &dyn StoreSnapshot) -> Result<Option<Byte
 
 /// The work of adding or removing a record or tombstone, without its value.
 pub(super) fn name_work(topic_bytes: usize, level_count: usize) -> usize {
-    ROW_WORK + (level_count + 2) * (topic_bytes + SMALL_WORK)
+    ROW_WORK + (NameList::count_of(topic_bytes, level_count) + 2) * (topic_bytes + SMALL_WORK)
 }
 
 impl State {

@@ -181,31 +181,25 @@ impl State {
             qos: delete.qos,
             cause: DeleteCause::Client,
         };
-        let kind = self.bury(
-            &delete.topic,
+        changes.push(self.bury(
+            delete.topic,
             &key,
             &current,
             MessagePosition { revision, ordinal },
             deletion,
-        )?;
-        changes.push(Change {
-            revision,
-            ordinal,
-            topic: delete.topic,
-            kind,
-        });
+        )?);
         Ok(Outcome::Deleted { revision })
     }
 
     /// Replaces the value or tombstone of `topic` by a new tombstone.
     pub(super) fn bury(
         &mut self,
-        topic: &TopicName,
+        topic: TopicName,
         key: &TopicKey,
         current: &Current,
         position: MessagePosition,
         deletion: Deletion,
-    ) -> Result<ChangeKind, ApplyError> {
+    ) -> Result<Change, ApplyError> {
         let timestamp_us = deletion.timestamp_us;
         let version = || match (deletion.cause, current) {
             (DeleteCause::Expired, Current::Record(record)) => Version::new(
@@ -220,7 +214,7 @@ impl State {
             ),
         };
         if !(planted(Bug::Unrecorded) && position.ordinal > 0) {
-            self.record_change(topic, key, current, version)?;
+            self.record_change(&topic, key, current, version)?;
         }
         let tombstone = Tombstone {
             revision: position.revision,
@@ -228,10 +222,15 @@ impl State {
             timestamp_us,
             deleted_at_us: self.position.log_time_us,
         };
-        self.store_tombstone(topic, key, current, &tombstone)?;
+        self.store_tombstone(&topic, key, current, &tombstone)?;
         // In advance: groups get the deletions of a command only after the last one.
-        self.work.add(self.groups.matching(topic).len() * ROW_WORK);
-        Ok(ChangeKind::Delete(Box::new(deletion)))
+        self.work.add(self.groups.matching(&topic).len() * ROW_WORK);
+        Ok(Change {
+            revision: position.revision,
+            ordinal: position.ordinal,
+            topic,
+            kind: ChangeKind::Delete(Box::new(deletion)),
+        })
     }
 }
 

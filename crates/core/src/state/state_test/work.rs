@@ -82,6 +82,31 @@ fn a_delete_by_filter_ends_at_its_work_with_more() {
 }
 
 #[test]
+fn a_searched_delete_is_whole_if_it_fits_and_otherwise_a_small_part() {
+    let mut node = with_large_values(BOUNDS_WORK);
+    let since = node.state.revision();
+    node.batch(&[put(&name(15), "kept").into()]);
+    for (limit, expected, found_count) in [
+        (12, (12, 0, true), 13),
+        (13, (3, 1, true), 5),
+        (12, (12, 1, true), 14),
+        (100, (12, 1, false), 13),
+    ] {
+        let Operation::DeleteFilter(mut delete) = delete_filter("#", limit) else {
+            unreachable!()
+        };
+        delete.unchanged_since = Some(since);
+        let delete = node.state.snapshot().search_delete(delete, 1).unwrap().unwrap();
+        assert_eq!(delete.found.as_ref().unwrap().topics.len(), found_count);
+        let outcome = node.batch(&[delete.into()]).0.remove(0);
+        assert!(
+            matches!(outcome, Outcome::DeletedMany { count, kept, more, .. } if (count, kept, more) == expected),
+            "{outcome:?}"
+        );
+    }
+}
+
+#[test]
 fn expiry_ends_at_its_work() {
     let mut node = with_large_values(BOUNDS_WORK);
     node.now_us += 60_000_000;

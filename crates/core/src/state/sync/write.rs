@@ -115,7 +115,7 @@ impl State {
             None => self.stamp(&current),
         };
         let (revision, ordinal) = (self.next_revision(), 0);
-        let kind = if let Some(value) = value {
+        let change = if let Some(value) = value {
             let fields = RecordFields {
                 revision,
                 ordinal,
@@ -129,7 +129,12 @@ impl State {
             };
             let record = fields.encode();
             self.store_record(&topic, key, &current, &record)?;
-            ChangeKind::Put { record, qos: QOS }
+            Change {
+                revision,
+                ordinal,
+                topic,
+                kind: ChangeKind::Put { record, qos: QOS },
+            }
         } else {
             let deletion = Deletion {
                 timestamp_us,
@@ -138,13 +143,7 @@ impl State {
                 qos: QOS,
                 cause: DeleteCause::Client,
             };
-            self.bury(&topic, &key, &current, MessagePosition { revision, ordinal }, deletion)?
-        };
-        let change = Change {
-            revision,
-            ordinal,
-            topic,
-            kind,
+            self.bury(topic, &key, &current, MessagePosition { revision, ordinal }, deletion)?
         };
         self.published(std::slice::from_ref(&change), &mut applied.assigned)?;
         applied.changes.push(change);
