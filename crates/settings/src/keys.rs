@@ -303,7 +303,8 @@ settings! {
             "Raft log kept after a checkpoint for nodes that lag behind; a checkpoint starts when the log has grown by \
              half of this";
         CHECKPOINT_BYTES = checkpoint_bytes: usize, bytes(64 * MIB, MIB..=GIB), example "64 MiB",
-            "Amount of changed data in memory that starts a checkpoint. The default shrinks with less than 1 GiB of memory";
+            "Amount of changed data in memory that starts a checkpoint. The default shrinks with less than 1 GiB of memory. \
+             With more than 2 GiB it is a thirty-second of the memory, up to 128 MiB";
         BLOCK_CACHE_BYTES = block_cache_bytes: u64, bytes(64 * MIB, MIB..=64 * GIB), example "64 MiB",
             "Memory for recently read parts of the stored state. The default shrinks with less than 1 GiB of memory. With \
              more than 2 GiB it is a thirty-second of the memory, up to 4 GiB";

@@ -10,14 +10,22 @@ const FIXED_BYTES: u64 = 128 * MIB;
 /// Smaller checkpoints and caches would save little, and cost much speed.
 const SIZE_BYTES_MIN: u64 = 4 * MIB;
 /// The block cache gets this fraction of a large memory, up to [`BLOCK_CACHE_BYTES_MAX`]. The operating system caches the files too.
-const BLOCK_CACHE_SHARE: u64 = 32;
+const LARGE_SHARE: u64 = 32;
 const BLOCK_CACHE_BYTES_MAX: u64 = 4096 * MIB;
+/// Checkpoints get the same fraction, up to this. Twice the size saves a quarter of the work of compaction. Beyond it, the growth of the
+/// log would start them first.
+const CHECKPOINT_BYTES_MAX: u64 = 128 * MIB;
 
 /// Chooses the sizes of caches and checkpoints that are not set, for a node with `memory_bytes`.
 pub(crate) fn size_defaults(memory_bytes: u64, values: &mut Values) {
     if memory_bytes > 2 * FULL_BYTES {
-        let bytes = (memory_bytes / BLOCK_CACHE_SHARE).min(BLOCK_CACHE_BYTES_MAX) / MIB * MIB;
-        values.put_if_absent(&keys::BLOCK_CACHE_BYTES, Value::Number(bytes), Source::Default);
+        for (key, bytes_max) in [
+            (&keys::BLOCK_CACHE_BYTES, BLOCK_CACHE_BYTES_MAX),
+            (&keys::CHECKPOINT_BYTES, CHECKPOINT_BYTES_MAX),
+        ] {
+            let bytes = (memory_bytes / LARGE_SHARE).min(bytes_max) / MIB * MIB;
+            values.put_if_absent(key, Value::Number(bytes), Source::Default);
+        }
     }
     let spare_bytes = memory_bytes.clamp(FIXED_BYTES, FULL_BYTES) - FIXED_BYTES;
     for key in [
@@ -41,7 +49,7 @@ mod tests {
 
     #[test]
     fn defaults_follow_the_memory_and_given_sizes_stay() {
-        for (memory_mib, expected_mib) in [(64, 4), (256, 9), (512, 27), (1024, 64), (1 << 30, 64)] {
+        for (memory_mib, expected_mib) in [(64, 4), (256, 9), (512, 27), (2048, 64), (3072, 96), (1 << 30, 128)] {
             let mut values = Values::default();
             values.put(&keys::BLOCK_CACHE_BYTES, Value::Number(100 * MIB), Source::Environment);
             size_defaults(memory_mib * MIB, &mut values);

@@ -33,7 +33,7 @@ pub(super) struct TreeOptions {
     #[arg(long, default_value_t = 180, value_parser = clap::value_parser!(u64).range(1..=3600))]
     overwrite_seconds: u64,
     /// Seconds after which their deletion is given up.
-    #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    #[arg(long, default_value_t = 900, value_parser = clap::value_parser!(u64).range(1..=3600))]
     delete_seconds: u64,
 }
 

@@ -69,7 +69,7 @@ pub async fn run(
                 // that a restart replays.
                 let grown = log.counters().bytes - written_bytes >= log_bytes_between(log_keep_bytes);
                 // A delete also pauses to wait for compactions, which one more table would only delay.
-                let shrunk = shared.store.write_delay().is_zero()
+                let shrunk = !shared.store.is_behind()
                     && shared.many_deleted_at.lock().take_if(|at| at.elapsed() >= MASS_DELETE_PAUSE).is_some();
                 if !grown && !shrunk && written_at.elapsed() < INTERVAL_MAX && !shared.fatal.is_stopping() {
                     continue;

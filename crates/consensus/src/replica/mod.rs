@@ -278,7 +278,7 @@ impl Replica {
     /// Whether checkpoints or compactions are behind, so that a large change would slow down all writers.
     #[must_use]
     pub fn is_storage_behind(&self) -> bool {
-        self.shared.state.active_bytes() >= self.shared.checkpoint_bytes || !self.shared.store.write_delay().is_zero()
+        self.shared.state.active_bytes() >= self.shared.checkpoint_bytes || self.shared.store.is_behind()
     }
 
     /// Writes a last checkpoint and stops Raft. No proposals are allowed afterwards.

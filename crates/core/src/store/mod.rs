@@ -123,6 +123,11 @@ pub trait Store: Send + Sync {
         Duration::ZERO
     }
 
+    /// Whether a mass delete should wait for compaction. Does not block.
+    fn is_behind(&self) -> bool {
+        false
+    }
+
     /// The failure of a background thread of the store, if any. Calls that depend on this thread may never return.
     fn failure(&self) -> Option<StoreError> {
         None

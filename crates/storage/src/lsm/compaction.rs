@@ -3,7 +3,7 @@
 //! fjall does one step of compaction for each new table. A large store needs several, so its upper level would grow with every burst of
 //! writes, and with it the time of each later step. It also takes no account of [removed rows](super::garbage).
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use banyan_core::store::{SortedChanges, StoreError, StoreSnapshot, TakeRow};
@@ -12,6 +12,7 @@ use lsm_tree::{AbstractTree, SeqNo, Table};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::TABLES_PER_COMPACTION;
 use super::error::store_error;
 use super::garbage::{Garbage, RemovalSampler, Removed};
 use super::snapshot::uncompressed_bytes;
@@ -19,9 +20,11 @@ use super::snapshot::uncompressed_bytes;
 /// The size of the tables that a compaction writes, as in fjall's own.
 const TABLE_BYTES: u64 = 64 * 1024 * 1024;
 /// Writers are slowed down above this many uncompacted tables.
-const UNCOMPACTED_TABLES_MANY: usize = 14;
+const UNCOMPACTED_TABLES_MANY: usize = 18;
 /// Their delay for each checkpoint is this, times the square of the surplus: half a minute at ten.
 const DELAY_STEP: Duration = Duration::from_millis(300);
+/// With this much garbage, a mass delete waits for a running compaction: further removals would slow down reads until the end of the next.
+const HIDDEN_BYTES_MANY: u64 = 64 * 1024 * 1024;
 
 /// The threads for a machine, beside the one of fjall: one for every four processors. More would find no tables that are free.
 pub(super) fn thread_count() -> usize {
@@ -34,8 +37,9 @@ pub(super) struct Compaction {
     garbage: Mutex<Garbage>,
     /// Held during a compaction of all tables.
     whole: Mutex<()>,
-    /// A copy, since fjall's count waits for a lock.
+    /// This and the next are copies, since their sources may wait for a lock of fjall.
     uncompacted_tables: AtomicUsize,
+    hidden_bytes: AtomicU64,
 }
 
 impl Compaction {
@@ -57,6 +61,7 @@ impl Compaction {
             garbage: Mutex::new(Garbage::new(removed, Instant::now())),
             whole: Mutex::default(),
             uncompacted_tables: AtomicUsize::default(),
+            hidden_bytes: AtomicU64::default(),
             lsm,
         }
     }
@@ -76,7 +81,7 @@ impl Compaction {
         write(&sampled)?;
         let removed = sampled.sampler.into_inner().removed;
         self.garbage.lock().add(removed, changes.bytes() as u64, Instant::now());
-        self.count_tables();
+        self.copy_counts();
         Ok(())
     }
 
@@ -94,12 +99,20 @@ impl Compaction {
         DELAY_STEP * (surplus as u32).saturating_pow(2)
     }
 
+    /// See [`Store::is_behind`](banyan_core::store::Store::is_behind).
+    pub(super) fn is_behind(&self) -> bool {
+        let tables = self.uncompacted_tables.load(Ordering::Relaxed);
+        let is_compacting = tables >= TABLES_PER_COMPACTION.into() || self.is_exclusive();
+        tables > UNCOMPACTED_TABLES_MANY
+            || is_compacting && self.hidden_bytes.load(Ordering::Relaxed) >= HIDDEN_BYTES_MANY
+    }
+
     /// Runs the next compaction that is due at `now`, and returns whether the tables have changed. No snapshot may be created for a
     /// lower number than `seqno` from now on; existing ones keep their own tables.
     pub(super) fn step(&self, seqno: SeqNo, now: Instant) -> Result<bool, StoreError> {
         let tree = &self.lsm.tree;
         let version = tree.current_version().id();
-        self.count_tables();
+        self.copy_counts();
         let compacted = match self.take_garbage(now) {
             true => self.compact_whole(seqno),
             false => tree
@@ -107,13 +120,15 @@ impl Compaction {
                 .map_err(Into::into),
         };
         compacted.map_err(store_error)?;
-        self.count_tables();
+        self.copy_counts();
         Ok(tree.current_version().id() != version)
     }
 
-    fn count_tables(&self) {
+    fn copy_counts(&self) {
         self.uncompacted_tables
             .store(self.lsm.l0_table_count(), Ordering::Relaxed);
+        self.hidden_bytes
+            .store(self.garbage.lock().hidden_bytes(), Ordering::Relaxed);
     }
 
     /// Whether the caller must compact all tables.

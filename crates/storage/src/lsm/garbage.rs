@@ -100,6 +100,11 @@ impl Garbage {
         }
     }
 
+    /// The size of the rows that removals hide.
+    pub(super) const fn hidden_bytes(&self) -> u64 {
+        self.removed.bytes
+    }
+
     /// Ordinary compactions have left at most `count` removals.
     pub(super) fn limit_to(&mut self, count: u64) {
         if count < self.removed.count {

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::{fs, io};
 
 use banyan_core::store::{
@@ -17,8 +17,9 @@ use lsm_tree::AbstractTree;
 use parking_lot::{Mutex, RwLock};
 
 use super::error::{opening_error, store_error};
+use super::smoothing::Smoothing;
 use super::snapshot::LsmSnapshot;
-use super::{compaction, ingest, open_database};
+use super::{compaction, ingest, open_database, smoothing_of};
 use crate::{IndexStores, StoreOpenError};
 
 /// Block cache of each index, bytes.
@@ -32,6 +33,8 @@ const UNCOMPACTED_TABLES_MAX: usize = 32;
 /// It also does so at this many removals, which queries would have to pass, if there is one for every [`ROWS_PER_REMOVAL`] rows.
 const REMOVALS_MIN: u64 = 10_000;
 const ROWS_PER_REMOVAL: u64 = 5;
+/// A smaller index needs no [`Smoothing`], bytes.
+const LARGE_BYTES: u64 = 16 * 1024 * 1024;
 
 /// The stores of indexes outside of simulations.
 #[derive(Default)]
@@ -43,6 +46,7 @@ pub struct LsmIndexStores {
 struct OpenIndex {
     /// Renewed by each write.
     snapshot: RwLock<Arc<LsmSnapshot>>,
+    smoothing: OnceLock<Smoothing>,
     lsm: Keyspace,
     database: Database,
 }
@@ -59,6 +63,7 @@ impl OpenIndex {
         let lsm = database.keyspace("index", options)?;
         Ok(Self {
             snapshot: RwLock::new(snapshot_of(&database, &lsm)),
+            smoothing: OnceLock::new(),
             lsm,
             database,
         })
@@ -140,6 +145,9 @@ impl Store for IndexStore {
 
     fn write(&self, batch: WriteBatch) -> Result<(), StoreError> {
         let lsm = &self.0.lsm;
+        if lsm.disk_space() >= LARGE_BYTES {
+            self.0.smoothing.get_or_init(|| smoothing_of(lsm, FILES_SHARE));
+        }
         if lsm.l0_table_count() >= UNCOMPACTED_TABLES_MAX {
             lsm.major_compact().map_err(store_error)?;
         }

@@ -266,10 +266,10 @@ mod tests {
         let deadline = Instant::now() + Duration::from_secs(60);
         let (compaction, before) = (Compaction::new(lsm.clone()), LsmSnapshot::new(&database, &lsm, 0));
         for (tables, delay_ms, expected_s, has_room) in [
-            (14, 0, 0, true),
-            (15, 300, 0, true),
-            (24, 30_000, 0, true),
-            (28, 58_800, 30, false),
+            (18, 0, 0, true),
+            (19, 300, 0, true),
+            (27, 24_300, 0, true),
+            (28, 30_000, 30, false),
         ] {
             while lsm.l0_table_count() < tables {
                 compaction
@@ -281,6 +281,7 @@ mod tests {
                 }
             }
             assert_eq!(compaction.write_delay().as_millis(), delay_ms);
+            assert_eq!(compaction.is_behind(), delay_ms > 0, "without garbage");
             let mut waited = Duration::ZERO;
             assert_eq!(pause_until_room(&lsm, || waited += COMPACTION_INTERVAL), has_room);
             assert_eq!(waited.as_secs(), expected_s, "with {tables} tables");

@@ -17,6 +17,7 @@ mod garbage;
 mod indexes;
 mod ingest;
 mod journals;
+mod smoothing;
 mod snapshot;
 mod torn;
 mod workers;
@@ -39,6 +40,7 @@ use self::compaction::Compaction;
 use self::error::{opening_error, store_error};
 pub use self::indexes::LsmIndexStores;
 pub use self::journals::rewrite_journals;
+use self::smoothing::Smoothing;
 use self::snapshot::LsmSnapshot;
 use crate::{StoreOpenError, Stores};
 
@@ -51,7 +53,7 @@ const LOAD_FILE_BYTES: (usize, usize) = (4 * 1024 * 1024, 64 * 1024 * 1024);
 const LOAD_FILE_SHARE: usize = 64;
 /// Number of new tables that start a compaction. Each has keys from all over the state, so a compaction rewrites the whole level below;
 /// on the other hand, a range reads all new tables. The sizes of the levels are multiples of it.
-const TABLES_PER_COMPACTION: u8 = 8;
+const TABLES_PER_COMPACTION: u8 = 12;
 /// Tables of up to this size are taken to be in the cache, if they fit. Larger ones take too long to return there after a compaction.
 const CACHED_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
@@ -74,6 +76,7 @@ struct Current {
     /// Renewed by each write.
     snapshot: Arc<LsmSnapshot>,
     compaction: Arc<Compaction>,
+    _smoothing: Arc<Smoothing>,
 }
 
 impl Current {
@@ -82,6 +85,7 @@ impl Current {
             generation,
             snapshot: snapshot_of(database, &lsm),
             compaction: Arc::new(Compaction::new(lsm.clone())),
+            _smoothing: Arc::new(smoothing_of(&lsm, FILES_SHARE)),
             lsm,
         }
     }
@@ -200,7 +204,7 @@ impl LsmStore {
     }
 }
 
-/// The state keeps at most a sixteenth of the limit of open files open: half of what clients leave to the node.
+/// The state caches descriptors in a sixteenth of the limit of open files: half of what clients leave to the node.
 const FILES_SHARE: u64 = 16;
 
 /// Opens [`LsmStore`]s: the state store of every node outside of simulations.
@@ -215,16 +219,24 @@ impl Stores for LsmStores {
 
 /// Opens a database that caches the descriptors of its tables in one `files_share`th of the limit of open files.
 fn open_database(directory: &Path, cache_bytes: u64, files_share: u64) -> fjall::Result<Database> {
-    let files_max = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    // The least that fjall accepts, and its default.
-    let cached_files = (files_max / files_share).clamp(10, 900) as usize;
     blocking::run_where_workers_yield(workers::THREAD_NAME, || {
         cache::with_large_shards(|| Database::builder(directory).cache_size(cache_bytes))
-            .max_cached_files(Some(cached_files))
+            .max_cached_files(Some(cached_files(files_share)))
             .worker_threads(1)
             .manual_journal_persist(true)
             .open()
     })?
+}
+
+fn cached_files(files_share: u64) -> usize {
+    let files_max = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    // The least that fjall accepts, and its default.
+    (files_max / files_share).clamp(10, 900) as usize
+}
+
+/// It keeps a quarter as many tables open as the database.
+fn smoothing_of(lsm: &Keyspace, files_share: u64) -> Smoothing {
+    Smoothing::start(lsm, cached_files(files_share).div_ceil(4))
 }
 
 /// Options for new contents. Existing contents keep the options that fjall has stored with them.
@@ -286,6 +298,10 @@ impl Store for LsmStore {
 
     fn write_delay(&self) -> Duration {
         self.current.read().compaction.write_delay()
+    }
+
+    fn is_behind(&self) -> bool {
+        self.current.read().compaction.is_behind()
     }
 
     fn begin_replacement(&self) -> Result<Box<dyn Replacement>, StoreError> {

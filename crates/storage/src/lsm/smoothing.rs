@@ -1,0 +1,175 @@
+//! Spreads the disk work for large tables over time, so that syncs of the log do not queue behind it.
+//!
+//! fjall syncs a table of 64 MiB at once, and deletes all inputs of a compaction together. Each can occupy a disk for hundreds of
+//! milliseconds: the deletion if the file system discards freed blocks. So a thread syncs tables while they grow. It also keeps them open,
+//! which delays freeing them, and shortens deleted ones step by step. RocksDB does the same by `bytes_per_sync` and its delete scheduler.
+//!
+//! Errors are ignored, since all this affects only speed. Linux reports a failed write to fjall's own sync as well.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+
+use fjall::Keyspace;
+
+/// A table is synced whenever it has grown by this much. Smaller tables are left alone.
+const SYNC_BYTES: u64 = 1024 * 1024;
+/// A step frees this much, or this fraction of all deleted tables if that is more.
+const FREED_BYTES_MIN: u64 = 4 * 1024 * 1024;
+const FREED_SHARE: u64 = 512;
+/// Only this many of the newest tables may still grow.
+const GROWING_MAX: usize = 8;
+/// The time between two steps. It doubles while they find no work.
+const INTERVAL_MIN: Duration = Duration::from_millis(20);
+const INTERVAL_MAX: Duration = Duration::from_millis(250);
+
+/// The thread for one lsm. It ends when this is dropped.
+pub(super) struct Smoothing {
+    _stop: mpsc::Sender<()>,
+}
+
+impl Smoothing {
+    /// Keeps the `files_max` newest tables of `lsm` open. Older ones are freed at once.
+    pub(super) fn start(lsm: &Keyspace, files_max: usize) -> Self {
+        let (stop, stopped) = mpsc::channel();
+        let mut tables = Tables::new(lsm.path().join(lsm_tree::file::TABLES_FOLDER), files_max);
+        let run = move || {
+            let mut interval = INTERVAL_MAX;
+            while stopped.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
+                interval = if tables.step() {
+                    INTERVAL_MIN
+                } else {
+                    INTERVAL_MAX.min(2 * interval)
+                };
+            }
+        };
+        if cfg!(target_os = "linux") {
+            let _ = std::thread::Builder::new().name("banyan-tables".to_owned()).spawn(run);
+        }
+        Self { _stop: stop }
+    }
+}
+
+struct Tables {
+    directory: PathBuf,
+    files_max: usize,
+    /// By their numbers, which increase.
+    open: BTreeMap<u64, Table>,
+    /// Those that have no name any more.
+    deleted: Vec<Table>,
+}
+
+struct Table {
+    file: File,
+    /// Its size at the last sync or truncation.
+    bytes: u64,
+}
+
+impl Tables {
+    const fn new(directory: PathBuf, files_max: usize) -> Self {
+        Self {
+            directory,
+            files_max,
+            open: BTreeMap::new(),
+            deleted: Vec::new(),
+        }
+    }
+
+    /// Returns whether there was work.
+    fn step(&mut self) -> bool {
+        let entries = fs::read_dir(&self.directory).into_iter().flatten().flatten();
+        let mut numbers: Vec<u64> = entries
+            .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+            .collect();
+        numbers.sort_unstable();
+        let newest = &numbers[numbers.len().saturating_sub(self.files_max)..];
+        let left = self
+            .open
+            .extract_if(.., |number, _| newest.binary_search(number).is_err());
+        // fjall deletes a table after its last reader. Any remaining name, such as a hard link in a copy, keeps the contents.
+        let is_deleted = |table: &Table| table.file.metadata().is_ok_and(|file| file.nlink() == 0);
+        self.deleted.extend(left.map(|(_, table)| table).filter(is_deleted));
+        self.deleted.truncate(self.files_max);
+        let mut has_worked = self.free_some();
+        for (age, number) in newest.iter().rev().enumerate() {
+            if age < GROWING_MAX || !self.open.contains_key(number) {
+                has_worked |= self.sync_if_grown(*number).unwrap_or(false);
+            }
+        }
+        has_worked
+    }
+
+    fn sync_if_grown(&mut self, number: u64) -> std::io::Result<bool> {
+        let path = self.directory.join(number.to_string());
+        let bytes = fs::metadata(&path)?.len();
+        let has_grown = bytes >= self.open.get(&number).map_or(0, |table| table.bytes) + SYNC_BYTES;
+        if has_grown {
+            let file = File::options().write(true).open(path)?;
+            file.sync_data()?;
+            self.open.insert(number, Table { file, bytes });
+        }
+        Ok(has_grown)
+    }
+
+    fn free_some(&mut self) -> bool {
+        let all_bytes: u64 = self.deleted.iter().map(|table| table.bytes).sum();
+        let Some(mut table) = self.deleted.pop() else {
+            return false;
+        };
+        table.bytes = table.bytes.saturating_sub(FREED_BYTES_MIN.max(all_bytes / FREED_SHARE));
+        if table.bytes > 0 && table.file.set_len(table.bytes).is_ok() {
+            self.deleted.push(table);
+        }
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: u64 = 1024 * 1024;
+
+    fn create(tables: &Tables, name: &str, mib: u64) -> File {
+        let file = File::create(tables.directory.join(name)).unwrap();
+        file.set_len(mib * MIB).unwrap();
+        file
+    }
+
+    fn mib_of(file: &File) -> u64 {
+        file.metadata().unwrap().len() / MIB
+    }
+
+    #[test]
+    fn a_table_is_synced_while_it_grows_and_freed_in_steps() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut tables = Tables::new(directory.path().to_owned(), 2);
+        let file = create(&tables, "1", 0);
+        for mib in [1, 10] {
+            assert!(!tables.step());
+            file.set_len(mib * MIB).unwrap();
+            assert!(tables.step());
+        }
+        fs::remove_file(directory.path().join("1")).unwrap();
+        let steps = [(); 4].map(|()| (tables.step(), mib_of(&file)));
+        assert_eq!(steps, [(true, 6), (true, 2), (true, 2), (false, 2)]);
+    }
+
+    #[test]
+    fn a_table_with_any_name_is_never_shortened() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name| directory.path().join(name);
+        let mut tables = Tables::new(path(""), 2);
+        let [old, linked] = ["8", "9"].map(|name| create(&tables, name, 10));
+        tables.step();
+        fs::hard_link(path("9"), path("copy")).unwrap();
+        fs::remove_file(path("9")).unwrap();
+        let _newer = ["10", "11"].map(|name| create(&tables, name, 10));
+        while tables.step() {}
+        assert_eq!([&old, &linked].map(mib_of), [10, 10]);
+        assert!(tables.open.keys().eq(&[10, 11]));
+    }
+}
