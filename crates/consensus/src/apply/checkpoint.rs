@@ -27,8 +27,8 @@ use crate::types::{LogId, StoredMembership, TypeConfig};
 
 /// Longest time between two checkpoints while there are changes.
 const INTERVAL_MAX: Duration = Duration::from_secs(30);
-/// A mass delete that has paused for this long is written, so that the store can reclaim its rows.
-const MASS_DELETE_PAUSE: Duration = Duration::from_secs(3);
+/// A mass delete that has paused for this long is written, so that the store can reclaim its rows. A wait for the storage of a member is shorter.
+const MASS_DELETE_PAUSE: Duration = Duration::from_secs(7);
 /// Smallest growth of the log that starts a checkpoint, bytes.
 const LOG_BYTES_MIN: u64 = 1024 * 1024;
 /// Interval at which the growth of the log is checked.
@@ -68,9 +68,7 @@ pub async fn run(
                 // Repeated writes to a few topics fill the log but not the layer. This condition also limits the log
                 // that a restart replays.
                 let grown = log.counters().bytes - written_bytes >= log_bytes_between(log_keep_bytes);
-                // A delete also pauses to wait for compactions, which one more table would only delay.
-                let shrunk = !shared.store.is_behind()
-                    && shared.many_deleted_at.lock().take_if(|at| at.elapsed() >= MASS_DELETE_PAUSE).is_some();
+                let shrunk = shared.many_deleted_at.lock().take_if(|at| at.elapsed() >= MASS_DELETE_PAUSE).is_some();
                 if !grown && !shrunk && written_at.elapsed() < INTERVAL_MAX && !shared.fatal.is_stopping() {
                     continue;
                 }

@@ -17,6 +17,10 @@ const SHARE_MIN: f64 = 1.0 / 64.0;
 const COMPACTED_BYTES_PER_S: f64 = 200e6;
 /// The shortest wait, also after a write with many removals: more may follow.
 const WAIT_MIN: Duration = Duration::from_secs(8);
+/// Garbage counts as growing for this long, a little more than the longest time between two checkpoints. Meanwhile compactions are this
+/// many times rarer: a long mass delete would otherwise cause one after another, each for a small gain.
+const GROWING_TIME: Duration = Duration::from_secs(35);
+const GROWING_FACTOR: u32 = 16;
 /// No other compaction runs meanwhile. So a store is only quiet if it has received less than this, a few tables, during the wait.
 const QUIET_BYTES_MAX: u64 = 128 * 1024 * 1024;
 /// After N removals of one kind in a write, one in N divided by this is looked up.
@@ -125,7 +129,12 @@ impl Garbage {
                     .writes
                     .front()
                     .is_some_and(|(at, _)| now - *at < wait.max(WAIT_MIN));
-            !is_busy && now - self.since >= wait.max(WAIT_MIN) && now - self.grown_at >= WAIT_MIN
+            let distance = if now - self.grown_at < GROWING_TIME {
+                wait * GROWING_FACTOR
+            } else {
+                wait
+            };
+            !is_busy && now - self.since >= distance.max(WAIT_MIN) && now - self.grown_at >= WAIT_MIN
         };
         (bytes >= BYTES_MIN && share >= SHARE_MIN && is_quiet()).then_some(share)
     }
@@ -158,7 +167,27 @@ mod tests {
     #[test]
     fn less_garbage_waits_longer() {
         let waits = [2 * GB, GB, GB / 10, GB / 100].map(|bytes| due_after_s(&garbage(bytes)));
-        assert_eq!(waits, [Some(8), Some(10), Some(190), None]);
+        assert_eq!(waits, [Some(8), Some(35), Some(190), None]);
+    }
+
+    #[test]
+    fn growing_garbage_waits_longer() {
+        let mut garbage = garbage(GB / 4);
+        let mut due = (0..10_000).filter(|second| {
+            let now = garbage.since + Duration::from_secs(*second);
+            if second % 30 == 0 {
+                garbage.add(
+                    Removed {
+                        count: 1,
+                        bytes: BYTES_MIN,
+                    },
+                    0,
+                    now,
+                );
+            }
+            garbage.due_share(2 * GB, now).is_some()
+        });
+        assert!(due.next().is_some_and(|second| second > 600), "70 s without growth");
     }
 
     #[test]

@@ -15,11 +15,11 @@ use std::time::Duration;
 
 use fjall::Keyspace;
 
-/// A table is synced whenever it has grown by this much. Smaller tables are left alone.
-const SYNC_BYTES: u64 = 1024 * 1024;
-/// A step frees this much, or this fraction of all deleted tables if that is more.
-const FREED_BYTES_MIN: u64 = 4 * 1024 * 1024;
-const FREED_SHARE: u64 = 512;
+/// A table is synced whenever it has grown by this much, and a step frees as much. Smaller tables are left alone.
+const STEP_BYTES: u64 = 1024 * 1024;
+/// Deleted tables beyond this size, or beyond this fraction of the free space, are freed at once.
+const DELETED_BYTES_MAX: u64 = 4096 * STEP_BYTES;
+const FREE_SPACE_SHARE: u64 = 8;
 /// Only this many of the newest tables may still grow.
 const GROWING_MAX: usize = 8;
 /// The time between two steps. It doubles while they find no work.
@@ -105,7 +105,7 @@ impl Tables {
     fn sync_if_grown(&mut self, number: u64) -> std::io::Result<bool> {
         let path = self.directory.join(number.to_string());
         let bytes = fs::metadata(&path)?.len();
-        let has_grown = bytes >= self.open.get(&number).map_or(0, |table| table.bytes) + SYNC_BYTES;
+        let has_grown = bytes >= self.open.get(&number).map_or(0, |table| table.bytes) + STEP_BYTES;
         if has_grown {
             let file = File::options().write(true).open(path)?;
             file.sync_data()?;
@@ -119,8 +119,11 @@ impl Tables {
         let Some(mut table) = self.deleted.pop() else {
             return false;
         };
-        table.bytes = table.bytes.saturating_sub(FREED_BYTES_MIN.max(all_bytes / FREED_SHARE));
-        if table.bytes > 0 && table.file.set_len(table.bytes).is_ok() {
+        let free_bytes =
+            rustix::fs::fstatvfs(&table.file).map_or(0, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+        let may_wait = all_bytes <= DELETED_BYTES_MAX.min(free_bytes / FREE_SPACE_SHARE);
+        table.bytes = table.bytes.saturating_sub(STEP_BYTES);
+        if may_wait && table.bytes > 0 && table.file.set_len(table.bytes).is_ok() {
             self.deleted.push(table);
         }
         true
@@ -148,14 +151,24 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let mut tables = Tables::new(directory.path().to_owned(), 2);
         let file = create(&tables, "1", 0);
-        for mib in [1, 10] {
+        for mib in [1, 3] {
             assert!(!tables.step());
             file.set_len(mib * MIB).unwrap();
             assert!(tables.step());
         }
         fs::remove_file(directory.path().join("1")).unwrap();
         let steps = [(); 4].map(|()| (tables.step(), mib_of(&file)));
-        assert_eq!(steps, [(true, 6), (true, 2), (true, 2), (false, 2)]);
+        assert_eq!(steps, [(true, 2), (true, 1), (true, 1), (false, 1)]);
+    }
+
+    #[test]
+    fn too_much_is_freed_at_once() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut tables = Tables::new(directory.path().to_owned(), 2);
+        create(&tables, "1", DELETED_BYTES_MAX / MIB + 1);
+        tables.step();
+        fs::remove_file(directory.path().join("1")).unwrap();
+        assert!(tables.step() && tables.deleted.is_empty());
     }
 
     #[test]
