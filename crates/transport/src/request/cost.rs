@@ -18,8 +18,13 @@ const CHUNK_TOPICS: usize = 1_024;
 
 /// Searches the topics of the lists and deletes by filter of a branch, and lowers the limits of deletes to the work of one entry.
 pub(super) fn search_branch(branch: &mut [Step], snapshot: &StateSnapshot) -> Result<(), Failure> {
-    // A few filters examine fewer topics without the index, such as those that skip a subtree of long names.
-    search_with(branch, snapshot, Search::scan).or_else(|_| search_with(branch, snapshot, Search::scan_by_range))
+    match search_with(branch, snapshot, Search::scan) {
+        // A few filters examine fewer topics without the index, such as those that skip a subtree of long names.
+        Err(failure) if failure.0.kind() == Some(ProblemKind::PayloadTooLarge) => {
+            search_with(branch, snapshot, Search::scan_by_range)
+        }
+        searched => searched,
+    }
 }
 
 fn search_with(
