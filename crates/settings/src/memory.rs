@@ -49,7 +49,15 @@ mod tests {
 
     #[test]
     fn defaults_follow_the_memory_and_given_sizes_stay() {
-        for (memory_mib, expected_mib) in [(64, 4), (256, 9), (512, 27), (2048, 64), (3072, 96), (1 << 30, 128)] {
+        for (memory_mib, expected_mib) in [
+            (64, 4),
+            (256, 9),
+            (512, 27),
+            (1024, 64),
+            (2048, 64),
+            (3072, 96),
+            (1 << 30, 128),
+        ] {
             let mut values = Values::default();
             values.put(&keys::BLOCK_CACHE_BYTES, Value::Number(100 * MIB), Source::Environment);
             size_defaults(memory_mib * MIB, &mut values);

@@ -27,7 +27,8 @@ use crate::types::{LogId, StoredMembership, TypeConfig};
 
 /// Longest time between two checkpoints while there are changes.
 const INTERVAL_MAX: Duration = Duration::from_secs(30);
-/// A mass delete that has paused for this long is written, so that the store can reclaim its rows. A wait for the storage of a member is shorter.
+/// A mass delete that has paused for this long is written, so that the store can reclaim its rows.
+/// Longer than the five seconds for which one of its requests may wait for compaction.
 const MASS_DELETE_PAUSE: Duration = Duration::from_secs(7);
 /// Smallest growth of the log that starts a checkpoint, bytes.
 const LOG_BYTES_MIN: u64 = 1024 * 1024;

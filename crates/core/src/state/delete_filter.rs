@@ -86,7 +86,7 @@ impl StateSnapshot {
         let mut matches = self.positions(|reader| Matches::new(search, delete.found.as_deref(), reader))?;
         let (mut topics, mut count, mut kept, mut work) = (Vec::new(), 0, 0, 0);
         let mut is_complete = true;
-        // The topics that a part deletes, and those that it passes.
+        // The number of topics to delete within `PART_WORK`, and the same number with the kept ones.
         let (mut part_count, mut part_length) = (0, 0);
         while is_complete
             && let Some((topic, record)) =

@@ -1,4 +1,4 @@
-//! Lets the simulator interrupt batches, whose [work](super::work) is far too small for that.
+//! Lets the simulator force interruptions of batches. Its commands are too small to reach the limit of [work](super::work).
 
 use std::cell::Cell;
 

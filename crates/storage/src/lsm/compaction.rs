@@ -103,8 +103,7 @@ impl Compaction {
     pub(super) fn is_behind(&self) -> bool {
         let tables = self.uncompacted_tables.load(Ordering::Relaxed);
         let is_compacting = tables >= TABLES_PER_COMPACTION.into() || self.is_exclusive();
-        tables > UNCOMPACTED_TABLES_MANY
-            || is_compacting && self.hidden_bytes.load(Ordering::Relaxed) >= HIDDEN_BYTES_MANY
+        !self.write_delay().is_zero() || is_compacting && self.hidden_bytes.load(Ordering::Relaxed) >= HIDDEN_BYTES_MANY
     }
 
     /// Runs the next compaction that is due at `now`, and returns whether the tables have changed. No snapshot may be created for a

@@ -25,7 +25,7 @@ use crate::{IndexStores, StoreOpenError};
 /// Block cache of each index, bytes.
 const CACHE_BYTES: u64 = 32 * 1024 * 1024;
 
-/// Each index keeps at most this fraction of the limit of open files open, so that 64 take a thirty-second.
+/// Each index caches descriptors in this fraction of the limit of open files, so that 64 take a thirty-second.
 const FILES_SHARE: u64 = 2048;
 
 /// Ingestion does not wait for compaction. At this many uncompacted tables, the writer compacts them itself.

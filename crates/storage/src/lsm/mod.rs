@@ -234,7 +234,7 @@ fn cached_files(files_share: u64) -> usize {
     (files_max / files_share).clamp(10, 900) as usize
 }
 
-/// It keeps a quarter as many tables open as the database.
+/// Starts the thread for `lsm`. It keeps a quarter of [`cached_files`] open, and at most as many deleted tables.
 fn smoothing_of(lsm: &Keyspace, files_share: u64) -> Smoothing {
     Smoothing::start(lsm, cached_files(files_share).div_ceil(4))
 }
