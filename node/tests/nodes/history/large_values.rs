@@ -57,7 +57,9 @@ fn a_delete_by_filter_takes_several_requests_and_keeps_what_has_changed() {
     let mut client = fill(&cluster, 0);
     let since = get(&cluster, 0, "/v1/topics?filter=none")["revision"].clone();
     client.write("plant/03", "changed");
-    for (deleted, kept, more) in [(12, 1, true), (12, 2, true), (3, 2, false)] {
+    // Parts of 3 MiB, until the rest fits into one entry.
+    let parts = [1, 2, 2, 2, 2].map(|kept| (3, kept, true));
+    for (deleted, kept, more) in parts.into_iter().chain([(12, 2, false)]) {
         let answer = run(&cluster, &format!("delete --filter plant/+ --unchanged-since {since}"));
         assert!(
             answer["deleted"] == deleted && answer["kept"] == kept && answer["more"] == more,

@@ -221,16 +221,19 @@ fn a_build_continues_from_its_checkpoint_after_a_kill() {
     let cluster = Cluster::start(1, &[]);
     let node = endpoint(&cluster, 0);
     node.put_all((0..5_000).map(|number| format!("a/{number:04}")), "1");
-    // The first 40 records fill a checkpoint, and the others take long.
+    // The first 30 records fill a checkpoint, and those after the 40th take long.
     let map = "(doc, meta) => { if (meta.levels[1] < 40) for (let n = 0; n < 10; n++) emit(n, 'x'.repeat(60000)); else for (let n = 0; n < 5e5; n++); }";
     wait::until("the view", PATIENCE, || {
         (node.put_view("v", &json!({ "filter": "a/+", "map": map })).status == 201).then_some(())
     });
-    wait::until("progress", PATIENCE, || {
-        node.get(&path("v")).json()["progress"]["done"]
-            .as_u64()
-            .filter(|done| *done > 100)
-    });
+    // The build has a low priority, so on a busy machine each part gets its own time.
+    for records in 1..=36 {
+        wait::until("progress", PATIENCE, || {
+            node.get(&path("v")).json()["progress"]["done"]
+                .as_u64()
+                .filter(|done| *done >= records)
+        });
+    }
     cluster.kill(0);
     cluster.start_node(0);
     let resumed = wait::until("the build", PATIENCE, || {
