@@ -5,21 +5,39 @@ use std::time::Duration;
 
 use banyan_runtime::blocking;
 use banyan_storage::fatal::FatalError;
+use tokio::time::Instant;
 
 use super::state_machine::SharedState;
 
 /// Interval at which an idle store is checked for work.
 const INTERVAL: Duration = Duration::from_secs(1);
+/// Deleted rows are reclaimed after a mass delete, since that would copy all the topics that it has yet to delete. Deletes that go on for
+/// longer than this, such as steady expiry, are not waited for.
+const MASS_DELETE_TIME_MAX: Duration = Duration::from_secs(30 * 60);
 
 /// Compacts until the node stops.
 pub(crate) async fn run(shared: Arc<SharedState>) {
     let mut has_changed = false;
+    let mut calm_at = Instant::now();
     loop {
         if !has_changed {
             tokio::time::sleep(INTERVAL).await;
         }
-        let store = Arc::clone(&shared.store);
-        match blocking::run_in_background(move || store.compact()).await {
+        let is_deleting = shared.many_deleted_at.lock().is_some();
+        if !is_deleting {
+            calm_at = Instant::now();
+        }
+        let (store, must_wait) = (
+            Arc::clone(&shared.store),
+            is_deleting && calm_at.elapsed() < MASS_DELETE_TIME_MAX,
+        );
+        let compact = move || {
+            if must_wait {
+                store.expect_removals();
+            }
+            store.compact()
+        };
+        match blocking::run_in_background(compact).await {
             Ok(changed) => has_changed = changed,
             Err(error) => {
                 let reason = format!("the state store could not compact its files: {}", error.0);

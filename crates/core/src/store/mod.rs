@@ -112,6 +112,9 @@ pub trait Store: Send + Sync {
         Ok(false)
     }
 
+    /// Announces more removals: for some seconds, [`compact`](Self::compact) does not begin to reclaim the earlier ones.
+    fn expect_removals(&self) {}
+
     /// Lets later snapshots read the files that compactions have written, and deletes those that no snapshot reads. Must not run
     /// beside a write. Returns whether earlier snapshots should be replaced by new ones, which have the same contents.
     fn refresh(&self) -> bool {

@@ -85,6 +85,11 @@ impl Compaction {
         Ok(())
     }
 
+    /// See [`Store::expect_removals`](banyan_core::store::Store::expect_removals).
+    pub(super) fn expect_removals(&self) {
+        self.garbage.lock().expect_more(Instant::now());
+    }
+
     /// Whether a compaction of all tables is running. fjall's thread may be waiting for it, and then flushes no memtable.
     pub(super) fn is_exclusive(&self) -> bool {
         self.whole.is_locked()

@@ -18,7 +18,7 @@ const COMPACTED_BYTES_PER_S: f64 = 200e6;
 /// The shortest wait, also after a write with many removals: more may follow.
 const WAIT_MIN: Duration = Duration::from_secs(8);
 /// Garbage counts as growing for this long, a little more than the longest time between two checkpoints. Meanwhile compactions are this
-/// many times rarer: a long mass delete would otherwise cause one after another, each for a small gain.
+/// many times rarer: the removal of a large history would otherwise cause one after another, each for a small gain.
 const GROWING_TIME: Duration = Duration::from_secs(35);
 const GROWING_FACTOR: u32 = 16;
 /// No other compaction runs meanwhile. So a store is only quiet if it has received less than this, a few tables, during the wait.
@@ -67,7 +67,7 @@ pub(super) struct Garbage {
     removed: Removed,
     /// When the store was opened, or last compacted as a whole.
     since: Instant,
-    /// When a write last removed [`BYTES_MIN`].
+    /// When a write last removed [`BYTES_MIN`], or more removals were announced.
     grown_at: Instant,
     /// The time and size of the latest writes, oldest first: no more than reach [`QUIET_BYTES_MAX`].
     writes: VecDeque<(Instant, u64)>,
@@ -102,6 +102,11 @@ impl Garbage {
         {
             self.written_bytes -= oldest;
         }
+    }
+
+    /// Further removals are on their way.
+    pub(super) const fn expect_more(&mut self, now: Instant) {
+        self.grown_at = now;
     }
 
     /// The size of the rows that removals hide.
@@ -168,6 +173,13 @@ mod tests {
     fn less_garbage_waits_longer() {
         let waits = [2 * GB, GB, GB / 10, GB / 100].map(|bytes| due_after_s(&garbage(bytes)));
         assert_eq!(waits, [Some(8), Some(35), Some(190), None]);
+    }
+
+    #[test]
+    fn announced_removals_are_waited_for() {
+        let mut garbage = garbage(2 * GB);
+        garbage.expect_more(garbage.since + Duration::from_secs(300));
+        assert_eq!(due_after_s(&garbage), Some(308));
     }
 
     #[test]

@@ -287,6 +287,11 @@ impl Store for LsmStore {
         self.compact_at(Instant::now())
     }
 
+    fn expect_removals(&self) {
+        let compaction = Arc::clone(&self.current.read().compaction);
+        compaction.expect_removals();
+    }
+
     fn refresh(&self) -> bool {
         let contents = self.current.read().clone();
         let is_outdated = contents.snapshot.is_outdated(&contents.lsm);
