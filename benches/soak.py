@@ -3,8 +3,9 @@
 
     cargo build --release -p banyan-node -p banyan-bench && benches/soak.py --plot docs/soak.svg
 
-Devices report documents of 1 KiB, which have a history of the default size and a view. Beside them, three workers share
-jobs, values expire, sleeping devices return for a command, and readers use wildcards. Fails at any error or election.
+Devices report documents of 1 KiB, which have a history of the default size, and a view that is followed at each node.
+Beside them, three workers share jobs, values expire, sleeping devices return for a command, and readers use wildcards.
+Fails at any error or election.
 Needs mosquitto_sub, 8 GB of memory and 25 GB of disk.
 """
 
@@ -18,9 +19,12 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from cluster import MQTT, addresses, call, size, write
-from scale import NODES, Cluster, memory_mib, metric, publish, started
+from scale import NODES, Cluster, describe, memory_mib, metric, publish, started
 
 SAMPLE_S = 30
+BUILD_S_MAX = 1_800
+# This many fill a history of the default size.
+HISTORY_REPORTS = 900_000
 SLEEPERS, ALARMS = 1_000, 10
 REPORTS = "--prefix d --devices --documents --payload 1024 --scattered --warmup 0"
 
@@ -40,12 +44,12 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--bin", type=Path, default="target/release", help="where the programs are")
     parser.add_argument("--topics", type=int, default=3_000_000)
-    parser.add_argument("--rate", type=int, default=2_000, help="reports per second")
+    parser.add_argument("--rate", type=int, default=1_000, help="reports per second")
     parser.add_argument("--minutes", type=int, default=30, choices=range(2, 600), metavar="MINUTES")
     parser.add_argument("--plot", type=Path, help="an SVG file to write")
     options = parser.parse_args()
     with started(options.bin) as cluster:
-        check(write(options.bin, f"{REPORTS} --topics {options.topics} --count {options.topics} --inflight 64"))
+        prepare(options.bin, options.topics)
         samples = soak(cluster, f"{REPORTS} --topics {options.topics} --rate {options.rate}", options.minutes)
     for title, values in zip(TITLES, zip(*samples, strict=True), strict=True):
         quarters = [values[len(values) * at // 4 : len(values) * (at + 1) // 4] for at in range(4)]
@@ -54,23 +58,37 @@ def main() -> None:
         options.plot.write_text(plot(samples, options.minutes))
 
 
-def soak(cluster: Cluster, reports: str, minutes: int) -> list[Sample]:
+def prepare(programs: Path, topics: int) -> None:
+    """Fills the store and the history, and builds the view, so that the samples begin in a steady state."""
+    reports = f"{REPORTS} --topics {topics} --inflight 64"
+    check(write(programs, f"{reports} --count {topics}"))
     call("/v1/histories/reports?force=true", "PUT", {"filter": "d/#"})
+    check(writes := write(programs, f"{reports} --count {min(topics, HISTORY_REPORTS)}"))
+    print(f"the history is filled at full rate: {describe(writes)}", flush=True)
     call("/v1/views/sites", "PUT", {"filter": "d/+/state", "key": "$.site", "value": "$.value"})
+    deadline = time.monotonic() + BUILD_S_MAX
+    while any(node["state"] != "active" for node in call("/v1/views/sites")["nodes"]):
+        if time.monotonic() > deadline:
+            sys.exit(f"the view is not built: {call('/v1/views/sites')}")
+        time.sleep(1)
+
+
+def soak(cluster: Cluster, reports: str, minutes: int) -> list[Sample]:
     call("/v1/defaults/short", "PUT", {"expiry_s": 60})
     cluster.fleet(f"--devices {SLEEPERS}")
     term, samples = metric("banyan_raft_term"), []
     with ExitStack() as stack:
         for node in NODES:
-            worker = f"mosquitto_sub -p {MQTT + node} -V 5 -c -i worker-{node} -q 1 -t $share/workers/jobs/#".split()
-            stack.callback(subprocess.Popen(worker, stdout=subprocess.DEVNULL).kill)
+            for options in (f"-V 5 -c -i worker-{node} -q 1 -t $share/workers/jobs/#", "-t $view/sites/groups"):
+                subscriber = f"mosquitto_sub -p {MQTT + node} {options}".split()
+                stack.callback(subprocess.Popen(subscriber, stdout=subprocess.DEVNULL).kill)
         common = f"write --json --addresses {addresses()} --seconds {minutes * 120}"
         others = ("--prefix jobs --topics 1000 --rate 200", "--prefix short --topics 30000 --rate 200")
         loads = [stack.enter_context(cluster.beside(f"{common} {load}")) for load in (reports, *others)]
         for _ in range(minutes * 60 // SAMPLE_S):
             samples.append(sample(cluster))
             print(samples[-1], flush=True)
-        print(f"the view has {call('/v1/views/sites/rows?count=true')['count']:,} rows")
+        print(f"the view has {call('/v1/views/sites/rows?count=true&consistency=local')['count']:,} rows")
     for load in loads:
         check(load)
     print(f"{loads[0]['acknowledged']:,} reports, the slowest in {loads[0]['latency_us']['max'] / 1e6:.2f} s")
