@@ -33,8 +33,12 @@ const FOLLOWED_REST_MAX: Duration = Duration::from_millis(100);
 
 /// Changes in memory at which a checkpoint is written, bytes.
 const CHECKPOINT_BYTES: usize = 16 * 1024 * 1024;
-/// Longest time between checkpoints: the work that a crash can cost.
+/// Longest time between checkpoints of a small index: the work that a crash can cost.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(20);
+/// An index waits one more interval for every so many rows, up to a limit. A dozen checkpoints, however small, start a compaction that
+/// rewrites most of it.
+const ROWS_PER_INTERVAL: u64 = 250_000;
+const INTERVALS_MAX: u64 = 15;
 
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
@@ -246,8 +250,10 @@ impl Worker<'_> {
     }
 
     async fn save_if_due(&mut self) -> Result<(), IndexError> {
-        let is_due = self.indexer.lock().statistics().unsaved_bytes >= CHECKPOINT_BYTES
-            || self.saved_at.elapsed() >= CHECKPOINT_INTERVAL
+        let statistics = self.indexer.lock().statistics();
+        let intervals = INTERVALS_MAX.min(1 + statistics.rows / ROWS_PER_INTERVAL);
+        let is_due = statistics.unsaved_bytes >= CHECKPOINT_BYTES
+            || self.saved_at.elapsed() >= CHECKPOINT_INTERVAL * intervals as u32
             || simulation::is_triggered(FaultPoint::EarlyCheckpoint);
         if is_due && !self.indexer.lock().is_saved() {
             self.work(Indexer::checkpoint).await?;

@@ -12,14 +12,14 @@ use banyan_core::store::{
 };
 use bytes::Bytes;
 use fjall::config::PinningPolicy;
-use fjall::{Database, Keyspace, KeyspaceCreateOptions};
+use fjall::{Database, Keyspace};
 use lsm_tree::AbstractTree;
 use parking_lot::{Mutex, RwLock};
 
 use super::error::{opening_error, store_error};
 use super::smoothing::Smoothing;
 use super::snapshot::LsmSnapshot;
-use super::{compaction, ingest, open_database, smoothing_of};
+use super::{compaction, ingest, leveled_options, open_database, smoothing_of};
 use crate::{IndexStores, StoreOpenError};
 
 /// Block cache of each index, bytes.
@@ -56,7 +56,7 @@ impl OpenIndex {
         let database = open_database(directory, CACHE_BYTES, FILES_SHARE)?;
         let pinned = || PinningPolicy::all(true);
         let options = || {
-            KeyspaceCreateOptions::default()
+            leveled_options()
                 .filter_block_pinning_policy(pinned())
                 .index_block_pinning_policy(pinned())
         };
@@ -199,6 +199,22 @@ mod tests {
         let store = stores.open(path).expect("opens");
         let lsm = stores.open.lock()[path].lsm.clone();
         read_during_compaction(&*store, &lsm, || assert!(stores.bytes(path) > 0));
+    }
+
+    #[test]
+    fn a_few_checkpoints_do_not_rewrite_an_index() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let (stores, path) = (LsmIndexStores::default(), directory.path());
+        let store = stores.open(path).expect("opens");
+        let lsm = stores.open.lock()[path].lsm.clone();
+        for _ in 0..10 {
+            let rows = ["a", "z"].map(|key| (key.into(), Some("1".into())));
+            store.write(rows.to_vec()).expect("writes");
+            lsm.tree
+                .compact(lsm.config.compaction_strategy.clone(), 0)
+                .expect("compacts");
+        }
+        assert_eq!(lsm.tree.table_count(), 10);
     }
 
     #[test]

@@ -241,11 +241,13 @@ fn smoothing_of(lsm: &Keyspace, files_share: u64) -> Smoothing {
 
 /// Options for new contents. Existing contents keep the options that fjall has stored with them.
 fn state_options() -> KeyspaceCreateOptions {
-    let leveled = Leveled::default().with_l0_threshold(TABLES_PER_COMPACTION);
     // By default, new tables and the first level are not compressed. Under heavy writes they are several times the size of the state.
-    KeyspaceCreateOptions::default()
-        .compaction_strategy(Arc::new(leveled))
-        .data_block_compression_policy(CompressionPolicy::all(CompressionType::Lz4))
+    leveled_options().data_block_compression_policy(CompressionPolicy::all(CompressionType::Lz4))
+}
+
+fn leveled_options() -> KeyspaceCreateOptions {
+    let leveled = Leveled::default().with_l0_threshold(TABLES_PER_COMPACTION);
+    KeyspaceCreateOptions::default().compaction_strategy(Arc::new(leveled))
 }
 
 fn state_name(generation: u64) -> String {
