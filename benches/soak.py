@@ -88,7 +88,7 @@ def soak(cluster: Cluster, reports: str, minutes: int) -> list[Sample]:
         for _ in range(minutes * 60 // SAMPLE_S):
             samples.append(sample(cluster))
             print(samples[-1], flush=True)
-        print(f"the view has {call('/v1/views/sites/rows?count=true&consistency=local')['count']:,} rows")
+        print(f"the view has {call('/v1/views/sites/rows?count=true')['count']:,} rows")
     for load in loads:
         check(load)
     print(f"{loads[0]['acknowledged']:,} reports, the slowest in {loads[0]['latency_us']['max'] / 1e6:.2f} s")
