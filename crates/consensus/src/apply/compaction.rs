@@ -11,8 +11,8 @@ use super::state_machine::SharedState;
 
 /// Interval at which an idle store is checked for work.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// Deleted rows are reclaimed after a mass delete, since that would copy all the topics that it has yet to delete. Deletes that go on for
-/// longer than this, such as steady expiry, are not waited for.
+/// The longest time for which reclaiming deleted rows waits for a mass delete to end; steady expiry may never end. Reclaiming earlier
+/// would copy the topics that are about to be deleted.
 const MASS_DELETE_TIME_MAX: Duration = Duration::from_secs(30 * 60);
 
 /// Compacts until the node stops.

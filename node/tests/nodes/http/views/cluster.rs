@@ -221,7 +221,7 @@ fn a_build_continues_from_its_checkpoint_after_a_kill() {
     let cluster = Cluster::start(1, &[]);
     let node = endpoint(&cluster, 0);
     node.put_all((0..5_000).map(|number| format!("a/{number:04}")), "1");
-    // The first 30 records fill a checkpoint, and those after the 40th take long.
+    // The first 32 records fill a checkpoint, and those after the 40th take long.
     let map = "(doc, meta) => { if (meta.levels[1] < 40) for (let n = 0; n < 10; n++) emit(n, 'x'.repeat(60000)); else for (let n = 0; n < 5e5; n++); }";
     wait::until("the view", PATIENCE, || {
         (node.put_view("v", &json!({ "filter": "a/+", "map": map })).status == 201).then_some(())
