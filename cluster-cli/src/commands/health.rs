@@ -4,6 +4,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use banyan_api::cluster::{Alarm, ClusterStatus};
 use banyan_api::timestamp::format_utc;
+use banyan_runtime::clock::format_rough;
 use serde::Serialize;
 
 use super::concern::has_quorum;
@@ -107,7 +108,7 @@ fn print_kind(alarms: &[Alarm], now: Duration, output: &mut Output<'_>) -> Resul
             "  since  {} ({} ago)",
             // Without fractions of seconds.
             format_utc(since / 1_000_000 * 1_000_000).replace(".000000", ""),
-            rough(lasted)
+            format_rough(lasted.as_secs() * 1_000_000)
         ))?;
     }
     paragraph("         ", "  means  ", &first.meaning, output)?;
@@ -131,16 +132,6 @@ fn paragraph(indent: &str, label: &str, text: &str, output: &mut Output<'_>) -> 
         is_fresh = false;
     }
     output.line(&line)
-}
-
-/// Formats a time in its largest unit.
-fn rough(time: Duration) -> String {
-    match time.as_secs() {
-        seconds @ 0..=119 => format!("{seconds} s"),
-        seconds @ 120..=7_199 => format!("{} min", seconds / 60),
-        seconds @ 7_200..=172_799 => format!("{} h", seconds / 3_600),
-        seconds => format!("{} days", seconds / 86_400),
-    }
 }
 
 #[cfg(test)]

@@ -29,6 +29,7 @@ mod session;
 mod snapshot;
 mod status;
 mod sync;
+mod time;
 mod top;
 mod txn;
 mod view;
@@ -57,6 +58,9 @@ pub(crate) enum Command {
     /// Transfer the leadership
     #[command(subcommand)]
     Leader(leader::Leader),
+    /// Correct the cluster's time
+    #[command(subcommand)]
+    Time(time::Time),
     /// Show live activity of the nodes: q quits, s sorts, r reverses
     Top(top::Top),
     /// Print the payload of a topic; with -o json the whole record
@@ -158,6 +162,7 @@ impl Command {
             Self::Health => health::run(client, output),
             Self::Member(member) => member.run(client, output),
             Self::Leader(leader) => leader.run(client, output),
+            Self::Time(time) => time.run(client, output),
             Self::Top(top) => top.run(client),
             Self::Get(get) => get.run(client, output),
             Self::Put(put) => put.run(client, output),

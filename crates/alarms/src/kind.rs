@@ -1,7 +1,7 @@
 //! The kinds of alarms, with their meaning and remedy.
 
 use self::AlarmKind::{
-    ClockSkew, DiskSlow, DiskSpace, Divergence, InsecurePeers, Lagging, NetworkSlow, NoQuorum, OtherCluster,
+    ClockSkew, DiskSlow, DiskSpace, Divergence, InsecurePeers, Lagging, NetworkSlow, NoQuorum, OtherCluster, TimeAhead,
     Unreachable, ViewBehind, WritesRefused,
 };
 
@@ -22,6 +22,8 @@ pub enum AlarmKind {
     DiskSlow,
     /// The round trip between a node and a quorum is longer than the heartbeat and election timeouts allow.
     NetworkSlow,
+    /// The cluster's time is ahead of the clocks of its machines.
+    TimeAhead,
     /// A node's clock differs from those of the others.
     ClockSkew,
     /// A node has not applied entries that were committed several seconds ago.
@@ -36,7 +38,7 @@ pub enum AlarmKind {
 
 impl AlarmKind {
     /// Every kind.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         OtherCluster,
         NoQuorum,
         WritesRefused,
@@ -44,6 +46,7 @@ impl AlarmKind {
         DiskSpace,
         DiskSlow,
         NetworkSlow,
+        TimeAhead,
         ClockSkew,
         Lagging,
         Unreachable,
@@ -62,6 +65,7 @@ impl AlarmKind {
             DiskSpace => "disk-space",
             DiskSlow => "disk-slow",
             NetworkSlow => "network-slow",
+            TimeAhead => "time-ahead",
             ClockSkew => "clock-skew",
             Lagging => "lagging",
             Unreachable => "unreachable",
@@ -108,9 +112,13 @@ impl AlarmKind {
                 "The round trip between the node and a majority of the voters is too long for the heartbeat and \
                  election timeouts: leaders lose their lease or are not elected, and writes fail."
             }
+            TimeAhead => {
+                "The cluster's time is more than 5 s ahead of the clocks on which a majority of the voters agree: new \
+                 JWTs may count as expired, and writes with a correct timestamp lose against those without one."
+            }
             ClockSkew => {
-                "The node's clock differs by more than 5 s from most of the others: as leader it would write wrong \
-                 timestamps and expire data at the wrong time."
+                "The node's clock differs by more than 5 s from most of the others: the cluster's time follows \
+                 the majority, but this node checks certificates and dates its log by its own clock."
             }
             Lagging => {
                 "The node has not applied log entries that were committed several seconds ago: its clients wait \
@@ -163,6 +171,10 @@ impl AlarmKind {
                 "Check the network between the nodes. If they are far apart, remove heartbeat_ms, \
                  election_timeout_min_ms and election_timeout_max_ms from the settings of all nodes: the timeouts \
                  then adapt to the round trip."
+            }
+            TimeAhead => {
+                "Check the clocks of the machines. If they are right, run banyanctl time reset. Without that, the \
+                 cluster's time falls back by three minutes an hour."
             }
             ClockSkew => "Correct the clock and synchronize it with NTP or PTP; the alarm then clears by itself.",
             Lagging => {

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-/// Maximum accepted difference between clocks.
-const SKEW_MAX_US: i64 = 5_000_000;
+use banyan_consensus::time::CLOCKS_APART_MAX_US;
 
 /// Offset of another clock ahead of this node's, and the uncertainty of the measurement, microseconds.
 #[derive(Debug, Clone, Copy)]
@@ -26,7 +25,7 @@ impl Offset {
     }
 
     fn is_beyond(self) -> bool {
-        self.ahead_us.saturating_abs().saturating_sub(self.error_us) > SKEW_MAX_US
+        self.ahead_us.saturating_abs().saturating_sub(self.error_us) > CLOCKS_APART_MAX_US.cast_signed()
     }
 }
 

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_consensus::replica::ClusterMember;
-use banyan_peer::Lane;
+use banyan_consensus::time::CLOCKS_APART_MAX_US;
+use banyan_peer::{Lane, PeerError};
+use banyan_runtime::clock::format_rough;
 use banyan_storage::diverged;
 use banyan_storage::fatal::FatalError;
 use tokio::time::Instant;
@@ -17,7 +19,7 @@ use crate::skew::Offset;
 use crate::vitals::{DIVERGED, VITALS};
 use crate::{AlarmKind, Alarms, ReceivedStatus, STATUS_AGE_MAX, divergence, skew};
 
-/// Time limit for a member's answer.
+/// Time limit for the answer of a member nearby.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(900);
 /// A member without an answer for this long is unreachable.
 const UNREACHABLE_AFTER: Duration = Duration::from_secs(4);
@@ -31,6 +33,7 @@ pub(crate) struct StatusExchange {
     /// Time since which each silent member has not answered.
     silent: BTreeMap<u64, Instant>,
     skewed: Settled,
+    ahead: Settled,
 }
 
 impl StatusExchange {
@@ -40,13 +43,20 @@ impl StatusExchange {
             watched,
             silent: BTreeMap::new(),
             skewed: Settled::new(SKEW_AFTER, SKEW_AFTER),
+            ahead: Settled::new(SKEW_AFTER, Duration::ZERO),
         }
     }
 
     pub(crate) async fn run(mut self) {
         let mut tick = every(INTERVAL);
+        let mut leadership = self.watched.replica.follow_leadership();
         loop {
-            tick.tick().await;
+            tokio::select! {
+                biased;
+                _ = tick.tick() => {}
+                // The first leader after a start writes nothing until it has read the clocks.
+                Ok(()) = leadership.changed(), if self.watched.replica.agreed_time_us().is_none() => {}
+            }
             let members = self.watched.replica.members();
             let others: Vec<u64> = self.others(&members);
             let answers = futures_util::future::join_all(others.iter().map(|id| self.request_status(*id))).await;
@@ -56,6 +66,7 @@ impl StatusExchange {
             self.remove_former_members(&others);
             judge_room(&self.alarms, &self.watched.replica);
             self.judge_clock();
+            self.judge_time();
             self.judge_strangers();
             if self.judge_state(&members).await {
                 return;
@@ -68,36 +79,42 @@ impl StatusExchange {
         ids.filter(|id| *id != self.watched.replica.node_id()).collect()
     }
 
-    async fn request_status(&self, node_id: u64) -> Option<ReceivedStatus> {
+    async fn request_status(&self, node_id: u64) -> Result<ReceivedStatus, PeerError> {
         let (asked_us, asked_at) = (self.alarms.0.clock.now_us(), Instant::now());
         let peers = &self.watched.peers;
         // QoS 0 events are lost without an open connection: open it before the first event.
         let _ = peers.is_connected(node_id, Lane::Origin);
-        let vitals = VITALS.send(peers, node_id, &(), REQUEST_TIMEOUT).await.ok()?;
-        Some(ReceivedStatus {
+        let timeout = REQUEST_TIMEOUT + 2 * peers.round_trip(node_id).unwrap_or_default();
+        let vitals = VITALS.send(peers, node_id, &(), timeout).await?;
+        self.watched.replica.record_clock(node_id, vitals.now_us);
+        Ok(ReceivedStatus {
             at: Instant::now(),
             offset: Offset::new(asked_us, vitals.now_us, asked_at.elapsed()),
             vitals,
         })
     }
 
-    fn handle_status(&mut self, node_id: u64, answer: Option<ReceivedStatus>) {
+    fn handle_status(&mut self, node_id: u64, answer: Result<ReceivedStatus, PeerError>) {
         let now = Instant::now();
         if self.watched.peers.identity().ids().is_none() {
             // No request was sent: the founding reports the members that it waits for.
             return;
         }
-        if let Some(received) = answer {
-            self.silent.remove(&node_id);
-            self.alarms.0.received.lock().insert(node_id, received);
-            self.alarms.set(AlarmKind::Unreachable, node_id, None);
-            return;
-        }
+        let error = match answer {
+            Err(error) => error,
+            Ok(received) => {
+                self.silent.remove(&node_id);
+                self.alarms.0.received.lock().insert(node_id, received);
+                self.alarms.set(AlarmKind::Unreachable, node_id, None);
+                return;
+            }
+        };
         let silent = now - *self.silent.entry(node_id).or_insert(now);
         // The remedy for an unreachable member is to replace it, which is wrong for one that has the only copy of the data.
         let is_unreachable = silent >= UNREACHABLE_AFTER && !self.strangers().contains(&node_id);
         let own_id = self.alarms.0.node_id;
-        let detail = is_unreachable.then(|| format!("it has not answered node {own_id} for {} s", silent.as_secs()));
+        let detail =
+            is_unreachable.then(|| format!("it has not answered node {own_id} for {} s ({error})", silent.as_secs()));
         self.alarms.set(AlarmKind::Unreachable, node_id, detail);
     }
 
@@ -152,6 +169,17 @@ impl StatusExchange {
         let is_skewed = self.skewed.see(skew.is_some());
         let detail = is_skewed.then(|| skew.unwrap_or_else(|| "its clock differed until recently".to_owned()));
         self.alarms.set(AlarmKind::ClockSkew, self.alarms.0.node_id, detail);
+    }
+
+    fn judge_time(&mut self) {
+        let replica = &self.watched.replica;
+        let ahead_us = replica
+            .agreed_time_us()
+            .map_or(0, |agreed_us| replica.log_time_us().saturating_sub(agreed_us));
+        let is_ahead = self.ahead.see(ahead_us > CLOCKS_APART_MAX_US);
+        let detail =
+            is_ahead.then(|| format!("the cluster's time is {} ahead of its machines", format_rough(ahead_us)));
+        self.alarms.set(AlarmKind::TimeAhead, self.alarms.0.node_id, detail);
     }
 
     /// Compares states; returns whether this node has diverged and stops.

@@ -27,7 +27,7 @@ pub struct ClusterStatus {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Alarm {
     /// `no-quorum`, `writes-refused`, `divergence`, `disk-space`, `disk-slow`, `network-slow`, `clock-skew`, `lagging`,
-    /// `unreachable`, `insecure-peers`, `view-behind` or `other-cluster`; later versions may have more.
+    /// `unreachable`, `insecure-peers`, `view-behind`, `time-ahead` or `other-cluster`; later versions may have more.
     pub kind: String,
     /// The node that the alarm concerns.
     pub node_id: u64,
@@ -212,4 +212,15 @@ pub struct Member {
 pub struct Health {
     /// `ok`.
     pub status: String,
+}
+
+/// Answer to `POST /v1/cluster/time/reset`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct TimeReset {
+    /// Whether the request was only checked.
+    pub dry_run: bool,
+    /// The time of the cluster before the request, microseconds since the Unix epoch.
+    pub before: u64,
+    /// Its time afterwards: the same, unless it was ahead of the machines.
+    pub after: u64,
 }

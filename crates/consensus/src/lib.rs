@@ -6,6 +6,7 @@
 //! | [`log_store`] | openraft's log storage on our segment files |
 //! | [`apply`] | applies committed entries to the state, and writes its checkpoints |
 //! | [`leader`] | the entries that a leader proposes |
+//! | [`time`] | the time of the cluster, on which the voters' clocks agree |
 //! | [`timing`] | the time that openraft sees, and with it the start of elections |
 //! | [`log_hold`] | the log that is not purged while followers catch up |
 //! | [`snapshot`], [`unfinished`], [`network`] | messages and snapshots between nodes, on [`banyan_peer`] |
@@ -39,6 +40,7 @@ pub mod replica;
 pub mod requests;
 pub mod runtime;
 pub mod snapshot;
+pub mod time;
 pub mod timing;
 pub mod types;
 pub mod unfinished;

@@ -11,7 +11,7 @@ use crate::Replica;
 use crate::apply::state_machine::StateMachine;
 use crate::leader::intake::Submission;
 use crate::network::RaftServer;
-use crate::requests::{OPEN_ORIGIN, READ_INDEX};
+use crate::requests::{OPEN_ORIGIN, READ_INDEX, RESET_TIME};
 
 /// Encodes the body of [`BATCH`].
 #[must_use]
@@ -60,6 +60,9 @@ impl ReplicaRequests {
             kinds::OPEN_ORIGIN => OPEN_ORIGIN.answer(body, |nonce| {
                 replica.submit(Submission::OpenOrigin { node_id: from, nonce });
                 std::future::ready(Ok(()))
+            }),
+            kinds::RESET_TIME => RESET_TIME.answer(body, async move |dry_run| {
+                Ok(replica.reset_time_as_leader(dry_run).await)
             }),
             _ => self.raft.on_request(from, lane, kind, body),
         }

@@ -4,6 +4,8 @@ use banyan_peer::{Codec, Request, kinds};
 use openraft::raft::{AppendEntriesResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse};
 
 use crate::append_format::{AppendEntriesRequest, decode_append, encode_append};
+use crate::members::request::MemberRequestError;
+use crate::time::TimeReset;
 use crate::types::TypeConfig;
 
 pub(crate) const VOTE: Request<VoteRequest<TypeConfig>, VoteResponse<TypeConfig>> =
@@ -29,3 +31,7 @@ pub(crate) const READ_INDEX: Request<(), u64> = Request::new(kinds::READ_INDEX, 
 
 /// The body is the origin's nonce. The leader responds once it has submitted the opening.
 pub const OPEN_ORIGIN: Request<u64, ()> = Request::new(kinds::OPEN_ORIGIN, Codec::NUMBER, Codec::EMPTY);
+
+/// The body is whether it is a dry run.
+pub(crate) const RESET_TIME: Request<bool, Result<TimeReset, MemberRequestError>> =
+    Request::new(kinds::RESET_TIME, Codec::JSON, Codec::JSON);

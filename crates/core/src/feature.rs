@@ -41,7 +41,7 @@ pub const LEVELS: [LevelInfo; 5] = [
     LevelInfo {
         level: FeatureLevel(5),
         version: "0.4",
-        what: "the index of names; the work of each log entry is bounded, and filters are searched before the log",
+        what: "the index of names; the work of each log entry is bounded, and filters are searched before the log; log time can be set back",
     },
 ];
 
@@ -123,6 +123,9 @@ pub const HAS_NAMES: FeatureLevel = FeatureLevel(5);
 /// Apply counts its work, and leaves what exceeds [`ENTRY_WORK_MAX`](crate::limits::ENTRY_WORK_MAX) to later entries. Commands with a
 /// filter may contain the topics that their node has [found](crate::command::Found).
 pub const BOUNDS_WORK: FeatureLevel = FeatureLevel(5);
+
+/// Log time can be [set back](crate::command::Item::ResetTime), so stored times may be in the future.
+pub const RESETS_TIME: FeatureLevel = FeatureLevel(5);
 
 /// The changes of a level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -90,6 +90,8 @@ pub enum Bug {
     Overtrim,
     /// A revert replaces a change that its client has not seen.
     Clobber,
+    /// A term begins at the time of its leader's clock, and keeps that offset.
+    LeaderClock,
 }
 
 #[cfg(all(feature = "planted-bugs", not(debug_assertions)))]

@@ -59,6 +59,8 @@ kinds! {
     MEMBERS = 0x70,
     /// A node announces its address.
     ADDRESS = 0x71,
+    /// Requests the leader to set the cluster's time back.
+    RESET_TIME = 0x72,
 }
 
 kinds! {

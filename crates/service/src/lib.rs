@@ -287,9 +287,19 @@ impl Service {
         disks.map(|disk| disk.free_bytes).min()
     }
 
-    /// Wall-clock time, microseconds since the epoch.
+    /// The time on which the machines of the voters agree, or else that of this one, microseconds since the epoch.
     #[must_use]
     pub fn now_us(&self) -> u64 {
+        self.0
+            .layers
+            .replica
+            .agreed_time_us()
+            .unwrap_or_else(|| self.machine_time_us())
+    }
+
+    /// The time of this machine, microseconds since the epoch.
+    #[must_use]
+    pub fn machine_time_us(&self) -> u64 {
         self.0.layers.components.clock.now_us()
     }
 

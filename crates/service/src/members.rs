@@ -7,7 +7,9 @@ use banyan_consensus::Replica;
 use banyan_consensus::members::plan::MemberPlan;
 pub use banyan_consensus::members::plan::quorum;
 pub use banyan_consensus::members::request::{MemberRequest, MemberRequestError};
+use banyan_consensus::time::TimeReset;
 use banyan_core::command::MemberChange;
+use banyan_core::feature::RESETS_TIME;
 use banyan_core::limits::MEMBER_ADDRESS_BYTES_MAX;
 use banyan_peer::{Codec, Lane, PeerError, Peers, Request, kinds, wire};
 use banyan_runtime::random::Random;
@@ -148,6 +150,16 @@ impl Members {
             }
             tokio::time::sleep(AGAIN_AFTER).await;
         }
+    }
+
+    /// Sets the cluster's time back to the clocks of the voters, if it is ahead; with `dry_run` nothing changes.
+    ///
+    /// # Errors
+    /// As [`change`](Self::change).
+    pub async fn reset_time(&self, dry_run: bool) -> Result<TimeReset, MemberRequestError> {
+        let required = self.levels.require(RESETS_TIME, "a reset of the time").await;
+        required.map_err(|error| MemberRequestError::Unsafe(error.to_string()))?;
+        self.replica.reset_time(dry_run).await
     }
 
     /// A newly formed cluster reaches the level within moments.

@@ -113,6 +113,9 @@ impl Service {
             "1 if the node can serve writes and linearizable reads: it has contact with a quorum and does not lag.",
             u64::from(self.readiness().check().is_ok()),
         );
+        let help = "Lead of the cluster's time over the clock of this machine; negative if it is behind.";
+        let lead_us = self.log_time_us() as f64 - self.machine_time_us() as f64;
+        families.gauge_of("banyan_time_offset", Unit::Seconds, help, &[], lead_us / 1e6);
         let raised = self.alarms().own();
         for kind in AlarmKind::ALL {
             let is_raised = raised.iter().any(|alarm| alarm.kind == kind);

@@ -32,7 +32,7 @@ pub async fn follow_requests(service: Service, disk: Arc<dyn Disk>, data_dir: Pa
 /// Makes the user an administrator, and lifts whatever else keeps it out. Needs a quorum, and waits for it.
 async fn recover(service: &Service, request: &Request) {
     let name = Arc::from(request.user.as_str());
-    while service.now_us() < request.expires_at {
+    while service.machine_time_us() < request.expires_at {
         let former = service.authenticator().rules().directory().user(&name).cloned();
         let mut user = former.as_deref().map_or_else(User::default, User::clone);
         user.roles.insert(ADMIN.into());

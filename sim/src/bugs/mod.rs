@@ -708,6 +708,14 @@ pub const BUGS: &[PlantedBug] = &[
         budget: 20,
         needs: &[],
     },
+    PlantedBug {
+        id: "leader-clock",
+        planted_in: &[PlantedIn::Code(Bug::LeaderClock)],
+        what: "log time follows the clock of each new leader",
+        invariants: &["I-66"],
+        budget: 50,
+        needs: &[Class::ClockJump, Class::Pause],
+    },
 ];
 
 /// Finds a bug by its id.

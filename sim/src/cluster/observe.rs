@@ -13,8 +13,9 @@ use openraft::async_runtime::watch::WatchReceiver;
 use super::log::seen;
 use super::node::SimNode;
 use super::{Cluster, members};
+use crate::components::clock::EPOCH_US;
 use crate::history::{
-    DurableLog, FinalState, LogIdSeen, NodeObservation, ObservedValue, RulesSeen, Serial, SnapshotSeen, Time,
+    DurableLog, FinalState, LogIdSeen, NodeObservation, ObservedValue, RulesSeen, Serial, SnapshotSeen, Time, TimesSeen,
 };
 use crate::invariants::SYNC_ERRORS;
 
@@ -60,6 +61,10 @@ fn observe(node: &SimNode, at: Time) -> Option<NodeObservation> {
         topics_digest: Some(snapshot.topics_digest.as_u128()),
         membership: members::seen(&replica.raft().server_metrics().borrow_watched().membership_config),
         rules: Some(RulesSeen(replica.directory())),
+        times: node.log_time_us().map(|time_us| TimesSeen {
+            machine_us: node.clock().lead_us(at),
+            log_us: time_us as i64 - (EPOCH_US + at) as i64,
+        }),
         gauges: BTreeMap::from([
             ("tasks", node.task_count()),
             (SYNC_ERRORS, node.disk().counters().sync_errors),

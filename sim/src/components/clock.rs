@@ -54,6 +54,13 @@ impl SimClock {
         self.0.lock().stopped_at_us = None;
     }
 
+    /// How far it is ahead at simulated time `at_us`.
+    #[must_use]
+    pub fn lead_us(&self, at_us: u64) -> i64 {
+        let error = self.0.lock();
+        error.stopped_at_us.unwrap_or_else(|| error.shown(at_us)) as i64 - (EPOCH_US + at_us) as i64
+    }
+
     /// Removes all errors of the clock.
     pub fn repair(&self) {
         *self.0.lock() = Error::default();

@@ -54,7 +54,7 @@ impl Episode for Offset {
     }
 }
 
-/// A clock jumps by up to a day, or stops for a while.
+/// A clock jumps by up to a day, or stops for a while. Afterwards it is set in half of the cases.
 pub struct Jump;
 
 impl Episode for Jump {
@@ -94,5 +94,9 @@ impl Episode for Jump {
 
     fn end(&mut self, world: &mut World<'_>, id: u64) {
         world.cluster.nodes()[&id].clock().resume();
+        if world.random.random_bool(0.5) {
+            world.cluster.nodes()[&id].clock().repair();
+            world.cluster.note(format!("the clock of n{id} is set"));
+        }
     }
 }

@@ -32,7 +32,7 @@ pub use invariant::{Finished, Invariant, Violation};
 pub use limited::{LimitedList, Received, Reception, RuleChange, Sighting};
 pub use observation::{
     CommittedEntry, CommittedLog, DurableLog, FinalState, LogIdSeen, MembershipSeen, NodeObservation, Observation,
-    RulesSeen, RunSettings, SnapshotSeen, in_effect_from,
+    RulesSeen, RunSettings, SnapshotSeen, TimesSeen, in_effect_from,
 };
 pub use operation::{Answer, BLIND, Call, Condition, Consistency, KILLED, ObservedValue, Operation, Transport};
 pub use past::{CHART, ChartStep, Moment, PastAnswer, PastContent, PastItem, READINGS};

@@ -68,8 +68,19 @@ pub struct NodeObservation {
     pub membership: Option<MembershipSeen>,
     /// The rules that the node has applied; `None` if they are not available.
     pub rules: Option<RulesSeen>,
+    /// Its clock and its log time; `None` if they are not available.
+    pub times: Option<TimesSeen>,
     /// Sizes that must stay bounded, by name: tasks, queues, buffers. Empty if not available.
     pub gauges: BTreeMap<&'static str, u64>,
+}
+
+/// How far the times of a node are ahead of the correct one, microseconds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TimesSeen {
+    /// The clock of its machine.
+    pub machine_us: i64,
+    /// Its estimate of log time.
+    pub log_us: i64,
 }
 
 /// The users, roles and tokens of a node. Two are equal if they have the same revision.

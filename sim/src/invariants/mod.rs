@@ -53,6 +53,7 @@
 //! | I-63 | a node behind the purged log catches up | every moment, the end |
 //! | I-64 | queues, buffers and tasks stay bounded | every moment |
 //! | I-65 | a set of seeds has covered the expected events | [`coverage`] |
+//! | I-66 | with a majority of right clocks, log time is never ahead, and catches up | every moment, the end |
 //! | I-70 | rows and groups are what the definition makes of the state at their revision | history, the log |
 //! | I-71 | nodes return equal rows at equal revisions | history |
 //! | I-72 | a query of a view contains every write acknowledged before it | history |
@@ -121,6 +122,7 @@ mod i61_requests_answered;
 mod i62_convergence;
 mod i63_catch_up;
 mod i64_bounded;
+mod i66_right_time;
 mod i70_exact_rows;
 mod i71_equal_rows;
 mod i72_fresh_queries;
@@ -210,6 +212,7 @@ impl Checker {
             Box::new(i75_indexes_catch_up::IndexesCatchUp),
             Box::new(i73_copies_of_views::CopiesOfViews),
             Box::<i64_bounded::Bounded>::default(),
+            Box::<i66_right_time::RightTime>::default(),
         ];
         Self {
             invariants,

@@ -40,6 +40,7 @@ pub(super) fn node(node: u64, term: u64, index: u64) -> NodeObservation {
         topics_digest: Some(u128::from(index)),
         membership: None,
         rules: None,
+        times: None,
         gauges: BTreeMap::new(),
     }
 }

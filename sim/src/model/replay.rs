@@ -169,6 +169,7 @@ impl Replay {
                 | Item::TrimHistories
                 | Item::IndexNames
                 | Item::SweepPresence => {}
+                Item::ResetTime => unreachable!("no simulated operator resets the time"),
                 Item::RaiseLevel(level) => self.feature_level = self.feature_level.max(level),
             }
         }

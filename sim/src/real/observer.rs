@@ -101,6 +101,7 @@ fn observation(at: u64, node: u64, life: u32, status: &ClusterStatus, member: &M
         topics_digest: None,
         membership: None,
         rules: None,
+        times: None,
         gauges: std::collections::BTreeMap::new(),
     }
 }

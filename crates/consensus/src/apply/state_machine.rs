@@ -44,6 +44,7 @@ use crate::log_hold::LogHold;
 use crate::log_store::LogHandle;
 use crate::observe::ReplicaCounts;
 use crate::snapshot::SnapshotData;
+use crate::time::Reading;
 use crate::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig, last_index};
 use crate::unfinished::Unfinished;
 
@@ -61,6 +62,15 @@ pub struct Applied {
     pub log_time_us: u64,
     /// When this node first saw this log time.
     pub at: Instant,
+}
+
+impl Applied {
+    pub(crate) const fn time(&self) -> Reading {
+        Reading {
+            time_us: self.log_time_us,
+            at: self.at,
+        }
+    }
 }
 
 /// Notified of applied entries, in addition to the change ring: the origin, which answers its clients by them, and the

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use super::trim_pace::TrimPace;
 use crate::apply::state_machine::{SharedState, StateMachine};
+use crate::time::log_clock::LogClock;
 use crate::types::{NodeId, TypeConfig};
 
 /// Ticks in a row at which housekeeping yields to long entries.
@@ -42,6 +43,7 @@ pub struct Housekeeper {
     /// Log time at which the current round began.
     round_us: u64,
     trim_pace: TrimPace,
+    announces_time: bool,
 }
 
 impl Housekeeper {
@@ -60,14 +62,25 @@ impl Housekeeper {
             skipped_ticks: 0,
             round_us: 0,
             trim_pace: TrimPace::default(),
+            announces_time: false,
         }
     }
 
-    /// The commands due at log time `now_us`, for a leader elected at `led_since`; empty if there are none.
+    /// Makes the next round write an entry even if nothing is due, so that all nodes get the current log time.
+    pub(super) const fn announce_time(&mut self) {
+        self.announces_time = true;
+    }
+
+    /// The commands due at the time `now_us` of `clock`; empty if there are none.
     ///
     /// # Errors
     /// The state could not be read.
-    pub async fn due(&mut self, round: Round, now_us: u64, led_since: Instant) -> Result<EntryBuilder, StoreError> {
+    pub(super) async fn due(
+        &mut self,
+        round: Round,
+        now_us: u64,
+        clock: &LogClock,
+    ) -> Result<EntryBuilder, StoreError> {
         let mut entry = EntryBuilder::new();
         // While a long entry is applied, retry at the next tick. Transactions can keep the state lent all the time: then wait for it,
         // which ends because the leader proposes nothing meanwhile.
@@ -77,12 +90,13 @@ impl Housekeeper {
         }
         self.skipped_ticks = 0;
         let is_new = round == Round::New;
-        if is_new {
+        if is_new || now_us < self.round_us {
             self.round_us = now_us;
         }
         let now_us = self.round_us;
         let mut state = self.shared.state.lock().await;
-        if state.next_expiry_us(now_us)?.is_some() {
+        // Members of every version can apply this item.
+        if is_new && std::mem::take(&mut self.announces_time) || state.next_expiry_us(now_us)?.is_some() {
             entry.push_item(&Item::Expire {
                 limit: EXPIRY_CHUNK_TOPICS_MAX,
             });
@@ -116,7 +130,7 @@ impl Housekeeper {
                 limit: ASSIGN_CHUNK_MESSAGES_MAX,
             });
         }
-        if state.receipts_due(now_us, led_since.elapsed()) {
+        if state.receipts_due(now_us, clock.steady_since.elapsed()) {
             entry.push_item(&Item::DropReceipts {
                 limit: RECEIPT_CHUNK_MAX,
             });
@@ -133,7 +147,7 @@ impl Housekeeper {
         if state.names_due() {
             entry.push_item(&Item::IndexNames);
         }
-        self.lose_nodes(&state, led_since, &mut entry);
+        self.lose_nodes(&state, clock.led_since, &mut entry);
         Ok(entry)
     }
 

@@ -20,7 +20,6 @@ use banyan_core::command::{Batch, BatchId, EntryBuilder, Item, MemberChange};
 use banyan_core::feature::FeatureLevel;
 use banyan_core::limits::ENTRY_BYTES_TARGET;
 use banyan_core::planted::{Bug, planted};
-use banyan_runtime::clock::Clock;
 use banyan_runtime::gather;
 use banyan_storage::fatal::FatalError;
 use bytes::Bytes;
@@ -36,6 +35,9 @@ use super::feedback::PAUSE_MAX;
 use super::housekeeping::{Housekeeper, Round};
 use super::submissions::Queued;
 use crate::apply::state_machine::{SharedState, StateMachine};
+use crate::time::RESET_TIMEOUT;
+use crate::time::log_clock::LogClock;
+use crate::time::voter_clocks::{VoterClocks, VoterTime};
 use crate::types::{EntryData, NodeId, TypeConfig};
 
 /// Largest number of entries proposed but not yet applied by the leader; at this limit it takes no more submissions.
@@ -45,8 +47,8 @@ const ENTRIES_IN_FLIGHT_MAX: usize = 4;
 const GATHER_ROUNDS: usize = 8;
 /// Interval at which the leader checks for due housekeeping.
 const HOUSEKEEPING_INTERVAL: Duration = Duration::from_millis(200);
-/// How far log time may run ahead of, or behind, the leader's monotonic clock within a term, microseconds.
-const LOG_TIME_DRIFT_MAX_US: u64 = 1_000_000;
+/// Interval at which a leader checks whether the clocks of a majority have been read.
+const CLOCKS_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A request to write to the log.
 #[derive(Debug)]
@@ -76,6 +78,11 @@ pub enum Submission {
         /// Completed once the change is applied here; dropped if it was not written, or if that is unknown.
         written: oneshot::Sender<()>,
     },
+    /// Sets log time back to the time on which the voters agree. Dropped if there is none, or if this node is not the leader.
+    ResetTime {
+        /// As above.
+        written: oneshot::Sender<()>,
+    },
 }
 
 /// Notifies an origin that it must resend from its first unapplied batch.
@@ -85,10 +92,10 @@ type Leader = CommittedLeaderIdOf<TypeConfig>;
 type WriteOutcome = oneshot::Receiver<openraft::raft::ClientWriteResult<TypeConfig>>;
 
 /// Runs the intake of `raft` until the node stops.
-pub async fn run(
+pub(crate) async fn run(
     shared: Arc<SharedState>,
     raft: Raft<TypeConfig, StateMachine>,
-    clock: Arc<dyn Clock>,
+    clocks: Arc<VoterClocks>,
     mut submissions: mpsc::UnboundedReceiver<Queued>,
     reject: Reject,
     housekeeper: Housekeeper,
@@ -96,7 +103,7 @@ pub async fn run(
     let mut intake = Intake {
         shared,
         raft,
-        clock,
+        clocks,
         reject,
         housekeeper,
         term: None,
@@ -141,7 +148,7 @@ pub async fn run(
 struct Intake {
     shared: Arc<SharedState>,
     raft: Raft<TypeConfig, StateMachine>,
-    clock: Arc<dyn Clock>,
+    clocks: Arc<VoterClocks>,
     reject: Reject,
     housekeeper: Housekeeper,
     term: Option<Term>,
@@ -167,33 +174,6 @@ struct Expected {
     sequence: u64,
     /// The origin was notified of a gap and has not closed it yet.
     rejected: bool,
-}
-
-/// Log time within one term: wall time, kept close to the monotonic clock, never decreasing.
-struct LogClock {
-    start_us: u64,
-    start: Instant,
-    last_us: u64,
-}
-
-impl LogClock {
-    fn new(log_time_us: u64, wall_us: u64) -> Self {
-        let start_us = wall_us.max(log_time_us);
-        Self {
-            start_us,
-            start: Instant::now(),
-            last_us: start_us,
-        }
-    }
-
-    fn stamp(&mut self, wall_us: u64) -> u64 {
-        let elapsed_us = u64::try_from(self.start.elapsed().as_micros()).unwrap_or(u64::MAX);
-        let steady_us = self.start_us.saturating_add(elapsed_us);
-        let low = steady_us.saturating_sub(LOG_TIME_DRIFT_MAX_US);
-        let high = steady_us.saturating_add(LOG_TIME_DRIFT_MAX_US);
-        self.last_us = wall_us.clamp(low, high).max(self.last_us);
-        self.last_us
-    }
 }
 
 /// How to handle a batch.
@@ -267,8 +247,8 @@ struct WrittenEntry {
 struct Waiting {
     /// Origins whose batches are in the entry; empty for a housekeeping entry.
     origins: Vec<NodeId>,
-    /// Senders that confirm the membership changes in the entry.
-    members: Vec<oneshot::Sender<()>>,
+    /// Senders that confirm the requests of operators in the entry.
+    requests: Vec<oneshot::Sender<()>>,
 }
 
 async fn written(outcome: WriteOutcome, waiting: Waiting) -> WrittenEntry {
@@ -287,8 +267,7 @@ impl Intake {
                 self.term.as_ref().is_none_or(|former| former.leader.term < leader.term),
                 "this node leads in an earlier term again"
             );
-            let log_time_us = self.shared.applied.borrow().log_time_us;
-            let time = LogClock::new(log_time_us, self.clock.now_us());
+            let time = LogClock::new(self.shared.applied.borrow().time());
             self.term = Some(Term {
                 leader,
                 expected: BTreeMap::new(),
@@ -350,13 +329,14 @@ impl Intake {
                         Verdict::Reject => reject(from),
                     }
                 }
+                Submission::ResetTime { written } => self.reset_time(written).await,
                 Submission::RaiseLevel(level) => entry.push_item(&Item::RaiseLevel(level)),
                 Submission::OpenOrigin { node_id, nonce } => {
                     entry.push_item(&Item::OpenOrigin { node_id, nonce });
                 }
                 Submission::MemberChange { change, written } => {
                     entry.push_item(&Item::MemberChange(change));
-                    asking.members.push(written);
+                    asking.requests.push(written);
                 }
             }
             if entry.bytes() >= ENTRY_BYTES_TARGET {
@@ -382,7 +362,7 @@ impl Intake {
             self.housekeeping_continues_at = entry.applied.then(|| Instant::now() + pause);
         }
         if entry.applied {
-            for written in entry.waiting.members {
+            for written in entry.waiting.requests {
                 // The requester may have stopped waiting.
                 let _ = written.send(());
             }
@@ -416,17 +396,54 @@ impl Intake {
         }
     }
 
-    async fn propose(&mut self, entry: EntryBuilder, waiting: Waiting) {
-        assert!(!entry.is_empty(), "an empty entry would cost every member a sync");
-        let wall_us = self.clock.now_us();
-        let Some(term) = self.term.as_mut() else {
+    /// The time of the next entry; `None` if this node has never led.
+    async fn stamp(&mut self) -> Option<u64> {
+        // After a stop of the whole cluster, the log's time is as old as that stop, and this machine's may be wrong.
+        let mut voters = self.clocks.time();
+        while voters == VoterTime::Unknown && self.raft.as_leader().is_ok() {
+            tokio::time::sleep(CLOCKS_INTERVAL).await;
+            voters = self.clocks.time();
+        }
+        let applied = self.shared.applied.borrow().time();
+        Some(self.term.as_mut()?.time.stamp(applied, voters))
+    }
+
+    async fn reset_time(&mut self, written: oneshot::Sender<()>) {
+        let (Some(time_us), Some(term)) = (self.clocks.time().agreed_us(), &mut self.term) else {
             return;
         };
-        let data = EntryData(entry.finish(term.time.stamp(wall_us)));
+        term.time.set_back(time_us);
+        let mut entry = EntryBuilder::new();
+        entry.push_item(&Item::ResetTime);
+        self.append(
+            entry.finish(time_us),
+            Waiting {
+                origins: Vec::new(),
+                requests: vec![written],
+            },
+        )
+        .await;
+        // Until it is applied, a stamp would continue from the former time.
+        while let Ok(Some(entry)) = tokio::time::timeout(RESET_TIMEOUT, self.in_flight.next()).await {
+            self.on_written(entry);
+        }
+    }
+
+    async fn propose(&mut self, entry: EntryBuilder, waiting: Waiting) {
+        assert!(!entry.is_empty(), "an empty entry would cost every member a sync");
+        if let Some(time_us) = self.stamp().await {
+            self.append(entry.finish(time_us), waiting).await;
+        }
+    }
+
+    async fn append(&mut self, entry: Bytes, waiting: Waiting) {
+        let Some(term) = &self.term else {
+            return;
+        };
         let (responder, outcome) = ProgressResponder::complete_only();
         let proposed = self
             .raft
-            .write(data)
+            .write(EntryData(entry))
             .with_leader(term.leader)
             .responder(responder)
             .await;
@@ -441,15 +458,17 @@ impl Intake {
 
     async fn run_housekeeping(&mut self, round: Round) {
         self.housekeeping_continues_at = None;
-        if self.housekeeping_since.is_some() {
+        if self.housekeeping_since.is_some() || self.lead().is_none() {
             return;
         }
-        let wall_us = self.clock.now_us();
-        let Some(term) = self.lead() else {
+        let (Some(now_us), Some(Term { time, .. })) = (self.stamp().await, &self.term) else {
             return;
         };
-        let (now_us, led_since) = (term.time.stamp(wall_us), term.time.start);
-        match self.housekeeper.due(round, now_us, led_since).await {
+        let applied = self.shared.applied.borrow().time();
+        if self.in_flight.is_empty() && (self.clocks.take_has_returned() || time.differs_from(applied)) {
+            self.housekeeper.announce_time();
+        }
+        match self.housekeeper.due(round, now_us, time).await {
             Ok(entry) if entry.is_empty() => {}
             Ok(entry) => {
                 self.housekeeping_since = Some(Instant::now());
@@ -465,6 +484,7 @@ mod tests {
     use openraft::vote::RaftLeaderId;
 
     use super::*;
+    use crate::time::Reading;
 
     fn id(incarnation: u64, sequence: u64) -> BatchId {
         BatchId {
@@ -478,7 +498,10 @@ mod tests {
         Term {
             leader: Leader::new(1, 1),
             expected: BTreeMap::new(),
-            time: LogClock::new(0, 0),
+            time: LogClock::new(Reading {
+                time_us: 0,
+                at: Instant::now(),
+            }),
         }
     }
 
@@ -514,28 +537,5 @@ mod tests {
         assert_eq!(term.judge(id(1, 5), applied), Verdict::Take);
         assert_eq!(term.judge(id(2, FIRST_SEQUENCE), applied), Verdict::Take);
         assert_eq!(term.judge(id(1, 6), applied), Verdict::Drop);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn log_time_follows_the_wall_clock_but_neither_jumps_nor_steps_back() {
-        const SECOND_US: u64 = 1_000_000;
-        let mut time = LogClock::new(0, 100 * SECOND_US);
-        assert_eq!(time.stamp(100 * SECOND_US), 100 * SECOND_US);
-        tokio::time::advance(Duration::from_secs(10)).await;
-        assert_eq!(time.stamp(110 * SECOND_US + 5), 110 * SECOND_US + 5);
-        assert_eq!(
-            time.stamp(86_400 * SECOND_US),
-            111 * SECOND_US,
-            "at most a second ahead"
-        );
-        assert_eq!(time.stamp(50 * SECOND_US), 111 * SECOND_US, "never decreases");
-        tokio::time::advance(Duration::from_secs(10)).await;
-        assert_eq!(time.stamp(50 * SECOND_US), 119 * SECOND_US, "at most a second behind");
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn log_time_starts_at_the_later_of_the_log_and_the_wall_clock() {
-        assert_eq!(LogClock::new(500, 100).stamp(100), 500);
-        assert_eq!(LogClock::new(100, 500).stamp(500), 500);
     }
 }

@@ -19,7 +19,7 @@ impl TrimPace {
     /// Whether to wait longer, at log time `now_us` and with `message_bytes` stored.
     pub(crate) fn waits(&mut self, now_us: u64, message_bytes: u64) -> bool {
         let (began_us, began_bytes) = *self.began.get_or_insert((now_us, message_bytes));
-        now_us < began_us + WAIT_MAX_US && message_bytes < began_bytes + GROWTH_MAX
+        now_us.abs_diff(began_us) < WAIT_MAX_US && message_bytes < began_bytes + GROWTH_MAX
     }
 
     /// Ends the wait, because a `Trim` is proposed.

@@ -45,6 +45,7 @@ use crate::leader::submissions::Submissions;
 use crate::log_store::LogHandle;
 use crate::read_index::{ReadIndex, ReadIndexError};
 use crate::requests::READ_INDEX;
+use crate::time::voter_clocks::VoterClocks;
 use crate::timing::clock::RaftClock;
 use crate::timing::timings::Timings;
 use crate::types::{NodeId, TypeConfig};
@@ -66,6 +67,7 @@ pub struct Replica {
     pub(crate) peers: Peers,
     pub(crate) clock: Arc<RaftClock>,
     pub(crate) timings: Timings,
+    pub(crate) voter_clocks: Arc<VoterClocks>,
     ring: Arc<ChangeRing>,
     opened_revision: u64,
     restored_members: Option<Vec<ClusterMember>>,
@@ -178,14 +180,6 @@ impl Replica {
     #[must_use]
     pub fn follow_applied(&self) -> watch::Receiver<Applied> {
         self.shared.applied()
-    }
-
-    /// Estimate of the current log time: the time of the latest applied entry plus the time since it was applied.
-    #[must_use]
-    pub fn log_time_us(&self) -> u64 {
-        let applied = self.applied();
-        let since_us = u64::try_from(applied.at.elapsed().as_micros()).unwrap_or(u64::MAX);
-        applied.log_time_us.saturating_add(since_us)
     }
 
     /// The check for nodes that have lost their data.

@@ -35,6 +35,7 @@ use crate::leader::{intake, submissions};
 use crate::log_store::{LogHandle, LogStore};
 use crate::network::NetworkFactory;
 use crate::read_index::ReadIndex;
+use crate::time::voter_clocks::VoterClocks;
 use crate::timing::clock::RaftClock;
 use crate::timing::lost_leader::LostLeader;
 use crate::timing::paused_leader::PausedLeader;
@@ -180,13 +181,19 @@ impl Replica {
             .map_err(|error| ReplicaOpenError::Consensus(error.to_string()))?;
 
         let _ = raft_once.set(raft.clone());
+        let (members_sender, members) = watch::channel(members_of(&raft));
+        let voter_clocks = Arc::new(VoterClocks::new(
+            settings.node_id,
+            Arc::clone(&components.clock),
+            members.clone(),
+        ));
         let (submissions, submitted) = submissions::queue();
         tasks.spawn(
             "intake",
             intake::run(
                 Arc::clone(&shared),
                 raft.clone(),
-                Arc::clone(&components.clock),
+                Arc::clone(&voter_clocks),
                 submitted,
                 reject,
                 Housekeeper::new(
@@ -198,7 +205,6 @@ impl Replica {
             ),
         );
         let (leadership_sender, leadership) = watch::channel(leadership_of(&raft));
-        let (members_sender, members) = watch::channel(members_of(&raft));
         let counts = Arc::clone(&shared.counts);
         tasks.spawn(
             "leadership",
@@ -246,6 +252,7 @@ impl Replica {
             peers,
             clock,
             timings: settings.timings,
+            voter_clocks,
             ring,
             opened_revision,
             restored_members,

@@ -602,6 +602,7 @@ fn items_round_trip() {
         },
         Item::Assign { limit: 13 },
         Item::RaiseLevel(FeatureLevel::KNOWN),
+        Item::ResetTime,
         Item::MemberChange(MemberChange::IssueToken {
             token: [14; 32],
             lifetime_us: 15,

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::{Batch, MemberChange};
-use crate::feature::{FeatureLevel, HAS_HISTORY, HAS_NAMES, HAS_SYNC, HAS_TRANSACTIONS};
+use crate::feature::{FeatureLevel, HAS_HISTORY, HAS_NAMES, HAS_SYNC, HAS_TRANSACTIONS, RESETS_TIME};
 use crate::wire::{DecodeError, FieldReader, put_block};
 
 const VERSION: u8 = 1;
@@ -22,6 +22,7 @@ const TEND_DATABASES: u8 = 10;
 const TRIM_HISTORIES: u8 = 11;
 const SWEEP_PRESENCE: u8 = 12;
 const INDEX_NAMES: u8 = 13;
+const RESET_TIME: u8 = 14;
 const RAISE_LEVEL: u8 = 16;
 const MEMBER_CHANGE: u8 = 17;
 
@@ -83,6 +84,8 @@ pub enum Item {
     SweepPresence,
     /// Add some of the topics that are older than the index of names to it.
     IndexNames,
+    /// Set log time to the time of this entry, although that is earlier. The entry has no other item.
+    ResetTime,
     /// Drop the receipts of idempotency keys that are old enough.
     DropReceipts {
         /// Maximum number of receipts; capped at [`crate::limits::RECEIPT_CHUNK_MAX`].
@@ -107,6 +110,7 @@ impl Item {
             Self::TendDatabases => HAS_SYNC,
             Self::TrimHistories | Self::SweepPresence => HAS_HISTORY,
             Self::IndexNames => HAS_NAMES,
+            Self::ResetTime => RESETS_TIME,
             _ => FeatureLevel::FIRST,
         }
     }
@@ -167,6 +171,7 @@ impl EntryBuilder {
             Item::TrimHistories => self.push_body(TRIM_HISTORIES, |_| {}),
             Item::SweepPresence => self.push_body(SWEEP_PRESENCE, |_| {}),
             Item::IndexNames => self.push_body(INDEX_NAMES, |_| {}),
+            Item::ResetTime => self.push_body(RESET_TIME, |_| {}),
             Item::DropReceipts { limit } => {
                 self.push_body(DROP_RECEIPTS, |out| out.extend_from_slice(&limit.to_be_bytes()));
             }
@@ -296,6 +301,7 @@ impl Items<'_> {
             TRIM_HISTORIES => Item::TrimHistories,
             SWEEP_PRESENCE => Item::SweepPresence,
             INDEX_NAMES => Item::IndexNames,
+            RESET_TIME => Item::ResetTime,
             DROP_RECEIPTS => Item::DropReceipts { limit: body.u32()? },
             RAISE_LEVEL => {
                 let level = FeatureLevel::new(body.u16()?);

@@ -36,7 +36,7 @@ fn names_of(item: Item) -> Vec<&'static str> {
         Item::SweepPresence => "sweep of presence",
         Item::IndexNames => "indexing of names",
         Item::DropReceipts { .. } => "removal of receipts",
-        Item::RaiseLevel(_) | Item::MemberChange(_) => "change of the cluster",
+        Item::ResetTime | Item::RaiseLevel(_) | Item::MemberChange(_) => "change of the cluster",
     }]
 }
 

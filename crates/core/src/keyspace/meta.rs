@@ -75,7 +75,7 @@ pub struct Position {
     pub applied: Option<AppliedId>,
     /// Revision of the last change or event; 0 before the first.
     pub revision: u64,
-    /// Log time of the last applied entry, microseconds since the Unix epoch. Never steps back.
+    /// Log time of the last applied entry, microseconds since the Unix epoch. Only a reset lowers it.
     pub log_time_us: u64,
     /// Order-independent digest of topics, tombstones and origins (see [`crate::state::Digest`]).
     pub digest: u128,

@@ -50,7 +50,7 @@ pub enum ApplyError {
 }
 
 impl State {
-    /// Applies a committed entry. Log time becomes the maximum of its current value and the entry's time.
+    /// Applies a committed entry. Log time becomes the maximum of its current value and the entry's time, unless the entry resets it.
     ///
     /// The fields of changes are slices of `entry`, except records, which are copies.
     ///
@@ -60,7 +60,7 @@ impl State {
     /// # Panics
     /// If `id` is not the log index after the last applied one (0 for the first), or the entry breaks an invariant.
     pub fn apply(&mut self, id: AppliedId, entry: &Bytes) -> Result<Applied, ApplyError> {
-        let before = self.position;
+        let mut before = self.position;
         self.advance(id);
         let entry = Entry::parse(entry.clone())?;
         self.position.log_time_us = self.position.log_time_us.max(entry.time_us());
@@ -106,6 +106,10 @@ impl State {
                 Item::TrimHistories => self.trim_histories()?,
                 Item::SweepPresence => self.sweep_presence(&mut applied)?,
                 Item::IndexNames => self.index_names()?,
+                Item::ResetTime => {
+                    self.reset_time(entry.time_us());
+                    before.log_time_us = entry.time_us();
+                }
                 Item::RaiseLevel(level) => {
                     level.check(FeatureLevel::KNOWN)?;
                     self.position.feature_level = self.position.feature_level.max(level);

@@ -242,7 +242,7 @@ impl State {
     }
 
     fn is_long_ago(&self, time_us: u64) -> bool {
-        self.position.log_time_us.saturating_sub(time_us) >= self.tombstone_bounds.age_us
+        self.position.log_time_us.abs_diff(time_us) >= self.tombstone_bounds.age_us
     }
 
     /// The tombstone that the index has at `position`; `None` if the topic has changed since.

@@ -9,7 +9,7 @@
 //! The entry contains the log time, so all members compute the same revision, although each was restored separately.
 
 use super::{AppliedId, State};
-use crate::feature::RESTARTS_REVISIONS;
+use crate::feature::{RESETS_TIME, RESTARTS_REVISIONS};
 use crate::keyspace::group::RevisionGap;
 use crate::keyspace::meta::Position;
 
@@ -47,7 +47,11 @@ impl State {
             return;
         }
         let former = self.position.revision;
-        let revision = self.position.log_time_us.max(former + 1);
+        let revision = match self.position.log_time_us {
+            // The former cluster was restored too, and its time was set back since.
+            time_us if time_us <= former && self.position.feature_level >= RESETS_TIME => former + 1 + time_us / 1_000,
+            time_us => time_us.max(former + 1),
+        };
         self.position.revision = revision;
         self.position.compacted_revision = revision;
         self.restart_databases();

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
-use super::testing::{Harness, delete, delete_filter, put, topic};
+use super::testing::{Harness, START_US, delete, delete_filter, put, topic};
 use super::*;
 use crate::command::{ChangeHistory, Condition, Delete, EarlierValue, HistoryDefinition, Item, Operation, Put, Revert};
-use crate::keyspace::history::{Stamp, Version};
+use crate::keyspace::history::{History, Stamp, Version};
 use crate::keyspace::{KeyKind, Selection, TopicRecord};
 use crate::metadata::Metadata;
 use crate::position::MessagePosition;
@@ -99,7 +99,16 @@ proptest! {
         steps in prop::collection::vec((0..10_u8, 0..16_usize, 0..40_u64), 150),
         keep_changes in 20..200_u64,
     ) {
-        check_past(&steps, keep_changes);
+        check_past(&steps, keep_changes, &[]);
+    }
+
+    #[test]
+    fn the_past_survives_resets_of_the_time(
+        steps in prop::collection::vec((0..10_u8, 0..16_usize, 0..40_u64), 150),
+        keep_changes in 60..200_u64,
+        resets in prop::collection::vec(5..150_usize, 1..4),
+    ) {
+        check_past(&steps, keep_changes, &resets);
     }
 
     #[test]
@@ -114,7 +123,8 @@ proptest! {
     }
 }
 
-fn check_past(steps: &[(u8, usize, u64)], keep_changes: u64) {
+/// Log time is ahead for the five steps before each of `resets`.
+fn check_past(steps: &[(u8, usize, u64)], keep_changes: u64, resets: &[usize]) {
     let mut node = Harness::new();
     node.verifies = false;
     node.state.tombstone_bounds = TombstoneBounds {
@@ -128,8 +138,14 @@ fn check_past(steps: &[(u8, usize, u64)], keep_changes: u64) {
     ]);
     let is_kept = |topic: &TopicName| !["a/skip", "a!"].contains(&topic.as_str());
     let (mut states, mut log) = (BTreeMap::new(), Vec::new());
-    for step in steps {
-        node.now_us += 1_000_000;
+    for (at, step) in steps.iter().enumerate() {
+        let right_us = START_US + 1_000_000 * (at as u64 + 1);
+        if resets.contains(&at) {
+            node.now_us = right_us - 1;
+            node.items(&[Item::ResetTime]);
+        }
+        let is_ahead = resets.iter().any(|reset| (reset - 5..*reset).contains(&at));
+        node.now_us = right_us + u64::from(is_ahead) * 1_000_000_000;
         log.extend(
             random_step(&mut node, *step)
                 .changes
@@ -137,7 +153,7 @@ fn check_past(steps: &[(u8, usize, u64)], keep_changes: u64) {
                 .filter(|change| is_kept(&change.topic))
                 .map(Change::position),
         );
-        states.insert(node.state.log_time_us(), node.state.snapshot());
+        states.insert(right_us, node.state.snapshot());
     }
     let past = node.state.snapshot().past(None).unwrap();
     let horizon = past.horizon().revision;
@@ -146,7 +162,10 @@ fn check_past(steps: &[(u8, usize, u64)], keep_changes: u64) {
         let Ok(earlier) = past.as_of(then.revision) else {
             continue;
         };
-        let by_time = past.as_of(past.revision_at(*time_us).unwrap()).unwrap();
+        let by_time = match then.log_time_us == *time_us {
+            true => past.as_of(past.revision_at(*time_us).unwrap()).unwrap(),
+            false => earlier.clone(),
+        };
         for (text, direction, view) in [
             ("#", Direction::Ascending, &earlier),
             ("#", Direction::Descending, &by_time),
@@ -168,6 +187,9 @@ fn check_past(steps: &[(u8, usize, u64)], keep_changes: u64) {
     log.retain(|position| position.revision > horizon);
     assert_eq!(Vec::from_iter(feed.map(|version| version.stamp.position)), log);
     assert_eq!(past.now().full_digest().unwrap(), past.now().digest);
+    for history in past.now().histories().iter() {
+        assert_eq!(History::parse(&history.encode()).unwrap(), *history);
+    }
 }
 
 #[test]

@@ -26,6 +26,7 @@
 //! | `sync` | databases, and the revisions of their documents |
 //! | `history` | earlier values, and the state at an earlier revision |
 //! | `winner` | the newest timestamp wins: the exact rule |
+//! | `time_reset` | setting log time back, and its effect on stored times |
 //! | `expire` | the leader's housekeeping: expired values and old tombstones |
 //! | `rows` | a topic's row with its indexes, counts and digest |
 //! | `names` | the index of names |
@@ -127,6 +128,7 @@ mod session;
 mod shared;
 mod snapshot;
 mod sync;
+mod time_reset;
 mod topic_cache;
 mod transaction;
 mod trim;

@@ -10,15 +10,6 @@ use super::{ApplyError, Outcome, State};
 use crate::command::{Condition, Put};
 use crate::limits::TIMESTAMP_AHEAD_MAX_US;
 
-/// Compares a delete with `timestamp_us` to the topic's current state. `Equal`: it is the same delete.
-pub(super) fn compare_delete(timestamp_us: u64, current: &Current) -> Ordering {
-    match current {
-        Current::Missing => Ordering::Greater,
-        Current::Tombstone(tombstone) => timestamp_us.cmp(&tombstone.timestamp_us),
-        Current::Record(record) => timestamp_us.cmp(&record.head.timestamp_us).then(Ordering::Less),
-    }
-}
-
 /// The answer to a write or delete whose condition is met but whose timestamp is not the latest.
 pub(super) fn not_newer(order: Ordering, condition: Condition, current: &Current) -> Outcome {
     match (order, condition) {
@@ -40,6 +31,15 @@ pub(super) fn condition_failed(current: &Current) -> Outcome {
 }
 
 impl State {
+    /// Compares a delete with `timestamp_us` to the topic's current state. `Equal`: it is the same delete.
+    pub(super) fn compare_delete(&self, timestamp_us: u64, current: &Current) -> Ordering {
+        let by_time = Some(timestamp_us).cmp(&self.plausible_timestamp_us(current));
+        match current {
+            Current::Missing | Current::Tombstone(_) => by_time,
+            Current::Record(_) => by_time.then(Ordering::Less),
+        }
+    }
+
     /// Compares `put` with `timestamp_us` to `current`, the state of the topic with `key`. `Equal`: it is the same
     /// write.
     pub(super) fn compare_put(
@@ -49,13 +49,9 @@ impl State {
         key: &TopicKey,
         current: &Current,
     ) -> Result<Ordering, ApplyError> {
-        let by_time = match current {
-            Current::Missing => Ordering::Greater,
-            Current::Tombstone(tombstone) => timestamp_us.cmp(&tombstone.timestamp_us).then(Ordering::Greater),
-            Current::Record(record) => timestamp_us.cmp(&record.head.timestamp_us),
-        };
-        if by_time != Ordering::Equal {
-            return Ok(by_time);
+        let by_time = Some(timestamp_us).cmp(&self.plausible_timestamp_us(current));
+        if by_time != Ordering::Equal || !matches!(current, Current::Record(_)) {
+            return Ok(by_time.then(Ordering::Greater));
         }
         let record = self.record(key)?;
         let by_payload = put.payload[..].cmp(record.payload_bytes());
@@ -74,7 +70,9 @@ impl State {
 
     /// The timestamp for a write or delete without one: greater than every earlier one of the topic.
     pub(super) fn stamp(&self, current: &Current) -> u64 {
-        let after_latest = current.timestamp_us().map_or(0, |latest| latest.saturating_add(1));
+        let after_latest = self
+            .plausible_timestamp_us(current)
+            .map_or(0, |latest| latest.saturating_add(1));
         self.position.log_time_us.max(after_latest)
     }
 }

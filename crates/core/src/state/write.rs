@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use bytes::Bytes;
 
 use super::rows::{Current, TopicKey};
-use super::winner::{compare_delete, condition_failed, not_newer};
+use super::winner::{condition_failed, not_newer};
 use super::work::ROW_WORK;
 use super::{ApplyError, Change, ChangeKind, DeleteCause, Deletion, Outcome, State};
 use crate::command::{Delete, Event, Put};
@@ -162,7 +162,7 @@ impl State {
                 if let Some(refusal) = self.timestamp_ahead(timestamp_us) {
                     return Ok(refusal);
                 }
-                match compare_delete(timestamp_us, &current) {
+                match self.compare_delete(timestamp_us, &current) {
                     Ordering::Greater => timestamp_us,
                     order => {
                         let outcome = not_newer(order, delete.condition, &current);

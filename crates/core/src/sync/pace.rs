@@ -22,6 +22,13 @@ impl Pace {
         }
     }
 
+    /// Returns all credit if log time was set back to `now_us`.
+    pub fn follow_reset(&mut self, now_us: u64) {
+        if self.since_us > now_us {
+            *self = Self::default();
+        }
+    }
+
     /// Records a revision at `now_us`. One that could not wait leaves no debt.
     pub fn take(&mut self, now_us: u64, interval_us: u64) {
         match now_us.saturating_sub(self.since_us).checked_div(interval_us) {

@@ -219,6 +219,7 @@ const REQUESTS: &[Request] = &[
     to("DELETE", "/v1/cluster/members/{id}/drain").at("/v1/cluster/members/self/drain"),
     to("POST", "/v1/cluster/members/{id}/{action}").at("/v1/cluster/members/1/promote?dry_run=true"),
     to("POST", "/v1/cluster/leader").at("/v1/cluster/leader?dry_run=true"),
+    to("POST", "/v1/cluster/time/reset"),
     to("GET", "/v1/cluster/history"),
     to("GET", "/metrics"),
     to("GET", "/health/live"),

@@ -274,6 +274,14 @@ impl SimNode {
         server.service().readiness().check()
     }
 
+    /// Its estimate of log time, by the simulated clock.
+    #[must_use]
+    pub fn log_time_us(&self) -> Option<u64> {
+        let (server, runtime) = self.server().zip(self.runtime.lock().clone())?;
+        let _simulated_clock = runtime.enter();
+        Some(server.replica().log_time_us())
+    }
+
     /// Number of tasks in its process.
     #[must_use]
     pub fn task_count(&self) -> u64 {

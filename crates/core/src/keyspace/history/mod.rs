@@ -9,6 +9,7 @@
 //! ```text
 //! history  version 1 u8 | name | definition | id u64 | revision u64 | deleted u8 | trimmed position | horizon_us u64 | oldest_us u64
 //!          | changes u64 | bytes u64 | digest u128 | bound u8 | (from position | through u64)? | (after u64 | through u64)*
+//!          and only after a reset of the time: | unordered_through u64 | (revision u64 | time_us u64)*
 //! ```
 
 mod journal;
@@ -66,6 +67,10 @@ pub struct History {
     pub unswept: Option<(MessagePosition, u64)>,
     /// The revisions that restores have skipped.
     pub gaps: Vec<RevisionGap>,
+    /// Up to this revision, a version may have a lower timestamp than the one before it, because log time was set back.
+    pub unordered_through: u64,
+    /// The resets of log time since the horizon: the last revision before each, and the new time.
+    pub time_resets: Vec<(u64, u64)>,
 }
 
 /// A bound of a history.
@@ -98,6 +103,18 @@ impl History {
         self.trimmed_through.revision
     }
 
+    /// The log time of `change`, but not later than a reset that has followed. So these times never decrease.
+    #[must_use]
+    pub fn time_of(&self, change: &JournalChange) -> u64 {
+        let later = self
+            .time_resets
+            .iter()
+            .filter(|(revision, _)| change.stamp.position.revision <= *revision);
+        later
+            .map(|(_, time_us)| *time_us)
+            .fold(change.committed_at_us, u64::min)
+    }
+
     /// Its key.
     #[must_use]
     pub fn key(&self) -> Bytes {
@@ -124,6 +141,13 @@ impl History {
         self.gaps
             .iter()
             .for_each(|gap| put_numbers(out, &[gap.after, gap.through]));
+        if self.unordered_through > 0 {
+            put_numbers(out, &[self.unordered_through]);
+            put_count(out, self.time_resets.len());
+            self.time_resets
+                .iter()
+                .for_each(|&(revision, time_us)| put_numbers(out, &[revision, time_us]));
+        }
         Bytes::copy_from_slice(out)
     }
 
@@ -137,7 +161,7 @@ impl History {
             Some(HistoryBound::Bytes),
         ];
         read_versioned(value, VERSION, "history", |reader| {
-            Ok(Self {
+            let mut history = Self {
                 name: reader.text()?.into(),
                 definition: Arc::new(HistoryDefinition::decode(reader)?),
                 id: reader.u64()?,
@@ -157,7 +181,14 @@ impl History {
                         through: reader.u64()?,
                     })
                 })?,
-            })
+                unordered_through: 0,
+                time_resets: Vec::new(),
+            };
+            if !reader.is_at_end() {
+                history.unordered_through = reader.u64()?;
+                history.time_resets = reader.list(|reader| Ok((reader.u64()?, reader.u64()?)))?;
+            }
+            Ok(history)
         })
     }
 }

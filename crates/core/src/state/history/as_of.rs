@@ -122,10 +122,14 @@ impl AsOf {
     }
 
     /// Searches from the ceiling down, and then up. The timestamps of replaced values grow with their revisions, unless a tombstone
-    /// between them was dropped.
+    /// between them was dropped, or log time was set back.
     fn seek(&self, topic: &TopicName) -> Result<Option<Version>, StoreError> {
         let Some(ceiling) = self.ceiling else { return Ok(None) };
         let snapshot = &self.past.snapshot;
+        let is_ordered = self
+            .past
+            .history_of(topic)
+            .is_none_or(|history| history.unordered_through < history.horizon());
         for (stamps, direction) in [
             (Stamp::default()..ceiling, Direction::Descending),
             (ceiling..Stamp::END, Direction::Ascending),
@@ -139,7 +143,7 @@ impl AsOf {
                     Direction::Descending => snapshot.compacted_revision < replaced_by && replaced_by <= self.revision,
                     Direction::Ascending => version.revision() > self.revision,
                 };
-                if version.replaced_by.is_some_and(is_beyond) {
+                if is_ordered && version.replaced_by.is_some_and(is_beyond) {
                     break;
                 }
             }

@@ -98,6 +98,16 @@ impl Histories {
         self.change().iter_mut().for_each(|history| history.gaps.push(gap));
     }
 
+    /// Records that log time was set back to `time_us` after `revision`.
+    pub(super) fn reset_time(&mut self, revision: u64, time_us: u64) {
+        for history in self.change() {
+            history.horizon_us = history.horizon_us.min(time_us);
+            history.oldest_us = history.oldest_us.min(time_us);
+            history.unordered_through = revision;
+            history.time_resets.push((revision, time_us));
+        }
+    }
+
     fn check(&self, former: Option<&History>, new: &HistoryDefinition) -> Result<(), HistoryRefusal> {
         let overlaps = |other: &History| {
             other
@@ -220,6 +230,8 @@ fn new_history(name: &str, definition: HistoryDefinition, revision: u64, now_us:
         limited_by: None,
         unswept: None,
         gaps: Vec::new(),
+        unordered_through: 0,
+        time_resets: Vec::new(),
     }
 }
 

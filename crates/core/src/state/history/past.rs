@@ -212,7 +212,11 @@ impl Past {
                 .into_iter()
                 .flatten()
                 .filter(move |change| change.stamp.position > after);
-            later.map(Ok).chain(error.map(Err))
+            let dated = later.map(move |change| JournalChange {
+                committed_at_us: history.time_of(&change),
+                ..change
+            });
+            dated.map(Ok).chain(error.map(Err))
         })
     }
 

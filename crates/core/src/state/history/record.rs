@@ -27,6 +27,9 @@ impl State {
             return Ok(());
         };
         let version = version();
+        if current.timestamp_us() != self.plausible_timestamp_us(current) {
+            self.histories.change()[at].unordered_through = version.revision();
+        }
         let old = current.value_revision().map(|_| self.record(key)).transpose()?;
         let replaced = old.map(|record| Version {
             replaced_by: Some(version.revision()),

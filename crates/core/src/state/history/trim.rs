@@ -40,19 +40,20 @@ impl History {
 
     /// Moves the horizon past `oldest` if a bound is exceeded, and returns whether it did.
     fn move_horizon(&mut self, oldest: &JournalChange, now_us: u64) -> bool {
-        self.oldest_us = oldest.committed_at_us;
+        self.oldest_us = self.time_of(oldest);
         let Some(bound) = self.exceeded(now_us) else {
             return false;
         };
         let position = oldest.stamp.position;
         self.limited_by = Some(bound);
-        self.horizon_us = oldest.committed_at_us;
+        self.horizon_us = self.oldest_us;
         self.trimmed_through = if planted(Bug::Overtrim) {
             position.previous()
         } else {
             position
         };
         self.gaps.retain(|gap| gap.through > position.revision);
+        self.time_resets.retain(|(revision, _)| *revision >= position.revision);
         true
     }
 

@@ -89,19 +89,19 @@ impl State {
         self.replace_row(receipt_key(key.id), old, Some(row.into()));
     }
 
-    /// Whether a leader that was elected `led_for` ago should drop receipts at log time `now_us`.
+    /// Whether the leader should drop receipts at log time `now_us`.
     ///
-    /// Log time jumps at an election if the new leader's clock is ahead, which is just when clients repeat requests. So it
-    /// proves the age of a receipt only within a term. If room is short, it is trusted anyway.
+    /// Log time can leap at an election or when clocks are set, which is just when clients repeat requests. So it proves the age
+    /// of a receipt only as far as it has been `steady_for`. If room is short, it is trusted anyway.
     #[must_use]
-    pub fn receipts_due(&self, now_us: u64, led_for: Duration) -> bool {
+    pub fn receipts_due(&self, now_us: u64, steady_for: Duration) -> bool {
         let ReceiptTotals {
             count,
             bytes,
             oldest_us,
         } = self.receipts;
         let is_room_short = count > RECEIPTS_MAX / 10 * 9 || bytes > RECEIPT_BYTES_MAX / 10 * 9;
-        let is_trusted = is_room_short || led_for >= Duration::from_micros(RECEIPT_AGE_US);
+        let is_trusted = is_room_short || steady_for >= Duration::from_micros(RECEIPT_AGE_US);
         count > 0 && is_trusted && now_us.saturating_sub(oldest_us) >= RECEIPT_AGE_US
     }
 
@@ -112,7 +112,7 @@ impl State {
         let (lower, (_, upper)) = (receipt_age_key(old.oldest_us, 0), KeyKind::Receipt.range());
         let snapshot = self.layer.settled_snapshot();
         let now_us = self.position.log_time_us;
-        let is_recent = |time_us: u64| time_us.saturating_add(RECEIPT_AGE_US) > now_us;
+        let is_recent = |time_us: u64| time_us.abs_diff(now_us) < RECEIPT_AGE_US;
         left.oldest_us = now_us;
         for (visited, row) in (0..).zip(snapshot.range(&lower, Some(&upper), Direction::Ascending)) {
             let (age_key, empty) = row?;
@@ -121,7 +121,7 @@ impl State {
                 || visited >= limit.min(RECEIPT_CHUNK_MAX)
                 || old.bytes - left.bytes >= TRIM_CHUNK_BYTES_MAX as u64
             {
-                left.oldest_us = stored_at_us;
+                left.oldest_us = stored_at_us.min(now_us);
                 break;
             }
             let key = receipt_key(id);
@@ -137,6 +137,15 @@ impl State {
         }
         self.set_totals(left);
         Ok(())
+    }
+
+    /// Keeps `oldest_us` a lower bound, also for the receipts to come.
+    pub(super) fn reset_time_of_receipts(&mut self) {
+        let oldest_us = self.receipts.oldest_us.min(self.position.log_time_us);
+        self.set_totals(ReceiptTotals {
+            oldest_us,
+            ..self.receipts
+        });
     }
 
     fn set_totals(&mut self, totals: ReceiptTotals) {

@@ -49,8 +49,10 @@ fn the_revision_grows_though_log_time_is_behind_it() {
     node.run(put("a", "1"));
     node.restore();
     node.items(&[]);
-    assert_eq!((first, node.state.revision()), (START_US, START_US + 2));
-    assert_eq!(node.state.snapshot().compacted_revision, START_US + 2);
+    // It leaves room for the revisions that the former cluster has used since its backup.
+    let second = START_US + 2 + START_US / 1_000;
+    assert_eq!((first, node.state.revision()), (START_US, second));
+    assert_eq!(node.state.snapshot().compacted_revision, second);
 }
 
 #[test]

@@ -40,6 +40,7 @@ mod sessions_late;
 mod sessions_messages;
 mod sessions_wills;
 mod snapshots;
+mod time_reset;
 mod timestamps;
 mod topic_cache;
 mod transactions;

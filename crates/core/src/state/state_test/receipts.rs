@@ -7,7 +7,7 @@ use super::*;
 use crate::command::RequestKey;
 use crate::limits::{RECEIPT_AGE_US, RECEIPT_BYTES_MAX, RECEIPTS_MAX, SEQUENCE_WINDOW};
 
-fn keyed(id: u128, request: u128, operation: impl Into<Operation>) -> Command {
+pub(super) fn keyed(id: u128, request: u128, operation: impl Into<Operation>) -> Command {
     Command::from(operation.into()).with_key(Some(RequestKey {
         id,
         request,

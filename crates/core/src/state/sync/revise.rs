@@ -64,6 +64,7 @@ impl State {
         let current = self.current(&key)?;
         let (now_us, interval_us) = (self.log_time_us(), draft.database.settings.pace_us());
         let document = &mut draft.document;
+        document.pace.follow_reset(now_us);
         let is_behind = !matches!(current, Current::Missing) && document.is_behind(current.revision(), &draft.database);
         document.is_waiting = is_behind && urgency == Urgency::Paced && document.pace.next_us(interval_us) > now_us;
         if !is_behind || document.is_waiting {

@@ -109,8 +109,8 @@ impl State {
             return Ok(());
         }
         let timestamp_us = match draft.document.tree.winner().and_then(|leaf| leaf.rev.value_time_us()) {
-            Some(time_us) => current
-                .timestamp_us()
+            Some(time_us) => self
+                .plausible_timestamp_us(&current)
                 .map_or(time_us, |last_us| time_us.max(last_us + 1)),
             None => self.stamp(&current),
         };

@@ -5,6 +5,7 @@
 //! | `status` | the status of all members |
 //! | `members` | membership changes |
 //! | `drain` | draining a member before it stops |
+//! | `time` | setting the cluster's time back |
 //! | `health` | liveness and readiness |
 //! | `snapshot` | a backup as a stream |
 //! | `metrics` | metrics for Prometheus |
@@ -15,3 +16,4 @@ pub(super) mod members;
 pub(super) mod metrics;
 pub(super) mod snapshot;
 pub(super) mod status;
+pub(super) mod time;

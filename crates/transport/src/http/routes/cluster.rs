@@ -2,7 +2,7 @@
 
 use crate::http::console;
 use banyan_api::backlog::Backlogs;
-use banyan_api::cluster::{ClusterStatus, Health, Members, MembershipChange};
+use banyan_api::cluster::{ClusterStatus, Health, Members, MembershipChange, TimeReset};
 use banyan_api::drain::Drain;
 use banyan_api::group::Groups;
 use banyan_api::history::ClusterHistory;
@@ -12,7 +12,7 @@ use banyan_api::session::{Kicked, Session, Sessions};
 use super::parameters::{CONSISTENCY, CURSOR, DRY_RUN, REVISION, limit};
 use super::{ADMIN, DELETE, GET, MONITOR, OPERATE, OPTIONS, POST, Route, route};
 use crate::http::access::Needs::Nothing;
-use crate::http::cluster::{drain, health, members, metrics, snapshot, status};
+use crate::http::cluster::{drain, health, members, metrics, snapshot, status, time};
 use crate::http::connection::websocket;
 use crate::http::openapi::Values::{Between, Flag, Number, OneOf, Text};
 use crate::http::openapi::{self, Description, Parameter, anything, bytes, call, path, query, schema};
@@ -91,6 +91,10 @@ pub(super) fn members() -> Vec<Route> {
         query("with", Number, "For `replace`: the member that takes over."),
     ]);
     let lead = change("transfer_leader", "Transfer the leadership").with(&[query("to", Number, "The next leader.")]);
+    let reset = call("reset_time", "Set the time back to the clocks of the voters")
+        .with(&[DRY_RUN])
+        .returns::<TimeReset>()
+        .fails(&[UnsafeChange]);
     let mut routes = vec![
         route(GET, "/v1/cluster", MONITOR, status::get_status).is(status),
         route(GET, "/v1/cluster/history", MONITOR, status::get_history).is(history),
@@ -100,6 +104,7 @@ pub(super) fn members() -> Vec<Route> {
         route(DELETE, "/v1/cluster/members/{id}", OPERATE, members::remove).is(remove),
         route(POST, "/v1/cluster/members/{id}/{action}", OPERATE, members::act).is(act),
         route(POST, "/v1/cluster/leader", OPERATE, members::lead).is(lead),
+        route(POST, "/v1/cluster/time/reset", ADMIN, time::reset).is(reset),
     ];
     routes.extend(drains());
     routes

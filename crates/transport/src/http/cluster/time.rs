@@ -1,0 +1,24 @@
+//! `POST /v1/cluster/time/reset`: the way back for a cluster whose time is ahead of its machines.
+
+use axum::Json;
+use axum::http::Uri;
+use axum::response::IntoResponse;
+use banyan_api::cluster::TimeReset;
+use banyan_core::security::ClusterRight;
+
+use crate::http::access::Caller;
+use crate::http::extract::query::Query;
+use crate::http::respond::problem::Answer;
+
+/// Needs an administrator, because credentials that have expired too early become valid again.
+pub(crate) async fn reset(http: Caller, uri: Uri) -> Answer {
+    let dry_run = Query::parse(uri.query(), &["dry_run"])?.flag("dry_run", false)?;
+    http.require_latest(ClusterRight::Admin).await?;
+    let reset = http.service.members().reset_time(dry_run).await?;
+    Ok(Json(TimeReset {
+        dry_run,
+        before: reset.before_us,
+        after: reset.after_us,
+    })
+    .into_response())
+}
