@@ -141,6 +141,13 @@ impl Connection {
             (Verdict::Unavailable(detail), Answer::PubAck(_) | Answer::PubRec(_) | Answer::PubComp(_)) => {
                 return self.disconnect(ReasonCode::ServerBusy, &detail, out);
             }
+            // 3.1.1 has no negative acknowledgement. Without any, the client keeps the message and sends it again.
+            (Verdict::Refused(reason @ ReasonCode::QuotaExceeded, detail), Answer::PubAck(_) | Answer::PubRec(_))
+                if self.client.version == ProtocolVersion::V3 =>
+            {
+                self.counters.publishes_refused += 1;
+                return self.disconnect(reason, &detail, out);
+            }
             (Verdict::Refused(..) | Verdict::Unavailable(_), Answer::None) => {
                 self.counters.qos0_failed += 1;
                 Ack::default()

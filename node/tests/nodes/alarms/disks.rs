@@ -144,13 +144,12 @@ fn wait_for_no_alarm(node: &Node) {
 }
 
 /// With one of three disks low the cluster keeps working and raises an alarm. With two, writes are refused on every
-/// node (507, 0x97; 3.1.1 acknowledges and counts), while deletes and reads still work. Once there is enough space
+/// node (507, 0x97; 3.1.1 gets no acknowledgement), while deletes and reads still work. Once there is enough space
 /// again, writes resume without intervention.
 #[test]
 fn writes_refused_while_majority_of_disks_full() {
     let (nodes, disks) = cluster::<3>(|_| {});
     let mut client = nodes[0].client("writer");
-    let mut old_client = nodes[0].client_of(ProtocolVersion::V3, "old-writer");
     for topic in ["d/1", "d/2"] {
         client.write(topic, "before");
     }
@@ -180,8 +179,11 @@ fn writes_refused_while_majority_of_disks_full() {
     let (code, body) = nodes[1].put("/v1/topics/d/1", "refused");
     let problem: Problem = serde_json::from_str(&body).expect("a problem");
     assert_eq!((code, problem.kind.as_str()), (507, "/problems/insufficient-storage"));
-    let ack = old_client.publish(state("d/1", "refused")).expect("PUBACK");
-    assert_eq!(ack.reason, ReasonCode::Success);
+    for qos in [QoS::AtLeastOnce, QoS::ExactlyOnce] {
+        let mut old_client = nodes[0].client_of(ProtocolVersion::V3, "old-writer");
+        let answer = old_client.publish(message("d/1", "refused", qos, true));
+        assert!(answer.is_err(), "{answer:?}");
+    }
     client
         .publish_unacknowledged(message("d/1", "refused", QoS::AtMostOnce, true))
         .expect("sent");
