@@ -95,24 +95,22 @@ impl Reader {
         self.snapshot_of_this_cluster(deadline).await
     }
 
-    /// Returns a snapshot of the applied state. In a restored or recovered cluster it waits for the first entry: until then revisions
-    /// are those of the former cluster, and cursors of its readers would seem valid.
+    /// Returns a snapshot of the applied state, once that contains an entry of this cluster.
     async fn snapshot_of_this_cluster(&self, deadline: Instant) -> Result<StateSnapshot, ReadError> {
-        let snapshot = self.replica.snapshot();
-        if !snapshot.position().is_founding() {
-            return Ok(snapshot);
-        }
-        let mut applied = self.replica.follow_applied();
         loop {
             let snapshot = self.replica.snapshot();
-            if !snapshot.position().is_founding() {
+            let reason = if snapshot.position().is_founding() {
+                // Revisions are still those of the former cluster, and cursors of its readers would seem valid.
+                "this cluster was restored and has committed no entry yet: start a majority of its members"
+            } else if snapshot.log_time_us == 0 {
+                // It may be a member that has lost its disk.
+                "this node has no data of a cluster yet: use another node, or see /health/ready"
+            } else {
                 return Ok(snapshot);
-            }
-            if !matches!(tokio::time::timeout_at(deadline, applied.changed()).await, Ok(Ok(()))) {
-                let reason =
-                    "this cluster was restored and has committed no entry yet: start a majority of its members";
-                return Err(ReadError::Unavailable(reason.to_owned()));
-            }
+            };
+            let next = snapshot.applied.map_or(1, |applied| applied.index + 1);
+            let applied = tokio::time::timeout_at(deadline, self.replica.wait_applied(next)).await;
+            applied.map_err(|_| ReadError::Unavailable(reason.to_owned()))?;
         }
     }
 

@@ -122,6 +122,19 @@ fn assert_keeps_its_data(cluster: &Cluster, cluster_id: &str) {
 }
 
 #[test]
+fn node_without_data_answers_no_local_read() {
+    let cluster = Cluster::new(3, &[]);
+    cluster.spawn(0);
+    wait_for_reason(&cluster, 0, "has not answered");
+    for path in [
+        "/v1/topics/kept?consistency=local",
+        "/v1/cluster/snapshot?consistency=local",
+    ] {
+        assert_eq!(cluster.get(0, path).map(|(status, _)| status), Some(503), "{path}");
+    }
+}
+
+#[test]
 fn two_emptied_nodes_wait_for_the_third_and_are_refused() {
     for is_of_earlier_version in [false, true] {
         let (cluster, cluster_id) = stopped_cluster(is_of_earlier_version);

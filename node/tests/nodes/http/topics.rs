@@ -204,7 +204,7 @@ fn reads_report_their_freshness() {
 }
 
 #[test]
-fn only_local_reads_work_without_quorum() {
+fn only_the_status_works_before_the_first_quorum() {
     let node = Node::without_quorum();
     for path in ["/v1/topics/t", "/v1/topics", "/v1/changes", "/health/ready"] {
         let read = node.get(path);
@@ -226,9 +226,7 @@ fn only_local_reads_work_without_quorum() {
         write.is_problem(503, "unavailable");
         assert_eq!(write.header("retry-after"), Some("1"));
     }
-    node.get("/v1/topics/t?consistency=local")
-        .is_problem(404, "topic-not-found");
-    assert_eq!(node.get("/v1/topics?consistency=local").topics(), [""; 0]);
+    node.get("/v1/topics?consistency=local").is_problem(503, "unavailable");
     assert_eq!(node.get("/health/live").status, 200);
     assert_eq!(node.get("/v1/cluster").json()["leader"], serde_json::Value::Null);
 }
