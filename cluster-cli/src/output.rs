@@ -1,6 +1,7 @@
 //! Prints tables for people, JSON for programs.
 
 use std::io::Write;
+use std::path::Path;
 
 use banyan_runtime::escape;
 use clap::ValueEnum;
@@ -39,6 +40,11 @@ impl<'a> Output<'a> {
     /// On a terminal, everything that could control it is escaped. Pipes and files receive the exact bytes.
     pub(crate) const fn on_terminal(self, is_terminal: bool) -> Self {
         Self { is_terminal, ..self }
+    }
+
+    /// An output of the same format to another writer.
+    pub(crate) fn redirected<'b>(&self, writer: &'b mut dyn Write) -> Output<'b> {
+        Output::new(self.format, writer)
     }
 
     /// Whether the format is JSON.
@@ -195,6 +201,16 @@ pub(crate) fn printed(format: Format, print: impl FnOnce(&mut Output<'_>) -> Res
     let mut bytes = Vec::new();
     print(&mut Output::new(format, &mut bytes)).unwrap();
     String::from_utf8(bytes).unwrap()
+}
+
+/// Whether `path` is `-`, a pipe, a device, or a link such as `/dev/stdout`. A file must never take the place of these.
+pub(crate) fn is_stream(path: &Path) -> bool {
+    let is_special = path.metadata().is_ok_and(|found| !found.is_file() && !found.is_dir());
+    let is_descriptor = path.is_symlink()
+        && path
+            .parent()
+            .is_some_and(|folder| folder == Path::new("/dev") || folder == Path::new("/dev/fd"));
+    path == Path::new("-") || is_special || is_descriptor
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use super::format::FileFormat;
 use super::{Export, Progress};
 use crate::checkpoint::{Checkpoint, with_suffix};
 use crate::error::CliError;
-use crate::output::or_dash;
+use crate::output::{is_stream, or_dash};
 
 /// An incomplete export. Invariant: the checkpoint covers only bytes that are synced.
 pub(super) struct PartialFile {
@@ -29,7 +29,7 @@ impl PartialFile {
         export: &Export,
     ) -> Result<(Self, Progress), CliError> {
         let refused = |path: &Path, reason: &str| Err(CliError::Usage(format!("{} {reason}", path.display())));
-        if final_path.exists() && !final_path.is_file() {
+        if final_path.is_dir() || is_stream(final_path) {
             return refused(final_path, "is not a regular file: name one, or - for standard output");
         }
         if final_path.exists() && !export.overwrite {

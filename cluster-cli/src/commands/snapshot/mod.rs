@@ -1,9 +1,12 @@
 //! `banyanctl snapshot`: saves the whole state as a file, and restores a new cluster from it.
 
+mod destination;
 mod restore;
 mod save;
 mod series;
 mod verify;
+
+use std::path::{Path, PathBuf};
 
 use banyan_api::timestamp::format_utc;
 use banyan_backup::offline::Shortage;
@@ -35,6 +38,14 @@ impl Snapshot {
             Self::Verify(verify) => verify.run(output),
             Self::Restore(restore) => restore.run(output),
         }
+    }
+}
+
+/// The file of a snapshot to read: `-` is standard input, unless a file has that name.
+fn source(path: PathBuf) -> PathBuf {
+    match path == Path::new("-") && !path.exists() {
+        true => "/dev/stdin".into(),
+        false => path,
     }
 }
 
@@ -88,7 +99,7 @@ struct Summary {
 
 impl Summary {
     /// Summary of a completely read backup.
-    fn of<R: std::io::Read>(file: &std::path::Path, reader: &BackupReader<R>) -> Self {
+    fn of<R: std::io::Read>(file: &Path, reader: &BackupReader<R>) -> Self {
         let (header, sum): (&Header, _) = (reader.header(), reader.sum());
         Self {
             file: file.display().to_string(),

@@ -9,6 +9,7 @@ use banyan_runtime::files::private;
 use banyan_runtime::files::secret::{password_in, surprise_in};
 use banyan_settings::InitialMember;
 use clap::Args;
+use clap::builder::{PathBufValueParser, TypedValueParser};
 use serde::Serialize;
 
 use crate::complain;
@@ -19,7 +20,8 @@ use crate::progress::ProgressLine;
 /// Arguments of `snapshot restore`.
 #[derive(Debug, Args)]
 pub(crate) struct Restore {
-    /// The snapshot
+    /// The snapshot, or - for standard input
+    #[arg(value_parser = PathBufValueParser::new().map(super::source))]
     file: PathBuf,
     /// The node's data directory; it must be empty, or is created
     #[arg(long, value_name = "DIR")]

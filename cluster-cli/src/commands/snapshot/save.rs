@@ -1,28 +1,28 @@
 //! `banyanctl snapshot save`: a backup from a running cluster.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Read, Write};
 use std::num::NonZero;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Instant;
 
 use banyan_backup::{BackupError, BackupReader};
-use banyan_runtime::files::private;
 use clap::Args;
 use serde::Serialize;
 
+use super::destination::Destination;
 use super::{Summary, series};
 use crate::client::{Call, Client};
 use crate::commands::ReadOptions;
 use crate::complain;
 use crate::error::CliError;
-use crate::output::{Output, bytes_text, parse_bytes};
+use crate::output::{Output, bytes_text, is_stream, parse_bytes};
 use crate::progress::ProgressLine;
 
 /// Arguments of `snapshot save`.
 #[derive(Debug, Args)]
 pub(crate) struct Save {
-    /// The file to write, readable only by you; it is called FILE.part until it is complete
+    /// The file to write, readable only by you; it is called FILE.part until it is complete. With - or a pipe, the summary goes to standard error
     file: PathBuf,
     /// Maximum bytes per second, as in 500K, 32M or 1G; 0 for no limit [default: the node's limit]
     #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
@@ -53,15 +53,19 @@ struct Saved {
 
 impl Save {
     pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
+        match is_stream(&self.file) {
+            true if self.keep.is_some() => Err(CliError::Usage(
+                "--keep needs a directory, not a pipe or device".to_owned(),
+            )),
+            true => self.save(client, &mut output.redirected(&mut io::stderr())),
+            false => self.save(client, output),
+        }
+    }
+
+    fn save(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
         let file = self
             .keep
             .map_or_else(|| self.file.clone(), |_| series::next_file(&self.file));
-        if file.exists() && !self.overwrite {
-            let name = file.display();
-            return Err(CliError::Usage(format!(
-                "{name} exists already: choose another name, or replace it with --overwrite"
-            )));
-        }
         let call = Call {
             path: "/v1/cluster/snapshot",
             query: vec![
@@ -71,12 +75,12 @@ impl Save {
             ],
             ..Call::default()
         };
-        let part = Part::create(&file)?;
+        let destination = Destination::open(&file, self.overwrite)?;
         let incoming = client.send_for_stream(&call)?;
         let started = Instant::now();
         let tee = Tee {
             from: incoming,
-            to: &part.file,
+            to: &destination.file,
         };
         let reader = receive(tee).map_err(|error| match error {
             BackupError::Io(error) => {
@@ -88,7 +92,7 @@ impl Save {
         let summary = Summary::of(&file, &reader);
         let newer = reader.newer();
         drop(reader);
-        part.keep()?;
+        destination.keep()?;
         if let Some(newer) = newer {
             complain(&format_args!(
                 "warning: the snapshot is complete and its checksums are right, but verifying or restoring it {newer}"
@@ -148,51 +152,5 @@ impl<R: Read> Read for Tee<'_, R> {
             .write_all(&buffer[..count])
             .map_err(|error| io::Error::new(error.kind(), format!("cannot write the file: {error}")))?;
         Ok(count)
-    }
-}
-
-/// An incomplete file. Dropping it before [`keep`](Self::keep) removes it.
-struct Part {
-    file: File,
-    path: PathBuf,
-    goal: PathBuf,
-    is_kept: bool,
-}
-
-impl Part {
-    fn create(goal: &Path) -> Result<Self, CliError> {
-        let mut name = goal.as_os_str().to_owned();
-        name.push(".part");
-        let path = PathBuf::from(name);
-        let file = private::create(&path).map_err(|error| CliError::Failed(format!("{}: {error}", path.display())))?;
-        Ok(Self {
-            file,
-            path,
-            goal: goal.to_owned(),
-            is_kept: false,
-        })
-    }
-
-    /// Syncs the contents, then renames the file to its final name.
-    fn keep(mut self) -> Result<(), CliError> {
-        let directory = std::path::absolute(&self.goal)?;
-        let directory = directory.parent().unwrap_or(Path::new("/"));
-        let kept = self
-            .file
-            .sync_all()
-            .and_then(|()| fs::rename(&self.path, &self.goal))
-            .and_then(|()| File::open(directory)?.sync_all());
-        kept.map_err(|error| CliError::Failed(format!("{}: {error}", self.goal.display())))?;
-        self.is_kept = true;
-        Ok(())
-    }
-}
-
-impl Drop for Part {
-    fn drop(&mut self) {
-        if !self.is_kept {
-            // If it cannot be removed, `verify` reports it as truncated.
-            let _ = fs::remove_file(&self.path);
-        }
     }
 }

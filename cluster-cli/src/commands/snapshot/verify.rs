@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use banyan_backup::{BackupError, BackupReader};
 use banyan_runtime::files::packed::unpack;
 use clap::Args;
+use clap::builder::{PathBufValueParser, TypedValueParser};
 
 use super::Summary;
 use crate::error::CliError;
@@ -15,7 +16,8 @@ use crate::progress::ProgressLine;
 /// Arguments of `snapshot verify`.
 #[derive(Debug, Args)]
 pub(crate) struct Verify {
-    /// The snapshot
+    /// The snapshot, or - for standard input
+    #[arg(value_parser = PathBufValueParser::new().map(super::source))]
     file: PathBuf,
 }
 

@@ -5,6 +5,7 @@
 //! `banyan_backup::offline`.
 
 mod files;
+mod pipes;
 mod places;
 mod readers;
 
