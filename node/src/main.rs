@@ -27,7 +27,7 @@ use banyan_runtime::clock::SystemClock;
 use banyan_runtime::files::private;
 use banyan_runtime::net::Tcp;
 use banyan_runtime::random::{Random, SystemRandom};
-use banyan_runtime::{blocking, tasks};
+use banyan_runtime::{blocking, log_queue, tasks};
 use banyan_service::components::Components;
 use banyan_settings::{Settings, flags};
 use banyan_storage::data_dir::DataDir;
@@ -62,13 +62,11 @@ fn main() -> ExitCode {
         Some(("config", arguments)) => check_config(arguments),
         _ => run_node(&matches),
     };
-    match result {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => {
-            let _closed = writeln!(std::io::stderr(), "{}", failure.message);
-            ExitCode::from(failure.exit_code)
-        }
+    if let Err(failure) = &result {
+        log_queue::push(format!("{}\n", failure.message).as_bytes());
     }
+    log_queue::flush();
+    result.map_or_else(|failure| failure.exit_code.into(), |()| ExitCode::SUCCESS)
 }
 
 /// An error that ends the process.
@@ -215,6 +213,7 @@ fn run_node(matches: &ArgMatches) -> Result<(), Failure> {
 /// Replaces this process by a new start of `program`. It keeps its pid, so a supervisor sees no exit. Returns only if that fails.
 fn restart(program: &Path) -> Failure {
     tracing::info!("restarting with the same settings");
+    log_queue::flush();
     let error = std::process::Command::new(program)
         .args(std::env::args_os().skip(1))
         .exec();
@@ -248,6 +247,7 @@ fn watch_signals(shutdown: CancellationToken) -> std::io::Result<()> {
                 shutdown.cancel();
             }
         }
+        log_queue::flush();
         std::process::exit(1);
     });
     Ok(())
@@ -284,6 +284,7 @@ fn stop_on_panic() {
     std::panic::set_hook(Box::new(|panic| {
         let backtrace = std::backtrace::Backtrace::capture();
         tracing::error!(%panic, %backtrace, "panic; shutting down");
+        log_queue::flush();
         std::process::exit(1);
     }));
 }

@@ -14,6 +14,7 @@
 //! | [`metrics`] | counters, and their export to Prometheus |
 //! | [`trace`] | reports of single operations |
 //! | [`log_limit`] | a limit for repeated log lines |
+//! | [`log_queue`] | log lines on their way to standard error |
 //! | [`escape`] | clients' text in logs and terminals |
 
 pub mod blocking;
@@ -23,6 +24,7 @@ pub mod files;
 pub mod gather;
 pub mod leases;
 pub mod log_limit;
+pub mod log_queue;
 pub mod metrics;
 pub mod net;
 pub mod random;

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use banyan_alarms::AlarmKind;
 use banyan_consensus::observe::Observation;
 use banyan_origin::measure::{CommandResult, CommandSource};
+use banyan_runtime::log_queue;
 use banyan_runtime::metrics::families::Unit;
 use banyan_runtime::metrics::{Families, Gauge, process};
 
@@ -54,6 +55,8 @@ impl Service {
         families.gauge_of("banyan_state_layer", bytes, help, &[], seen.layer_bytes as f64);
         let help = "Recent changes kept in memory until they are dispatched to subscribers.";
         families.gauge_of("banyan_change_ring", bytes, help, &[], seen.ring_bytes as f64);
+        let help = "Log lines that were dropped because standard error was closed, full or not read.";
+        families.counter("banyan_log_lines_dropped", help, log_queue::dropped_count());
         process::gather(families, &self.0.settings.data_dir);
     }
 

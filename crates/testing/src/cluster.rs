@@ -234,7 +234,16 @@ impl Cluster {
         command
     }
 
-    fn spawn_command(&self, index: usize, mut command: Command) {
+    /// Starts node `index` with another standard error than its log file, and does not wait for it.
+    pub fn spawn_logging_to(&self, index: usize, stderr: Stdio) {
+        self.spawn_process(index, self.command(index), Some(stderr));
+    }
+
+    fn spawn_command(&self, index: usize, command: Command) {
+        self.spawn_process(index, command, None);
+    }
+
+    fn spawn_process(&self, index: usize, mut command: Command, stderr: Option<Stdio>) {
         let mut child = self.child(index);
         assert!(child.is_none(), "node {} runs already", self.id(index));
         let log = OpenOptions::new()
@@ -245,7 +254,7 @@ impl Cluster {
         let spawned = command
             .stdin(Stdio::piped()) // closes with this process, however that ends, and the node with it
             .stdout(log.try_clone().expect("a second handle of the log file"))
-            .stderr(log)
+            .stderr(stderr.unwrap_or_else(|| log.into()))
             .spawn();
         *child = Some(spawned.expect("the banyan program starts"));
     }

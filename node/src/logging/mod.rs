@@ -5,7 +5,7 @@ mod former_targets;
 
 use std::{fmt, io};
 
-use banyan_runtime::escape;
+use banyan_runtime::{escape, log_queue};
 use banyan_settings::LogFormat;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::field::RecordFields;
@@ -17,19 +17,16 @@ use tracing_subscriber::fmt::format::{DefaultFields, Writer};
 /// `filter` was validated with the settings; an invalid one logs from `info` up.
 pub fn start(format: LogFormat, filter: &str) {
     let filter = EnvFilter::try_new(former_targets::translate(filter)).unwrap_or_else(|_| EnvFilter::new("info"));
-    let builder = tracing_subscriber::fmt().with_env_filter(filter);
+    log_queue::start();
+    let builder = tracing_subscriber::fmt()
+        .with_env_filter(filter)
+        .with_writer(move || Lines(format));
     let _already_started = match format {
         LogFormat::Text => builder
-            .with_writer(io::stderr)
             .with_ansi(io::IsTerminal::is_terminal(&io::stderr()))
             .fmt_fields(EscapedFields)
             .try_init(),
-        LogFormat::Json => builder
-            .with_writer(|| EscapedJson)
-            .json()
-            .flatten_event(true)
-            .with_current_span(false)
-            .try_init(),
+        LogFormat::Json => builder.json().flatten_event(true).with_current_span(false).try_init(),
     };
 }
 
@@ -44,16 +41,20 @@ impl<'writer> FormatFields<'writer> for EscapedFields {
     }
 }
 
-/// Standard error for whole lines of JSON, whose encoder escapes only the characters below U+0020.
-struct EscapedJson;
+/// Queues whole lines.
+struct Lines(LogFormat);
 
-impl io::Write for EscapedJson {
+impl io::Write for Lines {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        io::stderr().write_all(escape::in_document(&String::from_utf8_lossy(line)).as_bytes())?;
+        match self.0 {
+            LogFormat::Text => log_queue::push(line),
+            // Its encoder escapes only the characters below U+0020.
+            LogFormat::Json => log_queue::push(escape::in_document(&String::from_utf8_lossy(line)).as_bytes()),
+        }
         Ok(line.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        io::stderr().flush()
+        Ok(())
     }
 }

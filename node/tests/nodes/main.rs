@@ -31,6 +31,7 @@ mod snapshot_catch_up;
 mod snapshot_restore;
 mod start;
 mod stock_clients;
+mod surroundings;
 mod three_parties;
 mod topic_cache;
 mod transfer;

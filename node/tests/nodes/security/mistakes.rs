@@ -127,6 +127,7 @@ fn no_secret_is_in_the_log() {
     for by in [By::Token(&token), By::Token("bnyn_a_WrongPassword7"), By::User("admin")] {
         let _ = Client::connect(cluster.mqtt(0), &login("c", by)).map(drop);
     }
+    assert!(cluster.stop(0).success());
     let log = cluster.log(0);
     assert!(log.contains("audit") && log.contains("security changed"), "{log}");
     for secret in [secret.as_str(), PASSWORD, "NewPassword7", "WrongPassword7", "$argon2id"] {
