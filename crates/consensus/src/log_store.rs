@@ -7,7 +7,7 @@
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use banyan_core::planted::{Bug, planted};
@@ -137,6 +137,12 @@ impl LogHandle {
     /// Duration of syncs in the last seconds; `None` if there was none.
     pub fn sync_latency(&self) -> Option<SyncLatency> {
         self.log.sync_latency()
+    }
+
+    /// See [`Log::files`].
+    #[must_use]
+    pub fn files(&self) -> Vec<PathBuf> {
+        self.log.files()
     }
 
     /// Durations of the log's operations.

@@ -15,6 +15,7 @@
 
 mod clients;
 mod enter;
+mod file_watch;
 mod files;
 mod first_administrator;
 mod founding;
@@ -40,6 +41,7 @@ use banyan_delivery::session::{Registry, TakeSnapshot, backlog, housekeeping};
 use banyan_mqtt::reason::ReasonCode;
 use banyan_origin::Origin;
 use banyan_peer::{ClusterIdentity, Peers};
+use banyan_runtime::simulation;
 use banyan_runtime::tasks::Tasks;
 use banyan_runtime::trace::Telemetry;
 use banyan_service::components::Components;
@@ -52,6 +54,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use self::clients::Serving;
+use self::file_watch::FileWatch;
 use self::founding::Founder;
 use self::listed::ListedNode;
 use self::listeners::{Addresses, ClientListeners, Listeners};
@@ -291,6 +294,10 @@ impl Connected {
             fatal: fatal.clone(),
         };
         layers.alarms.start(watched, &tasks);
+        if !simulation::is_active() {
+            let watch = FileWatch::new(Arc::clone(&layers.replica), settings.data_dir.clone());
+            tasks.spawn_finite(watch.run(fatal.clone()));
+        }
         let service = Service::new(
             service_settings(&settings, &listeners, first_password.is_some()),
             &layers,

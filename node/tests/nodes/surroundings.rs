@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::Write;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::{banyanctl, wait};
@@ -40,4 +40,23 @@ fn a_paused_reader_of_the_log_stops_nothing() {
     while writer.write(&[0; 64]).is_ok() {}
     writer.set_nonblocking(false).expect("a mode");
     assert!(serving_node(OwnedFd::from(writer)).stop(0).success());
+}
+
+#[test]
+fn a_node_stops_if_its_files_are_removed_or_replaced() {
+    for (script, reason) in [
+        ("rm log/*.log", ".log was removed"),
+        ("mv state elsewhere", "current was removed"),
+        ("cp log/vote copy && mv copy log/vote", "vote was replaced"),
+        (": > node-id", "node-id was truncated"),
+    ] {
+        let cluster = Cluster::start(1, &[]);
+        let ran = Command::new("sh")
+            .args(["-c", script])
+            .current_dir(cluster.data_dir(0))
+            .status();
+        assert!(ran.expect("a shell").success(), "{script}");
+        assert_eq!(cluster.wait_for_end(0).code(), Some(3), "{script}");
+        assert!(cluster.log(0).contains(reason), "{script}");
+    }
 }

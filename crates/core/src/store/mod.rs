@@ -18,6 +18,7 @@ mod sorted;
 mod strips;
 mod unsorted;
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -129,6 +130,11 @@ pub trait Store: Send + Sync {
     /// Whether a mass delete should wait for compaction. Does not block.
     fn is_behind(&self) -> bool {
         false
+    }
+
+    /// Files that the current contents need.
+    fn files(&self) -> Vec<PathBuf> {
+        Vec::new()
     }
 
     /// The failure of a background thread of the store, if any. Calls that depend on this thread may never return.

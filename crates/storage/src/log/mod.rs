@@ -390,6 +390,19 @@ impl Log {
         self.shared.syncs.read()
     }
 
+    /// The files that the next start needs. The log keeps them open, and never shortens or replaces one while it is listed here.
+    pub fn files(&self) -> Vec<PathBuf> {
+        let state = self.shared.state.lock();
+        let segments = state
+            .index
+            .segments
+            .iter()
+            .map(|segment| segment::path(&self.dir, segment.number));
+        segments
+            .chain([vote::NAME, mark::NAME].map(|name| self.dir.join(name)))
+            .collect()
+    }
+
     /// Durations of the log's operations.
     pub fn times(&self) -> LogTimes {
         self.shared.counters.times()

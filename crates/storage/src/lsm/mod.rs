@@ -22,7 +22,7 @@ mod snapshot;
 mod torn;
 mod workers;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -309,6 +309,11 @@ impl Store for LsmStore {
 
     fn is_behind(&self) -> bool {
         self.current.read().compaction.is_behind()
+    }
+
+    fn files(&self) -> Vec<PathBuf> {
+        let lsm = self.current.read().lsm.clone();
+        snapshot::files(&lsm)
     }
 
     fn begin_replacement(&self) -> Result<Box<dyn Replacement>, StoreError> {

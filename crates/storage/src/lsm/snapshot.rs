@@ -5,6 +5,7 @@
 //! So the writer resolves the list once after each write, and reads use that list through `lsm_tree`, the library beneath fjall.
 
 use std::ops::Bound;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use banyan_core::store::{Direction, RangeIter, StoreError, StoreSnapshot};
@@ -92,6 +93,13 @@ pub(super) fn uncompressed_bytes(lsm: &Keyspace) -> u64 {
             .max(table.metadata.data_block_count * BLOCK_BYTES)
     };
     lsm.tree.current_version().iter_tables().map(bytes).sum()
+}
+
+/// The current tables of `lsm`, and the file that leads to their list.
+pub(super) fn files(lsm: &Keyspace) -> Vec<PathBuf> {
+    let version = lsm.tree.current_version();
+    let tables = version.iter_tables().map(|table| table.path.to_path_buf());
+    tables.chain([lsm.path().join("current")]).collect()
 }
 
 /// Searches `memtable`, then the current tables of `lsm` from new to old. Unlike a scan, this skips most tables by their filters.
