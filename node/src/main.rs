@@ -160,7 +160,11 @@ fn run_node(matches: &ArgMatches) -> Result<(), Failure> {
     private::from_now_on();
     let data_dir =
         DataDir::open(draft.data_dir(), draft.node_id()).map_err(|error| Failure::new(error.exit_code(), error))?;
-    let settings = draft.with_node_id(data_dir.node_id().unwrap_or(Settings::NO_NODE_ID));
+    let given_id = draft.node_id().unwrap_or(Settings::NO_NODE_ID);
+    let mut settings = draft.with_node_id(given_id);
+    if server::stored_id_counts(&settings, &SystemDisk) {
+        settings.node_id = data_dir.node_id().unwrap_or(given_id);
+    }
     let components = Components {
         clock: Arc::new(SystemClock),
         random: Arc::new(SystemRandom),

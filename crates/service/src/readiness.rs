@@ -157,7 +157,16 @@ impl Readiness {
             return Err("this node lags behind the cluster".to_owned());
         }
         if self.authenticator.is_waiting() {
-            return Err("the first administrator (`admin_password_file`) does not exist yet".to_owned());
+            let members = self.replica.members();
+            let absent = members
+                .iter()
+                .find(|member| self.alarms.vitals_of(member.node_id).is_none());
+            let because = absent.map_or_else(String::new, |member| {
+                format!(": that needs all members, and node {} does not answer", member.node_id)
+            });
+            return Err(format!(
+                "the first administrator (`admin_password_file`) does not exist yet{because}"
+            ));
         }
         Ok(())
     }

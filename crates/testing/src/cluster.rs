@@ -100,6 +100,19 @@ impl Cluster {
         cluster
     }
 
+    /// From now on, only the first `count` nodes start with `bootstrap` and `members`.
+    pub fn set_founders(&mut self, count: usize) {
+        self.founders = count;
+    }
+
+    /// Gives every node another peer address for its next start. Returns the former ports, which stay reserved.
+    pub fn move_all(&mut self) -> Vec<ReservedPort> {
+        self.nodes
+            .iter_mut()
+            .map(|node| std::mem::replace(&mut node.peer, ReservedPort::new()))
+            .collect()
+    }
+
     /// Number of nodes.
     pub fn size(&self) -> usize {
         self.nodes.len()

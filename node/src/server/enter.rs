@@ -59,6 +59,16 @@ pub(super) async fn enter(settings: &Settings, components: &Components) -> Resul
     }
 }
 
+/// Whether the id in the data directory belongs to the node. On the new disk of a member, a start with its former settings stores the
+/// former id and is refused. The node must then be able to join under a new one.
+#[must_use]
+pub fn stored_id_counts(settings: &Settings, disk: &dyn Disk) -> bool {
+    let data_dir = &settings.data_dir;
+    let has_only_waited = matches!(Record::read(disk, data_dir), Ok(Some(Record::Waiting { .. })))
+        && matches!(files::read(disk, &data_dir.join(files::CLUSTER_ID)), Ok(None));
+    !(has_only_waited && matches!(settings.entry, Entry::Join(..)))
+}
+
 /// Founds or enters a cluster while the node runs, unless it has one. A failure stops the node.
 pub(super) async fn find_cluster(
     founder: Arc<Founder>,

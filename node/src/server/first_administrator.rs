@@ -9,6 +9,7 @@ use banyan_core::feature::HAS_SECURITY;
 use banyan_core::security::{ADMIN, Directory, Mode, User};
 use banyan_core::state::StateSnapshot;
 use banyan_runtime::files::secret::{password_in, surprise_in};
+use banyan_runtime::log_limit::LogLimit;
 use banyan_security::{Access, hash_now};
 use banyan_service::Service;
 use banyan_service::components::Components;
@@ -48,7 +49,15 @@ pub fn awaited_password(
     if directory.was_enforced() || !is_marked().map_err(|error| format!("{}: {error}", mark.display()))? {
         return Ok(None);
     }
-    let password = password_in(path).map_err(|error| format!("`admin_password_file`: {}: {error}", path.display()))?;
+    let password = password_in(path).map_err(|error| {
+        format!(
+            "`admin_password_file`: {}: {error}. A new cluster needs this file. If this node has lost its \
+             disk instead, remove this setting; with `bootstrap`, also run `banyanctl member add --replace {}`, \
+             and write the printed settings in place of `bootstrap` and `members`",
+            path.display(),
+            settings.node_id
+        )
+    })?;
     if let Some(surprise) = surprise_in(&password) {
         tracing::warn!(file = %path.display(), "admin_password_file: {surprise}");
     }
@@ -70,8 +79,13 @@ pub async fn create_administrator(service: Service, password: Arc<str>) {
         (Condition::Absent, user),
         (Condition::None, SecurityChange::SetMode(Mode::Enforce)),
     ];
+    let log = LogLimit::fading();
     while service.authenticator().is_waiting() {
-        if service.levels().require(HAS_SECURITY, "security").await.is_ok() {
+        if let Err(reason) = service.levels().require(HAS_SECURITY, "security").await {
+            if service.status().summary().leader.is_some() && log.pass().is_some() {
+                tracing::warn!(%reason, "the first administrator cannot be created yet");
+            }
+        } else {
             for (condition, change) in steps.clone() {
                 let operation = Operation::Security(Box::new(ChangeSecurity { condition, change }));
                 // Whatever fails is repeated.

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_consensus::Replica;
-use banyan_peer::Peers;
+use banyan_peer::{Lane, Peers};
 use banyan_service::members::ADDRESS;
+use banyan_settings::Entry;
 use tokio::time::Instant;
 
 /// Interval at which a node checks whether it must leave.
@@ -44,7 +45,7 @@ pub(super) async fn follow_members(replica: Arc<Replica>, peers: Peers) {
 }
 
 /// Announces this node's address whenever the membership contains a different one.
-pub(super) async fn announce_address(replica: Arc<Replica>, peers: Peers, address: String) {
+pub(super) async fn announce_address(replica: Arc<Replica>, peers: Peers, address: String, entry: Entry) {
     let mut changes = replica.follow_members();
     loop {
         let members = Arc::clone(&changes.borrow_and_update());
@@ -55,6 +56,9 @@ pub(super) async fn announce_address(replica: Arc<Replica>, peers: Peers, addres
             }
             continue;
         }
+        if !replica.has_contact().await {
+            find_moved_members(&peers, &entry).await;
+        }
         if replica.is_leader() {
             // The loop retries after a failure.
             let _ = replica.set_address(replica.node_id(), &address).await;
@@ -64,6 +68,26 @@ pub(super) async fn announce_address(replica: Arc<Replica>, peers: Peers, addres
         futures_util::future::join_all(told).await;
         tokio::time::sleep(ASK_INTERVAL).await;
     }
+}
+
+/// Searches for unreachable members at the addresses in the settings. If all have moved, none could announce its address otherwise.
+async fn find_moved_members(peers: &Peers, entry: &Entry) {
+    let addresses: Vec<_> = match entry {
+        Entry::None => Vec::new(),
+        Entry::Bootstrap(members) => members.iter().map(|member| member.address.to_string()).collect(),
+        Entry::Join(addresses, _) => addresses.iter().map(ToString::to_string).collect(),
+        Entry::Listed(list) => list.nodes.addresses().map(ToString::to_string).collect(),
+    };
+    let searches = addresses.into_iter().map(async |address| {
+        if let Ok(node) = peers.identify(&address, ANSWER_TIMEOUT).await
+            && peers.address(node).is_some_and(|known| known != address)
+            && !peers.is_connected(node, Lane::Control)
+        {
+            tracing::info!(peer = node, address, "member found at a new address");
+            peers.set_address(node, address);
+        }
+    });
+    futures_util::future::join_all(searches).await;
 }
 
 /// Waits until this node must leave the cluster according to its own state, or learns that it was removed.

@@ -54,6 +54,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use self::clients::Serving;
+pub use self::enter::stored_id_counts;
 use self::file_watch::FileWatch;
 use self::founding::Founder;
 use self::listed::ListedNode;
@@ -241,7 +242,8 @@ impl Replicating {
         tasks.spawn("membership", Arc::clone(replica).keep_members(stop_peers.clone()));
         if settings.peer_advertise.port() != 0 {
             let address = settings.peer_advertise.to_string();
-            let announce = membership::announce_address(Arc::clone(replica), peers.clone(), address);
+            let announce =
+                membership::announce_address(Arc::clone(replica), peers.clone(), address, settings.entry.clone());
             tasks.spawn("address", announce);
         }
         let first_password = match founder.is_first_member() {

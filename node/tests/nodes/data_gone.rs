@@ -6,6 +6,7 @@
 use std::fs;
 use std::time::Duration;
 
+use banyan_api::cluster::MembershipChange;
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::evidence::{Evidence, read_state};
 use banyan_testing::load::{Load, LoadOptions};
@@ -225,4 +226,33 @@ fn backup_restored_again_on_two_nodes_does_not_overwrite_the_third() {
         alarms.iter().any(|alarm| alarm.kind == "other-cluster").then_some(())
     });
     assert_keeps_its_data(&cluster, &cluster_id);
+}
+
+#[test]
+fn first_administrator_names_the_absent_member() {
+    let password = tempfile::NamedTempFile::new().expect("a file");
+    fs::write(&password, "a long enough password").expect("a password");
+    let cluster = Cluster::new(3, &[("admin_password_file", &password.path().display().to_string())]);
+    (0..2).for_each(|index| cluster.spawn_with(index, MAJORITY));
+    wait_for_reason(&cluster, 0, "node 3 does not answer");
+}
+
+#[test]
+fn new_disk_joins_after_a_start_with_the_former_settings() {
+    let mut cluster = Cluster::start(3, &[]);
+    wait::until("a level with join tokens", READY_TIMEOUT, || {
+        cluster.member(0)?.feature_level.filter(|level| *level > 1)
+    });
+    cluster.kill(LOST);
+    fs::remove_dir_all(cluster.data_dir(LOST)).expect("its data");
+    cluster.spawn_with(LOST, &[("admin_password_file", "deleted")]);
+    assert_eq!(cluster.wait_for_end(LOST).code(), Some(2));
+    assert!(cluster.log(LOST).contains("member add --replace 3"));
+    let added = banyanctl::ok(&cluster, &[0], "-o json member add --replace 3");
+    let added: MembershipChange = serde_json::from_str(&added).expect("a change");
+    let token = added.token.expect("a token");
+    cluster.set_founders(0);
+    cluster.spawn_without_id(LOST, &[("join", &token.join.join(",")), ("join_token", &token.token)]);
+    cluster.wait_until_ready(LOST);
+    assert_eq!(cluster.status(LOST).expect("a status").node_id, 4);
 }

@@ -1,4 +1,4 @@
-//! A running node whose surroundings change: the reader of its log, and its files.
+//! A running node whose surroundings change: the reader of its log, its files, and the addresses of its cluster.
 
 use std::fs::File;
 use std::io::Write;
@@ -58,5 +58,31 @@ fn a_node_stops_if_its_files_are_removed_or_replaced() {
         assert!(ran.expect("a shell").success(), "{script}");
         assert_eq!(cluster.wait_for_end(0).code(), Some(3), "{script}");
         assert!(cluster.log(0).contains(reason), "{script}");
+    }
+}
+
+#[test]
+fn all_nodes_move_at_once() {
+    for is_listed in [false, true] {
+        let start = |cluster: &Cluster| {
+            cluster.list_nodes(3);
+            for index in cluster.indexes().filter(|_| is_listed) {
+                cluster.spawn_listed(index, "a secret of all these nodes");
+            }
+            cluster.start_all();
+        };
+        let mut cluster = Cluster::new(3, &[]);
+        start(&cluster);
+        banyanctl::ok(&cluster, &[0], "put kept 1");
+        cluster.kill_all();
+        let _former = cluster.move_all();
+        start(&cluster);
+        assert_eq!(cluster.get(2, "/v1/topics/kept"), Some((200, "1".to_owned())));
+        let addresses = Vec::from_iter(cluster.indexes().map(|index| cluster.peer(index).to_string()));
+        wait::until("the same members at the new addresses", READY_TIMEOUT, || {
+            let members = cluster.status(0)?.members.into_iter();
+            let moved = members.filter(|member| addresses.contains(&member.peer_address));
+            moved.map(|member| member.id).eq(1..=3).then_some(())
+        });
     }
 }

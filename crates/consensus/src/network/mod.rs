@@ -72,7 +72,8 @@ impl NetworkFactory {
     }
 
     fn client(&self, target: NodeId, node: &BasicNode, pipelined: bool) -> RaftClient {
-        if !node.addr.is_empty() {
+        // A known address may be newer than that in the membership.
+        if !node.addr.is_empty() && self.peers.address(target).is_none() {
             self.peers.set_address(target, node.addr.clone());
         }
         RaftClient {
