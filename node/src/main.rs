@@ -23,7 +23,7 @@ use banyan_function::ChildProcesses;
 use banyan_node::playground::{self, STOP_WHEN_STDIN_CLOSES};
 use banyan_node::server::Ending;
 use banyan_node::{logging, server};
-use banyan_runtime::clock::SystemClock;
+use banyan_runtime::clock::{Clock, SystemClock};
 use banyan_runtime::files::private;
 use banyan_runtime::net::Tcp;
 use banyan_runtime::random::{Random, SystemRandom};
@@ -143,10 +143,13 @@ fn check_config(arguments: &ArgMatches) -> Result<(), Failure> {
         .subcommand()
         .and_then(|(_, check)| check.get_one::<PathBuf>("file"));
     let file = file.ok_or_else(|| Failure::new(USAGE, "no settings file given"))?;
-    banyan_settings::check_file(file).map_err(|error| Failure {
+    let draft = banyan_settings::check_file(file).map_err(|error| Failure {
         exit_code: USAGE,
         message: error.to_string(),
     })?;
+    for due in server::due_certificates(&draft.with_node_id(Settings::NO_NODE_ID), SystemClock.now_us()) {
+        let _closed = writeln!(std::io::stderr(), "warning: {due}; renew it");
+    }
     let _closed = writeln!(std::io::stdout(), "{}: no mistakes found", file.display());
     Ok(())
 }

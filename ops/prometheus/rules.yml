@@ -193,6 +193,24 @@ groups:
           summary: "{{ $labels.instance }} restarts again and again"
           description: Its log says why it ends; exit code 3 is storage.
 
+      - alert: BanyanCertificateExpires
+        expr: >-
+          (banyan_expiry_timestamp_seconds{job="banyan", kind!~"token|client_certificate"} > 0) - time() < 3 * 86400
+          and on (job, instance) banyan_alarm{job="banyan", alarm="expiring"} == 1
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "The {{ $labels.kind }} of {{ $labels.instance }} has less than three days left"
+          description: "New connections fail once it has expired. `banyanctl health` names it."
+
+      - alert: BanyanBackupOld
+        expr: time() - max by (job) (max_over_time(banyan_backup_timestamp_seconds{job="banyan"}[2d])) > 2 * 86400
+        for: 1d
+        labels: { severity: warning }
+        annotations:
+          summary: The cluster has no recent backup
+          description: No node has sent a complete one for three days, or ever. Check the schedule of `banyanctl snapshot save`.
+
       - alert: BanyanSyncBehind
         expr: >-
           min without (instance) (banyan_sync_lag_seconds{job="banyan"}) > 300

@@ -29,6 +29,9 @@ struct Health<'a> {
     leader: Option<u64>,
     /// The current alarms.
     alarms: &'a [Alarm],
+    /// Time of the last backup, microseconds since the Unix epoch.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_backup_at: Option<u64>,
 }
 
 /// Queries any node and prints the alarms. Fails with 1 while there are alarms, with 4 while the answering node can
@@ -56,6 +59,7 @@ fn print(status: &ClusterStatus, now: Duration, output: &mut Output<'_>) -> Resu
             node_id: status.node_id,
             leader: status.leader,
             alarms: &status.alarms,
+            last_backup_at: status.last_backup_at,
         })?;
     } else {
         let answering = status.members.iter().filter(|member| member.reachable).count();
@@ -68,6 +72,12 @@ fn print(status: &ClusterStatus, now: Duration, output: &mut Output<'_>) -> Resu
             "{name}: {answering} of {count} members answer, {leader}, according to node {}",
             status.node_id
         ))?;
+        if let Some(at) = status.last_backup_at {
+            output.line(&format!(
+                "last backup: {} ago",
+                format_rough((now.as_micros() as u64).saturating_sub(at))
+            ))?;
+        }
         for alarms in status.alarms.chunk_by(|one, next| one.kind == next.kind) {
             print_kind(alarms, now, output)?;
         }

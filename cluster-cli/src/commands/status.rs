@@ -216,6 +216,7 @@ mod tests {
             ..Member::default()
         };
         let status = ClusterStatus {
+            last_backup_at: None,
             cluster_id: "00000000000000ab".into(),
             node_id: 2,
             term: 4,

@@ -1,8 +1,8 @@
 //! The kinds of alarms, with their meaning and remedy.
 
 use self::AlarmKind::{
-    ClockSkew, DiskSlow, DiskSpace, Divergence, InsecurePeers, Lagging, NetworkSlow, NoQuorum, OtherCluster, TimeAhead,
-    Unreachable, ViewBehind, WritesRefused,
+    ClockSkew, DiskSlow, DiskSpace, Divergence, Expiring, InsecurePeers, Lagging, NetworkSlow, NoQuorum, OtherCluster,
+    TimeAhead, Unreachable, ViewBehind, WritesRefused,
 };
 
 /// A kind of alarm, ordered by severity, the most severe first.
@@ -32,13 +32,15 @@ pub enum AlarmKind {
     Unreachable,
     /// The cluster has rules for clients, and a node accepts any other node.
     InsecurePeers,
+    /// A certificate or a long-lived token expires soon, or has expired.
+    Expiring,
     /// The index of a view does not follow the writes.
     ViewBehind,
 }
 
 impl AlarmKind {
     /// Every kind.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         OtherCluster,
         NoQuorum,
         WritesRefused,
@@ -51,6 +53,7 @@ impl AlarmKind {
         Lagging,
         Unreachable,
         InsecurePeers,
+        Expiring,
         ViewBehind,
     ];
 
@@ -70,6 +73,7 @@ impl AlarmKind {
             Lagging => "lagging",
             Unreachable => "unreachable",
             InsecurePeers => "insecure-peers",
+            Expiring => "expiring",
             ViewBehind => "view-behind",
         }
     }
@@ -124,10 +128,14 @@ impl AlarmKind {
                 "The node has not applied log entries that were committed several seconds ago: its clients wait \
                  longer for answers."
             }
-            Unreachable => "The member does not answer: it is down, or the network to it is interrupted.",
+            Unreachable => "The member does not answer: it is down, the network to it is interrupted, or TLS fails.",
             InsecurePeers => {
                 "The cluster has users and rules, but the node accepts other nodes without certificates: any program \
                  that reaches its peer port can read and write everything."
+            }
+            Expiring => {
+                "A certificate or token expires soon, or has expired. New connections then fail. Open connections \
+                 between nodes last, so an expired peer certificate stops the cluster only when a node restarts."
             }
             ViewBehind => {
                 "The node's index of a view is more than 10 s behind the writes, is paused, or was stopped: queries \
@@ -182,12 +190,16 @@ impl AlarmKind {
                  and network load."
             }
             Unreachable => {
-                "Start the node, or repair the network; the alarm then clears by itself. If the node is lost for \
-                 good: banyanctl member add --replace ID, or banyanctl member remove ID."
+                "Start the node, repair the network, or renew the certificate if the error names one; the alarm \
+                 then clears by itself. If the node is lost for good: banyanctl member add --replace ID, or banyanctl member remove ID."
             }
             InsecurePeers => {
                 "Set peer_certificate, peer_key and peer_ca on all nodes instead of insecure_peers (docs/listeners.md, \
                  Between nodes). Until then only the nodes should reach this port."
+            }
+            Expiring => {
+                "Renew it, or remove it if it is no longer needed; nodes reload certificate files by themselves \
+                 (docs/production.md, Renew the certificates). The alarm then clears by itself."
             }
             ViewBehind => {
                 "See banyanctl view show NAME. Narrow the filter, simplify the function, or give the node more CPU \

@@ -21,13 +21,16 @@ pub struct ClusterStatus {
     /// All active alarms that the answering node has received, the most severe first.
     #[serde(default)]
     pub alarms: Vec<Alarm>,
+    /// When one of the answering members last sent a complete backup, microseconds since the Unix epoch.
+    #[serde(default)]
+    pub last_backup_at: Option<u64>,
 }
 
 /// An active alarm.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Alarm {
     /// `no-quorum`, `writes-refused`, `divergence`, `disk-space`, `disk-slow`, `network-slow`, `clock-skew`, `lagging`,
-    /// `unreachable`, `insecure-peers`, `view-behind`, `time-ahead` or `other-cluster`; later versions may have more.
+    /// `unreachable`, `insecure-peers`, `view-behind`, `time-ahead`, `expiring` or `other-cluster`; later versions may have more.
     pub kind: String,
     /// The node that the alarm concerns.
     pub node_id: u64,

@@ -19,6 +19,7 @@
 //! | `token` | tokens as text |
 //! | `jwt` | JSON Web Tokens of other systems |
 //! | `authorities` | certificates of CAs that are issuers |
+//! | `client_validities` | the client certificates that expire first |
 //! | `uses` | which tokens are in use |
 //! | `attempts` | limit for failed logins |
 //! | `keyed_semaphore` | limits the password checks of each address |
@@ -29,6 +30,7 @@ mod access;
 mod attempts;
 mod authorities;
 pub mod certificates;
+mod client_validities;
 mod credentials;
 mod imported_hash;
 mod jwt;

@@ -11,13 +11,16 @@ use banyan_core::security::{
 };
 use banyan_runtime::log_limit::LogLimit;
 use banyan_runtime::net::tls::certificate::ClientCertificate;
+use banyan_runtime::net::tls::validity::Validity;
 use banyan_runtime::random::Random;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::access::{Access, Principal};
 use crate::attempts::Attempts;
+use crate::client_validities::ClientValidities;
 use crate::jwt::{Cause, Verdict};
 use crate::keyed_semaphore::KeyedSemaphore;
 use crate::password::{Passwords, Presented};
@@ -94,6 +97,7 @@ pub struct Authenticator {
     failures: AtomicU64,
     unknown_keys: AtomicU64,
     uses: Uses,
+    client_validities: Mutex<ClientValidities>,
     exposed: LogLimit,
     rehashes: RehashQueue,
     cluster: Arc<dyn Cluster>,
@@ -112,6 +116,7 @@ impl Authenticator {
             failures: AtomicU64::new(0),
             unknown_keys: AtomicU64::new(0),
             uses: Uses::default(),
+            client_validities: Mutex::default(),
             exposed: LogLimit::fading(),
             rehashes: RehashQueue::default(),
             cluster,
@@ -240,6 +245,12 @@ impl Authenticator {
         self.unknown_keys.load(Ordering::Relaxed)
     }
 
+    /// Of the certificates with which clients have logged in here, those that expire next after `now_us`.
+    #[must_use]
+    pub fn client_validities(&self, now_us: u64) -> Vec<Validity> {
+        self.client_validities.lock().current(now_us)
+    }
+
     /// Whether `login` shows the password of `user`.
     pub async fn is_password_of(&self, login: &Login, user: &str) -> bool {
         let proved = self.prove(login, Attempt::First).await;
@@ -297,6 +308,9 @@ impl Authenticator {
         login: &Login,
         directory: &Directory,
     ) -> Result<Arc<Access>, LoginError> {
+        if let (Ok(_), Some(certificate)) = (&proved, &login.certificate) {
+            self.client_validities.lock().record(certificate);
+        }
         let has_rights = || directory.role(EVERYONE).is_some_and(|role| !role.rules.is_empty());
         let principal = match proved {
             Ok(proved) => {

@@ -15,6 +15,7 @@
 //! | [`logins`], `enforcer` | refusals and password checks of all members; changed rules for open connections |
 //! | [`issuer_keys`] | fetching the keys of identity providers |
 //! | [`readiness`], [`status`], [`history`] | the condition of this node and its cluster, now and in the last minutes |
+//! | [`expiry`], [`last_backup`] | certificates and tokens that will expire; the age of the last backup |
 //! | [`metrics`], [`sys_topics`] | the same for Prometheus, and below `$SYS` |
 //! | [`members`], [`feature`] | membership changes; the feature level |
 //! | [`drain`], [`drainer`] | moving clients away before the node stops |
@@ -29,11 +30,13 @@ pub mod drain;
 pub mod drainer;
 mod enforcer;
 pub mod events;
+pub mod expiry;
 pub mod feature;
 pub mod feeds;
 pub mod history;
 pub mod issuer_keys;
 pub mod jobs;
+pub mod last_backup;
 mod layers;
 pub mod lists;
 pub mod logins;
@@ -71,11 +74,13 @@ use self::drain::Drain;
 use self::drainer::Drainer;
 use self::enforcer::Enforcer;
 use self::events::Events;
+use self::expiry::Expiry;
 use self::feature::Levels;
 use self::feeds::Feeds;
 use self::history::History;
 use self::issuer_keys::IssuerKeys;
 use self::jobs::Scheduler;
+use self::last_backup::LastBackup;
 pub use self::layers::Layers;
 use self::lists::Lists;
 use self::logins::Logins;
@@ -168,6 +173,10 @@ parts! {
     readiness: Arc<Readiness>,
     /// The status of this node and its cluster.
     status: Arc<Status>,
+    /// Certificates and tokens that will expire.
+    expiry: Arc<Expiry>,
+    /// The last backup from this node.
+    last_backup: Arc<LastBackup>,
     /// The recent load of all members.
     history: Arc<History>,
     /// The feature level.
@@ -195,7 +204,18 @@ impl Service {
             settings.while_copying,
             tasks,
         ));
-        let status = Arc::new(Status::new(layers, &readiness, settings.identity.clone()));
+        let expiry = Arc::default();
+        let last_backup = Arc::new(LastBackup::open(
+            Arc::clone(&layers.components.disk),
+            &settings.data_dir,
+        ));
+        let status = Arc::new(Status::new(
+            layers,
+            &readiness,
+            &expiry,
+            &last_backup,
+            settings.identity.clone(),
+        ));
         let levels = Arc::new(Levels::new(layers, &status));
         let views = new_views(&settings, layers);
         let parts = Parts {
@@ -216,6 +236,8 @@ impl Service {
             authenticator,
             issuer_keys,
             readiness,
+            expiry,
+            last_backup,
             status,
             levels,
             drain,

@@ -48,6 +48,7 @@ impl Service {
         self.gather_histories(families);
         self.gather_sessions(families);
         self.gather_mqtt(families);
+        self.expiry().gather(families);
         self.views().gather(families);
         self.scheduler().gather(families);
         let bytes = Unit::Bytes;
@@ -119,6 +120,9 @@ impl Service {
         let help = "Lead of the cluster's time over the clock of this machine; negative if it is behind.";
         let lead_us = self.log_time_us() as f64 - self.machine_time_us() as f64;
         families.gauge_of("banyan_time_offset", Unit::Seconds, help, &[], lead_us / 1e6);
+        let help = "Unix time at which this node last sent a complete backup; 0 if it never has.";
+        let backup_s = self.last_backup().time_us().unwrap_or(0) / 1_000_000;
+        families.gauge_of("banyan_backup_timestamp", Unit::Seconds, help, &[], backup_s as f64);
         let raised = self.alarms().own();
         for kind in AlarmKind::ALL {
             let is_raised = raised.iter().any(|alarm| alarm.kind == kind);

@@ -213,12 +213,12 @@ pub fn load(
 ///
 /// # Errors
 /// All problems found, each with its line.
-pub fn check_file(path: &Path) -> Result<(), SettingsError> {
+pub fn check_file(path: &Path) -> Result<Draft, SettingsError> {
     let mut problems = Vec::new();
     let mut values = Values::default();
     file::read(path, &mut values, &mut problems);
     values.put_if_absent(&keys::DATA_DIR, Value::Text("data".to_owned()), Source::Default);
-    validated(values, problems).map(drop)
+    validated(values, problems)
 }
 
 /// Checks `values` together, after `problems` were found in the single values.

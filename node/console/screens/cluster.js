@@ -41,7 +41,7 @@ export function open(root, _route, signal) {
 }
 
 /** @param {Api['ClusterStatus']} cluster */
-function summaryOf({ members, quorum, alarms, node_id }) {
+function summaryOf({ members, quorum, alarms, node_id, last_backup_at }) {
   const voters = members.filter(({ role }) => role === 'leader' || role === 'voter')
   const spare = voters.filter(({ reachable }) => reachable).length - quorum
   const own = members.find(({ id }) => id === node_id)
@@ -61,6 +61,7 @@ function summaryOf({ members, quorum, alarms, node_id }) {
       format.counted(own?.session_count ?? 0, 'session'),
     ],
     ['Stored messages', format.number(own?.message_count), `${format.bytes(own?.message_bytes)} for sessions`],
+    ['Last backup', last_backup_at ? format.relative(last_backup_at) : 'None', 'from the nodes that answer'],
   ])
 }
 

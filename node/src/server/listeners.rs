@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use banyan_runtime::files::pem;
 use banyan_runtime::net::counted::CountedListener;
 use banyan_runtime::net::entrance::{Entrance, PickConfig};
 use banyan_runtime::net::open_files::ClientFiles;
@@ -11,6 +12,7 @@ use banyan_runtime::net::tls::TlsError;
 use banyan_runtime::net::tls::clients::ClientConfigs;
 use banyan_runtime::net::tls::peers::{PeerConfigs, SecuredNet};
 use banyan_runtime::net::tls::reload::Reloading;
+use banyan_runtime::net::tls::validity::{PEER_CA, PEER_CERTIFICATE, TLS_CERTIFICATE, TLS_CLIENT_CA, Validity};
 use banyan_runtime::net::{Listener, Net};
 use banyan_runtime::simulation;
 use banyan_runtime::tasks::Tasks;
@@ -164,6 +166,19 @@ impl Certificates {
         }
     }
 
+    /// Of the certificates in use.
+    pub(super) fn validities(&self) -> Vec<Validity> {
+        let of_clients = self
+            .clients
+            .iter()
+            .flat_map(|configs| configs.current().validities.clone());
+        let of_peers = self
+            .peers
+            .iter()
+            .flat_map(|configs| configs.current().validities.clone());
+        of_clients.chain(of_peers).collect()
+    }
+
     /// `net`, with mutual TLS if configured.
     fn secured(&self, net: &Arc<dyn Net>) -> Arc<dyn Net> {
         match &self.peers {
@@ -182,6 +197,31 @@ impl Certificates {
         let clients = Arc::clone(self.clients.as_ref()?);
         Some(Arc::new(move || Arc::clone(pick(&clients.current()))))
     }
+}
+
+/// Describes the certificates in `settings` that should have been renewed by `now_us`. Files that cannot be used are passed over:
+/// settings may be checked on another machine, or by another user.
+#[must_use]
+pub fn due_certificates(settings: &Settings, now_us: u64) -> Vec<String> {
+    let of_clients = settings.tls.iter().flat_map(|tls| {
+        [
+            (TLS_CERTIFICATE, Some(&tls.files.certificate)),
+            (TLS_CLIENT_CA, tls.files.ca.as_ref()),
+        ]
+    });
+    let of_peers = settings.peer_tls.iter().flat_map(|files| {
+        [
+            (PEER_CERTIFICATE, Some(&files.certificate)),
+            (PEER_CA, files.ca.as_ref()),
+        ]
+    });
+    let all = of_clients
+        .chain(of_peers)
+        .filter_map(|(what, path)| Some(Validity::of_file(what, &pem::read(path?).ok()?)));
+    all.flatten()
+        .filter(|validity| validity.is_due(now_us))
+        .map(|validity| validity.describe(now_us))
+        .collect()
 }
 
 async fn listen(net: &dyn Net, service: &'static str, address: &Address) -> Result<Box<dyn Listener>, RunError> {

@@ -47,7 +47,7 @@ use banyan_runtime::trace::Telemetry;
 use banyan_service::components::Components;
 use banyan_service::events::Events;
 use banyan_service::peer_requests::ServiceRequests;
-use banyan_service::{Layers, Service};
+use banyan_service::{Layers, Service, expiry};
 use banyan_settings::Settings;
 use banyan_storage::fatal::Fatal;
 use tokio::sync::watch;
@@ -58,7 +58,8 @@ pub use self::enter::stored_id_counts;
 use self::file_watch::FileWatch;
 use self::founding::Founder;
 use self::listed::ListedNode;
-use self::listeners::{Addresses, ClientListeners, Listeners};
+pub use self::listeners::due_certificates;
+use self::listeners::{Addresses, Certificates, ClientListeners, Listeners};
 use self::part_settings::{alarm_settings, replica_settings, service_settings, telemetry_settings, write_timeout};
 use self::peer_requests::PeerRequests;
 pub use self::run::{Ending, RunError, run};
@@ -100,6 +101,7 @@ struct Replicating {
 struct Connected {
     parts: Parts,
     listeners: ClientListeners,
+    certificates: Certificates,
     requests: Arc<PeerRequests>,
     reload: watch::Sender<()>,
     stop_peers: CancellationToken,
@@ -263,6 +265,7 @@ impl Replicating {
         Ok(Connected {
             parts,
             listeners: listeners.clients,
+            certificates: listeners.certificates,
             requests,
             reload,
             stop_peers,
@@ -277,6 +280,7 @@ impl Connected {
         let Self {
             parts,
             listeners,
+            certificates,
             requests,
             reload,
             stop_peers,
@@ -307,6 +311,10 @@ impl Connected {
             &tasks,
         );
         requests.service.set_service(service.clone());
+        tasks.spawn(
+            "expiry",
+            expiry::watch(service.clone(), move || certificates.validities()),
+        );
         if let Some(listed) = &requests.listed {
             tasks.spawn("list of nodes", Arc::clone(listed).keep_members(service.clone()));
         }

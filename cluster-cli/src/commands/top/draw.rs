@@ -206,6 +206,7 @@ mod tests {
             ..Member::default()
         };
         ClusterStatus {
+            last_backup_at: None,
             cluster_id: "00000000000000ab".to_owned(),
             node_id: 1,
             term: 4,

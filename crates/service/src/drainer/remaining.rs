@@ -55,6 +55,13 @@ impl RemainingCluster {
                 "without node {node_id}, {voters_left} of {voters} voters are ready, and {quorum} must agree on a write{because}"
             ));
         }
+        objections.extend(status.members.iter().find_map(|member| {
+            let expired = member.node.as_ref()?.expired_for_peers.as_ref()?;
+            Some(format!(
+                "at node {}, {expired}: renew it first, or nodes cannot connect after a restart",
+                member.node_id
+            ))
+        }));
         if neighbours.is_empty() {
             objections.push("no other member is ready to take its clients".to_owned());
         }

@@ -21,6 +21,8 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use self::first::FirstStatus;
+use crate::expiry::Expiry;
+use crate::last_backup::LastBackup;
 use crate::layers::Layers;
 use crate::readiness::Readiness;
 
@@ -113,6 +115,10 @@ pub struct NodeStatus {
     pub memory_bytes: Option<u64>,
     /// Time since the process started to serve, seconds.
     pub uptime_s: u64,
+    /// Describes its expired peer certificate, if it has one.
+    pub expired_for_peers: Option<String>,
+    /// When it last sent a complete backup, microseconds since the epoch.
+    pub last_backup_us: Option<u64>,
     /// The reason why it is not ready, if it is not.
     pub not_ready: Option<String>,
 }
@@ -229,13 +235,21 @@ pub struct Status {
     alarms: Alarms,
     broker: Arc<Broker>,
     readiness: Arc<Readiness>,
+    expiry: Arc<Expiry>,
+    last_backup: Arc<LastBackup>,
     identity: Identity,
     windows: Windows,
     started: Instant,
 }
 
 impl Status {
-    pub(crate) fn new(layers: &Layers, readiness: &Arc<Readiness>, identity: Identity) -> Self {
+    pub(crate) fn new(
+        layers: &Layers,
+        readiness: &Arc<Readiness>,
+        expiry: &Arc<Expiry>,
+        last_backup: &Arc<LastBackup>,
+        identity: Identity,
+    ) -> Self {
         Self {
             replica: Arc::clone(&layers.replica),
             peers: layers.peers.clone(),
@@ -243,6 +257,8 @@ impl Status {
             alarms: layers.alarms.clone(),
             broker: Arc::clone(&layers.broker),
             readiness: Arc::clone(readiness),
+            expiry: Arc::clone(expiry),
+            last_backup: Arc::clone(last_backup),
             identity,
             windows: Windows::default(),
             started: Instant::now(),
@@ -288,6 +304,8 @@ impl Status {
             log_fsync_p99_us: p99_us(&self.windows.fsyncs, &self.replica.log().times().fsync),
             memory_bytes: memory_bytes(),
             uptime_s: self.started.elapsed().as_secs(),
+            expired_for_peers: self.expiry.of_peers(),
+            last_backup_us: self.last_backup.time_us(),
             not_ready: self.readiness.check().err(),
         }
     }

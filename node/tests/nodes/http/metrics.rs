@@ -22,6 +22,7 @@ const LABELS: &[&str] = &[
     "cluster",
     "consistency",
     "direction",
+    "kind",
     "listener",
     "node",
     "outcome",

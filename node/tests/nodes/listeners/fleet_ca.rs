@@ -1,10 +1,13 @@
 //! A certificate authority as an issuer: its devices log in without a user each.
 
+use std::time::{Duration, SystemTime};
+
 use banyan_mqtt::reason::ReasonCode;
 use banyan_runtime::net::tls::clients::ClientCertificates;
-use banyan_testing::banyanctl;
 use banyan_testing::client::{Client, ConnectOptions};
+use banyan_testing::cluster::READY_TIMEOUT;
 use banyan_testing::packets::state;
+use banyan_testing::{banyanctl, wait};
 use serde_json::{Value, json};
 
 use super::tls::Secure;
@@ -96,4 +99,22 @@ fn certificates_of_an_issuer_are_users_until_they_are_denied() {
         successor.write(dir.path(), "new.pem").display()
     ));
     assert_eq!(client.end_reason(), ReasonCode::NotAuthorized);
+}
+
+#[test]
+fn a_device_certificate_is_announced_until_its_device_presents_a_new_one() {
+    let fleet = Authority::new("fleet");
+    let secure = Secure::start_with(ClientCertificates::Required, Some(&fleet));
+    let issuer = json!({ "ca": fleet.pem }).to_string();
+    assert!(secure.node.put("/v1/security/issuers/fleet", &issuer).0 < 300);
+    let in_ten_days = SystemTime::now() + Duration::from_secs(10 * 86_400);
+    let old = fleet.issue_with("pump", &[CLIENT], |params| params.not_after = in_ten_days.into());
+    for (identity, is_announced) in [(old, true), (fleet.issue("pump", &[CLIENT]), false)] {
+        Client::connect(secure.tunnel(Some(&identity)), &ConnectOptions::v5("pump")).unwrap();
+        wait::until("the change of the alarm", READY_TIMEOUT, || {
+            let (_, status) = secure.node.get("/v1/cluster");
+            assert!(!status.contains("pump"), "{status}");
+            (status.contains("expires in 10 days") == is_announced).then_some(())
+        });
+    }
 }

@@ -1,6 +1,7 @@
 //! Mutual TLS between nodes.
 
 use std::path::Path;
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,8 +11,8 @@ use banyan_runtime::net::tls::peers::{PeerConfigs, SecuredNet};
 use banyan_runtime::net::tls::reload::Reloading;
 use banyan_runtime::net::{Net, Tcp};
 use banyan_testing::client::{Client, ConnectOptions, message};
-use banyan_testing::cluster::Cluster;
-use banyan_testing::wait;
+use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
+use banyan_testing::{banyanctl, programs, wait};
 use rustls::version::{TLS12, TLS13};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
@@ -195,4 +196,49 @@ fn node_refuses_peer_without_node_certificate() {
             accepting.abort();
         }
     });
+}
+
+#[test]
+fn expired_certificate_is_named_everywhere_until_it_is_renewed() {
+    let dir = tempfile::tempdir().unwrap();
+    let authority = Authority::new("nodes");
+    let renew = || files(dir.path(), &authority, &authority.issue("node", &[SERVER, CLIENT]));
+    let files = renew();
+    let cluster = cluster(3, &files);
+    cluster.start_all();
+    let prints = |line: &str, text: &str| {
+        wait::until(text, READY_TIMEOUT, || {
+            let ran = banyanctl::run_quietly(&cluster, &[0], line);
+            (ran.stdout + &ran.stderr).contains(text).then_some(())
+        });
+    };
+
+    let expired = authority.issue_with("node", &[SERVER, CLIENT], |params| {
+        params.not_after = rcgen::date_time_ymd(2020, 1, 1);
+    });
+    expired.write(dir.path());
+    let named = r#"peer_certificate "CN=node" expired"#;
+    prints("health", &format!("nodes 1, 2, 3: {named}"));
+    prints("node drain 2 --dry-run", named);
+    let (_, metrics) = cluster.get(0, "/metrics").unwrap();
+    assert!(metrics.contains(r#"banyan_expiry_timestamp_seconds{kind="peer_certificate"} 1577836800"#));
+    let (file, lines) = (dir.path().join("banyan.toml"), settings(&files).into_iter());
+    std::fs::write(
+        &file,
+        Vec::from_iter(lines.map(|(key, path)| format!("{key} = {path:?}"))).join("\n"),
+    )
+    .unwrap();
+    let checked = Command::new(programs::banyan())
+        .args(["config", "check"])
+        .arg(file)
+        .output()
+        .unwrap();
+    assert!(String::from_utf8_lossy(&checked.stderr).contains(named), "{checked:?}");
+
+    cluster.kill(2);
+    cluster.spawn(2);
+    prints("-o json health", "invalid peer certificate");
+    renew();
+    prints("health", "healthy: 3 of 3");
+    write(&cluster, 2, "renewed");
 }

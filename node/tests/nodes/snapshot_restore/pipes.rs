@@ -1,9 +1,9 @@
-//! Snapshots through pipes.
+//! Snapshots through pipes, and the record of the last one.
 
 use std::process::Command;
 
-use banyan_testing::banyanctl;
-use banyan_testing::cluster::Cluster;
+use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
+use banyan_testing::{banyanctl, wait};
 
 #[test]
 fn a_pipe_gets_the_snapshot_and_stays_a_pipe() {
@@ -27,4 +27,14 @@ fn a_pipe_gets_the_snapshot_and_stays_a_pipe() {
             "{script}: {ran:?}"
         );
     }
+}
+
+#[test]
+fn the_last_backup_is_shown_by_all_nodes_and_survives_a_restart() {
+    let cluster = Cluster::start(2, &[]);
+    let health = || banyanctl::run(&cluster, &[0], "health").stdout;
+    assert!(!health().contains("last backup"));
+    banyanctl::ok(&cluster, &[1], "snapshot save /dev/null");
+    cluster.restart(1);
+    wait::until("the last backup", READY_TIMEOUT, || health().find("last backup: "));
 }

@@ -7,6 +7,7 @@ use rustls::ServerConfig;
 use rustls::server::WebPkiClientVerifier;
 
 use super::files::Contents;
+use super::validity::{TLS_CERTIFICATE, TLS_CLIENT_CA, Validity};
 use super::{TlsError, TlsFiles, provider};
 
 /// Whether clients send a certificate. A certificate that is sent must be valid.
@@ -26,6 +27,8 @@ pub struct ClientConfigs {
     pub mqtt: Arc<ServerConfig>,
     /// For `https`.
     pub http: Arc<ServerConfig>,
+    /// Of the certificates in use.
+    pub validities: Vec<Validity>,
 }
 
 impl ClientConfigs {
@@ -56,6 +59,7 @@ impl ClientConfigs {
             Arc::new(config)
         };
         Ok(Self {
+            validities: contents.validities(TLS_CERTIFICATE, TLS_CLIENT_CA),
             mqtt: speaking(&["mqtt"]),
             http: speaking(&["h2", "http/1.1"]),
         })

@@ -9,6 +9,7 @@ use rustls::RootCertStore;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::TlsError;
+use super::validity::Validity;
 use crate::files::pem;
 
 /// Permissions of users who are neither the file's owner nor in its group.
@@ -31,6 +32,15 @@ pub(super) struct Contents {
     certificate: Vec<u8>,
     key: Vec<u8>,
     ca: Option<Vec<u8>>,
+}
+
+impl Contents {
+    pub(super) fn validities(&self, certificate_setting: &'static str, ca_setting: &'static str) -> Vec<Validity> {
+        let of_ca = self.ca.iter().flat_map(|file| Validity::of_file(ca_setting, file));
+        of_ca
+            .chain(Validity::of_file(certificate_setting, &self.certificate))
+            .collect()
+    }
 }
 
 impl TlsFiles {

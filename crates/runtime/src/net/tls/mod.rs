@@ -7,6 +7,7 @@
 //! | [`clients`] | configurations of the `mqtts` and `https` listeners |
 //! | [`peers`] | mutual TLS between nodes |
 //! | [`reload`] | reloading configurations when their files change |
+//! | [`validity`] | the ends of certificates |
 
 pub mod certificate;
 pub mod clients;
@@ -14,6 +15,7 @@ mod files;
 pub mod peers;
 pub mod reload;
 pub mod remotes;
+pub mod validity;
 
 use std::io;
 use std::path::PathBuf;

@@ -21,6 +21,7 @@ use tokio_rustls::TlsConnector;
 
 use super::files::Contents;
 use super::reload::Reloading;
+use super::validity::{PEER_CA, PEER_CERTIFICATE, Validity};
 use super::{TlsError, TlsFiles, provider};
 use crate::net::entrance::Entrance;
 use crate::net::settled::Settled;
@@ -33,6 +34,8 @@ const ANY_NODE: &str = "node.banyan.invalid";
 pub struct PeerConfigs {
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
+    /// Of the certificates in use.
+    pub validities: Vec<Validity>,
 }
 
 impl PeerConfigs {
@@ -62,6 +65,7 @@ impl PeerConfigs {
         Ok(Self {
             server: Arc::new(server),
             client: Arc::new(client),
+            validities: contents.validities(PEER_CERTIFICATE, PEER_CA),
         })
     }
 }

@@ -14,6 +14,7 @@ use banyan_core::security::ClusterRight;
 use banyan_core::state::StateSnapshot;
 use banyan_runtime::tasks;
 use banyan_security::Access;
+use banyan_service::Service;
 use tokio::time::{Duration, Instant};
 
 use crate::http::access::Caller;
@@ -50,7 +51,7 @@ pub(crate) async fn get(http: Caller, RawQuery(query): RawQuery) -> Answer {
     let mut headers = HeaderMap::new();
     describe(&read.snapshot, &mut headers);
     read.annotate(&mut headers);
-    let service = &http.service;
+    let service = http.service.clone();
     let backup =
         banyan_backup::BackupWriter::new(read.snapshot, service.cluster_id(), service.node_id(), service.now_us());
     let (writer, body) = stream::body(&http);
@@ -61,7 +62,7 @@ pub(crate) async fn get(http: Caller, RawQuery(query): RawQuery) -> Answer {
             biased;
             () = shutdown.cancelled() => writer.abort("the node is stopping").await,
             () = writer.closed() => tracing::info!("backup aborted by its reader"),
-            reason = write(backup, rate, &writer, &access) => if let Some(reason) = reason {
+            reason = write(backup, rate, &writer, &access, &service) => if let Some(reason) = reason {
                 writer.abort(reason).await;
             },
         }
@@ -97,6 +98,7 @@ async fn write(
     rate: u64,
     writer: &Writer,
     access: &Access,
+    service: &Service,
 ) -> Option<&'static str> {
     let started = Instant::now();
     let mut written = 0_u64;
@@ -112,7 +114,10 @@ async fn write(
         }
         let piece = match piece {
             Ok(Some(piece)) => piece,
-            Ok(None) => return None,
+            Ok(None) => {
+                service.last_backup().record(service.now_us()).await;
+                return None;
+            }
             Err(error) => {
                 tracing::error!(%error, "backup aborted");
                 return Some("the state of this node cannot be read");

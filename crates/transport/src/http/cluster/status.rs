@@ -54,6 +54,11 @@ fn render(status: banyan_service::ClusterStatus) -> ClusterStatus {
         term: status.term,
         leader: status.leader,
         quorum: voters / 2 + 1,
+        last_backup_at: status
+            .members
+            .iter()
+            .filter_map(|member| member.node.as_ref()?.last_backup_us)
+            .max(),
         members: status.members.into_iter().map(member).collect(),
         alarms: status.alarms.into_iter().map(alarm).collect(),
     }
