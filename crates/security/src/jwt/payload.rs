@@ -11,6 +11,10 @@ use super::Cause;
 
 /// Claims that say nothing about the user.
 const REGISTERED: [&str; 7] = ["iss", "aud", "exp", "nbf", "iat", "jti", "roles"];
+/// Claims whose text has spaces between its values (RFC 6749 §3.3), and the default one for roles.
+const LISTS: [&str; 3] = ["scope", "scp", "roles"];
+/// Claims with a companion `…_verified`.
+const VERIFIABLE: [&str; 2] = ["email", "phone_number"];
 /// Number of claims that are attributes under their own names.
 const ATTRIBUTES_MAX: usize = 32;
 /// Longest value of an attribute, bytes.
@@ -36,7 +40,7 @@ impl Payload {
     }
 
     pub(super) fn audiences(&self, issuer: &Issuer) -> Vec<&str> {
-        let claims = self.values(&issuer.claims.audience, "aud").into_iter();
+        let claims = paths_or(&issuer.claims.audience, "aud").filter_map(|path| find(&self.0, path));
         let values = claims.flat_map(|claim| claim.as_array().map_or(std::slice::from_ref(claim), Vec::as_slice));
         values.filter_map(Value::as_str).collect()
     }
@@ -50,25 +54,33 @@ impl Payload {
             .collect()
     }
 
-    /// Each claim is a list, or a text with spaces between its values.
     fn claimed(&self, issuer: &Issuer) -> Vec<&str> {
-        let claims = self.values(&issuer.claims.roles, "roles").into_iter();
-        claims
-            .flat_map(|claim| match claim {
-                Value::Array(names) => names.iter().filter_map(Value::as_str).collect(),
-                Value::String(names) => names.split_whitespace().collect(),
-                _ => Vec::new(),
-            })
-            .collect()
+        let values = |path| match find(&self.0, path) {
+            Some(Value::Array(names)) => names.iter().filter_map(Value::as_str).collect(),
+            Some(Value::String(text)) if is_list(path, text, issuer) => text.split_whitespace().collect(),
+            Some(Value::String(text)) => vec![text.as_str()],
+            _ => Vec::new(),
+        };
+        paths_or(&issuer.claims.roles, "roles").flat_map(values).collect()
+    }
+
+    /// Whether the provider states that the user has not proved this address (OpenID Connect Core §5.1). Some write the flag as a text.
+    fn is_unverified(&self, path: &str) -> bool {
+        VERIFIABLE.contains(&last_name(path))
+            && find(&self.0, &format!("{path}_verified")).is_some_and(|flag| flag == false || flag == "false")
     }
 
     pub(super) fn attributes(&self, issuer: &Issuer) -> BTreeMap<String, String> {
         let own = self
             .0
             .iter()
-            .filter(|(name, _)| is_name(name) && is_unused(name, issuer));
+            .filter(|(name, _)| is_name(name) && is_unused(name, issuer) && !self.is_unverified(name));
         let own = own.filter_map(|(name, value)| Some((name.clone(), attribute(value)?)));
-        let named = issuer.claims.attributes.iter();
+        let named = issuer
+            .claims
+            .attributes
+            .iter()
+            .filter(|(_, path)| !self.is_unverified(path));
         let named = named.filter_map(|(name, path)| Some((name.clone(), attribute(find(&self.0, path)?)?)));
         own.take(ATTRIBUTES_MAX).chain(named).collect()
     }
@@ -83,9 +95,13 @@ impl Payload {
         let missing = named.keys().filter(|name| !attributes.contains_key(*name));
         let claims = self.0.iter().filter(|(name, value)| {
             let is_attribute = attributes.contains_key(*name) || named.values().any(|path| path == *name);
-            is_unused(name, issuer) && !is_attribute && attribute(value).is_some()
+            is_unused(name, issuer) && !is_attribute && !self.is_unverified(name) && attribute(value).is_some()
         });
-        let lists: [(_, Vec<_>); 3] = [
+        let lists: [(_, Vec<_>); 4] = [
+            (
+                "The provider has not verified these claims, so they have no value in rules",
+                self.0.keys().filter(|name| self.is_unverified(name)).cloned().collect(),
+            ),
             (
                 "The issuer may not give these claimed roles (--claim-role)",
                 roles.map(str::to_owned).collect(),
@@ -104,14 +120,23 @@ impl Payload {
             .map(|(text, names)| format!("{text}: {}.", names.join(", ")))
             .collect()
     }
+}
 
-    fn values(&self, paths: &[String], default: &str) -> Vec<&Value> {
-        let paths = paths
-            .iter()
-            .map(String::as_str)
-            .chain(paths.is_empty().then_some(default));
-        paths.filter_map(|path| find(&self.0, path)).collect()
-    }
+fn paths_or<'a>(paths: &'a [String], default: &'a str) -> impl Iterator<Item = &'a str> {
+    paths
+        .iter()
+        .map(String::as_str)
+        .chain(paths.is_empty().then_some(default))
+}
+
+fn last_name(path: &str) -> &str {
+    path.rsplit(['.', '/', ':']).next().unwrap_or(path)
+}
+
+/// Whether spaces separate several values in the `text` of a claim. "assistant manager" must not give the role `manager`.
+fn is_list(path: &str, text: &str, issuer: &Issuer) -> bool {
+    let is_role = |value| role_for(value, issuer).is_some();
+    !is_role(text) && (LISTS.contains(&last_name(path)) || text.split_whitespace().all(is_role))
 }
 
 /// Dots lead into objects, and may also be part of a name, as in `https://example.org/roles`.
@@ -136,5 +161,66 @@ fn attribute(value: &Value) -> Option<String> {
         Value::String(text) => (text.len() <= ATTRIBUTE_BYTES_MAX).then(|| text.clone()),
         Value::Number(_) | Value::Bool(_) => Some(value.to_string()),
         Value::Null | Value::Array(_) | Value::Object(_) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn payload(claims: Value) -> Payload {
+        serde_json::from_value(claims).unwrap()
+    }
+
+    #[test]
+    fn a_word_of_a_title_is_not_a_role() {
+        let mut issuer = Issuer {
+            claim_roles: ["manager".into(), "plant".into()].into(),
+            ..Issuer::default()
+        };
+        issuer.claims.roles = ["role", "roles", "scope"].map(str::to_owned).into();
+        issuer
+            .claims
+            .role_values
+            .insert("deputy manager".to_owned(), "plant".to_owned());
+        for (claim, text, expected) in [
+            ("role", "assistant manager", ""),
+            ("role", "manager plant", "manager plant"),
+            ("roles", "deputy manager", "plant"),
+            ("roles", "other plant", "plant"),
+            ("scope", "openid plant", "plant"),
+        ] {
+            assert_eq!(
+                Vec::from_iter(payload(json!({ claim: text })).roles(&issuer)).join(" "),
+                expected,
+                "{claim}: {text}"
+            );
+        }
+    }
+
+    #[test]
+    fn an_unverified_address_is_no_attribute() {
+        let mut issuer = Issuer::default();
+        issuer
+            .claims
+            .attributes
+            .insert("phone".to_owned(), "phone_number".to_owned());
+        for (flag, counts) in [
+            (json!(true), true),
+            (Value::Null, true),
+            (json!(false), false),
+            (json!("false"), false),
+        ] {
+            let claims =
+                json!({ "email": "a", "email_verified": flag, "phone_number": "1", "phone_number_verified": flag });
+            let attributes = payload(claims).attributes(&issuer);
+            assert_eq!(
+                ["email", "phone"].map(|name| attributes.contains_key(name)),
+                [counts; 2],
+                "{flag}"
+            );
+        }
     }
 }

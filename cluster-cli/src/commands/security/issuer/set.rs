@@ -13,7 +13,7 @@ use super::fetch;
 use super::preset::{Preset, discovery_url};
 use crate::client::Client;
 use crate::commands::json_mistake::json_mistake;
-use crate::commands::security::{change, path, report};
+use crate::commands::security::{change, path, report, warn};
 use crate::error::CliError;
 use crate::output::Output;
 
@@ -92,6 +92,7 @@ impl Set {
             settings.not_before = Some(SystemClock.now_us());
         }
         let changed = change(client, Method::PUT, &path("issuers", &self.name), Some(&settings), seen)?;
+        warn("", &risks(&settings));
         report(&format!("issuer {} set", self.name), &changed, output)
     }
 
@@ -141,6 +142,28 @@ impl Set {
         settings.attributes.extend(self.attributes.iter().cloned());
         settings.attributes.retain(|_, claim| !claim.is_empty());
     }
+}
+
+/// Settings by which users or other services may get more than was meant.
+fn risks(settings: &IssuerSettings) -> Vec<String> {
+    let by_client = settings.audience_from.iter().any(|claim| claim == "azp").then(|| {
+        "With `azp`, tokens that this client has obtained for other services are accepted too, so those \
+         services can log in as their callers. To refuse them, let the provider name the audience in `aud`, \
+         and set --audience-from aud."
+            .to_owned()
+    });
+    let custom = settings
+        .attributes
+        .values()
+        .chain(&settings.roles_from)
+        .filter(|claim| claim.starts_with("custom:"));
+    let writable = custom.map(|claim| {
+        format!(
+            "Users of Cognito can change `{claim}` themselves, unless every app client \
+             lacks the permission to write it."
+        )
+    });
+    writable.chain(by_client).collect()
 }
 
 fn parse_pair(text: &str) -> Result<(String, String), &'static str> {
