@@ -16,14 +16,19 @@ use banyan_runtime::blocking;
 use banyan_runtime::net::{BoxStream, tls};
 use banyan_service::Service;
 use banyan_settings::Remotes;
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
+use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_util::task::AbortOnDropHandle;
 
 /// Time to connect to one address.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Head start of each attempt over that for the next address (RFC 8305 §5).
+const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
 /// Opens connections to one server.
 pub(crate) struct Connector {
@@ -69,12 +74,7 @@ impl Connector {
         let mut addresses = self.service.net().resolve(&format!("{host}:{port}")).await?;
         addresses.retain(|address| permitted.permit(host, address.ip()));
         addresses.sort_by_cached_key(|_| self.service.random());
-        let mut result = Err(ConnectError::NotPermitted);
-        while let (Err(_), Some(address)) = (&result, addresses.pop()) {
-            let connected = tokio::time::timeout(CONNECT_TIMEOUT, self.connect_to(address)).await;
-            result = connected.unwrap_or_else(|_| Err(io::Error::other("connecting timed out").into()));
-        }
-        result
+        first_success(addresses.into_iter().map(|address| self.connect_to(address)).collect()).await
     }
 
     async fn connect_to(&self, address: SocketAddr) -> Result<Connection, ConnectError> {
@@ -93,6 +93,25 @@ impl Connector {
     }
 }
 
+/// Begins the next of `attempts` when one has failed or is slow, so that a silent address does not use up the caller's time.
+async fn first_success<T>(mut attempts: Vec<impl Future<Output = Result<T, ConnectError>>>) -> Result<T, ConnectError> {
+    let (mut running, mut error) = (FuturesUnordered::new(), ConnectError::NotPermitted);
+    loop {
+        if let Some(attempt) = attempts.pop() {
+            running.push(timeout(CONNECT_TIMEOUT, attempt));
+        }
+        let Ok(ended) = timeout(ATTEMPT_DELAY, running.next()).await else {
+            continue;
+        };
+        error = match ended {
+            None => return Err(error),
+            Some(Ok(Ok(connection))) => return Ok(connection),
+            Some(Ok(Err(error))) => error,
+            Some(Err(_)) => io::Error::other("connecting timed out").into(),
+        };
+    }
+}
+
 impl Connection {
     /// The body of the response can be read while the connection is held.
     pub(crate) async fn send(&mut self, mut request: Request) -> hyper::Result<Response> {
@@ -105,5 +124,30 @@ impl Connection {
 impl From<io::Error> for ConnectError {
     fn from(error: io::Error) -> Self {
         Self::Other(error)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::{Instant, sleep};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_address_delays_the_next_only_briefly() {
+        let answers_after = async |seconds| {
+            sleep(Duration::from_secs(seconds)).await;
+            Ok(seconds)
+        };
+        let start = Instant::now();
+        assert_eq!(
+            first_success(vec![answers_after(0), answers_after(99)]).await.unwrap(),
+            0
+        );
+        assert_eq!(start.elapsed(), ATTEMPT_DELAY);
+        assert!(matches!(
+            first_success(vec![answers_after(99)]).await,
+            Err(ConnectError::Other(_))
+        ));
     }
 }
