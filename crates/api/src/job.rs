@@ -77,6 +77,9 @@ pub struct Job {
     pub progress: JobProgress,
 }
 
+/// In the error of a job, only the part after this text may name a document.
+pub const ABOUT_DOCUMENT: &str = "; document ";
+
 /// The progress of a job.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct JobProgress {
@@ -128,6 +131,19 @@ pub struct JobList {
 }
 
 impl JobProgress {
+    /// Keeps the number of refused documents, but not their ids and reasons, which name topics.
+    pub fn hide_documents(&mut self) {
+        if let Some(error) = &mut self.error {
+            error.truncate(error.find(ABOUT_DOCUMENT).unwrap_or(error.len()));
+        }
+        for refused in self.push.refused.iter_mut().chain(&mut self.pull.refused) {
+            (refused.id, refused.reason) = (
+                "(hidden)".to_owned(),
+                "shown to readers of the whole database".to_owned(),
+            );
+        }
+    }
+
     /// Seconds at `now` since both directions last had all changes.
     #[must_use]
     pub fn lag_s(&self, now: u64) -> u64 {

@@ -37,8 +37,11 @@ pub(super) async fn run(service: &Service) {
         {
             publish(
                 format!("jobs/{name}"),
-                jobs.get(name)
-                    .and_then(|job| serde_json::to_string(&describe(name, job)).ok()),
+                jobs.get(name).and_then(|job| {
+                    let mut job = describe(name, job);
+                    job.progress.hide_documents();
+                    serde_json::to_string(&job).ok()
+                }),
             );
         }
         tokio::time::sleep(INTERVAL).await;

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use axum::http::Method;
+use banyan_api::job::ABOUT_DOCUMENT;
 use banyan_api::url::encode;
 use banyan_core::sync::Rev;
 use banyan_couch::Scanner;
@@ -106,7 +107,7 @@ pub(super) async fn copy(
             if std::mem::replace(&mut has_paused, true) {
                 let id = excerpt(id);
                 return Err(source.error(format!(
-                    "_changes lists a revision of {id} that _bulk_get does not find"
+                    "_changes lists a revision that _bulk_get does not find{ABOUT_DOCUMENT}{id}"
                 )));
             }
             tokio::time::sleep(MISSING_PAUSE).await;
@@ -171,7 +172,9 @@ fn locate(scanner: &mut Scanner<impl BufRead>, wanted: &BTreeMap<String, Lacking
         _ => Ok(()),
     })?;
     match wanted.iter().find(|(id, _)| !documents.contains_key(*id)) {
-        Some((id, _)) => Err(io::Error::other(format!("_bulk_get has no result for {id}"))),
+        Some((id, _)) => Err(io::Error::other(format!(
+            "_bulk_get lacks a result{ABOUT_DOCUMENT}{id}"
+        ))),
         None => Ok(Located {
             documents: documents.into_iter().filter(|(_, places)| !places.is_empty()).collect(),
             incomplete,
@@ -242,7 +245,7 @@ async fn send(target: &Side, body: &Spool, documents: &[Fetched]) -> Result<Vec<
 fn record(target: &Side, sent: &[Fetched], rows: Vec<Row>, copied: &mut Copied) -> Result<()> {
     for row in rows.into_iter().filter(|row| row.error.is_some()) {
         if row.too_early {
-            return Err(target.error(format!("{}: {}", row.id, row.reason())));
+            return Err(target.error(format!("{}{ABOUT_DOCUMENT}{}", row.reason(), row.id)));
         }
         copied.refused.insert(row.id.clone(), row.reason());
     }

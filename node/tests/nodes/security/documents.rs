@@ -204,3 +204,32 @@ fn invitation_links_a_cluster_with_a_token_for_one_database() {
         });
     }
 }
+
+#[test]
+fn only_readers_of_the_database_see_which_documents_a_job_could_not_copy() {
+    let ((host, _), partner) = (
+        house(),
+        Node::start_with(|settings| settings.packet_bytes_max = 32 * 1024),
+    );
+    add_user(&host, "watcher", &["allow monitor"]);
+    put(&partner, By::Nobody, "/couch/home", &json!({})).ok();
+    put(&host, ADMIN, "/v1/topics/home/safe/plans", &"x".repeat(40_000).into()).ok();
+    let remote = format!("http://{}/couch/home", partner.server().http_addresses()[0]);
+    put(
+        &host,
+        ADMIN,
+        "/v1/sync/jobs/link",
+        &json!({"database": "home", "remote": remote}),
+    )
+    .ok();
+    wait::until("the refusal", READY_TIMEOUT, || {
+        get(&host, ADMIN, "/v1/sync/jobs").text.find("safe/plans")
+    });
+    for path in ["/v1/sync/jobs", "/v1/sync/jobs/link", "/v1/topics/$SYS/sync/jobs/link"] {
+        wait::until(path, READY_TIMEOUT, || {
+            let text = get(&host, By::User("watcher"), path).text;
+            assert!(!text.contains("plans"), "{text}");
+            text.find("(hidden)")
+        });
+    }
+}

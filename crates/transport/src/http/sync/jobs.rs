@@ -28,7 +28,11 @@ const SETTINGS_BYTES_MAX: usize = 16 * 1024;
 
 pub async fn list(http: Caller, uri: Uri) -> Answer {
     let snapshot = read(&http, &uri).await?;
-    let items = snapshot.jobs().iter().map(|(name, job)| describe(name, job)).collect();
+    let items = snapshot
+        .jobs()
+        .iter()
+        .map(|(name, job)| visible(&http, name, job))
+        .collect();
     Ok(Json(JobList {
         now: http.service.log_time_us(),
         items,
@@ -37,7 +41,7 @@ pub async fn list(http: Caller, uri: Uri) -> Answer {
 }
 
 pub async fn get(http: Caller, uri: Uri) -> Answer {
-    show(read(&http, &uri).await?.jobs(), name_of(&uri)?)
+    show(&http, read(&http, &uri).await?.jobs(), name_of(&uri)?)
 }
 
 pub async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
@@ -79,7 +83,7 @@ pub async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answ
     } else {
         StatusCode::OK
     };
-    Ok((status, show(&http.service.scheduler().jobs(), name)?).into_response())
+    Ok((status, show(&http, &http.service.scheduler().jobs(), name)?).into_response())
 }
 
 /// Answers with the job as it was.
@@ -87,7 +91,7 @@ pub async fn delete(http: Caller, uri: Uri) -> Answer {
     Query::parse(uri.query(), &[])?;
     let (name, jobs) = (name_of(&uri)?, read(&http, &uri).await?.jobs().clone());
     commit(&http, command(name, find(&jobs, name)?, JobChange::Delete)).await?;
-    show(&jobs, name)
+    show(&http, &jobs, name)
 }
 
 pub async fn run(http: Caller, uri: Uri) -> Answer {
@@ -108,7 +112,7 @@ pub async fn run(http: Caller, uri: Uri) -> Answer {
         starts_over,
     };
     commit(&http, command(name, &job, change)).await?;
-    show(&http.service.scheduler().jobs(), name)
+    show(&http, &http.service.scheduler().jobs(), name)
 }
 
 /// The settings without their secret, and that as the header `Authorization`.
@@ -169,6 +173,16 @@ fn find<'a>(jobs: &'a Jobs, name: &str) -> Result<&'a Job, Failure> {
         .ok_or_else(|| Failure::new(ProblemKind::JobNotFound, format!("No job has the name {name}.")))
 }
 
-fn show(jobs: &Jobs, name: &str) -> Answer {
-    Ok(Json(describe(name, find(jobs, name)?)).into_response())
+fn show(http: &Caller, jobs: &Jobs, name: &str) -> Answer {
+    Ok(Json(visible(http, name, find(jobs, name)?)).into_response())
+}
+
+/// The job as this caller may see it.
+fn visible(http: &Caller, name: &str, job: &Job) -> banyan_api::job::Job {
+    let mut described = describe(name, job);
+    let documents = TopicFilter::parse(&format!("{}/#", job.database));
+    if !documents.is_ok_and(|documents| http.access.among(&documents).is_none()) {
+        described.progress.hide_documents();
+    }
+    described
 }
