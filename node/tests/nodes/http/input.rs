@@ -45,9 +45,40 @@ fn an_older_value_loses_however_its_timestamp_is_written() {
     superseded(node.call("POST", "/v1/publish", &[("Banyan-Timestamp", "5")], message));
     superseded(node.call("PUT", "/v1/topics/t", &[(USER_PROPERTY, "timestamp=5")], b"old"));
     superseded(node.call("DELETE", "/v1/topics/t", &[(USER_PROPERTY, "timestamp=5")], b""));
-    let detail = publish(&node, "old", &json!({ "timestamp": "2023-11-14" })).is_problem(400, "invalid-body");
-    assert!(detail.contains("Unix time"), "{detail}");
     assert_eq!(node.get("/v1/topics/t").text(), "new");
+}
+
+#[test]
+fn writes_for_version_0_2_are_stored() {
+    let node = Node::start();
+    for member in ["timestamp", "expires_at"] {
+        let answer = publish(&node, member, &json!({ member: "2026-12-01T08:00:00Z" }));
+        assert_eq!(answer.json()["ignored"], json!([member]));
+        assert_eq!(node.get("/v1/topics/t").text(), member);
+    }
+    let import = br#"[{"topic":"t","qos":1,"retain":true,"properties":{"user_properties":[["timestamp","5"]]},"payload":"imported"}]"#;
+    for (agent, value) in [("curl/8", "expires_at"), ("ureq/3.5.2", "imported")] {
+        node.call("POST", "/v1/publish", &[("User-Agent", agent)], import);
+        assert_eq!(node.get("/v1/topics/t").text(), value);
+    }
+}
+
+#[test]
+fn json_may_begin_with_a_byte_order_mark_and_a_value_keeps_it() {
+    let node = Node::start();
+    for (method, path, json) in [
+        ("POST", "/v1/publish", r#"[{"topic":"t","retain":true,"json":{}}]"#),
+        ("PATCH", "/v1/topics/t", r#"{"a":1}"#),
+        ("POST", "/v1/transactions", r#"{"then":[{"get":{"topic":"t"}}]}"#),
+        ("PUT", "/v1/defaults/d", r#"{"expiry_s":9}"#),
+        ("PUT", "/v1/views/v", r#"{"filter":"t","key":"$.a"}"#),
+        ("PUT", "/v1/topics/marked", "{}"),
+    ] {
+        let answer = node.call(method, path, &[], format!("\u{feff}{json}").as_bytes());
+        assert!(answer.status < 300, "{path}: {answer:?}");
+    }
+    assert_eq!(node.get("/v1/topics/t").text(), r#"{"a":1}"#);
+    assert_eq!(node.get("/v1/topics/marked").text(), "\u{feff}{}");
 }
 
 #[test]

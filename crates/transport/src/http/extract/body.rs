@@ -19,6 +19,7 @@ use parking_lot::Mutex;
 use crate::http::Http;
 use crate::http::respond::problem::Failure;
 use crate::request::failure::too_large;
+use crate::request::unmarked;
 
 /// Largest part of an unwanted body that is read before the response is sent, so that the connection can be reused,
 /// bytes.
@@ -35,6 +36,12 @@ const HTTP2_DISCARD_TIMEOUT: Duration = Duration::from_secs(10);
 /// Reads the whole body, which is at most as large as one packet.
 pub(crate) async fn read(http: &Http, headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
     read_up_to(http, headers, body, http.settings.packet_bytes_max as usize).await
+}
+
+/// As [`read`], for a body that the node parses. A value keeps its byte order mark.
+pub(crate) async fn read_json(http: &Http, headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
+    let body = read(http, headers, body).await?;
+    Ok(body.slice_ref(unmarked(&body)))
 }
 
 pub(crate) async fn read_up_to(

@@ -23,6 +23,7 @@ use crate::http::respond::{gzip, render};
 use crate::http::topics::list;
 use crate::http::topics::ndjson::{self, Broken};
 use crate::request::Requester;
+use crate::request::unmarked;
 
 /// The parameters besides those that select values.
 const PRESENTING: [&str; 8] = [
@@ -67,7 +68,7 @@ pub(crate) async fn answer_request(
     bytes_max: usize,
 ) -> Result<Vec<u8>, Failure> {
     let members = (request.len() <= REQUEST_BYTES_MAX)
-        .then(|| serde_json::from_slice(request).ok())
+        .then(|| serde_json::from_slice(unmarked(request)).ok())
         .flatten();
     let members = members.ok_or_else(|| {
         Failure::body(r#"Write the parameters as a JSON object of at most 64 KiB, such as {"topic":"a/b"}."#)

@@ -57,7 +57,7 @@ async fn patch(http: &Caller, topic: TopicName, request: &HeaderMap, body: Body)
         ));
     }
     let expiry_s = headers::expiry_s(request, http.service.now_us())?;
-    let changes = body::read(http, request, body).await?;
+    let changes = body::read_json(http, request, body).await?;
     serde_json::from_str::<IgnoredAny>(json_text(&changes)?)
         .map_err(|error| Failure::body(format!("The patch is not valid: {error}.")))?;
     let id = described.write_id.as_deref();

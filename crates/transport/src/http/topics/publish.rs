@@ -2,11 +2,14 @@
 
 use axum::Json;
 use axum::body::Body;
+use axum::http::header::USER_AGENT;
 use axum::http::{HeaderMap, Uri};
 use axum::response::IntoResponse;
+use banyan_api::VERBATIM_HEADER;
 use banyan_api::publish::{EVENTS_MAX, Publish, PublishAnswer, PublishResult};
 use banyan_core::command::{Condition, Operation, RequestKey, Transaction};
 use banyan_core::state::Outcome;
+use banyan_core::timestamp::{Author, parse_json_time_us};
 use futures_util::future::join_all;
 
 use crate::http::access::Caller;
@@ -20,13 +23,15 @@ use crate::request::{json_text, key, names, write_id};
 /// Publishes. If a message in an array fails, its result is a problem; the status is 200 nevertheless.
 pub(crate) async fn post(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
     Query::parse(uri.query(), &[])?;
-    let body = body::read(&http, &headers, body).await?;
+    let body = body::read_json(&http, &headers, body).await?;
     let text = json_text(&body)?;
     let is_array = text.trim_start().starts_with('[');
     let mut messages = parse(text, is_array)?;
+    messages.iter_mut().for_each(ignore_foreign_times);
     complete(&mut messages, &headers, http.service.now_us())?;
     let requester = http.requester();
-    let names = (!headers::is_verbatim(&headers)?).then_some(http.service.control_names());
+    let is_verbatim = headers::is_verbatim(&headers)? || is_import_of_0_2(&headers, text);
+    let names = (!is_verbatim).then_some(http.service.control_names());
     let mut translated: Vec<_> = messages
         .into_iter()
         .map(|message| message::translate(&requester, &message, names))
@@ -64,6 +69,28 @@ pub(crate) async fn post(http: Caller, uri: Uri, headers: HeaderMap, body: Body)
         .into_iter()
         .map(|answer| answer.map_or_else(problem, PublishResult::Answer));
     Ok(Json(results.collect::<Vec<_>>()).into_response())
+}
+
+/// `banyanctl import` of 0.2 precedes `Banyan-Verbatim`, and needs it: with `--overwrite`, a stored property `timestamp` would make the
+/// value lose. It sends no version, so it is recognized by its HTTP library and the order of its members.
+fn is_import_of_0_2(headers: &HeaderMap, body: &str) -> bool {
+    headers
+        .get(USER_AGENT)
+        .is_some_and(|agent| agent.as_bytes().starts_with(b"ureq/3."))
+        && !headers.contains_key(VERBATIM_HEADER)
+        && body.starts_with(r#"[{"topic":"#)
+        && body.contains(r#"","qos":1,"retain":true,"properties":{"#)
+}
+
+/// In 0.1 and 0.2 these members had no meaning. Unless they contain Unix time, they still have none, and the answer names them.
+fn ignore_foreign_times(message: &mut Publish) {
+    for (name, member) in [
+        ("timestamp", &mut message.timestamp),
+        ("expires_at", &mut message.expires_at),
+    ] {
+        let foreign = member.take_if(|time| parse_json_time_us(time.get(), Author::Client).is_err());
+        message.overridden.extend(foreign.map(|_| name));
+    }
 }
 
 /// A misspelt member fails the whole request, like one of the wrong type.
