@@ -108,3 +108,16 @@ fn is_grouped(text: &str, separators: &[char]) -> bool {
         .is_some_and(|first| is_digits(first) && first.len() <= 3 && !first.starts_with('0'))
         && groups.all(|group| group.len() == 3 && is_digits(group))
 }
+
+/// Whether `cell` is like `3.56938E+14`: spreadsheets save numbers of twelve digits or more in this form, without their last digits.
+pub(crate) fn is_rounded(cell: &str) -> bool {
+    let has_lost_digits = |number: Number<'_>| {
+        let exponent = number.exponent.and_then(|text| text.parse::<usize>().ok());
+        exponent.is_some_and(|exponent| exponent >= 11 && number.fraction.map_or(0, str::len) < exponent)
+    };
+    cell.contains("E+")
+        && [Decimal::Point, Decimal::Comma]
+            .into_iter()
+            .filter_map(|decimal| Number::parse(cell.trim(), decimal))
+            .any(has_lost_digits)
+}

@@ -3,6 +3,7 @@
 use std::fs;
 use std::process::Command;
 
+use banyan_testing::banyanctl;
 use banyan_testing::cluster::Cluster;
 use banyan_testing::packets::state;
 use serde_json::{Value, json};
@@ -123,4 +124,32 @@ fn exported_files_restore_the_payloads() {
         &run(&cluster, &format!("import {}", workbook.display()), "", 2).stderr,
         "CSV UTF-8",
     );
+}
+
+#[test]
+fn table_without_a_header_is_read_and_rounded_identifiers_are_named() {
+    let cluster = Cluster::start(1, &[]);
+    let import = |options: &str| {
+        let line = format!("import - --topic d/{{id}} {options}");
+        banyanctl::run_with_input(
+            &cluster.url(0, ""),
+            line.split_whitespace(),
+            "a;1,5E+3\nb;3,56938E+14\nc;3,5E+14\n",
+        )
+    };
+    assert!(import("").stderr.contains("add --columns"));
+    assert!(import("--columns id,imei,more").stderr.contains("has 2 cells"));
+    let ran = import("--columns id,imei");
+    assert_eq!(
+        (ran.code, ran.stderr.matches("rounded").count()),
+        (0, 1),
+        "{}",
+        ran.stderr
+    );
+    assert!(
+        ran.stderr.contains("row 2: column B (imei): `3,56938E+14`"),
+        "{}",
+        ran.stderr
+    );
+    assert_eq!(cluster.get(0, "/v1/topics/d/a").map(|(status, _)| status), Some(200));
 }

@@ -14,6 +14,8 @@ use crate::output::{printable, shorten};
 /// Rows among which the header is searched.
 const ROWS_MAX: usize = 50;
 
+const DELIMITERS: [u8; 4] = *b",;\t|";
+
 /// The row with the names of the columns.
 pub(super) struct Header {
     pub(super) delimiter: u8,
@@ -39,7 +41,7 @@ impl Header {
         }
         let mut candidates = Vec::new();
         let mut failure = CliError::Failed("the input is empty".to_owned());
-        for delimiter in *b",;\t|" {
+        for delimiter in DELIMITERS {
             let (mut rows, mut row) = (Rows::new(sample, delimiter), ByteRecord::new());
             for titles in 0..ROWS_MAX {
                 if rows.read(&mut row).map_err(|error| failure = error) != Ok(true) {
@@ -70,6 +72,31 @@ impl Header {
         }
     }
 
+    /// The header of a table that has none, as row 0. The delimiter is the one that gives most rows a cell for each of `names`.
+    pub(super) fn given(sample: &[u8], names: &[String]) -> Result<Self, CliError> {
+        let widths = |delimiter| {
+            let (mut rows, mut row) = (Rows::new(sample, delimiter), ByteRecord::new());
+            std::iter::from_fn(move || matches!(rows.read(&mut row), Ok(true)).then(|| row.len())).take(ROWS_MAX)
+        };
+        let fitting_rows = |delimiter: &u8| widths(*delimiter).filter(|width| *width == names.len()).count();
+        // Of equal ones the last wins, and so not the comma, which may be a decimal separator.
+        let best = DELIMITERS.into_iter().max_by_key(fitting_rows);
+        let delimiter = best.filter(|best| fitting_rows(best) > 0).ok_or_else(|| {
+            let widest = DELIMITERS.into_iter().flat_map(widths).max().unwrap_or(0);
+            CliError::Usage(format!(
+                "--columns has {} names, but a row has {widest} cells: name each column",
+                names.len()
+            ))
+        })?;
+        Ok(Self {
+            delimiter,
+            number: 0,
+            titles: 0,
+            row: names.iter().collect(),
+            columns: names.iter().map(|name| parse_name(name.as_bytes(), None)).collect(),
+        })
+    }
+
     fn names(&self) -> impl Iterator<Item = &str> {
         self.columns
             .iter()
@@ -90,10 +117,14 @@ impl Header {
     /// As [`position`](Self::position); the error names `option`.
     pub(super) fn require(&self, wanted: &str, option: &str) -> Result<usize, CliError> {
         self.position(wanted).ok_or_else(|| {
+            let (place, advice) = match self.number {
+                0 => ("--columns".to_owned(), ""),
+                number => (format!("Row {number}"), ". If it has no header, add --columns"),
+            };
             let names = printable(&shorten(&Vec::from_iter(self.names()).join(", "), 300));
             CliError::Usage(format!(
-                "the table has no column `{wanted}`: name one of its header in {option}. Row {} contains: {names}",
-                self.number
+                "the table has no column `{wanted}`: name one of its header in {option}. \
+                 {place} contains: {names}{advice}"
             ))
         })
     }

@@ -21,6 +21,7 @@ mod table_test;
 mod template;
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek};
 
@@ -36,6 +37,7 @@ use self::template::Template;
 use super::source::{Item, Place, Position, Source};
 use super::summary::ColumnSummary;
 use crate::cell::TOPIC;
+use crate::cell::number::is_rounded;
 use crate::complain;
 use crate::error::CliError;
 
@@ -55,6 +57,8 @@ const TOTALS: [&str; 10] = [
     "итого",
 ];
 
+const ROUNDED: &str = "may be an identifier that a spreadsheet has rounded: if so, format its column as text, and fill it from the source again";
+
 /// The values of a table.
 pub(super) struct Table {
     rows: Rows<BufReader<File>>,
@@ -72,7 +76,10 @@ impl Table {
         let mut sample = Vec::new();
         input.by_ref().take(SAMPLE_BYTES).read_to_end(&mut sample)?;
         let template = options.topic.clone().unwrap_or_else(|| Template::of_column(TOPIC));
-        let header = Header::find(&sample, &template, options.encoding)?;
+        let header = match options.columns.as_slice() {
+            [] => Header::find(&sample, &template, options.encoding)?,
+            names => Header::given(&sample, names)?,
+        };
         let mapping = Mapping::new(&header, template, options)?;
         if header.titles > 0 {
             complain(&format_args!(
@@ -102,6 +109,7 @@ impl Table {
 
     fn survey(&mut self, options: &TableOptions) -> Result<(), CliError> {
         let mut surveys = Vec::from_iter(self.mapping.columns.iter().map(|_| Survey::default()));
+        let mut rounded = BTreeSet::new();
         let (mut last, mut last_number) = (ByteRecord::new(), 0);
         while self.rows.read(&mut self.row)? {
             let cells = self.cells()?;
@@ -110,6 +118,15 @@ impl Table {
             }
             for (column, cell) in self.mapping.filled(&cells) {
                 surveys[column.index].add(self.rows.number, cell);
+            }
+            for (column, cell) in self.mapping.columns.iter().zip(&cells) {
+                if is_rounded(cell) && rounded.insert(column.index) {
+                    complain(&format_args!(
+                        "warning: row {}: {}",
+                        self.rows.number,
+                        column.explain(cell, ROUNDED)
+                    ));
+                }
             }
             last_number = self.rows.number;
             std::mem::swap(&mut last, &mut self.row);

@@ -14,6 +14,9 @@ pub(crate) struct TableOptions {
     /// The topic of a row, such as 'devices/{serial}/config'; the other columns become a JSON object. By default the column `topic`
     #[arg(long, value_name = "TEMPLATE")]
     pub(super) topic: Option<Template>,
+    /// The names of the columns, for a table without a header, such as serial,site,limit
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    pub(super) columns: Vec<String>,
     /// Store only the cell of this column, instead of an object
     #[arg(long, value_name = "COLUMN")]
     pub(super) value: Option<String>,
