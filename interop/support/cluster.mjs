@@ -14,6 +14,8 @@ export class Node {
   members = []
   /** @type {string[]} */
   flags = []
+  /** @type {Record<string, string>} */
+  variables = {}
 
   /**
    * @param {string} cluster
@@ -33,7 +35,7 @@ export class Node {
   async start() {
     const listeners = Object.entries(this.ports).map(([name, port]) => `--${name}=127.0.0.1:${port}`)
     const settings = ['--bootstrap', `--members=${this.members}`, '--cors-origins=http://localhost:*', '--disk-reserve-bytes=0']
-    this.process = launch('banyan', [...this.identity, ...listeners, ...settings, ...this.flags], logTo(this.name))
+    this.process = launch('banyan', [...this.identity, ...listeners, ...settings, ...this.flags], logTo(this.name), this.variables)
     await eventually(() => call('GET', `${this.url}/health/ready`))
   }
 

@@ -38,9 +38,9 @@ export function logTo(name) {
   return ['ignore', log, log]
 }
 
-/** @type {(program: string, parameters: string[], stdio: StdioOptions) => ChildProcess} */
-export function launch(program, parameters, stdio) {
-  const child = spawn(program, parameters, { cwd: directory, env, stdio })
+/** @type {(program: string, parameters: string[], stdio: StdioOptions, variables?: Record<string, string>) => ChildProcess} */
+export function launch(program, parameters, stdio, variables = {}) {
+  const child = spawn(program, parameters, { cwd: directory, env: { ...env, ...variables }, stdio })
   child.on('exit', (code, signal) => {
     if (code !== 0 && signal !== 'SIGKILL') throw new Error(`${program} ${parameters.join(' ')} ended with ${code ?? signal}`)
   })
