@@ -1,13 +1,19 @@
 //! `banyanctl member`: shows and changes the members of the cluster.
 
+use std::cell::Cell;
+
 use banyan_api::cluster::{Member, Members, MembershipChange, Quorum};
 use clap::{Args, Subcommand};
 use ureq::http::Method;
 
 use super::waiting::{Waiting, wait_until};
 use crate::client::{Call, Client};
+use crate::complain;
 use crate::error::CliError;
 use crate::output::{Output, or_dash};
+
+/// In this many polls, a follower may still show the goal from before a change.
+const STALE_POLLS_MAX: u32 = 15;
 
 /// Subcommands of `member`.
 #[derive(Debug, Subcommand)]
@@ -84,10 +90,7 @@ impl Commands {
                 let is_voter = |members: &Members| role_of(members, one.id).is_some_and(is_voter);
                 one.change(client, output, (Method::POST, "/promote"), "is a voter", is_voter)
             }
-            Self::Demote(one) => {
-                let is_learner = |members: &Members| role_of(members, one.id) == Some("learner");
-                one.change(client, output, (Method::POST, "/demote"), "is a learner", is_learner)
-            }
+            Self::Demote(one) => one.demote(client, output),
             Self::Remove(one) => {
                 let is_gone = |members: &Members| role_of(members, one.id).is_none();
                 one.change(client, output, (Method::DELETE, ""), "has left the cluster", is_gone)
@@ -98,6 +101,23 @@ impl Commands {
 }
 
 impl One {
+    /// A list of nodes promotes a listed learner again, which can happen between two polls.
+    fn demote(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
+        let overruled_polls = Cell::new(0);
+        self.change(client, output, (Method::POST, "/demote"), "is a learner", |members| {
+            let is_overruled = |member: &Member| member.id == self.id && member.goal.as_deref() == Some("voter");
+            overruled_polls.update(|count| count + u32::from(members.items.iter().any(is_overruled)));
+            role_of(members, self.id) == Some("learner") || overruled_polls.get() >= STALE_POLLS_MAX
+        })?;
+        if overruled_polls.get() >= STALE_POLLS_MAX {
+            complain(&format_args!(
+                "warning: node {} was promoted again at once, by the list of nodes or by another command",
+                self.id
+            ));
+        }
+        Ok(())
+    }
+
     fn change(
         &self,
         client: &Client,

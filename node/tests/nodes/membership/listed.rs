@@ -155,9 +155,11 @@ fn a_cluster_changes_to_a_list_one_node_at_a_time() {
         cluster.spawn_listed(0, SECRET);
         wait_for_voters(&cluster, &[2, 3, 4]);
     });
-    // The node is a learner so briefly that a waiting command can miss it.
+    // The node is a learner so briefly that the command can miss it.
     wait::until("accepted demotion", READY_TIMEOUT, || {
-        (banyanctl::run(&cluster, &[0], "member demote 3 --no-wait").code == 0).then_some(())
+        let ran = banyanctl::run(&cluster, &[0], "member demote 3 --timeout 40");
+        assert!(!ran.stderr.contains("not completed"), "{ran:?}");
+        (ran.code == 0).then_some(())
     });
     for step in ["demote node 3 to a learner", "promote node 3 to a voter"] {
         wait::until(step, READY_TIMEOUT, || {
