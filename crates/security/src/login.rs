@@ -281,9 +281,15 @@ impl Authenticator {
     }
 
     /// Whether it matters that this node may not know the credentials yet. With an MQTT connection the result is kept, and decides
-    /// whether it lasts when the rules are switched on. Clients of a cluster without accounts need not wait.
+    /// whether it lasts when the rules are switched on. Clients of a cluster without accounts need not wait, but a token suggests that
+    /// this node has missed the first ones.
     fn must_catch_up(&self, login: &Login, directory: &Directory) -> bool {
-        self.is_strict(directory) || login.client_id.is_some() && directory.revision() > 0
+        let Credentials { user, password } = &login.credentials;
+        let password = password
+            .as_deref()
+            .and_then(|password| std::str::from_utf8(password).ok());
+        let has_token = user.as_deref().into_iter().chain(password).any(TokenText::is_meant);
+        self.is_strict(directory) || login.client_id.is_some() && (has_token || directory.revision() > 0)
     }
 
     /// Whether only valid credentials are accepted, even while no rules apply.
