@@ -4,14 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use banyan_core::state::AppliedId;
-use banyan_peer::wire;
 use banyan_peer::wire::WireError;
 use bytes::Bytes;
-use openraft::{BasicNode, Membership};
+use openraft::BasicNode;
 
 use crate::apply::state_machine::log_id_of;
+use crate::format;
 use crate::replica::ClusterMember;
-use crate::types::{NodeId, StoredMembership};
+use crate::types::{Membership, NodeId, StoredMembership};
 
 /// The membership row of a state at `applied`, in which `members` (with the addresses of their peer listeners) are voters.
 ///
@@ -24,7 +24,7 @@ pub fn encode_members(members: &BTreeMap<NodeId, String>, applied: AppliedId) ->
         .map(|(id, address)| (*id, BasicNode::new(address)))
         .collect();
     let membership = Membership::new(vec![voters], nodes).map_err(WireError::new)?;
-    Ok(wire::encode(&StoredMembership::new(
+    Ok(format::encode(&StoredMembership::new(
         Some(log_id_of(applied)),
         membership,
     )))
@@ -36,7 +36,7 @@ pub fn encode_members(members: &BTreeMap<NodeId, String>, applied: AppliedId) ->
 /// The row is unreadable.
 pub fn members_of_state(row: &[u8]) -> Result<Vec<ClusterMember>, WireError> {
     Ok(members_of_membership(
-        wire::decode::<StoredMembership>(row)?.membership(),
+        format::decode::<StoredMembership>(row)?.membership(),
     ))
 }
 
@@ -45,15 +45,15 @@ pub fn members_of_state(row: &[u8]) -> Result<Vec<ClusterMember>, WireError> {
 /// # Errors
 /// The entry is unreadable.
 pub fn row_of_entry(payload: &[u8], applied: AppliedId) -> Result<Bytes, WireError> {
-    let membership = wire::decode::<Membership<NodeId, BasicNode>>(payload)?;
-    Ok(wire::encode(&StoredMembership::new(
+    let membership = format::decode::<Membership>(payload)?;
+    Ok(format::encode(&StoredMembership::new(
         Some(log_id_of(applied)),
         membership,
     )))
 }
 
 /// The members of a membership, by id.
-pub(crate) fn members_of_membership(membership: &Membership<NodeId, BasicNode>) -> Vec<ClusterMember> {
+pub(crate) fn members_of_membership(membership: &Membership) -> Vec<ClusterMember> {
     let voters: BTreeSet<_> = membership.voter_ids().collect();
     let member = |(node_id, node): (&NodeId, &BasicNode)| ClusterMember {
         node_id: *node_id,

@@ -15,17 +15,17 @@
 //! | [`observe`] | counters and status of a replica |
 //! | `raft_state` | reading openraft's own state |
 //! | `data_loss` | detection of nodes that have lost their data |
-//! | [`requests`], `append_format` | the types and encodings of requests between replicas |
+//! | [`requests`], [`format`](mod@format) | the types and encodings of requests between replicas |
 //! | [`peer_requests`] | handles the requests and messages of other nodes |
 //! | [`read_index`] | linearizable reads on any node |
 //! | [`replica`] | this node's copy of the shard, which combines all of these |
 //! | [`runtime`] | the tasks, time and randomness that openraft uses |
 //! | [`changes`] | the bounded ring of recent changes |
 
-mod append_format;
 pub mod apply;
 pub mod changes;
 mod data_loss;
+pub mod format;
 pub mod founding;
 pub mod leader;
 pub mod log_hold;

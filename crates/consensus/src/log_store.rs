@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use banyan_core::planted::{Bug, planted};
-use banyan_peer::wire;
 use banyan_storage::disk::Disk;
 use banyan_storage::log::{
     Completion, EntryId, EntryKind, Log, LogCounters, LogEntry, LogError, LogSettings, LogTimes, OnFatal, SyncLatency,
@@ -25,6 +24,7 @@ use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::{EntryPayload, OptionalSend};
 use tokio::sync::oneshot;
 
+use crate::format;
 use crate::types::{Entry, EntryData, LogId, TypeConfig, Vote};
 
 /// Maximum payload bytes read by one call of replication, and by one step of applying.
@@ -314,7 +314,7 @@ fn from_raft(entry: Entry) -> LogEntry {
     let (kind, payload) = match entry.payload {
         EntryPayload::Blank => (EntryKind::Blank, Bytes::new()),
         EntryPayload::Normal(EntryData(bytes)) => (EntryKind::Normal, bytes),
-        EntryPayload::Membership(membership) => (EntryKind::Membership, wire::encode(&membership)),
+        EntryPayload::Membership(membership) => (EntryKind::Membership, format::encode(&membership)),
     };
     LogEntry {
         id: to_entry_id(entry.log_id),
@@ -329,7 +329,7 @@ fn to_raft(entry: LogEntry) -> io::Result<Entry> {
         EntryKind::Normal => EntryPayload::Normal(EntryData(entry.payload)),
         EntryKind::Membership => {
             let malformed = |error| io::Error::new(io::ErrorKind::InvalidData, error);
-            EntryPayload::Membership(wire::decode(&entry.payload).map_err(malformed)?)
+            EntryPayload::Membership(format::decode(&entry.payload).map_err(malformed)?)
         }
     };
     Ok(Entry {

@@ -1,23 +1,22 @@
 //! The requests that a replica answers.
 
 use banyan_peer::{Codec, Request, kinds};
-use openraft::raft::{AppendEntriesResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse};
+use openraft::raft::{TransferLeaderRequest, TransferLeaderResponse, VoteResponse};
 
-use crate::append_format::{AppendEntriesRequest, decode_append, encode_append};
+use crate::format::{Candidacy, HeartbeatResponse, codec, decode_append, encode_append};
 use crate::members::request::MemberRequestError;
 use crate::time::TimeReset;
-use crate::types::TypeConfig;
+use crate::types::{AppendEntriesRequest, TypeConfig};
 
-pub(crate) const VOTE: Request<VoteRequest<TypeConfig>, VoteResponse<TypeConfig>> =
-    Request::new(kinds::VOTE, Codec::BINCODE, Codec::BINCODE);
+pub(crate) const VOTE: Request<Candidacy, VoteResponse<TypeConfig>> = Request::new(kinds::VOTE, codec(), codec());
 
-pub(crate) const PRE_VOTE: Request<VoteRequest<TypeConfig>, VoteResponse<TypeConfig>> =
-    Request::new(kinds::PRE_VOTE, Codec::BINCODE, Codec::BINCODE);
+pub(crate) const PRE_VOTE: Request<Candidacy, VoteResponse<TypeConfig>> =
+    Request::new(kinds::PRE_VOTE, codec(), codec());
 
 pub(crate) const TRANSFER_LEADER: Request<TransferLeaderRequest<TypeConfig>, TransferLeaderResponse<TypeConfig>> =
-    Request::new(kinds::TRANSFER_LEADER, Codec::BINCODE, Codec::BINCODE);
+    Request::new(kinds::TRANSFER_LEADER, codec(), codec());
 
-pub(crate) const APPEND: Request<AppendEntriesRequest, AppendEntriesResponse<TypeConfig>> = Request::new(
+pub(crate) const APPEND: Request<AppendEntriesRequest, HeartbeatResponse> = Request::new(
     kinds::APPEND,
     Codec {
         encode: encode_append,

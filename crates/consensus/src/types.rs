@@ -3,7 +3,6 @@
 use std::fmt;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
 use crate::runtime::Runtime;
 
@@ -18,7 +17,7 @@ openraft::declare_raft_types!(
 
 /// The application payload of a log entry: the immutable bytes of a `banyan_core::command` entry. Clones share them, so that
 /// network, disk and apply read the same memory.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct EntryData(pub Bytes);
 
 impl fmt::Debug for EntryData {
@@ -41,6 +40,10 @@ pub type LogId = openraft::type_config::alias::LogIdOf<TypeConfig>;
 pub type Vote = openraft::type_config::alias::VoteOf<TypeConfig>;
 /// Raft log entry.
 pub type Entry = openraft::type_config::alias::EntryOf<TypeConfig>;
+/// Voters and learners, with their addresses.
+pub type Membership = openraft::Membership<NodeId, openraft::BasicNode>;
+/// Raft's request with entries, which is also its heartbeat.
+pub(crate) type AppendEntriesRequest = openraft::raft::AppendEntriesRequest<TypeConfig>;
 /// Membership with the log id that set it.
 pub type StoredMembership = openraft::type_config::alias::StoredMembershipOf<TypeConfig>;
 /// What a snapshot covers.

@@ -357,7 +357,7 @@ impl Server {
     /// A listener, the log or the state could not be opened.
     pub async fn start(settings: Settings, components: Components) -> Result<Self, RunError> {
         let opened = Opened::new(settings, components).await?;
-        let replicating = opened.replicate().await?;
+        let replicating = Box::pin(opened.replicate()).await?;
         let connected = replicating.connect().await?;
         Ok(connected.serve())
     }

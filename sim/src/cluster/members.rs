@@ -2,19 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use banyan_consensus::types::{LogId, StoredMembership};
+use banyan_consensus::format;
+use banyan_consensus::types::{LogId, Membership, StoredMembership};
 use banyan_core::command::MemberGoal;
 use banyan_node::server::Server;
-use banyan_peer::wire;
 use banyan_storage::log::{EntryKind, LogEntry};
 use openraft::async_runtime::watch::WatchReceiver;
 
 use super::Cluster;
 use super::node::SimNode;
 use crate::history::MembershipSeen;
-
-/// openraft's type of a membership.
-type Membership = openraft::Membership<u64, openraft::BasicNode>;
 
 /// All memberships that any node has had in its log.
 #[derive(Debug)]
@@ -170,7 +167,7 @@ pub fn seen(stored: &StoredMembership) -> Option<MembershipSeen> {
 #[must_use]
 pub fn of_entry(entry: &LogEntry) -> Option<MembershipSeen> {
     let is_membership = entry.kind == EntryKind::Membership;
-    let membership = is_membership.then(|| wire::decode(&entry.payload).ok()).flatten()?;
+    let membership = is_membership.then(|| format::decode(&entry.payload).ok()).flatten()?;
     Some(of(entry.id.index, &membership))
 }
 
@@ -178,6 +175,6 @@ fn of(index: u64, membership: &Membership) -> MembershipSeen {
     MembershipSeen {
         index,
         voters: membership.get_joint_config().clone(),
-        learners: membership.learner_ids().collect(),
+        learners: membership.non_write_voter_ids().collect(),
     }
 }

@@ -10,7 +10,6 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use banyan_core::store::{SortedChanges, Store};
-use banyan_peer::wire;
 use banyan_runtime::blocking;
 use banyan_storage::fatal::FatalError;
 use openraft::Raft;
@@ -21,6 +20,7 @@ use openraft::type_config::alias::SnapshotMetaOf;
 use tokio::time::Instant;
 
 use super::state_machine::{CurrentSnapshot, SharedState, StateMachine, log_id_of};
+use crate::format;
 use crate::log_hold::Follower;
 use crate::log_store::LogHandle;
 use crate::types::{LogId, StoredMembership, TypeConfig};
@@ -178,7 +178,7 @@ pub async fn write(shared: &Arc<SharedState>, log: &LogHandle) -> Result<Option<
     shared.layer_room.notify_one();
     blocking::run_in_background(move || drop(frozen)).await;
     let last_membership: StoredMembership = match membership {
-        Some(encoded) => wire::decode(&encoded).map_err(|error| error.to_string())?,
+        Some(encoded) => format::decode(&encoded).map_err(|error| error.to_string())?,
         None => StoredMembership::default(),
     };
     let meta = SnapshotMetaOf::<TypeConfig> {

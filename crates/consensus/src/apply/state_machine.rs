@@ -17,7 +17,6 @@ use banyan_core::state::{
     self, AppliedId, ApplyError, Assigned, BatchOutcome, Closed, OpenError, OriginOpened, State, StateSnapshot,
 };
 use banyan_core::store::Store;
-use banyan_peer::wire;
 use banyan_runtime::simulation;
 use banyan_runtime::simulation::FaultPoint;
 use banyan_storage::fatal::{Fatal, FatalError};
@@ -39,13 +38,14 @@ use super::read_ahead::read_ahead;
 use super::state_lock::StateLock;
 use super::topic_cache::load_topic_cache;
 use crate::changes::{ChangeBatch, ChangeRing};
+use crate::format;
 use crate::leader::feedback::Feedback;
 use crate::log_hold::LogHold;
 use crate::log_store::LogHandle;
 use crate::observe::ReplicaCounts;
 use crate::snapshot::SnapshotData;
 use crate::time::Reading;
-use crate::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig, last_index};
+use crate::types::{LogId, Membership, SnapshotMeta, StoredMembership, TypeConfig, last_index};
 use crate::unfinished::Unfinished;
 
 /// Reads are noticeably slower until the store has dropped this many deleted topics.
@@ -292,7 +292,7 @@ impl SharedState {
     async fn apply_entry(
         self: &Arc<Self>,
         log_id: &LogId,
-        payload: EntryPayload<crate::types::EntryData, u64, openraft::BasicNode>,
+        payload: EntryPayload<crate::types::EntryData, Membership>,
     ) -> io::Result<()> {
         let id = applied_id(log_id);
         match payload {
@@ -304,7 +304,7 @@ impl SharedState {
             }
             EntryPayload::Membership(membership) => {
                 let stored = StoredMembership::new(Some(*log_id), membership);
-                let encoded = wire::encode(&stored);
+                let encoded = format::encode(&stored);
                 let mut state = self.state.lock().await;
                 state.set_membership(id, encoded);
                 self.record_digest(&state, id);
@@ -464,7 +464,7 @@ impl StateMachine {
     fn membership(&self) -> io::Result<StoredMembership> {
         match self.shared.snapshot().membership() {
             None => Ok(StoredMembership::default()),
-            Some(encoded) => wire::decode(&encoded).map_err(|error| self.shared.fail(&error)),
+            Some(encoded) => format::decode(&encoded).map_err(|error| self.shared.fail(&error)),
         }
     }
 

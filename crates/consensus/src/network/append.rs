@@ -6,19 +6,19 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use banyan_peer::{PeerStream, StreamReceiver, wire};
+use banyan_peer::{PeerStream, StreamReceiver};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use openraft::Raft;
 use openraft::errors::RPCError;
-use openraft::raft::StreamAppendResult;
+use openraft::raft::AppendResult;
 use openraft::storage::RaftStateMachine;
 use tokio::time::{Instant, Sleep};
 
 use super::backlog::Backlog;
 use super::{network_error, speaks_for_itself};
-use crate::append_format::{AppendEntriesRequest, decode_append, encode_append};
-use crate::types::TypeConfig;
+use crate::format::{self, decode_append, encode_append};
+use crate::types::{AppendEntriesRequest, TypeConfig};
 
 /// Maximum number of unanswered requests of a stream.
 const REQUESTS_IN_FLIGHT_MAX: usize = 64;
@@ -47,7 +47,7 @@ pub(super) struct AppendStream<S> {
     finished: bool,
 }
 
-type Item = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+type Item = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 impl<S: Stream<Item = AppendEntriesRequest> + Unpin> AppendStream<S> {
     pub(super) fn new(input: S, stream: PeerStream) -> Self {
@@ -92,7 +92,7 @@ impl<S: Stream<Item = AppendEntriesRequest> + Unpin> AppendStream<S> {
         };
         self.in_flight_bytes -= bytes;
         self.stall.as_mut().reset(Instant::now() + STALL_MAX);
-        let result: StreamAppendResult<TypeConfig> = wire::decode(response).map_err(|error| network_error(&error))?;
+        let result: AppendResult<TypeConfig> = format::decode(response).map_err(|error| network_error(&error))?;
         // After a conflict or a higher vote, later requests are not answered.
         self.finished = result.is_err();
         Ok(result)
@@ -101,7 +101,7 @@ impl<S: Stream<Item = AppendEntriesRequest> + Unpin> AppendStream<S> {
     fn advance(
         &mut self,
         context: &mut Context<'_>,
-    ) -> Poll<Result<Option<StreamAppendResult<TypeConfig>>, RPCError<TypeConfig>>> {
+    ) -> Poll<Result<Option<AppendResult<TypeConfig>>, RPCError<TypeConfig>>> {
         self.send(context)?;
         if self.input.is_none() && self.in_flight.is_empty() {
             return Poll::Ready(Ok(None));
@@ -146,7 +146,7 @@ where
             Ok(result) => result,
             Err(fatal) => return stream.sender.fail(&fatal.to_string()),
         };
-        if stream.sender.send(wire::encode(&result)).is_err() {
+        if stream.sender.send(format::encode(&result)).is_err() {
             return;
         }
     }

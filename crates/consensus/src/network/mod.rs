@@ -23,12 +23,12 @@ use banyan_peer::{Lane, PeerError, PeerStream, Peers, Request, Response, kinds};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::{Stream, StreamExt};
+use openraft::async_runtime::watch::WatchReceiver;
 use openraft::base::BoxStream;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse,
-    VoteRequest, VoteResponse,
+    AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::storage::RaftStateMachine;
 use openraft::type_config::TypeConfigExt;
@@ -38,13 +38,12 @@ use tokio::sync::Notify;
 
 use self::append::AppendStream;
 use self::backlog::Backlog;
-use crate::append_format::AppendEntriesRequest;
 use crate::log_hold::LogHold;
 use crate::observe::ReplicaCounts;
 use crate::requests::{APPEND, PRE_VOTE, TRANSFER_LEADER, VOTE};
 use crate::snapshot::{SnapshotData, SnapshotInbox, SnapshotOutbox};
 use crate::timing::clock;
-use crate::types::{NodeId, TypeConfig, Vote, last_index};
+use crate::types::{AppendEntriesRequest, NodeId, TypeConfig, Vote, last_index};
 use crate::unfinished::Unfinished;
 
 type RaftResult<T> = Result<T, RPCError<TypeConfig>>;
@@ -101,6 +100,8 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
 
 /// A request to a node times out after this many measured round trips at the earliest.
 const ROUND_TRIP_MARGIN: u32 = 3;
+/// A heartbeat gets this many times the time that openraft grants: the late response of a busy follower still renews the lease.
+const HEARTBEAT_MARGIN: u32 = 2;
 
 /// openraft's client of one other node.
 pub struct RaftClient {
@@ -129,12 +130,8 @@ impl RaftClient {
     /// Time limit of a request. openraft grants every member the same, which suits most of them; a more distant member
     /// gets as much as its round trip requires, so that its response still reaches the leader.
     fn time_limit(&self, option: &RPCOption) -> Duration {
-        clock::time_limit(option.soft_ttl()).max(self.round_trip_max())
-    }
-
-    fn round_trip_max(&self) -> Duration {
         let round_trip = self.peers.round_trip(self.target).unwrap_or_default();
-        round_trip * ROUND_TRIP_MARGIN
+        clock::real_duration(option.soft_ttl()).max(round_trip * ROUND_TRIP_MARGIN)
     }
 
     /// Converts the error to openraft's categories: after *unreachable* it backs off before the next attempt, after the
@@ -166,21 +163,21 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         &mut self,
         request: AppendEntriesRequest,
         option: RPCOption,
-    ) -> RaftResult<AppendEntriesResponse<TypeConfig>> {
-        self.ask(RPCTypes::AppendEntries, APPEND, &request, &option).await
+    ) -> RaftResult<AppendResult<TypeConfig>> {
+        let option = RPCOption::new(option.hard_ttl() * HEARTBEAT_MARGIN);
+        let response = self.ask(RPCTypes::AppendEntries, APPEND, &request, &option).await?;
+        response.into_result(&request).map_err(|error| network_error(&error))
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, RaftResult<BoxStream<'s, RaftResult<StreamAppendResult<TypeConfig>>>>>
+    ) -> BoxFuture<'s, RaftResult<BoxStream<'s, RaftResult<AppendResult<TypeConfig>>>>>
     where
         S: Stream<Item = AppendEntriesRequest> + OptionalSend + Unpin + 'static,
     {
         if !self.pipelined {
-            // This is the task of the heartbeats to this node, and openraft limits each by the timings of the whole cluster.
-            clock::set_time_limit_min(self.round_trip_max());
             return stream_append_sequential(self, input, option);
         }
         Box::pin(async move {
@@ -205,7 +202,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> RaftResult<VoteResponse<TypeConfig>> {
-        self.ask(RPCTypes::Vote, VOTE, &request, &option).await
+        self.ask(RPCTypes::Vote, VOTE, &request.into(), &option).await
     }
 
     async fn pre_vote(
@@ -213,7 +210,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> RaftResult<VoteResponse<TypeConfig>> {
-        self.ask(RPCTypes::Vote, PRE_VOTE, &request, &option).await
+        self.ask(RPCTypes::Vote, PRE_VOTE, &request.into(), &option).await
     }
 
     async fn full_snapshot(
@@ -290,10 +287,12 @@ where
         match kind {
             kinds::VOTE => VOTE.answer(body, async move |request| {
                 speaks_for_itself(&request.vote, from)?;
+                let request = request.into_request(raft.server_metrics().borrow_watched().vote);
                 raft.vote(request).await.map_err(|error| error.to_string())
             }),
             kinds::PRE_VOTE => PRE_VOTE.answer(body, async move |request| {
                 speaks_for_itself(&request.vote, from)?;
+                let request = request.into_request(raft.server_metrics().borrow_watched().vote);
                 raft.pre_vote(request).await.map_err(|error| error.to_string())
             }),
             kinds::TRANSFER_LEADER => TRANSFER_LEADER.answer(body, async move |request| {
@@ -306,7 +305,8 @@ where
                 self.heartbeats.notify_waiters();
                 APPEND.answer(body, async move |request| {
                     speaks_for_itself(&request.vote, from)?;
-                    raft.append_entries(request).await.map_err(|error| error.to_string())
+                    let result = raft.append_entries(request).await;
+                    result.map(Into::into).map_err(|error| error.to_string())
                 })
             }
             _ => Box::pin(std::future::ready(Err(format!(

@@ -6,12 +6,12 @@ use std::io;
 use std::ops::RangeBounds;
 
 use banyan_core::store::{Direction, MemoryStore};
-use banyan_peer::{PeerHandler, wire};
+use banyan_peer::PeerHandler;
 use banyan_runtime::net::{Net, Tcp};
 use banyan_runtime::random::SystemRandom;
 use futures_util::{FutureExt, StreamExt};
 use openraft::errors::RPCError;
-use openraft::raft::StreamAppendError;
+use openraft::raft::AppendError;
 use openraft::storage::{EntryResponder, IOFlushed, LogState, RaftLogStorage, Snapshot};
 use openraft::type_config::alias::CommittedLeaderIdOf;
 use openraft::{Config, EntryPayload, RaftLogReader, RaftSnapshotBuilder, SnapshotPolicy};
@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::*;
-use crate::append_format::{decode_append, encode_append};
+use crate::format::{self, Candidacy, decode_append, encode_append};
 use crate::types::{Entry, EntryData, LogId, SnapshotMeta, StoredMembership};
 
 const LONG: Duration = Duration::from_secs(60);
@@ -527,12 +527,12 @@ impl PeerHandler for Holding {
             }
             let last = *held.last().unwrap();
             for log_id in held {
-                let result: StreamAppendResult<TypeConfig> = if conflict && log_id == last {
-                    Err(StreamAppendError::Conflict(log_id))
+                let result: AppendResult<TypeConfig> = if conflict && log_id == last {
+                    Err(AppendError::Conflict { log_id, hint: None })
                 } else {
                     Ok(Some(log_id))
                 };
-                stream.sender.send(wire::encode(&result)).unwrap();
+                stream.sender.send(format::encode(&result)).unwrap();
             }
         });
     }
@@ -578,7 +578,10 @@ async fn a_conflict_ends_the_stream() {
     let expected = [
         Ok(Some(log_id(1))),
         Ok(Some(log_id(2))),
-        Err(StreamAppendError::Conflict(log_id(3))),
+        Err(AppendError::Conflict {
+            log_id: log_id(3),
+            hint: None,
+        }),
     ];
     assert_eq!(responses, expected);
 }
@@ -605,7 +608,7 @@ async fn nobody_speaks_for_another_node_and_unknown_kinds_are_refused() {
     let node = start_new(2, Machine::default()).await;
     let impostor = peers(9);
     impostor.set_address(2, node.address.clone());
-    let vote = wire::encode(&VoteRequest::<TypeConfig>::new(Vote::new(7, 1), None));
+    let vote = format::encode(&Candidacy::from(VoteRequest::new(Vote::new(7, 1), None)));
     let append = encode_append(&append(1));
     for (kind, body) in [
         (kinds::VOTE, vote.clone()),
@@ -644,7 +647,7 @@ async fn a_snapshot_that_breaks_off_is_damaged_or_is_overtaken_leaves_no_trace()
             .await
             .unwrap()
     };
-    let begin = wire::encode(&(Vote::new_committed(7, 9), SnapshotMeta::default()));
+    let begin = format::encode(&(Vote::new_committed(7, 9), SnapshotMeta::default()));
     let begin = Bytes::from([&[0][..], &begin].concat());
     let chunk = Bytes::from_static(b"\x01\0\0\0\x03\0\0\0\x01keyv");
     let taken = Some(Ok(Bytes::from_static(&[0])));
@@ -695,7 +698,7 @@ async fn a_snapshot_that_broke_off_goes_on_where_it_was() {
     let sender = peers(9);
     sender.set_address(2, node.address.clone());
     let begin_of = |meta: &SnapshotMeta| {
-        let begin = wire::encode(&(Vote::new_committed(7, 9), meta));
+        let begin = format::encode(&(Vote::new_committed(7, 9), meta));
         Bytes::from([&[0][..], &begin].concat())
     };
     let begin = begin_of(&SnapshotMeta::default());
@@ -798,7 +801,7 @@ impl PeerHandler for Breaking {
                 let message = stream.receiver.recv().await.unwrap().unwrap();
                 if message[0] == 2 {
                     let response = SnapshotResponse::<TypeConfig>::new(Vote::new_committed(1, 1));
-                    let done = [&[1][..], &wire::encode(&response)].concat();
+                    let done = [&[1][..], &format::encode(&response)].concat();
                     return stream.sender.send(done.into()).unwrap();
                 }
                 attempts.lock().last_mut().unwrap().push(message);

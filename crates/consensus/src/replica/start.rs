@@ -328,15 +328,13 @@ fn raft_config(timings: &Timings) -> Result<openraft::Config, openraft::ConfigEr
         max_payload_entries: 64,
         // Commits that wait for apply. A follower holds entries back at a quarter of this (`network/backlog.rs`).
         state_machine_channel_size: Some(4096),
-        // Only a follower that needs purged entries gets a snapshot.
-        replication_lag_threshold: u64::MAX,
         snapshot_policy: openraft::SnapshotPolicy::Never,
         // This module triggers purging, after a checkpoint.
         max_in_snapshot_log_to_keep: u64::MAX,
         purge_batch_size: 1,
-        backoff: "20ms 40ms 80ms ..200ms".to_owned(),
+        backoff: Some("20ms 40ms 80ms ..200ms".to_owned()),
         enable_pre_vote: Some(true),
-        // A restarted leader must be elected again: its state may lack writes that it had acknowledged.
+        // Otherwise a restarted leader stands for election without a pre-vote, and disturbs its successor.
         enable_leader_restore: Some(false),
         ..openraft::Config::default()
     }

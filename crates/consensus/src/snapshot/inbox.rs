@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_core::store::{Replacement, Store};
-use banyan_peer::{PeerStream, wire};
+use banyan_peer::PeerStream;
 use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::SnapshotResponse;
@@ -14,9 +14,10 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::chunk::push_chunk;
-use super::{Begin, CHUNK_TIMEOUT, SnapshotData, TransferError, receive, sum_of, tag, tagged, tagged_sum};
+use super::{CHUNK_TIMEOUT, SnapshotData, TransferError, receive, sum_of, tag, tagged, tagged_sum};
+use crate::format;
 use crate::network::speaks_for_itself;
-use crate::types::{NodeId, SnapshotMeta, TypeConfig};
+use crate::types::{NodeId, SnapshotMeta, TypeConfig, Vote};
 use crate::unfinished::{Sum, UNFINISHED_TIMEOUT};
 
 /// The loaded part of an incomplete snapshot.
@@ -54,7 +55,7 @@ impl SnapshotInbox {
     {
         let mut begun = None;
         match self.try_receive(&raft, from, &mut stream, &mut begun).await {
-            Ok(response) => drop(stream.sender.send(tagged(tag::DONE, &wire::encode(&response)))),
+            Ok(response) => drop(stream.sender.send(tagged(tag::DONE, &format::encode(&response)))),
             Err(error) => {
                 tracing::warn!(from, %error, "snapshot transfer failed");
                 stream.sender.fail(&error.to_string());
@@ -92,7 +93,7 @@ impl SnapshotInbox {
         let (tag::BEGIN, body) = receive(stream, CHUNK_TIMEOUT).await? else {
             return Err(TransferError::Protocol("no begin"));
         };
-        let Begin { vote, meta } = wire::decode(&body)?;
+        let (vote, meta): (Vote, SnapshotMeta) = format::decode(&body)?;
         speaks_for_itself(&vote, from).map_err(TransferError::Refused)?;
         let known = raft.metrics().borrow_watched().vote;
         if known > vote {

@@ -6,7 +6,7 @@
 //!
 //! | from the sender | body after the tag |
 //! |---|---|
-//! | 0 begin | vote and metadata (bincode) |
+//! | 0 begin | vote and metadata ([`format`](mod@crate::format)) |
 //! | 1 chunk | pairs in key order: key length u32, value length u32, key, value (big-endian) |
 //! | 2 end | number of pairs u64, CRC-32C of the bodies of all chunks u32 (big-endian) |
 //! | 3 resume | as 2, for the data that the receiver has: the following chunks continue after it |
@@ -14,7 +14,7 @@
 //! | from the receiver | body after the tag |
 //! |---|---|
 //! | 0 taken | empty: the begin, or the next chunk, was received. After a begin: as 2, if it has part of this snapshot |
-//! | 1 done | openraft's answer (bincode): installed, or a higher vote |
+//! | 1 done | openraft's answer ([`format`](mod@crate::format)): installed, or a higher vote |
 //!
 //! An interrupted transfer resumes: the receiver keeps the loaded part for some time, and reports it at the next begin
 //! of the same snapshot. A sender that does not answer with *resume* starts again.
@@ -30,11 +30,9 @@ use banyan_core::store::{Replacement, StoreError, StoreSnapshot};
 use banyan_peer::wire::WireError;
 use banyan_peer::{PeerError, PeerStream};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use serde::{Deserialize, Serialize};
 
 pub(crate) use self::inbox::SnapshotInbox;
 pub(crate) use self::outbox::SnapshotOutbox;
-use crate::types::{SnapshotMeta, Vote};
 use crate::unfinished::Sum;
 
 /// The contents of a snapshot.
@@ -55,12 +53,6 @@ mod tag {
     pub(crate) const RESUME: u8 = 3;
     pub(crate) const TAKEN: u8 = 0;
     pub(crate) const DONE: u8 = 1;
-}
-
-#[derive(Serialize, Deserialize)]
-struct Begin {
-    vote: Vote,
-    meta: SnapshotMeta,
 }
 
 #[derive(Debug, thiserror::Error)]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_peer::{PeerError, PeerStream, wire};
+use banyan_peer::{PeerError, PeerStream};
 use bytes::Bytes;
 use openraft::StorageError;
 use openraft::errors::{ErrorSource, NetworkError, StreamingError, Unreachable};
@@ -11,8 +11,9 @@ use openraft::raft::SnapshotResponse;
 use openraft::type_config::alias::{ErrorSourceOf, SnapshotOf};
 
 use super::chunk::read_chunk;
-use super::{Begin, CHUNK_TIMEOUT, SnapshotData, TransferError, receive, sum_of, tag, tagged, tagged_sum};
+use super::{CHUNK_TIMEOUT, SnapshotData, TransferError, receive, sum_of, tag, tagged, tagged_sum};
 use crate::apply::state_machine::CurrentSnapshot;
+use crate::format;
 use crate::log_hold::LogHold;
 use crate::types::{NodeId, TypeConfig, Vote};
 use crate::unfinished::{Sum, Unfinished};
@@ -83,7 +84,7 @@ impl<'a> SnapshotOutbox<'a> {
         snapshot: &CurrentSnapshot,
     ) -> Result<SnapshotResponse<TypeConfig>, TransferError> {
         let meta = snapshot.meta.clone();
-        let begin = wire::encode(&Begin { vote, meta });
+        let begin = format::encode(&(vote, meta));
         self.stream.sender.send(tagged(tag::BEGIN, &begin))?;
         self.untaken += 1;
         let held = match self.take(CHUNK_TIMEOUT).await? {
@@ -140,7 +141,7 @@ impl<'a> SnapshotOutbox<'a> {
                     .ok_or(TransferError::Protocol("acknowledged a message that was not sent"))?;
                 Ok(Answer::Taken(sum_of(body)))
             }
-            (tag::DONE, body) => Ok(Answer::Done(wire::decode(&body)?)),
+            (tag::DONE, body) => Ok(Answer::Done(format::decode(&body)?)),
             _ => Err(TransferError::Protocol("an unknown answer")),
         }
     }

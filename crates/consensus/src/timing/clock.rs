@@ -10,7 +10,6 @@
 //! Safety does not depend on this clock: reads confirm the leadership with a round of heartbeats instead of a lease, and a lease
 //! only delays elections. Nodes whose clocks differ in speed hold elections earlier or later than others.
 
-use std::cell::Cell;
 use std::cmp::Ordering;
 use std::future::Future;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
@@ -126,47 +125,24 @@ impl RaftClock {
 
     /// Runs `future`, and all tasks that openraft spawns from it, on this clock.
     pub fn scope<F: Future>(self: &Arc<Self>, future: F) -> impl Future<Output = F::Output> + use<F> {
-        let task = TaskTime {
-            clock: Arc::clone(self),
-            time_limit_min: Cell::new(Duration::ZERO),
-        };
-        TASK.scope(task, future)
+        CLOCK.scope(Arc::clone(self), future)
     }
 }
 
-/// The clock and the time limits of one openraft task.
-struct TaskTime {
-    clock: Arc<RaftClock>,
-    time_limit_min: Cell<Duration>,
-}
-
 tokio::task_local! {
-    static TASK: TaskTime;
+    static CLOCK: Arc<RaftClock>;
 }
 
 /// The clock of the running task; `None` outside of openraft's tasks.
 pub(crate) fn current() -> Option<Arc<RaftClock>> {
-    TASK.try_with(|task| Arc::clone(&task.clock)).ok()
+    CLOCK.try_with(Arc::clone).ok()
 }
 
 /// Real time that a sleep of `duration` takes in the running task.
 pub(crate) fn real_duration(duration: Duration) -> Duration {
-    TASK.try_with(|task| task.clock.stretch().lengthen(duration))
+    CLOCK
+        .try_with(|clock| clock.stretch().lengthen(duration))
         .unwrap_or(duration)
-}
-
-/// Real time that a request may take in the running task, if openraft grants it `duration`.
-pub(crate) fn time_limit(duration: Duration) -> Duration {
-    TASK.try_with(|task| {
-        let stretched = task.clock.stretch().lengthen(duration);
-        stretched.max(task.time_limit_min.get())
-    })
-    .unwrap_or(duration)
-}
-
-/// From now on, requests of the running task may take at least `limit` of real time. Without effect outside of openraft's tasks.
-pub(crate) fn set_time_limit_min(limit: Duration) {
-    let _ = TASK.try_with(|task| task.time_limit_min.set(limit));
 }
 
 /// A moment on the clock of the task that took it. Instants compare, and take durations, on that clock.
@@ -185,22 +161,38 @@ impl RaftInstant {
 
     /// The real time at which the clock of the running task reaches this moment.
     pub(crate) fn to_real(self) -> Instant {
-        TASK.try_with(|task| {
-            let pace = *task.clock.0.read();
-            let now = pace.now();
-            let left = pace.stretch.lengthen(self.raft.saturating_duration_since(now.raft));
-            // Conversions round down. Rounding up here ensures that a deadline has passed when a sleep until it ends.
-            let rounding = if pace.stretch == Stretch::NONE { 0 } else { 1 };
-            now.real + left + Duration::from_micros(rounding)
-        })
-        .unwrap_or(self.raft)
+        CLOCK
+            .try_with(|clock| {
+                let pace = *clock.0.read();
+                let now = pace.now();
+                let left = pace.stretch.lengthen(self.raft.saturating_duration_since(now.raft));
+                // Conversions round down. Rounding up here ensures that a deadline has passed when a sleep until it ends.
+                let rounding = if pace.stretch == Stretch::NONE { 0 } else { 1 };
+                now.real + left + Duration::from_micros(rounding)
+            })
+            .unwrap_or(self.raft)
     }
 }
 
 impl openraft_rt::Instant for RaftInstant {
     fn now() -> Self {
-        TASK.try_with(|task| task.clock.0.read().now())
+        CLOCK
+            .try_with(|clock| clock.0.read().now())
             .unwrap_or_else(|_| Self::real_now())
+    }
+
+    fn checked_add(&self, duration: Duration) -> Option<Self> {
+        Some(Self {
+            raft: self.raft.checked_add(duration)?,
+            real: self.real.checked_add(duration)?,
+        })
+    }
+
+    fn checked_sub(&self, duration: Duration) -> Option<Self> {
+        Some(Self {
+            raft: self.raft.checked_sub(duration)?,
+            real: self.real.checked_sub(duration)?,
+        })
     }
 
     /// Real time since then, in any task: openraft reports such values, for example the last response of a follower, to
@@ -335,20 +327,6 @@ mod tests {
                 }
                 assert_eq!(RaftInstant::now() - before, 16 * SECOND);
                 assert_eq!(before.elapsed(), 30 * SECOND);
-            })
-            .await;
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn time_limits_of_a_task_can_be_raised() {
-        let clock = RaftClock::new();
-        assert_eq!(time_limit(SECOND), SECOND);
-        clock
-            .scope(async {
-                set_time_limit_min(5 * SECOND);
-                assert_eq!((time_limit(SECOND), real_duration(SECOND)), (5 * SECOND, SECOND));
-                clock.set_stretch(Stretch::times(7));
-                assert_eq!(time_limit(SECOND), 7 * SECOND);
             })
             .await;
     }

@@ -42,7 +42,7 @@ impl Timings {
     /// The longest round trip to a quorum that they allow.
     ///
     /// A leader keeps its lease if the response to a heartbeat arrives before the lease of the previous heartbeat ends.
-    /// It waits for one response before it sends the next heartbeat, and checks its timers five times per interval.
+    /// It waits for one response before it sends the next heartbeat, and its timer may be late by a fifth of the interval.
     #[must_use]
     pub fn round_trip_max(&self) -> Duration {
         let by_lease = self.election_max.saturating_sub(self.heartbeat * 6 / 5) / 2;
