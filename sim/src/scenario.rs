@@ -143,6 +143,11 @@ pub const SCENARIOS: &[Scenario] = &[
         turn: fleet,
     },
     Scenario {
+        name: "copies",
+        about: "nodes return with earlier copies of their disks, and clones start beside them, with crashes and partitions",
+        turn: |plan| plan.classes = [Class::Rollback, Class::Clone, Class::Crash, Class::Partition].into(),
+    },
+    Scenario {
         name: "disks",
         about: "disks fail, are slow, and lose bits",
         turn: |plan| {
@@ -217,7 +222,15 @@ pub(crate) fn mesh(plan: &mut Plan) {
     plan.node_count = 3 * CLUSTERS as u64;
     plan.healing = Healing::AllNodes;
     // The damage budget covers one cluster, and clocks that jump or stop would be too far apart.
-    let permanent = [Class::Damage, Class::Cut, Class::Misdirected, Class::Lost, Class::Churn];
+    let permanent = [
+        Class::Damage,
+        Class::Cut,
+        Class::Misdirected,
+        Class::Lost,
+        Class::Rollback,
+        Class::Clone,
+        Class::Churn,
+    ];
     plan.classes
         .retain(|class| !permanent.contains(class) && !matches!(class, Class::ClockJump | Class::Pause));
     plan.classes

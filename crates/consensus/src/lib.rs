@@ -14,7 +14,7 @@
 //! | [`members`] | admission and removal of members, and the leader's steps towards the desired membership |
 //! | [`observe`] | counters and status of a replica |
 //! | `raft_state` | reading openraft's own state |
-//! | `data_loss` | detection of nodes that have lost their data |
+//! | [`data_loss`] | detection of nodes that have lost their data, or a part of it |
 //! | [`requests`], [`format`](mod@format) | the types and encodings of requests between replicas |
 //! | [`peer_requests`] | handles the requests and messages of other nodes |
 //! | [`read_index`] | linearizable reads on any node |
@@ -24,7 +24,7 @@
 
 pub mod apply;
 pub mod changes;
-mod data_loss;
+pub mod data_loss;
 pub mod format;
 pub mod founding;
 pub mod leader;

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use banyan_core::planted::{Bug, planted};
+use banyan_peer::Progress;
 use banyan_storage::disk::Disk;
 use banyan_storage::log::{
     Completion, EntryId, EntryKind, Log, LogCounters, LogEntry, LogError, LogSettings, LogTimes, OnFatal, SyncLatency,
@@ -103,6 +104,15 @@ impl LogHandle {
     /// The last purged entry and the last entry (the last purged one if the log is empty).
     pub fn ends(&self) -> (Option<EntryId>, Option<EntryId>) {
         self.log.ends().unwrap_or_default()
+    }
+
+    /// The term of the vote and the last index; `None` if the log has failed, or is closed.
+    pub(crate) fn progress(&self) -> Option<Progress> {
+        let (vote, (_, last)) = (self.log.vote().ok()?, self.log.ends().ok()?);
+        Some(Progress {
+            term: vote.map_or(0, |vote| vote.term),
+            index: last.map_or(0, |last| last.index),
+        })
     }
 
     /// Consecutive entries of `range` that are in the log, limited to about one mebibyte.

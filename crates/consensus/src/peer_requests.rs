@@ -11,7 +11,7 @@ use crate::Replica;
 use crate::apply::state_machine::StateMachine;
 use crate::leader::intake::Submission;
 use crate::network::RaftServer;
-use crate::requests::{OPEN_ORIGIN, READ_INDEX, RESET_TIME};
+use crate::requests::{OPEN_ORIGIN, READ_INDEX, RESET_TIME, WITNESSED};
 
 /// Encodes the body of [`BATCH`].
 #[must_use]
@@ -32,8 +32,10 @@ impl ReplicaRequests {
     /// Handles requests to `replica`. It loads snapshots at `load_rate_max` bytes per second at most; 0 means no limit.
     #[must_use]
     pub fn new(replica: Arc<Replica>, load_rate_max: u64) -> Self {
+        let check = Arc::clone(&replica.data_loss_check);
+        let on_entry_lost = Arc::new(move |index| check.on_entry_lost(index));
         Self {
-            raft: RaftServer::new(replica.raft().clone(), replica.store(), load_rate_max),
+            raft: RaftServer::new(replica.raft().clone(), replica.store(), load_rate_max, on_entry_lost),
             replica,
         }
     }
@@ -57,6 +59,7 @@ impl ReplicaRequests {
             kinds::READ_INDEX => READ_INDEX.answer(body, async move |()| {
                 replica.confirm_read_index().await.map_err(|error| error.to_string())
             }),
+            kinds::WITNESSED => WITNESSED.answer(body, async move |()| Ok(replica.data_loss_check.report())),
             kinds::OPEN_ORIGIN => OPEN_ORIGIN.answer(body, |nonce| {
                 replica.submit(Submission::OpenOrigin { node_id: from, nonce });
                 std::future::ready(Ok(()))

@@ -1,6 +1,7 @@
 //! The requests that a replica answers.
 
 use banyan_peer::{Codec, Request, kinds};
+use bytes::Bytes;
 use openraft::raft::{TransferLeaderRequest, TransferLeaderResponse, VoteResponse};
 
 use crate::format::{Candidacy, HeartbeatResponse, codec, decode_append, encode_append};
@@ -27,6 +28,9 @@ pub(crate) const APPEND: Request<AppendEntriesRequest, HeartbeatResponse> = Requ
 
 /// The response is a log index.
 pub(crate) const READ_INDEX: Request<(), u64> = Request::new(kinds::READ_INDEX, Codec::EMPTY, Codec::NUMBER);
+
+/// The response consists of [rows](crate::data_loss::witness).
+pub(crate) const WITNESSED: Request<(), Bytes> = Request::new(kinds::WITNESSED, Codec::EMPTY, Codec::RAW);
 
 /// The body is the origin's nonce. The leader responds once it has submitted the opening.
 pub const OPEN_ORIGIN: Request<u64, ()> = Request::new(kinds::OPEN_ORIGIN, Codec::NUMBER, Codec::EMPTY);

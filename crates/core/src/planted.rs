@@ -92,6 +92,10 @@ pub enum Bug {
     Clobber,
     /// A term begins at the time of its leader's clock, and keeps that offset.
     LeaderClock,
+    /// A node takes part on an earlier copy of its disk.
+    Rollback,
+    /// A clone is taken for a node that has moved.
+    Duplicate,
 }
 
 #[cfg(all(feature = "planted-bugs", not(debug_assertions)))]

@@ -8,6 +8,9 @@
 //! u16. The cluster id is that of the founding ([`ClusterIds`](crate::ClusterIds)). Welcome: node id u64, protocol version u16 of the connection. Refusal: kind = [`HandshakeRefusal`], body = text. The kind of a
 //! hello or a welcome is 1 if its sender has no data yet, otherwise 0 ([`DataLossCheck`](crate::DataLossCheck)).
 //!
+//! From version 3, the id of both frames is that of the sender's process, and the welcome continues with two values of [`Progress`]: the sender's
+//! own, and what it has witnessed of the opener. An opener that has witnessed more of the other side sends that in a refusal.
+//!
 //! Both sides support a range of versions, and a connection uses the highest common one. Programs that support only
 //! version 1 send 0 as the highest version, and accept only a welcome of 8 bytes, which they get. So nodes of two
 //! consecutive versions can always communicate. ADR 11 defines which changes need a new version.
@@ -19,14 +22,16 @@ use banyan_runtime::net::BoxStream;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::data_loss::DataLossCheck;
+use crate::data_loss::{DataLossCheck, Progress};
 use crate::frame::{FRAME_HEADER_BYTES, Frame, FrameError, FrameType};
-use crate::{ClusterIdentity, Lane};
+use crate::{ClusterIdentity, Lane, PeerHandler, Peers};
 
 /// Protocol versions that this program supports, for all communication between nodes.
-const PROTOCOL_VERSIONS: RangeInclusive<u16> = 1..=2;
+const PROTOCOL_VERSIONS: RangeInclusive<u16> = 1..=3;
 /// The version of nodes that give each founding an id of its own. Its formats are those of version 1.
 const FOUNDING_VERSION: u16 = 2;
+/// The version of nodes that detect rolled-back disks and clones. Only its handshake differs.
+const PROGRESS_VERSION: u16 = 3;
 
 const MAGIC: u32 = u32::from_be_bytes(*b"BNYN");
 const HELLO_BYTES: usize = 33;
@@ -108,10 +113,13 @@ pub enum HandshakeRefusal {
     /// The node waits for its cluster to be founded.
     #[error("the node has no cluster yet")]
     NotFounded,
+    /// Another process runs under the id of the opener.
+    #[error("the node is a copy of a member that still runs")]
+    Duplicate,
 }
 
 impl HandshakeRefusal {
-    const ALL: [Self; 9] = [
+    const ALL: [Self; 10] = [
         Self::NotAHello,
         Self::Version,
         Self::Cluster,
@@ -121,6 +129,7 @@ impl HandshakeRefusal {
         Self::Removed,
         Self::DataGone,
         Self::NotFounded,
+        Self::Duplicate,
     ];
 
     fn code(self) -> u8 {
@@ -149,6 +158,8 @@ pub(crate) enum HandshakeError {
         "node {0} has lost its data and must not continue under its id: replace it with `banyanctl member add --replace ID`"
     )]
     DataGone(u64),
+    #[error("node {0} runs on an earlier copy of its data: replace it with `banyanctl member add --replace {0}`")]
+    RolledBack(u64),
     #[error("the other side does not speak the peer protocol")]
     Unexpected,
 }
@@ -162,6 +173,8 @@ pub(crate) struct Hello {
     pub(crate) to: u64,
     /// Purpose of the connection.
     pub(crate) purpose: Purpose,
+    /// The opener's process; 0 if unknown.
+    pub(crate) process_id: u64,
 }
 
 impl Hello {
@@ -174,7 +187,7 @@ impl Hello {
         body.put_u64(self.to);
         body.put_u8(self.purpose.to_u8());
         body.put_u16(*PROTOCOL_VERSIONS.end());
-        Frame::new(FrameType::Hello, body.freeze())
+        Frame::of(FrameType::Hello, 0, self.process_id, body.freeze())
     }
 
     /// Parses a hello and selects a version: `None` for an opener that supports only version 1.
@@ -206,6 +219,7 @@ impl Hello {
             from,
             to,
             purpose,
+            process_id: frame.id,
         };
         Ok((hello, version.map(|_| settled)))
     }
@@ -221,6 +235,8 @@ fn settle(theirs: RangeInclusive<u16>, ours: &RangeInclusive<u16>) -> Option<u16
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Welcome {
     pub(crate) node_id: u64,
+    /// Its process; 0 if unknown.
+    pub(crate) process_id: u64,
     /// Whether it has no data yet.
     pub(crate) is_blank: bool,
     /// Whether it runs a version before 0.3.
@@ -237,13 +253,15 @@ pub(crate) async fn open(
     hello: &Hello,
     data_loss_check: &dyn DataLossCheck,
 ) -> Result<Welcome, HandshakeError> {
+    // Read first, so that the progress in the welcome is the later of the two.
+    let witnessed = data_loss_check.witnessed(hello.to);
     let mut said = hello.encode();
     said.kind = u8::from(data_loss_check.is_blank());
     write(stream, &said).await?;
     let frame = read(stream, buffer).await?;
     match frame.frame_type {
         FrameType::Welcome => {
-            let (node_id, version) = welcomed(&frame.body).ok_or(HandshakeError::Unexpected)?;
+            let (node_id, version, [theirs, own]) = welcomed(&frame.body).ok_or(HandshakeError::Unexpected)?;
             let is_blank = frame.kind == BLANK;
             if is_blank && data_loss_check.has_taken_part(node_id) {
                 return Err(HandshakeError::DataGone(node_id));
@@ -251,16 +269,29 @@ pub(crate) async fn open(
             if is_outdated(version, data_loss_check) {
                 return Err(HandshakeError::Refused(HandshakeRefusal::Version));
             }
+            if !is_blank && !theirs.covers(witnessed) {
+                // It may open no connection itself, for example if it once was the only member.
+                let mut body = BytesMut::new();
+                witnessed.put(&mut body);
+                write(stream, &Frame::new(FrameType::Refusal, body.freeze())).await?;
+                return Err(HandshakeError::RolledBack(node_id));
+            }
+            if matches!(hello.purpose, Purpose::Lane(_)) && !data_loss_check.verify(own) {
+                return Err(HandshakeError::RolledBack(hello.from));
+            }
             Ok(Welcome {
                 node_id,
+                process_id: frame.id,
                 is_blank,
                 is_earlier_version: version < FOUNDING_VERSION,
             })
         }
         FrameType::Refusal => {
             let refusal = HandshakeRefusal::from_code(frame.kind);
-            if refusal == Some(HandshakeRefusal::DataGone) {
-                data_loss_check.on_data_gone();
+            match refusal {
+                Some(HandshakeRefusal::DataGone) => data_loss_check.on_data_gone(),
+                Some(HandshakeRefusal::Duplicate) => data_loss_check.on_duplicate(),
+                _ => {}
             }
             Err(refusal.map_or(HandshakeError::Unexpected, HandshakeError::Refused))
         }
@@ -272,14 +303,18 @@ fn is_outdated(version: u16, data_loss_check: &dyn DataLossCheck) -> bool {
     version < FOUNDING_VERSION && data_loss_check.refuses_earlier_versions()
 }
 
-/// The id of the accepting node and the version that it selected, if this program supports that.
-fn welcomed(mut body: &[u8]) -> Option<(u64, u16)> {
+/// The id of the accepting node, the version that it selected, and the progress of both sides; `None` for an unsupported version.
+fn welcomed(mut body: &[u8]) -> Option<(u64, u16, [Progress; 2])> {
     let node_id = body.try_get_u64().ok()?;
     let version = match body.len() {
         0 => 1,
         _ => body.try_get_u16().ok()?,
     };
-    (body.is_empty() && PROTOCOL_VERSIONS.contains(&version)).then_some((node_id, version))
+    let progress = match version {
+        ..PROGRESS_VERSION => [Progress::MAX, Progress::default()],
+        _ => [Progress::take(&mut body)?, Progress::take(&mut body)?],
+    };
+    (body.is_empty() && PROTOCOL_VERSIONS.contains(&version)).then_some((node_id, version, progress))
 }
 
 /// Answers the hello of an incoming connection; refuses it if it is not for node `local` of the cluster `identity`.
@@ -292,9 +327,9 @@ pub(crate) async fn answer(
     local: u64,
     identity: &ClusterIdentity,
     full: bool,
-    is_removed: impl FnOnce(u64) -> bool,
-    data_loss_check: &dyn DataLossCheck,
+    handler: &dyn PeerHandler,
 ) -> Result<Hello, HandshakeError> {
+    let data_loss_check = handler.data_loss_check();
     let mut is_blank = false;
     let hello = match read(stream, buffer).await {
         Ok(frame) => {
@@ -305,7 +340,7 @@ pub(crate) async fn answer(
         Err(error) => return Err(error),
     };
     let founding_id = identity.ids().map(|ids| ids.founding_id);
-    let checked = hello.and_then(|(hello, version)| match hello {
+    let mut checked = hello.and_then(|(hello, version)| match hello {
         hello if hello.purpose != Purpose::Founding && Some(hello.cluster_id) != founding_id => {
             // A node without a cluster may have had another id before it lost its data.
             if matches!(hello.purpose, Purpose::Lane(_)) && (hello.to == local || founding_id.is_none()) {
@@ -316,12 +351,18 @@ pub(crate) async fn answer(
         hello if hello.to != 0 && hello.to != local => Err(HandshakeRefusal::Node),
         hello if hello.purpose == Purpose::Founding && !full => Ok((hello, version)),
         hello if hello.from == local && hello.purpose != Purpose::Identify => Err(HandshakeRefusal::Oneself),
-        hello if is_removed(hello.from) => Err(HandshakeRefusal::Removed),
+        hello if handler.is_removed(hello.from) => Err(HandshakeRefusal::Removed),
         hello if is_blank && data_loss_check.has_taken_part(hello.from) => Err(HandshakeRefusal::DataGone),
         _ if is_outdated(version.unwrap_or(1), data_loss_check) => Err(HandshakeRefusal::Version),
         _ if full => Err(HandshakeRefusal::TooMany),
         hello => Ok((hello, version)),
     });
+    if let (Ok((hello, _)), Some(peers)) = (checked, handler.peers())
+        && matches!(hello.purpose, Purpose::Lane(_))
+        && peers.is_duplicate(hello.from, hello.process_id).await
+    {
+        checked = Err(HandshakeRefusal::Duplicate);
+    }
     match checked {
         Ok((hello, version)) => {
             let mut body = BytesMut::new();
@@ -329,7 +370,12 @@ pub(crate) async fn answer(
             if let Some(version) = version {
                 body.put_u16(version);
             }
+            if version >= Some(PROGRESS_VERSION) {
+                data_loss_check.progress().put(&mut body);
+                data_loss_check.witnessed(hello.from).put(&mut body);
+            }
             let mut welcome = Frame::new(FrameType::Welcome, body.freeze());
+            welcome.id = handler.peers().map_or(0, Peers::process_id);
             welcome.kind = u8::from(data_loss_check.is_blank());
             write(stream, &welcome).await?;
             Ok(hello)
@@ -378,208 +424,5 @@ pub(crate) async fn read_bounded(
 }
 
 #[cfg(test)]
-mod tests {
-    use std::sync::atomic::{AtomicBool, Ordering};
-
-    use super::*;
-
-    const HELLO: Hello = Hello {
-        cluster_id: 9,
-        from: 1,
-        to: 2,
-        purpose: Purpose::Lane(Lane::Append),
-    };
-
-    /// A node that may have no data and has seen nodes 1 and 2 take part; records whether it was notified of its own
-    /// data loss.
-    #[derive(Default)]
-    struct Known {
-        is_blank: bool,
-        is_notified: AtomicBool,
-        refuses_earlier_versions: bool,
-    }
-
-    impl DataLossCheck for Known {
-        fn is_blank(&self) -> bool {
-            self.is_blank
-        }
-
-        fn has_taken_part(&self, node_id: u64) -> bool {
-            [1, 2].contains(&node_id)
-        }
-
-        fn on_data_gone(&self) {
-            self.is_notified.store(true, Ordering::Relaxed);
-        }
-
-        fn refuses_earlier_versions(&self) -> bool {
-            self.refuses_earlier_versions
-        }
-    }
-
-    /// Runs both sides over a pipe and returns both results.
-    async fn shake(hello: Hello) -> (Result<u64, HandshakeError>, Result<Hello, HandshakeError>) {
-        shake_as(hello, &Known::default(), &Known::default()).await
-    }
-
-    async fn shake_as(
-        hello: Hello,
-        opener: &Known,
-        other: &Known,
-    ) -> (Result<u64, HandshakeError>, Result<Hello, HandshakeError>) {
-        let (near, far) = tokio::io::duplex(4096);
-        let (mut near, mut far): (BoxStream, BoxStream) = (Box::new(near), Box::new(far));
-        let (mut near_buffer, mut far_buffer) = (BytesMut::new(), BytesMut::new());
-        let identity = ClusterIdentity::from(9);
-        let (opened, answered) = tokio::join!(
-            open(&mut near, &mut near_buffer, &hello, opener),
-            answer(&mut far, &mut far_buffer, 2, &identity, false, |node| node == 66, other)
-        );
-        (opened.map(|welcome| welcome.node_id), answered)
-    }
-
-    async fn refusal_of(hello: Hello) -> HandshakeRefusal {
-        match shake(hello).await {
-            (Err(HandshakeError::Refused(told)), Err(HandshakeError::Refused(meant))) if told == meant => meant,
-            other => panic!("not refused: {other:?}"),
-        }
-    }
-
-    #[tokio::test]
-    async fn welcomes_a_peer_and_says_who_is_there() {
-        let (opened, answered) = shake(HELLO).await;
-        assert_eq!(opened.unwrap(), 2);
-        assert_eq!(answered.unwrap(), HELLO);
-        assert_eq!(
-            shake(Hello {
-                to: 0,
-                purpose: Purpose::Identify,
-                ..HELLO
-            })
-            .await
-            .0
-            .unwrap(),
-            2
-        );
-    }
-
-    #[tokio::test]
-    async fn refuses_strangers_with_a_reason() {
-        assert_eq!(
-            refusal_of(Hello { cluster_id: 8, ..HELLO }).await,
-            HandshakeRefusal::Cluster
-        );
-        assert_eq!(refusal_of(Hello { to: 3, ..HELLO }).await, HandshakeRefusal::Node);
-        assert_eq!(refusal_of(Hello { from: 2, ..HELLO }).await, HandshakeRefusal::Oneself);
-        for purpose in [Purpose::Lane(Lane::Control), Purpose::Join, Purpose::Identify] {
-            let removed = Hello {
-                from: 66,
-                purpose,
-                ..HELLO
-            };
-            assert_eq!(refusal_of(removed).await, HandshakeRefusal::Removed);
-        }
-    }
-
-    #[tokio::test]
-    async fn a_node_whose_data_is_gone_gets_no_connection() {
-        let blank = || Known {
-            is_blank: true,
-            ..Known::default()
-        };
-        // The node without data opens a connection.
-        let gone = blank();
-        let (opened, answered) = shake_as(HELLO, &gone, &Known::default()).await;
-        assert!(
-            matches!(opened, Err(HandshakeError::Refused(HandshakeRefusal::DataGone))),
-            "{opened:?}"
-        );
-        assert!(
-            matches!(answered, Err(HandshakeError::Refused(HandshakeRefusal::DataGone))),
-            "{answered:?}"
-        );
-        assert!(gone.is_notified.load(Ordering::Relaxed));
-        // Another node opens a connection to it.
-        let (opened, _) = shake_as(HELLO, &Known::default(), &blank()).await;
-        assert!(matches!(opened, Err(HandshakeError::DataGone(2))), "{opened:?}");
-        // A new node is accepted.
-        let new = Hello { from: 3, ..HELLO };
-        assert_eq!(shake_as(new, &blank(), &Known::default()).await.0.unwrap(), 2);
-    }
-
-    #[tokio::test]
-    async fn an_earlier_version_is_refused_once_all_members_have_left_it() {
-        for refuses_earlier_versions in [false, true] {
-            let known = Known {
-                refuses_earlier_versions,
-                ..Known::default()
-            };
-            let (near, far) = tokio::io::duplex(4096);
-            let (mut earlier, mut own): (BoxStream, BoxStream) = (Box::new(near), Box::new(far));
-            let mut hello = HELLO.encode().body.to_vec();
-            hello[HELLO_BYTES - 1] = 1;
-            let welcome = Bytes::copy_from_slice(&1_u64.to_be_bytes());
-            write(&mut earlier, &Frame::new(FrameType::Hello, hello.into()))
-                .await
-                .unwrap();
-            write(&mut earlier, &Frame::new(FrameType::Welcome, welcome))
-                .await
-                .unwrap();
-            let (mut buffer, identity) = (BytesMut::new(), ClusterIdentity::from(9));
-            let answered = answer(&mut own, &mut buffer, 2, &identity, false, |_| false, &known).await;
-            let opened = open(&mut own, &mut buffer, &HELLO, &known).await;
-            assert_eq!([answered.is_err(), opened.is_err()], [refuses_earlier_versions; 2]);
-        }
-    }
-
-    #[test]
-    fn a_hello_is_checked_field_by_field() {
-        let good = HELLO.encode();
-        assert_eq!(Hello::decode(&good), Ok((HELLO, Some(2))));
-        let with = |at: usize, byte: u8| {
-            let mut body = good.body.to_vec();
-            body[at] = byte;
-            Hello::decode(&Frame::new(FrameType::Hello, body.into()))
-        };
-        assert_eq!(with(0, b'X'), Err(HandshakeRefusal::NotAHello));
-        assert_eq!(with(5, 99), Err(HandshakeRefusal::Version), "only later versions");
-        assert_eq!(with(5, 0), Ok((HELLO, Some(2))), "earlier ones too");
-        assert_eq!(with(32, 7), Ok((HELLO, Some(2))), "later ones too");
-        assert_eq!(with(32, 1), Ok((HELLO, Some(1))), "version 0.2");
-        assert_eq!(with(32, 0), Ok((HELLO, None)), "the first version of the program");
-        assert_eq!(with(30, 77), Err(HandshakeRefusal::NotAHello));
-        for len in 0..good.body.len() {
-            assert!(Hello::decode(&Frame::new(FrameType::Hello, good.body.slice(..len))).is_err());
-        }
-    }
-
-    #[test]
-    fn the_highest_version_of_both_is_settled_on() {
-        for (theirs, ours, settled) in [
-            (1..=1, 1..=1, Some(1)),
-            (1..=3, 2..=2, Some(2)),
-            (2..=3, 1..=2, Some(2)),
-            (1..=2, 1..=4, Some(2)),
-            (1..=1, 2..=3, None),
-            (3..=4, 1..=2, None),
-        ] {
-            assert_eq!(settle(theirs.clone(), &ours), settled, "{theirs:?} and {ours:?}");
-        }
-        assert_eq!(
-            welcomed(&7_u64.to_be_bytes()),
-            Some((7, 1)),
-            "of the first version of the program"
-        );
-        assert_eq!(welcomed(&[&7_u64.to_be_bytes()[..], &[0, 2]].concat()), Some((7, 2)));
-        assert_eq!(welcomed(&[&7_u64.to_be_bytes()[..], &[0, 9]].concat()), None);
-        assert_eq!(welcomed(&[0; 9]), None);
-        assert_eq!(welcomed(&[0; 7]), None);
-    }
-
-    #[test]
-    fn every_refusal_travels() {
-        for refusal in HandshakeRefusal::ALL {
-            assert_eq!(HandshakeRefusal::from_code(refusal.code()), Some(refusal));
-        }
-    }
-}
+#[path = "handshake_test.rs"]
+mod handshake_test;

@@ -26,7 +26,7 @@ use crate::handshake::{HandshakeError, HandshakeRefusal, Purpose};
 use crate::outbox::Outbox;
 use crate::round_trip::RoundTrip;
 use crate::stream::StreamTable;
-use crate::{ClusterIdentity, Lane, PeerError, PeerHandler, connection, handshake, join};
+use crate::{ClusterIdentity, Lane, PeerError, PeerHandler, Progress, connection, handshake, join};
 
 /// Longest time for the first frame of a connection.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
@@ -123,15 +123,13 @@ impl Incoming {
     async fn answer(&self, mut stream: BoxStream) -> Result<Option<End>, HandshakeError> {
         let mut buffer = BytesMut::new();
         let full = self.connections.load(Ordering::Relaxed) > CONNECTIONS_MAX;
-        let is_removed = |node| self.handler.is_removed(node);
         let answered = handshake::answer(
             &mut stream,
             &mut buffer,
             self.local,
             &self.identity,
             full,
-            is_removed,
-            self.handler.data_loss_check(),
+            &*self.handler,
         );
         let hello = match tokio::time::timeout(HELLO_TIMEOUT, answered).await {
             Ok(hello) => hello?,
@@ -238,6 +236,11 @@ impl Conversation<'_> {
                 Ok(())
             }
             FrameType::StreamData | FrameType::StreamClose => self.streams.on_frame(frame),
+            FrameType::Refusal => {
+                let witnessed = Progress::take(&mut &frame.body[..]).ok_or(Violation::Malformed)?;
+                self.handler.data_loss_check().verify(witnessed);
+                Ok(())
+            }
             _ => Err(Violation::OutOfPlace),
         }
     }

@@ -100,6 +100,7 @@ impl Question<'_> {
             cluster_id: self.cluster_id,
             from: self.from,
             to: self.to,
+            process_id: 0,
             purpose: match self.topic {
                 Topic::Join => Purpose::Join,
                 Topic::Founding => Purpose::Founding,

@@ -35,6 +35,8 @@ kinds! {
     FIRST_STATUS = 0x42,
     /// Requests a page of a list whose snapshot the receiver holds.
     PAGE = 0x43,
+    /// Requests the progress that the receiver has witnessed of each node.
+    WITNESSED = 0x44,
     /// Requests the status of a node, for operators.
     STATUS = 0x50,
     /// Starts or ends the drain of a node, or requests its progress.

@@ -15,6 +15,7 @@
 //! | `stream` | [`PeerStream`]: messages in order in both directions |
 //! | `round_trip` | measured round trip of a connection |
 //! | [`DataLossCheck`] | detection of nodes that have lost their data |
+//! | `duplicate` | detection of two processes under one node id |
 //! | `outgoing` | connections to another node, reopened when they break |
 //! | `incoming` | [`serve`]: connections from other nodes |
 //! | `join` | [`Question`]: the requests of a node that is not a member yet |
@@ -27,6 +28,7 @@
 
 mod connection;
 mod data_loss;
+mod duplicate;
 mod frame;
 mod handshake;
 mod identity;
@@ -56,8 +58,8 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-pub use self::data_loss::DataLossCheck;
 use self::data_loss::NoDataLossCheck;
+pub use self::data_loss::{DataLossCheck, Progress};
 pub use self::frame::FrameError;
 pub use self::handshake::HandshakeRefusal;
 pub use self::identity::{ClusterIdentity, ClusterIds};
@@ -122,6 +124,11 @@ pub trait PeerHandler: Send + Sync + 'static {
     /// The check that decides which nodes may connect.
     fn data_loss_check(&self) -> &dyn DataLossCheck {
         &NoDataLossCheck
+    }
+
+    /// The connections through which a new process of a node is compared with the one at its address.
+    fn peers(&self) -> Option<&Peers> {
+        None
     }
 
     /// Handles a request. An `Err` reaches the requesting node as [`PeerError::Failed`].
@@ -199,6 +206,8 @@ impl Peers {
     pub fn new(local: u64, identity: impl Into<ClusterIdentity>, net: Arc<dyn Net>, random: Arc<dyn Random>) -> Self {
         let context = Arc::new(LinkContext {
             local,
+            process_id: random.next_u64() | 1,
+            processes: Mutex::default(),
             identity: identity.into(),
             net,
             random,
@@ -257,6 +266,7 @@ impl Peers {
     /// Removes `node` and closes its connections.
     pub fn remove(&self, node: u64) {
         self.0.nodes.lock().remove(&node);
+        self.0.context.processes.lock().remove(&node);
     }
 
     /// Sends a request to `to` and waits for its response, at most `timeout`; connects first if necessary. Many
@@ -346,6 +356,7 @@ impl Peers {
         tokio::time::timeout(timeout, asked)
             .await
             .unwrap_or(Err(PeerError::Timeout))
+            .map(|welcome| welcome.node_id)
     }
 
     async fn connected(&self, to: u64, lane: Lane, deadline: Instant) -> Result<Arc<Connection>, PeerError> {

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use crate::connection::{Liveness, Violation};
 use crate::data_loss::{DataLossCheck, NoDataLossCheck};
 use crate::frame::{Frame, FrameType, Status};
-use crate::handshake::{HandshakeError, HandshakeRefusal, Hello, Purpose};
+use crate::handshake::{HandshakeError, HandshakeRefusal, Hello, Purpose, Welcome};
 use crate::outbox::Outbox;
 use crate::round_trip::RoundTrip;
 use crate::stream::{PeerStream, StreamTable};
@@ -37,6 +37,10 @@ const SETTLED_AFTER: Duration = Duration::from_secs(5);
 /// Shared by all links of a node.
 pub(crate) struct LinkContext {
     pub(crate) local: u64,
+    /// Random, and never 0.
+    pub(crate) process_id: u64,
+    /// The process of each other node that was last connected.
+    pub(crate) processes: Mutex<BTreeMap<u64, u64>>,
     pub(crate) identity: ClusterIdentity,
     pub(crate) net: Arc<dyn Net>,
     pub(crate) random: Arc<dyn Random>,
@@ -169,7 +173,9 @@ async fn maintain(
                             context.identity.note_stranger(to);
                             BACKOFF_REFUSED
                         }
-                        HandshakeError::Refused(_) | HandshakeError::DataGone(_) => BACKOFF_REFUSED,
+                        HandshakeError::Refused(_) | HandshakeError::DataGone(_) | HandshakeError::RolledBack(_) => {
+                            BACKOFF_REFUSED
+                        }
                         _ => backoff,
                     }
                 }
@@ -204,10 +210,12 @@ async fn session(
     let hello = Hello {
         cluster_id: context.identity.founded().await.founding_id,
         from: context.local,
+        process_id: context.process_id,
         to,
         purpose: Purpose::Lane(lane),
     };
-    let (stream, buffer, _) = connect(context, address, &hello).await?;
+    let (stream, buffer, welcome) = connect(context, address, &hello).await?;
+    context.processes.lock().insert(to, welcome.process_id);
     let connection = Arc::new(Connection::default());
     let _guard = UpGuard {
         link,
@@ -229,12 +237,12 @@ async fn connect(
     context: &LinkContext,
     address: &str,
     hello: &Hello,
-) -> Result<(BoxStream, BytesMut, u64), HandshakeError> {
+) -> Result<(BoxStream, BytesMut, Welcome), HandshakeError> {
     let connect = async {
         let mut stream = context.net.connect(address).await?;
         let mut buffer = BytesMut::new();
         let welcome = handshake::open(&mut stream, &mut buffer, hello, context.data_loss_check()).await?;
-        Ok((stream, buffer, welcome.node_id))
+        Ok((stream, buffer, welcome))
     };
     let connected = match tokio::time::timeout(CONNECT_TIMEOUT, connect).await {
         Ok(connected) => connected,
@@ -246,11 +254,12 @@ async fn connect(
     connected
 }
 
-/// Returns the id of the node that listens at `address`.
-pub(crate) async fn identify(context: &LinkContext, address: &str) -> Result<u64, PeerError> {
+/// Returns the node that listens at `address`.
+pub(crate) async fn identify(context: &LinkContext, address: &str) -> Result<Welcome, PeerError> {
     let hello = Hello {
         cluster_id: context.identity.founded().await.founding_id,
         from: context.local,
+        process_id: context.process_id,
         to: 0,
         purpose: Purpose::Identify,
     };

@@ -292,6 +292,7 @@ async fn raw(server: &Server) -> TcpStream {
         from: 1,
         to: 2,
         purpose: Purpose::Lane(Lane::Control),
+        process_id: 0,
     };
     stream.write_all(&encode(&hello.encode())).await.unwrap();
     let mut welcome = [0; FRAME_HEADER_BYTES + 8 + 2];

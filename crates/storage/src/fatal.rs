@@ -39,6 +39,20 @@ pub enum FatalError {
          member add`) and without `node_id`"
     )]
     Removed(u64),
+    /// The node lacks votes or entries that another node has witnessed.
+    #[error(
+        "the data directory of node {0} is an earlier copy, as after the rollback of a disk or a virtual machine: it lacks votes or \
+         log entries that node {0} has acknowledged. Put its latest data back. Otherwise, if a majority of the members has its \
+         latest data, run `banyanctl member add --replace {0}` and start this machine with the printed settings, an empty data \
+         directory and no `node_id`; if only a minority has, run `banyanctl recover` on the member with the latest data"
+    )]
+    RolledBack(u64),
+    /// Another process runs under the id of this node.
+    #[error(
+        "node {0} already runs at another address, and this is a copy of it. To add this machine, give it an empty data directory \
+         and no `node_id` (`banyanctl member add`); to move the node, stop the original and then copy its data again"
+    )]
+    Duplicate(u64),
     /// Consensus stopped.
     #[error("consensus stopped: {0}")]
     Consensus(String),

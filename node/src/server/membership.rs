@@ -50,11 +50,15 @@ pub(super) async fn announce_address(replica: Arc<Replica>, peers: Peers, addres
     loop {
         let members = Arc::clone(&changes.borrow_and_update());
         let own = members.iter().find(|member| member.node_id == replica.node_id());
-        if own.is_none_or(|own| own.peer_address == address) {
+        let Some(own) = own.filter(|own| own.peer_address != address) else {
             if changes.changed().await.is_err() {
                 return;
             }
             continue;
+        };
+        // The copy of a single node is a cluster of its own, and disturbs no other.
+        if members.len() > 1 && peers.has_original_at(&own.peer_address).await {
+            return replica.data_loss_check().on_duplicate();
         }
         if !replica.has_contact().await {
             find_moved_members(&peers, &entry).await;

@@ -219,6 +219,7 @@ impl Replicating {
         let stop_peers = CancellationToken::new();
         let requests = Arc::new(PeerRequests {
             replica: ReplicaRequests::new(Arc::clone(replica), settings.catch_up_rate_max),
+            peers: peers.clone(),
             origin: layers.origin.clone(),
             events: Arc::new(Events::new(layers)),
             service: ServiceRequests::new(layers.alarms.clone()),

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use banyan_consensus::peer_requests::ReplicaRequests;
 use banyan_origin::Origin;
-use banyan_peer::{DataLossCheck, Lane, PeerHandler, PeerStream, Response};
+use banyan_peer::{DataLossCheck, Lane, PeerHandler, PeerStream, Peers, Response};
 use banyan_service::events::Events;
 use banyan_service::peer_requests::ServiceRequests;
 use bytes::Bytes;
@@ -24,6 +24,7 @@ use super::listed::{ListedNode, Poll};
 /// The layers of a node that other nodes communicate with.
 pub(super) struct PeerRequests {
     pub(super) replica: ReplicaRequests,
+    pub(super) peers: Peers,
     pub(super) origin: Origin,
     pub(super) events: Arc<Events>,
     pub(super) service: ServiceRequests,
@@ -34,6 +35,10 @@ pub(super) struct PeerRequests {
 impl PeerHandler for PeerRequests {
     fn data_loss_check(&self) -> &dyn DataLossCheck {
         self.replica.data_loss_check()
+    }
+
+    fn peers(&self) -> Option<&Peers> {
+        Some(&self.peers)
     }
 
     fn is_removed(&self, node: u64) -> bool {

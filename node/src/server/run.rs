@@ -1,10 +1,11 @@
 //! Runs a node until it is shut down, fails, or is removed from its cluster.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use banyan_consensus::replica::ReplicaOpenError;
 use banyan_service::components::Components;
-use banyan_settings::Settings;
+use banyan_settings::{Entry, Settings};
 use banyan_storage::fatal::FatalError;
 use banyan_storage::os_error::remedy_in;
 use tokio::sync::watch;
@@ -39,7 +40,7 @@ pub enum RunError {
     Tracing(std::io::Error),
     /// Log or state could not be opened.
     #[error(transparent)]
-    Open(#[from] ReplicaOpenError),
+    Open(ReplicaOpenError),
     /// The data directory cannot be used.
     #[error("{0}")]
     DataDirectory(String),
@@ -65,6 +66,15 @@ pub enum RunError {
     Fatal(#[from] FatalError),
 }
 
+impl From<ReplicaOpenError> for RunError {
+    fn from(error: ReplicaOpenError) -> Self {
+        match error {
+            ReplicaOpenError::Fatal(error) => Self::Fatal(error),
+            error => Self::Open(error),
+        }
+    }
+}
+
 fn listen_remedy(error: &std::io::Error) -> &'static str {
     match error.kind() {
         std::io::ErrorKind::AddrInUse => "; is another node running there?",
@@ -78,9 +88,11 @@ impl RunError {
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Settings(_) => 2,
-            Self::Refused(_) | Self::Removed { .. } | Self::Fatal(FatalError::DataGone(_) | FatalError::Removed(_)) => {
-                4
-            }
+            Self::Refused(_)
+            | Self::Removed { .. }
+            | Self::Fatal(
+                FatalError::DataGone(_) | FatalError::Removed(_) | FatalError::RolledBack(_) | FatalError::Duplicate(_),
+            ) => 4,
             Self::Open(ReplicaOpenError::Consensus(_))
             | Self::Listen { .. }
             | Self::Tracing(_)
@@ -100,7 +112,7 @@ impl RunError {
 pub async fn run(
     mut settings: Settings,
     components: Components,
-    mut reload: watch::Receiver<()>,
+    reload: watch::Receiver<()>,
     shutdown: CancellationToken,
 ) -> Result<Ending, RunError> {
     let entered = tokio::select! {
@@ -108,6 +120,23 @@ pub async fn run(
         entered = enter::enter(&settings, &components) => entered,
     };
     settings.node_id = entered?;
+    let disk = Arc::clone(&components.disk);
+    match serve(settings.clone(), components, reload, shutdown).await {
+        // The next start moves the data aside, and the cluster admits the node as it does one with a new disk.
+        Err(RunError::Fatal(FatalError::RolledBack(node))) if matches!(settings.entry, Entry::Listed(_)) => {
+            tracing::warn!(node, "replacing this node automatically, since it has a list of nodes");
+            enter::mark_removed(&settings, &*disk).map(|()| Ending::Restart)
+        }
+        ending => ending,
+    }
+}
+
+async fn serve(
+    settings: Settings,
+    components: Components,
+    mut reload: watch::Receiver<()>,
+    shutdown: CancellationToken,
+) -> Result<Ending, RunError> {
     let server = Server::start(settings, components).await?;
     let reloading = async {
         while reload.changed().await.is_ok() {

@@ -300,9 +300,8 @@ pub const BUGS: &[PlantedBug] = &[
         id: "P19",
         planted_in: &[PlantedIn::Disks(DiskBug::LogSyncedLate)],
         what: "entries count for the quorum before they are on disk",
-        // A leader stops with a panic in openraft when a follower has fewer entries than it once acknowledged, which
-        // can happen before the next observation of the disks.
-        invariants: &["I-5", "panic"],
+        // A node that lacks acknowledged entries stops, which can happen before the next observation of the disks.
+        invariants: &["I-5", "I-45"],
         budget: 50,
         needs: &[],
     },
@@ -310,9 +309,7 @@ pub const BUGS: &[PlantedBug] = &[
         id: "P20",
         planted_in: &[PlantedIn::Code(Bug::P20)],
         what: "a node that has lost its data is readmitted under its id",
-        // Its participation is detected before it does harm; but openraft's assertion that no follower's log becomes
-        // shorter may trigger first.
-        invariants: &["I-45", "panic"],
+        invariants: &["I-45"],
         budget: 50,
         needs: &[Class::Lost],
     },
@@ -707,6 +704,22 @@ pub const BUGS: &[PlantedBug] = &[
         invariants: &["history", "I-7"],
         budget: 20,
         needs: &[],
+    },
+    PlantedBug {
+        id: "rollback",
+        planted_in: &[PlantedIn::Code(Bug::Rollback)],
+        what: "a node takes part on an earlier copy of its disk",
+        invariants: &["I-45"],
+        budget: 50,
+        needs: &[Class::Rollback],
+    },
+    PlantedBug {
+        id: "duplicate",
+        planted_in: &[PlantedIn::Code(Bug::Duplicate)],
+        what: "a clone is taken for a node that has moved",
+        invariants: &["I-45"],
+        budget: 50,
+        needs: &[Class::Clone],
     },
     PlantedBug {
         id: "leader-clock",

@@ -8,8 +8,10 @@
 //! | [`links`] | the state of the network between hosts |
 //! | [`log`] | the committed log, collected from nodes as they apply |
 //! | [`observe`] | the observable state of nodes at one moment |
+//! | `clone` | the clone of a running node |
 //! | `restore` | replaces a cluster by its backup |
 
+mod clone;
 pub mod links;
 pub mod log;
 pub mod members;
@@ -121,7 +123,8 @@ pub struct Cluster {
     in_between: Option<Option<Time>>,
     now: Time,
     counters: ClusterCounters,
-    bug: Option<&'static PlantedBug>,
+    settings: ClusterSettings,
+    clone: Option<Arc<SimNode>>,
 }
 
 impl Cluster {
@@ -179,7 +182,8 @@ impl Cluster {
             in_between: None,
             now: 0,
             counters: ClusterCounters::default(),
-            bug: settings.bug,
+            settings: settings.clone(),
+            clone: None,
         }
     }
 
@@ -317,7 +321,7 @@ impl Cluster {
     /// The bug that is planted in all nodes.
     #[must_use]
     pub fn bug(&self) -> Option<&'static PlantedBug> {
-        self.bug
+        self.settings.bug
     }
 
     /// The counters so far.

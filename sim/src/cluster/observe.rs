@@ -73,7 +73,7 @@ fn observe(node: &SimNode, at: Time) -> Option<NodeObservation> {
 }
 
 /// The last log id of a node's checkpoint or installed snapshot.
-fn stored_id(node: &SimNode) -> Option<LogIdSeen> {
+pub(super) fn stored_id(node: &SimNode) -> Option<LogIdSeen> {
     let applied = State::open(Arc::new(node.stores().contents().fork())).ok()?.applied()?;
     Some(LogIdSeen {
         term: applied.term,

@@ -77,7 +77,7 @@ impl Episode for Damage {
             Self::Lost => {
                 if world.random.random_bool(0.6) && is_known(world, id) {
                     world.cluster.nodes()[&id].wipe();
-                    world.damage_budget.mark_wiped(id);
+                    world.damage_budget.mark_wiped(id, 0);
                     world.cluster.count(|counters| counters.blank_returns += 1);
                     format!("n{id} has lost its disk, and restarts with an empty one")
                 } else {
@@ -157,7 +157,7 @@ fn older_segments(world: &World<'_>, id: u64) -> Vec<Segment> {
     let directory = node.log_directory();
     let is_segment = |path: &PathBuf| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        path.parent() == Some(&directory) && !name.starts_with("spare") && !["vote", "mark", "lock"].contains(&&*name)
+        path.parent() == Some(&directory) && !name.starts_with("spare") && name.ends_with(".log")
     };
     let mut segments: Vec<_> = node
         .disk()

@@ -1,7 +1,7 @@
 //! The disks that may be damaged permanently. Never more than Banyan's guarantees allow: a minority of the voters, in
 //! every set of voters that is or may become effective.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::Cluster;
 use crate::history::MembershipSeen;
@@ -11,8 +11,7 @@ use crate::history::MembershipSeen;
 pub struct DamageBudget {
     damaged: BTreeSet<u64>,
     stopped: BTreeSet<u64>,
-    /// Nodes that have lost everything and are restarted.
-    wiped: BTreeSet<u64>,
+    wiped: BTreeMap<u64, u64>,
     /// All memberships that may result from accepted or pending requests.
     planned: Vec<MembershipSeen>,
     /// Nodes that refused to start without damage.
@@ -27,7 +26,7 @@ impl DamageBudget {
         Self {
             damaged: BTreeSet::new(),
             stopped: not_started.into_iter().collect(),
-            wiped: BTreeSet::new(),
+            wiped: BTreeMap::new(),
             planned: Vec::new(),
             refused_without_cause: BTreeSet::new(),
             refusals_seen: BTreeSet::new(),
@@ -103,14 +102,14 @@ impl DamageBudget {
         self.damaged.contains(&id)
     }
 
-    /// Marks a node that has lost everything and is restarted.
-    pub fn mark_wiped(&mut self, id: u64) {
-        self.wiped.insert(id);
+    /// Marks a node that has lost everything after `last_index` and is restarted.
+    pub fn mark_wiped(&mut self, id: u64, last_index: u64) {
+        self.wiped.insert(id, last_index);
     }
 
-    /// Nodes that have lost everything: their current state says nothing about their earlier one.
+    /// Nodes that have lost everything after a log index: their current state says nothing about their earlier one.
     #[must_use]
-    pub fn wiped(&self) -> &BTreeSet<u64> {
+    pub fn wiped(&self) -> &BTreeMap<u64, u64> {
         &self.wiped
     }
 

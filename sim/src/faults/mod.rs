@@ -16,6 +16,7 @@
 //! | [`disk_errors`] D3, D4 | writes and syncs fail | the disk component |
 //! | [`failpoint`] P2 | power loss just before or after a named step of a node's storage | the disk and the store |
 //! | [`damage`] D5, D6, D7, D9 | synced data is flipped, truncated, overwritten or lost | while a node is down, within the damage budget |
+//! | [`copies`] D10, P5 | a node returns with an earlier copy of its disk, or a clone starts beside it | within the damage budget; on a host of its own |
 //! | [`clocks`] C1, C2 | wrong, jumping and stopped clocks | the clock component |
 //! | [`churn`] M1 | members are added, promoted, demoted, removed and replaced; leadership is transferred, elections are forced | requests that an operator may send to any node; openraft's own elections |
 //! | B1 | small settings; rare but valid behaviour | knobs of [`plan`], [`banyan_runtime::simulation::enable_fault_points`] |
@@ -23,6 +24,7 @@
 pub mod churn;
 pub mod clocks;
 pub mod clog;
+pub mod copies;
 pub mod crash;
 pub mod damage;
 pub mod damage_budget;
@@ -89,6 +91,8 @@ impl Faults {
                 Class::Cut => Episodes::start(*class, random, damage::Damage::Cut),
                 Class::Misdirected => Episodes::start(*class, random, damage::Damage::Misdirected),
                 Class::Lost => Episodes::start(*class, random, damage::Damage::Lost),
+                Class::Rollback => Episodes::start(*class, random, copies::Rollback),
+                Class::Clone => Episodes::start(*class, random, copies::Cloning),
                 Class::Failpoint => Episodes::start(*class, random, failpoint::Failpoint),
                 Class::Churn => Episodes::start(*class, random, churn::Churn::default()),
                 Class::ClockOffset => Episodes::start(*class, random, clocks::Offset::new(plan)),

@@ -56,6 +56,10 @@ pub enum Class {
     Misdirected,
     /// D9.
     Lost,
+    /// D10.
+    Rollback,
+    /// P5.
+    Clone,
     /// D8.
     SlowDisk,
     /// C1.
@@ -70,7 +74,7 @@ pub enum Class {
 
 impl Class {
     /// All classes, with the share of seeds that use them.
-    pub const ALL: [(Self, f64); 26] = [
+    pub const ALL: [(Self, f64); 28] = [
         (Self::Latency, 1.0),
         (Self::Loss, 0.6),
         (Self::Reorder, 0.6),
@@ -98,6 +102,8 @@ impl Class {
         (Self::Failpoint, 0.8),
         (Self::Repeat, 0.5),
         (Self::Churn, 0.5),
+        (Self::Rollback, 0.3),
+        (Self::Clone, 0.3),
     ];
 
     /// Its name in the table of faults.
@@ -125,6 +131,8 @@ impl Class {
             Self::Cut => "D6 cut file",
             Self::Misdirected => "D7 misdirected",
             Self::Lost => "D9 disk lost",
+            Self::Rollback => "D10 rollback",
+            Self::Clone => "P5 clone",
             Self::SlowDisk => "D8 slow disk",
             Self::ClockOffset => "C1 clock offset",
             Self::ClockJump => "C2 clock jump",
@@ -218,7 +226,12 @@ impl Plan {
         let mut random = stream(seed, "plan");
         let mut classes = BTreeSet::new();
         for (class, share) in Class::ALL {
-            if random.random_bool(share) {
+            // A stream of their own also keeps the settings of existing seeds.
+            let is_on = match class {
+                Class::Rollback | Class::Clone => stream(seed, &format!("plan of {}", class.name())).random_bool(share),
+                _ => random.random_bool(share),
+            };
+            if is_on {
                 classes.insert(class);
             }
         }

@@ -48,6 +48,8 @@ pub const REQUIRED: &[&str] = &[
     TRANSFERS,
     ELECTIONS,
     BLANK_RETURNS,
+    REFUSED_ROLLBACKS,
+    REFUSED_CLONES,
     MEMBER_ACCEPTANCES,
     MEMBER_REFUSALS,
     MEMBER_GOALS,
@@ -257,6 +259,10 @@ pub const TRANSFERS: &str = "leaders told to go";
 pub const ELECTIONS: &str = "elections forced";
 /// Nodes that restarted without their data. Counted by the cluster.
 pub const BLANK_RETURNS: &str = "blank returns";
+/// Nodes that found their disk rolled back.
+pub const REFUSED_ROLLBACKS: &str = "refused rollbacks";
+/// Clones that found their original running.
+pub const REFUSED_CLONES: &str = "refused clones";
 
 /// Membership requests of the run. Counted by the cluster, like the following ones.
 pub const MEMBER_REQUESTS: &str = "members requests";

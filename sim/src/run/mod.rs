@@ -197,6 +197,11 @@ fn coverage(run: &Run<'_>, trace: &[Line]) -> Seen {
     coverage.add(seen::TRANSFERS, counters.transfers);
     coverage.add(seen::ELECTIONS, counters.elections);
     coverage.add(seen::BLANK_RETURNS, counters.blank_returns);
+    coverage.add(
+        seen::REFUSED_ROLLBACKS,
+        count("acknowledged votes or log entries are missing"),
+    );
+    coverage.add(seen::REFUSED_CLONES, count("already runs at another address"));
     coverage.add(seen::MEMBER_REQUESTS, counters.member_requests);
     coverage.add(seen::MEMBER_ACCEPTANCES, counters.member_acceptances);
     coverage.add(seen::MEMBER_REFUSALS, counters.member_refusals);
@@ -353,6 +358,9 @@ impl<'a> Run<'a> {
     /// One step, without observations.
     fn advance(&mut self) -> Result<(), Violation> {
         self.step_cluster();
+        if let Err(message) = self.cluster.check_clone() {
+            return Err(self.violation("I-45", message));
+        }
         if let Some(id) = self.faults.damage_budget().refused_without_cause().first() {
             let message = format!("node {id} refuses to start although power loss was the only fault of its disk");
             return Err(self.violation("I-45", message));
@@ -382,7 +390,7 @@ impl<'a> Run<'a> {
         let wiped = self.faults.damage_budget().wiped();
         let back = nodes
             .iter()
-            .find(|node| wiped.contains(&node.node) && node.last_log.index > 0);
+            .find(|node| wiped.get(&node.node).is_some_and(|last| node.last_log.index > *last));
         if let Some(back) = back {
             let message = format!(
                 "node {} takes part again after it lost its data: its log ends at {}",
@@ -390,7 +398,7 @@ impl<'a> Run<'a> {
             );
             return Err(self.violation("I-45", message));
         }
-        nodes.retain(|node| !wiped.contains(&node.node));
+        nodes.retain(|node| !wiped.contains_key(&node.node));
         let disks = match self.looks.is_multiple_of(DISKS_EVERY) {
             true => observe::disks(&self.cluster),
             false => Vec::new(),

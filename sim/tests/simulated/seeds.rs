@@ -9,9 +9,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use banyan_sim::apart;
 use banyan_sim::invariants::coverage::{
     BANK_TRANSFERS, Coverage, LEADER_CHANGES, LISTED_GROWTHS, LISTED_RECOVERIES, LISTED_REPLACEMENTS, LISTED_SHRINKS,
-    MESH_CONFLICTS, MESH_RESTORES, MESH_RESUMED_SYNCS, MESH_TRANSFERS, ORIGIN_RESENDS, REFUSED_CORRUPTIONS,
-    REFUSED_READS, REQUIRED_OF_FLEET, REQUIRED_OF_FOUNDING, REQUIRED_OF_HISTORY, SNAPSHOT_INSTALLS, SPLIT_BATCHES,
-    VIEW_CHANGE_OVERS, VIEW_COPIES, VIEW_PAIRS, VIEW_QUERIES,
+    MESH_CONFLICTS, MESH_RESTORES, MESH_RESUMED_SYNCS, MESH_TRANSFERS, ORIGIN_RESENDS, REFUSED_CLONES,
+    REFUSED_CORRUPTIONS, REFUSED_READS, REFUSED_ROLLBACKS, REQUIRED_OF_FLEET, REQUIRED_OF_FOUNDING,
+    REQUIRED_OF_HISTORY, SNAPSHOT_INSTALLS, SPLIT_BATCHES, VIEW_CHANGE_OVERS, VIEW_COPIES, VIEW_PAIRS, VIEW_QUERIES,
 };
 
 /// Together these contain every event in [`MUST_SEE`]. Rarer events are required of a set of a hundred seeds
@@ -123,6 +123,11 @@ fn histories_equal_the_log() {
 #[test]
 fn emptied_disks_found_no_second_cluster() {
     cover_scenario("founding", 3..5, REQUIRED_OF_FOUNDING);
+}
+
+#[test]
+fn rollbacks_and_clones_are_refused() {
+    cover_scenario("copies", 0..1, &[REFUSED_ROLLBACKS, REFUSED_CLONES]);
 }
 
 #[test]

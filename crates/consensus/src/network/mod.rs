@@ -28,7 +28,8 @@ use openraft::base::BoxStream;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, stream_append_sequential};
 use openraft::raft::{
-    AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+    VoteResponse,
 };
 use openraft::storage::RaftStateMachine;
 use openraft::type_config::TypeConfigExt;
@@ -255,6 +256,9 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
     }
 }
 
+/// Receives the index of an entry that this node has acknowledged, but no longer has.
+pub type OnEntryLost = Arc<dyn Fn(u64) + Send + Sync>;
+
 /// Handles the requests of other nodes' openraft to this node's.
 pub struct RaftServer<SM>
 where
@@ -264,6 +268,7 @@ where
     snapshots: Arc<SnapshotInbox>,
     /// Wakes the streams of entries that wait in their [`Backlog`].
     heartbeats: Arc<Notify>,
+    on_entry_lost: OnEntryLost,
 }
 
 impl<SM> RaftServer<SM>
@@ -273,11 +278,17 @@ where
     /// Passes requests to `raft`, and loads snapshots that arrive beside the contents of `store`, at the given maximum
     /// rate in bytes per second; 0 means no limit.
     #[must_use]
-    pub fn new(raft: Raft<TypeConfig, SM>, store: Arc<dyn Store>, load_rate_max: u64) -> Self {
+    pub fn new(
+        raft: Raft<TypeConfig, SM>,
+        store: Arc<dyn Store>,
+        load_rate_max: u64,
+        on_entry_lost: OnEntryLost,
+    ) -> Self {
         Self {
             raft,
             snapshots: Arc::new(SnapshotInbox::new(store, load_rate_max)),
             heartbeats: Arc::default(),
+            on_entry_lost,
         }
     }
 
@@ -303,9 +314,15 @@ where
             }),
             kinds::APPEND => {
                 self.heartbeats.notify_waiters();
+                let on_entry_lost = Arc::clone(&self.on_entry_lost);
                 APPEND.answer(body, async move |request| {
                     speaks_for_itself(&request.vote, from)?;
                     let result = raft.append_entries(request).await;
+                    // A heartbeat follows the last entry that this node has acknowledged.
+                    if let Ok(Err(AppendError::Conflict { log_id, .. })) = &result {
+                        on_entry_lost(log_id.index);
+                        return Err("the node has lost entries that it had acknowledged".to_owned());
+                    }
                     result.map(Into::into).map_err(|error| error.to_string())
                 })
             }

@@ -11,7 +11,6 @@ use banyan_runtime::net::{Net, Tcp};
 use banyan_runtime::random::SystemRandom;
 use futures_util::{FutureExt, StreamExt};
 use openraft::errors::RPCError;
-use openraft::raft::AppendError;
 use openraft::storage::{EntryResponder, IOFlushed, LogState, RaftLogStorage, Snapshot};
 use openraft::type_config::alias::CommittedLeaderIdOf;
 use openraft::{Config, EntryPayload, RaftLogReader, RaftSnapshotBuilder, SnapshotPolicy};
@@ -273,7 +272,7 @@ async fn start(id: u64, address: &str, log: MemoryLog, machine: Machine) -> Node
     let raft = Raft::new(id, config, network, log.clone(), machine.clone())
         .await
         .unwrap();
-    let server = RaftServer::new(raft.clone(), Arc::new(machine.store.clone()), 0);
+    let server = RaftServer::new(raft.clone(), Arc::new(machine.store.clone()), 0, Arc::new(|_| {}));
     let (address, stop_listening) = listen(id, address, Arc::new(RaftHandler(server))).await;
     Node {
         raft,
@@ -698,7 +697,7 @@ async fn a_snapshot_that_broke_off_goes_on_where_it_was() {
     let sender = peers(9);
     sender.set_address(2, node.address.clone());
     let begin_of = |meta: &SnapshotMeta| {
-        let begin = format::encode(&(Vote::new_committed(7, 9), meta));
+        let begin = format::encode(&(Vote::new_committed(7, 9), meta.clone()));
         Bytes::from([&[0][..], &begin].concat())
     };
     let begin = begin_of(&SnapshotMeta::default());

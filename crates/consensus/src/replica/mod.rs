@@ -59,7 +59,7 @@ pub struct Replica {
     raft: Raft<TypeConfig, StateMachine>,
     pub(crate) shared: Arc<SharedState>,
     log: LogHandle,
-    data_loss_check: Arc<ReplicaDataLossCheck>,
+    pub(crate) data_loss_check: Arc<ReplicaDataLossCheck>,
     read_index: ReadIndex,
     submissions: Submissions,
     leadership: watch::Receiver<Leadership>,
@@ -285,6 +285,7 @@ impl Replica {
         if let Err(error) = checkpoint::write(&self.shared, &self.log).await {
             tracing::warn!(%error, "no last checkpoint was written; the log will be replayed");
         }
+        self.data_loss_check.save();
         if let Err(error) = self.log.close() {
             tracing::warn!(%error, "the log was not closed cleanly");
         }

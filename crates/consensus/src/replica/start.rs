@@ -28,6 +28,7 @@ use crate::apply::state_machine::{ApplyObserver, SharedState, StateMachine};
 use crate::apply::topic_cache::load_topic_cache;
 use crate::changes::ChangeRing;
 use crate::data_loss::ReplicaDataLossCheck;
+use crate::data_loss::witness::{self, Witness};
 use crate::founding::members_of_state;
 use crate::leader::housekeeping::Housekeeper;
 use crate::leader::intake::Reject;
@@ -86,6 +87,9 @@ pub enum ReplicaOpenError {
     /// The cluster uses a feature level that this node does not support.
     #[error(transparent)]
     Level(#[from] UnknownLevel),
+    /// The node must not run on this data.
+    #[error(transparent)]
+    Fatal(#[from] FatalError),
     /// Consensus did not start.
     #[error("consensus did not start: {0}")]
     Consensus(String),
@@ -141,12 +145,19 @@ impl Replica {
             fatal.clone(),
         );
         load_topic_cache(&shared);
+        let witness = Witness::open(&*components.disk, &directory.join("log"))
+            .map_err(|error| FatalError::Storage(format!("log/{}: {error}", witness::FILE)))?;
         let data_loss_check = Arc::new(ReplicaDataLossCheck {
             node_id: settings.node_id,
             shared: Arc::clone(&shared),
             log: log.clone(),
             fatal: fatal.clone(),
+            witness,
+            metrics: OnceLock::new(),
         });
+        if data_loss_check.is_rolled_back() {
+            return Err(FatalError::RolledBack(settings.node_id).into());
+        }
         // Before Raft starts, since it connects to other nodes.
         peers.set_data_loss_check(Arc::clone(&data_loss_check) as _);
         // Before Raft starts, since it applies committed entries again during the start.
@@ -182,6 +193,11 @@ impl Replica {
 
         let _ = raft_once.set(raft.clone());
         let (members_sender, members) = watch::channel(members_of(&raft));
+        let _ = data_loss_check.metrics.set(raft.metrics());
+        tasks.spawn(
+            "witness",
+            Arc::clone(&data_loss_check).exchange(peers.clone(), members.clone()),
+        );
         let voter_clocks = Arc::new(VoterClocks::new(
             settings.node_id,
             Arc::clone(&components.clock),
@@ -334,6 +350,8 @@ fn raft_config(timings: &Timings) -> Result<openraft::Config, openraft::ConfigEr
         purge_batch_size: 1,
         backoff: Some("20ms 40ms 80ms ..200ms".to_owned()),
         enable_pre_vote: Some(true),
+        // A follower that has lost entries stops itself (`data_loss`), except in earlier versions. Those get the entries again.
+        allow_log_reversion: Some(true),
         // Otherwise a restarted leader stands for election without a pre-vote, and disturbs its successor.
         enable_leader_restore: Some(false),
         ..openraft::Config::default()

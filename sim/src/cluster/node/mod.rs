@@ -1,5 +1,6 @@
 //! One node over all its restarts.
 
+mod image;
 mod listed;
 
 use std::path::PathBuf;
@@ -18,6 +19,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 
+pub use self::image::Image;
 use super::ClusterSettings;
 use super::links::host;
 use crate::bugs::{Part, PlantedBug};
@@ -371,7 +373,7 @@ impl SimNode {
         };
         let ending = tokio::select! {
             error = server.fatal().wait() => return Exit {
-                is_refusal: matches!(error, FatalError::DataGone(_) | FatalError::Removed(_)),
+                is_refusal: matches!(error, FatalError::DataGone(_) | FatalError::Removed(_) | FatalError::RolledBack(_) | FatalError::Duplicate(_)),
                 reason: error.to_string(),
                 membership: MembershipOnExit::Unchanged,
             },
@@ -414,7 +416,7 @@ fn is_refusal(error: &RunError) -> bool {
         RunError::Open(ReplicaOpenError::Log(error)) => error.is_damage(),
         RunError::Open(ReplicaOpenError::Store(_) | ReplicaOpenError::Damaged(_))
         | RunError::Refused(_)
-        | RunError::Fatal(FatalError::DataGone(_)) => true,
+        | RunError::Fatal(FatalError::DataGone(_) | FatalError::RolledBack(_)) => true,
         _ => false,
     }
 }
