@@ -69,6 +69,10 @@ impl Put {
             ("Content-Type", self.content_type.clone()),
             ("Banyan-Expiry", self.expiry.map(|seconds| seconds.to_string())),
             ("Banyan-Timestamp", self.timestamp.clone()),
+            (
+                "Banyan-Verbatim",
+                (!self.user_property.is_empty()).then(|| "false".to_owned()),
+            ),
             ("If-Match", self.if_revision.map(|revision| format!("\"{revision}\""))),
             ("If-None-Match", self.if_absent.then(|| "*".to_owned())),
         ];
@@ -127,6 +131,7 @@ mod tests {
             [
                 "Banyan-Expiry: 60",
                 "Banyan-Timestamp: 1.5",
+                "Banyan-Verbatim: false",
                 "If-Match: \"7\"",
                 "Banyan-User-Property: a=b",
                 "Banyan-User-Property: a=c"

@@ -81,7 +81,7 @@ pub(crate) async fn require_level(service: &Service, needed: FeatureLevel, what:
 
 /// The text of a JSON body, if it is within the limits of depth and number length.
 pub(crate) fn json_text(body: &[u8]) -> Result<&str, Failure> {
-    let text = std::str::from_utf8(unmarked(body)).map_err(|_| Failure::body("The body is not UTF-8."))?;
+    let text = std::str::from_utf8(body).map_err(|_| Failure::body("The body is not UTF-8."))?;
     match within_bounds(text) {
         true => Ok(text),
         false => Err(Failure::body(

@@ -61,6 +61,17 @@ fn writes_for_version_0_2_are_stored() {
         node.call("POST", "/v1/publish", &[("User-Agent", agent)], import);
         assert_eq!(node.get("/v1/topics/t").text(), value);
     }
+    for (agent, bytes, status) in [
+        ("curl/8", 3_500_000, 200),
+        ("ureq/3.5.2", 9, 200),
+        ("ureq/3.5.2", 3_500_000, 400),
+    ] {
+        let headers = [("User-Agent", agent), (USER_PROPERTY, "timestamp=1")];
+        assert_eq!(
+            node.call("PUT", "/v1/topics/t", &headers, &vec![0; bytes]).status,
+            status
+        );
+    }
 }
 
 #[test]
@@ -78,6 +89,11 @@ fn json_may_begin_with_a_byte_order_mark_and_a_value_keeps_it() {
         assert!(answer.status < 300, "{path}: {answer:?}");
     }
     assert_eq!(node.get("/v1/topics/t").text(), r#"{"a":1}"#);
+    assert_eq!(
+        node.call("PATCH", "/v1/topics/t", &[], "\u{feff}\u{feff}{}".as_bytes())
+            .status,
+        400
+    );
     assert_eq!(node.get("/v1/topics/marked").text(), "\u{feff}{}");
 }
 

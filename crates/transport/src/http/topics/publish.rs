@@ -2,10 +2,8 @@
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::header::USER_AGENT;
 use axum::http::{HeaderMap, Uri};
 use axum::response::IntoResponse;
-use banyan_api::VERBATIM_HEADER;
 use banyan_api::publish::{EVENTS_MAX, Publish, PublishAnswer, PublishResult};
 use banyan_core::command::{Condition, Operation, RequestKey, Transaction};
 use banyan_core::state::Outcome;
@@ -74,10 +72,7 @@ pub(crate) async fn post(http: Caller, uri: Uri, headers: HeaderMap, body: Body)
 /// `banyanctl import` of 0.2 precedes `Banyan-Verbatim`, and needs it: with `--overwrite`, a stored property `timestamp` would make the
 /// value lose. It sends no version, so it is recognized by its HTTP library and the order of its members.
 fn is_import_of_0_2(headers: &HeaderMap, body: &str) -> bool {
-    headers
-        .get(USER_AGENT)
-        .is_some_and(|agent| agent.as_bytes().starts_with(b"ureq/3."))
-        && !headers.contains_key(VERBATIM_HEADER)
+    headers::may_be_of_0_2(headers)
         && body.starts_with(r#"[{"topic":"#)
         && body.contains(r#"","qos":1,"retain":true,"properties":{"#)
 }

@@ -13,7 +13,7 @@ use crate::request::transaction;
 
 pub(crate) async fn post(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
     Query::parse(uri.query(), &[])?;
-    let body = body::read_json(&http, &headers, body).await?;
+    let body = body::read(&http, &headers, body).await?;
     let (transaction, layout) = transaction::prepare(&http.requester(), &body).await?;
     let outcome = http.transact(transaction).await?;
     let answer = layout.answer(&http.access, &outcome, usize::MAX)?;
