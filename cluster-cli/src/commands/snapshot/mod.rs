@@ -6,6 +6,8 @@ mod save;
 mod series;
 mod verify;
 
+use std::fs;
+use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
 use banyan_api::timestamp::format_utc;
@@ -41,9 +43,10 @@ impl Snapshot {
     }
 }
 
-/// The file of a snapshot to read: `-` is standard input, unless a file has that name.
+/// The file of a snapshot to read: `-` is standard input. Up to 0.3 it named a file, which still counts if nothing is piped or redirected.
 fn source(path: PathBuf) -> PathBuf {
-    match path == Path::new("-") && !path.exists() {
+    let has_input = || fs::metadata("/dev/stdin").is_ok_and(|input| !input.file_type().is_char_device());
+    match path == Path::new("-") && (!path.exists() || has_input()) {
         true => "/dev/stdin".into(),
         false => path,
     }

@@ -11,7 +11,7 @@ fn a_pipe_gets_the_snapshot_and_stays_a_pipe() {
     banyanctl::ok(&cluster, &[0], "put kept 1");
     let folder = tempfile::tempdir().expect("a directory");
     for script in [
-        r#""$0" snapshot save - | gzip | "$0" snapshot verify -"#,
+        r#"echo stale > ./-; "$0" snapshot save - | gzip | "$0" snapshot verify -"#,
         r#""$0" snapshot save /dev/fd/1 > file && "$0" snapshot verify file"#,
         r#"mkfifo pipe; timeout 60 "$0" snapshot verify pipe & "$0" snapshot save pipe --overwrite; wait $! && test -p pipe"#,
     ] {
