@@ -93,6 +93,15 @@ await withCluster('an idle cluster catches up when its clocks are set', 3, async
   assert.equal((await publish(nodes[0], { topic: 't', timestamp: now() + 2 * HOUR })).superseded_by, undefined)
 })
 
+await withCluster('a single node boots behind and is then set', 1, async ([node]) => {
+  await boot(node, -600)
+  assert.equal(await minutesAhead(node), 0)
+  // As if it had been switched off for two hours.
+  setClock(node, 2 * HOUR)
+  await becomes(() => accepts(node, now() + HOUR), false)
+  assert.equal(await minutesAhead(node), 120)
+})
+
 for (const size of [1, 3])
   await withCluster(`a cluster of ${size} finds the way back`, size, async (nodes) => {
     await nodes[0].ctl('user add app --no-password')

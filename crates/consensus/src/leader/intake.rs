@@ -35,7 +35,7 @@ use super::feedback::PAUSE_MAX;
 use super::housekeeping::{Housekeeper, Round};
 use super::submissions::Queued;
 use crate::apply::state_machine::{SharedState, StateMachine};
-use crate::time::RESET_TIMEOUT;
+use crate::time::CLOCKS_APART_MAX_US;
 use crate::time::log_clock::LogClock;
 use crate::time::voter_clocks::{VoterClocks, VoterTime};
 use crate::types::{EntryData, NodeId, TypeConfig};
@@ -400,12 +400,22 @@ impl Intake {
     async fn stamp(&mut self) -> Option<u64> {
         // After a stop of the whole cluster, the log's time is as old as that stop, and this machine's may be wrong.
         let mut voters = self.clocks.time();
-        while voters == VoterTime::Unknown && self.raft.as_leader().is_ok() {
+        while (voters == VoterTime::Unknown || self.may_have_missed_reset(voters)) && self.raft.as_leader().is_ok() {
             tokio::time::sleep(CLOCKS_INTERVAL).await;
             voters = self.clocks.time();
         }
         let applied = self.shared.applied.borrow().time();
         Some(self.term.as_mut()?.time.stamp(applied, voters))
+    }
+
+    /// Whether the applied time is ahead, and an entry of an earlier leader may still set it back.
+    fn may_have_missed_reset(&self, voters: VoterTime) -> bool {
+        let applied_us = self.shared.applied.borrow().time().time_us;
+        let is_ahead = voters
+            .agreed_us()
+            .is_some_and(|time_us| applied_us > time_us + CLOCKS_APART_MAX_US);
+        let applied_leader = || self.raft.watch_apply_progress().get().map(|id| id.leader_id);
+        is_ahead && applied_leader() < self.term.as_ref().map(|term| term.leader)
     }
 
     async fn reset_time(&mut self, written: oneshot::Sender<()>) {
@@ -424,8 +434,10 @@ impl Intake {
         )
         .await;
         // Until it is applied, a stamp would continue from the former time.
-        while let Ok(Some(entry)) = tokio::time::timeout(RESET_TIMEOUT, self.in_flight.next()).await {
-            self.on_written(entry);
+        while !self.in_flight.is_empty() && self.raft.as_leader().is_ok() {
+            if let Ok(Some(entry)) = tokio::time::timeout(HOUSEKEEPING_INTERVAL, self.in_flight.next()).await {
+                self.on_written(entry);
+            }
         }
     }
 

@@ -35,8 +35,8 @@ impl LogClock {
 
     /// The time of the next entry.
     pub(crate) fn stamp(&mut self, applied: Reading, voters: VoterTime) -> u64 {
-        // Entries of earlier leaders may be applied after the term began.
-        if applied.time_us > self.last.time_us {
+        // Entries of earlier leaders may be applied after the term began, also one that sets the time back.
+        if applied.time_us > self.last.time_us || self.last.at < self.led_since {
             self.last = applied;
         }
         let now = Instant::now();
@@ -74,6 +74,13 @@ mod tests {
     use super::*;
 
     const S: u64 = 1_000_000;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_reset_by_the_previous_leader_holds() {
+        let ahead = Reading::new(9_000 * S);
+        tokio::time::advance(Duration::from_secs(1)).await;
+        assert_eq!(LogClock::new(ahead).stamp(Reading::new(S), Agreed(S)), S);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn time_leaps_only_forward_and_only_with_the_voters() {

@@ -26,7 +26,7 @@ pub const CLOCKS_APART_MAX_US: u64 = 5_000_000;
 /// Smaller differences are within the error of a measurement, microseconds.
 const NOISE_US: u64 = 1_000_000;
 /// Time limit for the entry that sets the time back.
-pub(crate) const RESET_TIMEOUT: Duration = Duration::from_secs(5);
+const RESET_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A time at a moment of this node's monotonic clock.
 #[derive(Debug, Clone, Copy)]
