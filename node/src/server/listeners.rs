@@ -12,7 +12,9 @@ use banyan_runtime::net::tls::TlsError;
 use banyan_runtime::net::tls::clients::ClientConfigs;
 use banyan_runtime::net::tls::peers::{PeerConfigs, SecuredNet};
 use banyan_runtime::net::tls::reload::Reloading;
-use banyan_runtime::net::tls::validity::{PEER_CA, PEER_CERTIFICATE, TLS_CERTIFICATE, TLS_CLIENT_CA, Validity};
+use banyan_runtime::net::tls::validity::{
+    PEER_CA, PEER_CERTIFICATE, SYNC_CA, TLS_CERTIFICATE, TLS_CLIENT_CA, Validity,
+};
 use banyan_runtime::net::{Listener, Net};
 use banyan_runtime::simulation;
 use banyan_runtime::tasks::Tasks;
@@ -219,9 +221,16 @@ pub fn due_certificates(settings: &Settings, now_us: u64) -> Vec<String> {
         .chain(of_peers)
         .filter_map(|(what, path)| Some(Validity::of_file(what, &pem::read(path?).ok()?)));
     all.flatten()
+        .chain(sync_validities(settings.sync_ca.as_deref()))
         .filter(|validity| validity.is_due(now_us))
         .map(|validity| validity.describe(now_us))
         .collect()
+}
+
+/// Of the CAs in the file `sync_ca`, which jobs read whenever they start. Blocks.
+pub(super) fn sync_validities(sync_ca: Option<&str>) -> Vec<Validity> {
+    let file = sync_ca.and_then(|path| pem::read(path.as_ref()).ok());
+    file.map_or_else(Vec::new, |file| Validity::of_file(SYNC_CA, &file))
 }
 
 async fn listen(net: &dyn Net, service: &'static str, address: &Address) -> Result<Box<dyn Listener>, RunError> {

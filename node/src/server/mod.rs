@@ -41,9 +41,9 @@ use banyan_delivery::session::{Registry, TakeSnapshot, backlog, housekeeping};
 use banyan_mqtt::reason::ReasonCode;
 use banyan_origin::Origin;
 use banyan_peer::{ClusterIdentity, Peers};
-use banyan_runtime::simulation;
 use banyan_runtime::tasks::Tasks;
 use banyan_runtime::trace::Telemetry;
+use banyan_runtime::{blocking, simulation};
 use banyan_service::components::Components;
 use banyan_service::events::Events;
 use banyan_service::peer_requests::ServiceRequests;
@@ -59,7 +59,7 @@ use self::file_watch::FileWatch;
 use self::founding::Founder;
 use self::listed::ListedNode;
 pub use self::listeners::due_certificates;
-use self::listeners::{Addresses, Certificates, ClientListeners, Listeners};
+use self::listeners::{Addresses, Certificates, ClientListeners, Listeners, sync_validities};
 use self::part_settings::{alarm_settings, replica_settings, service_settings, telemetry_settings, write_timeout};
 use self::peer_requests::PeerRequests;
 pub use self::run::{Ending, RunError, run};
@@ -312,10 +312,12 @@ impl Connected {
             &tasks,
         );
         requests.service.set_service(service.clone());
-        tasks.spawn(
-            "expiry",
-            expiry::watch(service.clone(), move || certificates.validities()),
-        );
+        let sync_ca = settings.sync_ca.clone();
+        let of_files = move || {
+            let of_jobs = blocking::read(sync_ca.is_some(), || sync_validities(sync_ca.as_deref()));
+            [certificates.validities(), of_jobs].concat()
+        };
+        tasks.spawn("expiry", expiry::watch(service.clone(), of_files));
         if let Some(listed) = &requests.listed {
             tasks.spawn("list of nodes", Arc::clone(listed).keep_members(service.clone()));
         }

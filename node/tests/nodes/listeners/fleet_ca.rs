@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use banyan_mqtt::reason::ReasonCode;
 use banyan_runtime::net::tls::clients::ClientCertificates;
 use banyan_testing::client::{Client, ConnectOptions};
-use banyan_testing::cluster::READY_TIMEOUT;
+use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::packets::state;
 use banyan_testing::{banyanctl, wait};
 use serde_json::{Value, json};
@@ -117,4 +117,16 @@ fn a_device_certificate_is_announced_until_its_device_presents_a_new_one() {
             (status.contains("expires in 10 days") == is_announced).then_some(())
         });
     }
+}
+
+#[test]
+fn the_end_of_a_ca_for_jobs_is_announced() {
+    let in_ten_days = SystemTime::now() + Duration::from_secs(10 * 86_400);
+    let site = Authority::new("sites").issue_with("site", &[CLIENT], |params| params.not_after = in_ten_days.into());
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, site.certificate).unwrap();
+    let cluster = Cluster::start(1, &[("sync_ca", &file.path().display().to_string())]);
+    wait::until("the alarm", READY_TIMEOUT, || {
+        cluster.get(0, "/v1/cluster")?.1.find("sync_ca")
+    });
 }

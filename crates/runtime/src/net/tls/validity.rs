@@ -15,6 +15,8 @@ pub const PEER_CA: &str = "peer_ca";
 pub const TLS_CERTIFICATE: &str = "tls_certificate";
 /// A CA of clients.
 pub const TLS_CLIENT_CA: &str = "tls_client_ca";
+/// A CA of the servers to which jobs connect.
+pub const SYNC_CA: &str = "sync_ca";
 /// A CA that is an issuer.
 pub const ISSUER_CA: &str = "issuer_ca";
 /// A client's certificate.
@@ -22,11 +24,12 @@ pub const CLIENT_CERTIFICATE: &str = "client_certificate";
 /// A token of the cluster.
 pub const TOKEN: &str = "token";
 /// All kinds. Those of files are named as their settings.
-pub const KINDS: [&str; 7] = [
+pub const KINDS: [&str; 8] = [
     PEER_CERTIFICATE,
     PEER_CA,
     TLS_CERTIFICATE,
     TLS_CLIENT_CA,
+    SYNC_CA,
     ISSUER_CA,
     CLIENT_CERTIFICATE,
     TOKEN,
