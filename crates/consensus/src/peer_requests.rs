@@ -13,6 +13,9 @@ use crate::leader::intake::Submission;
 use crate::network::RaftServer;
 use crate::requests::{OPEN_ORIGIN, READ_INDEX, RESET_TIME, WITNESSED};
 
+/// The refusal of a stopping replica. openraft would log an error for each request.
+const STOPPING: &str = "the node is stopping";
+
 /// Encodes the body of [`BATCH`].
 #[must_use]
 pub fn encode_batch(term: u64, batch: &Bytes) -> Bytes {
@@ -67,6 +70,7 @@ impl ReplicaRequests {
             kinds::RESET_TIME => RESET_TIME.answer(body, async move |dry_run| {
                 Ok(replica.reset_time_as_leader(dry_run).await)
             }),
+            _ if replica.is_stopping() => Box::pin(std::future::ready(Err(STOPPING.to_owned()))),
             _ => self.raft.on_request(from, lane, kind, body),
         }
     }
@@ -85,6 +89,9 @@ impl ReplicaRequests {
 
     /// Handles a stream. An unknown kind is refused.
     pub fn on_stream(&self, from: u64, lane: Lane, kind: u8, stream: PeerStream) {
-        self.raft.on_stream(from, lane, kind, stream);
+        match self.replica.is_stopping() {
+            true => stream.sender.fail(STOPPING),
+            false => self.raft.on_stream(from, lane, kind, stream),
+        }
     }
 }

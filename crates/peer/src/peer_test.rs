@@ -295,7 +295,7 @@ async fn raw(server: &Server) -> TcpStream {
         process_id: 0,
     };
     stream.write_all(&encode(&hello.encode())).await.unwrap();
-    let mut welcome = [0; FRAME_HEADER_BYTES + 8 + 2];
+    let mut welcome = [0; FRAME_HEADER_BYTES + 8 + 2 + 2 * 16];
     stream.read_exact(&mut welcome).await.unwrap();
     stream
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use banyan_storage::fatal::{Fatal, FatalError};
@@ -72,7 +71,7 @@ impl Replica {
         };
         match leadership.leader {
             None => false,
-            Some(_) if self.stops.load(Ordering::Relaxed) => false,
+            Some(_) if self.is_stopping() => false,
             Some(leader) if leader == self.node_id => {
                 let metrics = self.raft.metrics();
                 let metrics = metrics.borrow_watched();
@@ -189,11 +188,8 @@ pub(super) async fn follow_metrics(
             changed
         });
         let now = members_of(&raft);
-        members.send_if_modified(|former| {
-            let changed = *former != now;
-            *former = now;
-            changed
-        });
+        // A founder's log is empty for a moment while the leader's first entry replaces its own. Its connections must outlast that.
+        members.send_if_modified(|former| !now.is_empty() && std::mem::replace(former, Arc::clone(&now)) != now);
         if metrics.changed().await.is_err() {
             break;
         }

@@ -275,6 +275,10 @@ impl Replica {
         self.shared.state.active_bytes() >= self.shared.checkpoint_bytes || self.shared.store.is_behind()
     }
 
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.stops.load(Ordering::Relaxed)
+    }
+
     /// Writes a last checkpoint and stops Raft. No proposals are allowed afterwards.
     pub async fn shutdown(&self) {
         self.stops.store(true, Ordering::Relaxed);
