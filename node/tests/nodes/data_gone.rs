@@ -49,8 +49,8 @@ fn node_with_lost_data_cannot_rejoin_under_its_id() {
     println!("{}", evidence.check());
 }
 
-/// Starts node `index`, which has lost its data, unless it runs; asserts that it exits with this reason.
-fn refused(cluster: &Cluster, index: usize, why: &str) {
+/// Starts node `index`, unless it runs; asserts that it exits with this reason.
+pub(crate) fn refused(cluster: &Cluster, index: usize, why: &str) {
     if cluster.pid(index).is_none() {
         cluster.spawn(index);
     }

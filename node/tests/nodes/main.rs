@@ -8,6 +8,7 @@ mod alarms;
 mod certificates;
 mod compatibility;
 mod conformance;
+mod copies;
 mod data_gone;
 mod distance;
 mod drain;

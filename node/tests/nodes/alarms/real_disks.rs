@@ -20,7 +20,7 @@ use banyan_mqtt::packet::QoS;
 use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{Client, ConnectOptions, message};
 use banyan_testing::cluster::Cluster;
-use banyan_testing::wait;
+use banyan_testing::{banyanctl, wait};
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 
 use super::alarm;
@@ -301,15 +301,8 @@ fn disks_fill_up_under_load() {
 #[test]
 #[ignore = "long; needs a C compiler"]
 fn disk_slows_down_under_load() {
-    let cluster = Cluster::new(3, SETTINGS);
-    let shim = build_shim(&cluster);
-    let delay = |index: usize| cluster.data_dir(index).with_extension("delay-us");
-    for index in cluster.indexes() {
-        let file = delay(index).display().to_string();
-        let environment = [("LD_PRELOAD", shim.as_str()), ("SYNC_DELAY_FILE", file.as_str())];
-        cluster.spawn_in(index, &environment);
-    }
-    cluster.indexes().for_each(|index| cluster.wait_until_ready(index));
+    let cluster = start_with_delays(SETTINGS);
+    let delay = |index| delay_file(&cluster, index);
     let load = Load::run(&cluster, |load| {
         load.wait_for(&load.acknowledged, 500);
         load.say("healthy");
@@ -336,6 +329,43 @@ fn disk_slows_down_under_load() {
     load.say("in all");
     cluster.wait_until_equal();
     load.check(&cluster);
+}
+
+/// As on shared storage, the syncs of all nodes outlast the leader's lease.
+#[test]
+#[ignore = "long; needs a C compiler"]
+fn pause_of_all_disks_causes_no_election() {
+    let cluster = start_with_delays(&[]);
+    let set_delays = |us| {
+        cluster
+            .indexes()
+            .for_each(|index| fs::write(delay_file(&cluster, index), us).expect("written"));
+    };
+    let term = || cluster.member(cluster.wait_for_leader()).expect("a status").term;
+    let before = term();
+    for pause_us in ["1200000", "2500000", "1200000"] {
+        set_delays(pause_us);
+        banyanctl::run(&cluster, &[0], "put t paused");
+        set_delays("0");
+        banyanctl::ok(&cluster, &[0], "put t 1");
+        assert_eq!(term(), before, "after a pause of {pause_us} µs");
+    }
+}
+
+fn delay_file(cluster: &Cluster, index: usize) -> PathBuf {
+    cluster.data_dir(index).with_extension("delay-us")
+}
+
+/// Three nodes whose syncs take the microseconds in their [`delay_file`].
+fn start_with_delays(settings: &[(&str, &str)]) -> Cluster {
+    let cluster = Cluster::new(3, settings);
+    let shim = build_shim(&cluster);
+    for index in cluster.indexes() {
+        let file = delay_file(&cluster, index).display().to_string();
+        cluster.spawn_in(index, &[("LD_PRELOAD", &shim), ("SYNC_DELAY_FILE", &file)]);
+    }
+    cluster.indexes().for_each(|index| cluster.wait_until_ready(index));
+    cluster
 }
 
 /// Builds a library that delays every sync by the time given in a file.

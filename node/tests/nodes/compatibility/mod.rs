@@ -9,6 +9,7 @@
 //! | [`kept`] | opens the stored directories and verifies them |
 //! | [`make`] | creates them |
 //! | [`mixed`] | clusters in which one node has an older version |
+//! | [`rolling`] | an upgrade from the program of the previous version |
 
 mod contents;
 mod inputs;
@@ -17,6 +18,7 @@ mod level_3;
 mod level_4;
 mod make;
 mod mixed;
+mod rolling;
 
 use std::path::PathBuf;
 

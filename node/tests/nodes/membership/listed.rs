@@ -21,7 +21,7 @@ fn start(size: usize, listed: usize) -> Cluster {
 }
 
 /// Waits until the first nodes are ready, and have exactly the voters `ids`.
-fn wait_for_voters(cluster: &Cluster, ids: &[u64]) {
+pub(crate) fn wait_for_voters(cluster: &Cluster, ids: &[u64]) {
     for index in 0..ids.len() {
         wait::until(&format!("voters {ids:?}"), READY_TIMEOUT, || {
             let (_, body) = cluster.get(index, "/v1/cluster").filter(|(status, _)| *status == 200)?;

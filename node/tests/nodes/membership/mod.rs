@@ -10,7 +10,7 @@
 
 mod entering;
 mod leaving;
-mod listed;
+pub(crate) mod listed;
 mod session;
 
 use std::time::Duration;
