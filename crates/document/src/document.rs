@@ -1,5 +1,7 @@
 //! A record as paths and conditions see it.
 
+use std::sync::OnceLock;
+
 use crate::Value;
 use crate::scanner::BLANKS;
 
@@ -17,12 +19,20 @@ pub struct Fields<'a> {
 }
 
 /// A record with its payload parsed.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone)]
 pub struct Document<'a> {
     /// The fields of the record.
     pub fields: Fields<'a>,
     /// The path `$`.
     pub payload: Value,
+    text: Box<str>,
+    spelled: OnceLock<Option<Value>>,
+}
+
+impl PartialEq for Document<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        self.fields == other.fields && self.payload == other.payload
+    }
 }
 
 /// A payload begins like an object or an array, but [`Value::parse`] refuses it.
@@ -46,6 +56,46 @@ impl<'a> Document<'a> {
             Err(error) if text.trim_start_matches(BLANKS).starts_with(['{', '[']) => return Err(InvalidJson(error)),
             Err(_) => Value::String(text.to_owned()),
         };
-        Ok(Some(Self { fields, payload }))
+        Ok(Some(Self {
+            text: text.into(),
+            ..Self::new(fields, payload)
+        }))
     }
+
+    /// A document whose payload is parsed already.
+    pub fn new(fields: Fields<'a>, payload: Value) -> Self {
+        Self {
+            fields,
+            payload,
+            text: Box::default(),
+            spelled: OnceLock::new(),
+        }
+    }
+
+    /// The payload with the text of each number in its place. Only a comparison of long integers needs it.
+    pub(crate) fn spelled(&self) -> Option<&Value> {
+        self.spelled
+            .get_or_init(|| Value::parse(&quote_numbers(&self.text)).ok())
+            .as_ref()
+    }
+}
+
+/// `json` must be valid.
+fn quote_numbers(json: &str) -> String {
+    let mut quoted = String::with_capacity(json.len());
+    let (mut in_string, mut is_escaped, mut in_number) = (false, false, false);
+    for character in json.chars().chain([' ']) {
+        let is_of_number = match character {
+            '-' | '0'..='9' => !in_string,
+            '+' | '.' | 'e' | 'E' => in_number,
+            _ => false,
+        };
+        if std::mem::replace(&mut in_number, is_of_number) != is_of_number {
+            quoted.push('"');
+        }
+        quoted.push(character);
+        in_string ^= character == '"' && !is_escaped;
+        is_escaped = character == '\\' && !is_escaped;
+    }
+    quoted
 }

@@ -123,7 +123,7 @@ impl SingularPath {
     }
 }
 
-fn descend<'a>(start: &'a Value, selectors: &[Selector]) -> Option<&'a Value> {
+pub(crate) fn descend<'a>(start: &'a Value, selectors: &[Selector]) -> Option<&'a Value> {
     selectors
         .iter()
         .try_fold(start, |value, selector| match (value, selector) {

@@ -1,11 +1,15 @@
 //! A parsed condition and its evaluation (RFC 9535 §2.3.5.2). `None` stands for an absent value.
 
 use std::borrow::Cow;
+use std::cmp::Ordering;
 use std::collections::HashMap;
 
 use super::regexp::Regexp;
-use crate::path::SingularPath;
+use crate::path::{SingularPath, descend};
 use crate::{Document, Value};
+
+/// From here on, several integers have the same double.
+const ROUNDED_MIN: f64 = (1_u64 << 53) as f64;
 
 pub(super) enum Expression {
     Any(Vec<Expression>),
@@ -18,6 +22,8 @@ pub(super) enum Expression {
 
 pub(super) enum Operand {
     Literal(Value),
+    /// A literal number, and its text.
+    Number(Value, Box<str>),
     Path(SingularPath),
     Length(Box<Operand>),
 }
@@ -50,7 +56,16 @@ impl Expression {
             Self::Not(part) => !part.is_met(document),
             Self::Exists(path) => path.select(document).is_some(),
             Self::Compare(left, operator, right) => {
-                operator.holds(left.value(document).as_deref(), right.value(document).as_deref())
+                let (one, other) = (left.value(document), right.value(document));
+                if let Some(Value::Number(number)) = one.as_deref()
+                    && number.abs() >= ROUNDED_MIN
+                    && one == other
+                    && let (Some(left), Some(right)) = (left.digits(document), right.digits(document))
+                {
+                    let order = (left.len(), left).cmp(&(right.len(), right));
+                    return operator.accepts(if *number < 0.0 { order.reverse() } else { order });
+                }
+                operator.holds(one.as_deref(), other.as_deref())
             }
             Self::Matches(subject, regexp) => {
                 matches!(subject.value(document).as_deref(), Some(Value::String(text)) if regexp.is_match(text))
@@ -60,9 +75,22 @@ impl Expression {
 }
 
 impl Operand {
+    /// The digits of a number that is written as an integer.
+    fn digits<'a>(&'a self, document: &'a Document<'_>) -> Option<&'a str> {
+        let text: &str = match self {
+            Self::Number(_, text) => text,
+            Self::Path(SingularPath::Payload(selectors)) => match descend(document.spelled()?, selectors)? {
+                Value::String(text) => text,
+                _ => return None,
+            },
+            _ => return None,
+        };
+        Some(text.trim_start_matches('-')).filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()))
+    }
+
     fn value<'a>(&'a self, document: &'a Document<'_>) -> Option<Cow<'a, Value>> {
         match self {
-            Self::Literal(value) => Some(Cow::Borrowed(value)),
+            Self::Literal(value) | Self::Number(value, _) => Some(Cow::Borrowed(value)),
             Self::Path(path) => path.select(document),
             Self::Length(argument) => {
                 let length = match argument.value(document)?.as_ref() {
@@ -78,6 +106,17 @@ impl Operand {
 }
 
 impl Operator {
+    const fn accepts(self, order: Ordering) -> bool {
+        match self {
+            Self::Equal => order.is_eq(),
+            Self::NotEqual => order.is_ne(),
+            Self::Less => order.is_lt(),
+            Self::LessOrEqual => order.is_le(),
+            Self::Greater => order.is_gt(),
+            Self::GreaterOrEqual => order.is_ge(),
+        }
+    }
+
     fn holds(self, left: Option<&Value>, right: Option<&Value>) -> bool {
         match self {
             Self::Equal => equal(left, right),

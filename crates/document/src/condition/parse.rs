@@ -135,7 +135,7 @@ impl Parser<'_> {
         let start = self.scanner;
         let literal = match (self.scanner.name(), self.scanner.peek()) {
             ("", Some('\'' | '"')) => Value::String(self.scanner.string()?),
-            ("", Some('-' | '0'..='9')) => self.number()?,
+            ("", Some('-' | '0'..='9')) => return self.number(),
             ("", next) if next != Some('$') => return Err(start.unexpected("a path such as `$.name`, or a value")),
             ("true", _) => Value::Bool(true),
             ("false", _) => Value::Bool(false),
@@ -166,13 +166,15 @@ impl Parser<'_> {
         Ok(path)
     }
 
-    /// Numbers have the grammar of JSON, and are rounded like those of payloads.
-    fn number(&mut self) -> Result<Value, SyntaxError> {
+    /// Numbers have the grammar of JSON.
+    fn number(&mut self) -> Result<Operand, SyntaxError> {
         let start = self.scanner;
         let text = self
             .scanner
             .take_while(|c| c.is_ascii_alphanumeric() || "+-.".contains(c));
-        Value::parse(text).map_err(|_| start.error(format!("`{text}` is not a number: write 30, -0.5 or 1e6")))
+        Value::parse(text)
+            .map(|rounded| Operand::Number(rounded, text.into()))
+            .map_err(|_| start.error(format!("`{text}` is not a number: write 30, -0.5 or 1e6")))
     }
 
     /// Parses the text after an opening parenthesis, including the closing one.

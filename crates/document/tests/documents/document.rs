@@ -167,3 +167,23 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn conditions_compare_long_integers_exactly() {
+    let payload = r#"{"a\"1\\":[true,-1.5e3],"id":8949020000123456781,"next":8949020000123456782,"low":-89490200001234567811,"round":1e18}"#;
+    for (condition, is_met) in [
+        ("$.id == 8949020000123456781", true),
+        ("$.next == 8949020000123456781", false),
+        ("$.id < $.next && $.id != $.next", true),
+        ("$.id >= 8949020000123456782", false),
+        ("$.low < -89490200001234567810 && $.low > -89490200001234567812", true),
+        ("$.round == 1000000000000000000", true),
+    ] {
+        let parsed = banyan_document::Condition::parse(condition).unwrap();
+        assert_eq!(
+            parsed.is_met_by(document("1").fields, payload.as_bytes()),
+            is_met,
+            "{condition}"
+        );
+    }
+}

@@ -20,7 +20,7 @@ fn document(payload: Value) -> Document<'static> {
         publisher: "p",
         content_type: None,
     };
-    Document { fields, payload }
+    Document::new(fields, payload)
 }
 
 fn select(path: &str, payload: Value) -> Result<Vec<Value>, SyntaxError> {
