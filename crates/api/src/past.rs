@@ -177,7 +177,7 @@ pub struct RevertAnswer {
 pub struct RevertedTopic {
     /// The topic.
     pub topic: String,
-    /// The beginning of its present value, as text; `null` if it has none.
+    /// Its present value as text, cut with `…` after 120 bytes; `null` if it has none.
     pub now: Option<String>,
     /// The same of the value that it would get; `null` if it would be deleted.
     pub then: Option<String>,

@@ -33,6 +33,9 @@ pub(crate) struct Show {
     /// Sum up the numbers by steps of this length, such as 5m
     #[arg(long, value_name = "TIME", value_parser = times::seconds)]
     step: Option<u64>,
+    /// Shift the steps: with -2h, days begin at midnight in UTC+2
+    #[arg(long, value_name = "TIME", value_parser = offset_s, requires = "step", allow_hyphen_values = true)]
+    step_offset: Option<i128>,
     /// The path of those numbers, such as '$.celsius' [default: the whole value]
     #[arg(long, requires = "step")]
     path: Option<String>,
@@ -88,6 +91,7 @@ impl Show {
             ("since", text(self.since)),
             ("until", text(self.until)),
             ("step_s", text(self.step)),
+            ("step_offset_s", self.step_offset.map(|offset| offset.to_string())),
             ("path", self.path.clone()),
             ("where", self.condition.clone()),
             ("order", self.reverse.then(|| "desc".to_owned())),
@@ -111,6 +115,14 @@ fn value_row(item: &ChangeItem) -> [String; 5] {
         or_dash(record.publisher.as_ref().filter(|name| !name.is_empty())),
         shorten(&change_text(item), VALUE_CHARACTERS),
     ]
+}
+
+fn offset_s(text: &str) -> Result<i128, String> {
+    match text.strip_prefix('-') {
+        _ if text.trim_end_matches(['s', 'm', 'h']) == "0" => Ok(0),
+        Some(earlier) => times::seconds(earlier).map(|seconds| -i128::from(seconds)),
+        None => times::seconds(text).map(i128::from),
+    }
 }
 
 fn step_row(step: &PastStep) -> [String; 7] {

@@ -6,7 +6,7 @@ use banyan_testing::cluster::Cluster;
 use banyan_testing::{banyanctl, wait};
 use serde_json::{Value, json};
 
-use super::{TIMEOUT, assert_refused, column, restored, run, start};
+use super::{TIMEOUT, assert_refused, column, restored, run, start, write};
 
 /// Waits until exactly `expected` are connected. Their topics must agree at once.
 #[track_caller]
@@ -71,4 +71,26 @@ fn presence_equals_the_sessions_after_kills_takeovers_and_a_restore() {
         column(&run(&cluster, "list --values"), "json"),
         json!([closed, lost, closed, lost])
     );
+}
+
+#[test]
+fn a_revert_leaves_presence_out_and_marks_cut_values() {
+    let cluster = start(1, &[]);
+    run(&cluster, "presence on plant/%c/online");
+    let device = Client::connect_soon(cluster.mqtt(0), &ConnectOptions::v5("device"));
+    let before = write(&cluster, &format!("put plant/device/note x{}", "ü".repeat(100)));
+    device.disconnect();
+    assert_online(&cluster, &[]);
+    write(&cluster, "put plant/device/note short");
+    let plan = run(&cluster, &format!("history revert # --to {before} --dry-run"));
+    let then = format!("x{}…", "ü".repeat(59));
+    assert_eq!(
+        plan["topics"],
+        json!([{ "topic": "plant/device/note", "now": "short", "then": then }])
+    );
+    assert_eq!(
+        run(&cluster, &format!("history revert # --to {before} --yes"))["written"],
+        1
+    );
+    assert_online(&cluster, &[]);
 }

@@ -32,6 +32,21 @@ fn values_are_listed_by_time_and_summed_up_by_steps() {
         json!([null, "9", "5"])
     );
 
+    for offset in ["-45s", "15s"] {
+        let shifted = run(
+            &cluster,
+            &format!("history show plant/a --step 1m --step-offset {offset}"),
+        );
+        let starts = shifted["steps"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|step| step["at"].as_u64().unwrap());
+        assert!(
+            starts.len() > 1 && starts.into_iter().all(|at| at % 60_000_000 == 15_000_000),
+            "{shifted}"
+        );
+    }
     let steps = json!([
         {"topic": "plant/a", "at": 60_000_000, "count": 3, "min": 1.0, "max": 5.0, "sum": 9.0, "last": 5.0},
         {"topic": "plant/a", "at": 240_000_000, "count": 1, "min": 9.0, "max": 9.0, "sum": 9.0, "last": 9.0},

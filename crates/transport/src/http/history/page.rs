@@ -123,11 +123,7 @@ impl Values {
         let stamps = self.stamps(draft, topic, current.clone(), first)?;
         for version in self.past.versions(topic, current, stamps, self.selection.direction) {
             let version = version?;
-            let step = self
-                .selection
-                .steps
-                .as_ref()
-                .map(|(length_us, path)| (version.stamp.timestamp_us / length_us * length_us, path));
+            let step = self.selection.step_of(version.stamp.timestamp_us);
             if draft.is_full() && !step.is_some_and(|(at, _)| draft.steps.is_open(topic, at)) {
                 return Ok(Some(version.stamp));
             }

@@ -43,6 +43,8 @@ struct Comparison {
     unchanged_since: u64,
     now_us: u64,
     names: ControlNames,
+    /// These topics show the present connections, so they are left out.
+    presence: Option<TopicFilter>,
     /// Changes that are not proposed yet, each with the size of its larger value: the history copies the replaced one.
     changes: VecDeque<((TopicName, Option<EarlierValue>), usize)>,
     /// Further changes that this request may make.
@@ -146,6 +148,9 @@ impl Comparison {
                 now.log_time_us
             },
             names: http.service.control_names(),
+            presence: now
+                .presence()
+                .and_then(|presence| TopicFilter::parse(&presence.topic.as_str().replace("%c", "+")).ok()),
             changes: VecDeque::new(),
             room: REQUEST_TOPICS_MAX,
         })
@@ -158,7 +163,8 @@ impl Comparison {
         };
         let more = scan.next_chunk_with_absent(CHUNK_TOPICS, CHUNK_BYTES, &mut rows)?;
         for (topic, then) in rows {
-            if !self.answer.more && self.past.history_of(&topic).is_some() {
+            let is_presence = self.presence.as_ref().is_some_and(|filter| filter.matches(&topic));
+            if !self.answer.more && !is_presence && self.past.history_of(&topic).is_some() {
                 self.compare(topic, then.as_ref())?;
             }
         }
@@ -225,5 +231,10 @@ impl Comparison {
 }
 
 fn excerpt(value: &EarlierValue) -> String {
-    String::from_utf8_lossy(value.payload.get(..SHOWN_BYTES_MAX).unwrap_or(&value.payload)).into_owned()
+    if value.payload.len() <= SHOWN_BYTES_MAX {
+        return String::from_utf8_lossy(&value.payload).into_owned();
+    }
+    let shown = String::from_utf8_lossy(value.payload.get(..SHOWN_BYTES_MAX).unwrap_or_default());
+    // The cut may have divided a character.
+    format!("{}…", shown.strip_suffix(char::REPLACEMENT_CHARACTER).unwrap_or(&shown))
 }

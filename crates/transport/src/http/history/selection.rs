@@ -19,8 +19,19 @@ use crate::http::extract::query::Query;
 use crate::http::respond::problem::Failure;
 
 /// The parameters that a cursor contains.
-pub(super) const SELECTING: [&str; 11] = [
-    "filter", "topic", "from", "to", "since", "until", "step_s", "path", "where", "order", "values",
+pub(super) const SELECTING: [&str; 12] = [
+    "filter",
+    "topic",
+    "from",
+    "to",
+    "since",
+    "until",
+    "step_s",
+    "step_offset_s",
+    "path",
+    "where",
+    "order",
+    "values",
 ];
 
 /// The selected versions.
@@ -35,6 +46,8 @@ pub(super) struct Selection {
     pub(super) until: u64,
     /// The length of a step in microseconds, and the path of the numbers.
     pub(super) steps: Option<(u64, Path)>,
+    /// The beginning of the first whole step, microseconds since the epoch.
+    step_offset_us: u64,
     pub(super) condition: Option<Condition>,
     pub(super) direction: Direction,
     pub(super) values: bool,
@@ -102,6 +115,19 @@ impl Selection {
                 Path::parse(path.unwrap_or("$")).map_err(|error| Failure::parameter("path", error))?,
             )),
         };
+        let step_offset_us = match (query.get("step_offset_s").map(str::parse::<i32>), &steps) {
+            (None, _) => 0,
+            (Some(Ok(offset_s)), Some((length_us, _))) => {
+                (i64::from(offset_s) * 1_000_000).rem_euclid(*length_us as i64) as u64
+            }
+            (Some(Ok(_)), None) => return Err(Failure::parameter("step_offset_s", "can only be used with step_s.")),
+            (Some(Err(_)), _) => {
+                return Err(Failure::parameter(
+                    "step_offset_s",
+                    "write whole seconds, such as -7200.",
+                ));
+            }
+        };
         let times = query.time("from")?.unwrap_or(0)..query.time("to")?.unwrap_or(u64::MAX);
         if times.start > times.end {
             return Err(Failure::parameter(
@@ -116,10 +142,18 @@ impl Selection {
             since: query.number("since")?.unwrap_or(0),
             until: query.number("until")?.unwrap_or(u64::MAX),
             steps,
+            step_offset_us,
             condition: query.condition(&service.budgets().conditions).await?,
             direction: query.direction()?,
             values: query.flag("values", true)?,
         })
+    }
+
+    /// The beginning of the step that contains `time_us`, and the path of its numbers.
+    pub(super) fn step_of(&self, time_us: u64) -> Option<(u64, &Path)> {
+        let (length_us, path) = self.steps.as_ref()?;
+        let passed_us = time_us.checked_sub(self.step_offset_us);
+        Some((passed_us.map_or(0, |passed_us| time_us - passed_us % length_us), path))
     }
 
     /// The cursor of the page that begins at this place.

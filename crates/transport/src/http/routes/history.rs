@@ -97,6 +97,11 @@ fn list_values() -> Description {
                 "Returns `steps` of this many seconds instead of values.",
             ),
             query(
+                "step_offset_s",
+                Text,
+                "Shifts the steps by this many seconds: with `-7200`, days begin at midnight in UTC+2.",
+            ),
+            query(
                 "path",
                 Text,
                 "With `step_s`: the path of the numbers, such as `$.celsius`; by default `$`.",
