@@ -364,11 +364,15 @@ impl Access {
         )
     }
 
+    /// The end of its credentials in log time, if they have one.
+    #[must_use]
+    pub fn expires_at_us(&self) -> Option<u64> {
+        self.rules.as_ref()?.directory().expires_at_us(&self.credential()?)
+    }
+
     /// Resolves when its credentials have expired; never if they do not expire, or no rules apply then.
     pub async fn expired(self: Arc<Self>) {
-        while let (Some(rules), Some(credential)) = (&self.rules, self.credential())
-            && let Some(expires_at_us) = rules.directory().expires_at_us(&credential)
-        {
+        while let (Some(rules), Some(expires_at_us)) = (&self.rules, self.expires_at_us()) {
             // Log time is an estimate, which can step back.
             let left = Duration::from_micros(expires_at_us.saturating_sub(rules.log_time_us()));
             tokio::time::sleep(left.max(EXPIRY_INTERVAL)).await;

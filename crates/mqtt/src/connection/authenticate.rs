@@ -1,11 +1,13 @@
 //! The authentication method `token` (§4.12): one step, with a token as Authentication Data, in CONNECT and in AUTH 0x19, with
 //! which a client presents a newer token without a new connection.
 
+use banyan_core::timestamp::format_timestamp_us;
 use bytes::Bytes;
 
 use super::connect::Refusal;
-use super::{Connection, Effect};
-use crate::packet::{Auth, Connect, Packet};
+use super::publish::annotation;
+use super::{Connection, Effect, properties};
+use crate::packet::{Auth, Connect, Packet, UserProperties};
 use crate::reason::ReasonCode;
 
 /// Its name.
@@ -66,15 +68,26 @@ impl Connection {
         self.disconnect(ReasonCode::ProtocolError, error, out);
     }
 
-    /// The response to [`Effect::Renew`]: an error ends the connection [MQTT-4.12.1-2].
-    pub fn on_renewed(&mut self, result: Result<(), &str>, out: &mut Vec<Effect>) {
+    /// Lets the client renew its token in time, also one whose end it cannot read.
+    pub(super) fn expiry_annotation(&self, expires_at_us: Option<u64>) -> UserProperties {
+        let shown =
+            expires_at_us.filter(|_| self.client.annotate && self.client.authentication != Authentication::Plain);
+        shown
+            .map(|end_us| annotation(properties::EXPIRES, &format_timestamp_us(end_us)))
+            .into_iter()
+            .collect()
+    }
+
+    /// The response to [`Effect::Renew`], with the end of the new token. An error ends the connection [MQTT-4.12.1-2].
+    pub fn on_renewed(&mut self, result: Result<Option<u64>, &str>, out: &mut Vec<Effect>) {
         if self.client.authentication != Authentication::Renewing || !self.is_connected() {
             return;
         }
         self.client.authentication = Authentication::Token;
         match result {
-            Ok(()) => {
+            Ok(expires_at_us) => {
                 let auth = Auth {
+                    user_properties: self.expiry_annotation(expires_at_us),
                     authentication_method: self.client.authentication.method(),
                     ..Auth::default()
                 };

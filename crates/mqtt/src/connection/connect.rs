@@ -179,6 +179,7 @@ impl Connection {
             cluster_id,
             time_us,
             sequence_window,
+            expires_at_us,
         } = registered;
         if self.client.annotate {
             connack.user_properties.extend([
@@ -187,6 +188,7 @@ impl Connection {
                 annotation(properties::SEQUENCE_WINDOW, &sequence_window),
             ]);
         }
+        connack.user_properties.extend(self.expiry_annotation(expires_at_us));
         self.session.fence = fence;
         self.session.replicated = replicated;
         connack.session_present = resumed.is_some(); // [MQTT-3.2.2-2], [MQTT-3.2.2-3]

@@ -162,6 +162,8 @@ pub struct Registered {
     pub time_us: u64,
     /// For the annotation `sequence-window`.
     pub sequence_window: usize,
+    /// For the annotation `banyan-expires`: the end of the client's credentials in log time.
+    pub expires_at_us: Option<u64>,
 }
 
 /// State of a session from its former connections.

@@ -17,6 +17,8 @@ pub(super) const CLUSTER: &str = "cluster";
 pub(super) const TIME: &str = "time";
 /// In CONNACK, the number of messages with `banyan-sequence` that a writer can have in flight; 0 until all members support it.
 pub(super) const SEQUENCE_WINDOW: &str = "sequence-window";
+/// In CONNACK and AUTH, the end of the token that the client can renew.
+pub(super) const EXPIRES: &str = "banyan-expires";
 /// In SUBACK, a filter of which the client may read only a part.
 pub(super) const NARROWED: &str = "narrowed";
 /// Revision of the current value, if a write was not applied because its timestamp is older.

@@ -261,7 +261,7 @@ impl Task {
             self.forget_rules();
         }
         let error = renewed.err().map(|error| error.to_string());
-        let result = error.as_deref().map_or(Ok(()), Err);
+        let result = error.as_deref().map_or(Ok(self.access.expires_at_us()), Err);
         self.connection.on_renewed(result, &mut self.effects);
         self.carry_out();
     }
@@ -346,6 +346,7 @@ impl Task {
                 cluster_id: self.service.cluster_id(),
                 time_us: self.service.log_time_us(),
                 sequence_window: self.sequence_window(),
+                expires_at_us: self.access.expires_at_us(),
                 ..registered
             }
         }))

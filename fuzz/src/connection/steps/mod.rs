@@ -102,7 +102,7 @@ impl Driver {
         if self.renewing && choices.bool() {
             self.renewing = false;
             let result = if choices.bool() { Ok(()) } else { Err("wrong") };
-            self.call(|connection, _, out| connection.on_renewed(result, out));
+            self.call(|connection, _, out| connection.on_renewed(result.map(|()| None), out));
         }
         match choices.below(18) {
             0 => self.arrive(choices.bytes()),

@@ -216,7 +216,7 @@ fn a_token_is_renewed_with_auth() {
     let renew = auth(ReasonCode::ReAuthenticate, "t2");
     assert_eq!(harness.packet(renew.clone()), [Effect::Renew(Bytes::from("t2"))]);
     let mut effects = Vec::new();
-    harness.connection.on_renewed(Ok(()), &mut effects);
+    harness.connection.on_renewed(Ok(None), &mut effects);
     let [Effect::Send(Packet::Auth(answer))] = &effects[..] else {
         panic!("{effects:?}")
     };

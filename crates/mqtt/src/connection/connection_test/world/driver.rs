@@ -184,7 +184,7 @@ impl World {
                 }
                 Effect::Renew(_) => {
                     let mut out = Vec::new();
-                    self.connection.on_renewed(Ok(()), &mut out);
+                    self.connection.on_renewed(Ok(None), &mut out);
                     self.carry_out(out);
                 }
                 Effect::Propose { token, command } => {
