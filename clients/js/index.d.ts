@@ -6,7 +6,7 @@ export function connect(urls: string | readonly string[], options?: ConnectOptio
 
 export interface ConnectOptions {
   username?: string
-  /** A password or a token. A function is called before each attempt to connect. */
+  /** A password or a token. A function is called before each attempt to connect, and before a token expires. */
   password?: string | (() => string | Promise<string>)
   /** Keeps copies and queue over restarts: the name of an IndexedDB database, in Node.js the path of an SQLite file. */
   store?: string
@@ -20,10 +20,21 @@ export type DatabaseState = 'connecting' | 'online' | 'offline' | 'refused' | 'c
 
 export interface DatabaseEvents {
   state: DatabaseState
-  /** A queued write was refused, and is discarded. */
+  /** A connection, or an attempt, has ended. The library connects again unless the state becomes `refused`. */
+  disconnect: Disconnect
+  /** A queued write was refused, has expired or has lost against a newer change, and is discarded. */
   refused: { topic: string; value: unknown; error: BanyanError }
-  /** The store has failed. Copies continue in memory. */
+  /** The store or a service has failed, or the login of stored writes. */
   error: unknown
+  /** A call was accepted, but is probably a mistake; or queued writes have to wait. */
+  warning: string
+}
+
+export interface Disconnect {
+  address: string
+  /** The reason code of MQTT, such as 0x8e for a takeover; 0 if the node has sent none. */
+  code: number
+  reason: string
 }
 
 export interface Database {
@@ -38,12 +49,25 @@ export interface Database {
   /** Resolves when a majority of the nodes has the value on disk, and the connected copies show it. */
   put(topic: string, value: Value, options?: WriteOptions): Promise<Written>
   delete(topic: string, options?: WriteOptions): Promise<Written>
-  /** Writes the result of `change`, and starts again if another write came first. `undefined` stands for no value. */
+  /**
+   * Writes the result of `change`, and starts again if another write came first. Unchanged bytes, content type, properties and expiry stay.
+   * `change` gets `undefined` if there is no value, and integers above 2^53 as a BigInt.
+   */
+  edit<T = any>(topic: string, change: Editor<T>, options?: ValueOptions & CallOptions): Promise<Written>
+  /** Like `edit`: sets these members of a JSON object, and removes those that are `null` (RFC 7396). */
+  patch(topic: string, changes: object, options?: ValueOptions & CallOptions): Promise<Written>
+  /** Runs `then` if all conditions hold, otherwise `else`: at one revision, all or nothing. */
+  transaction(request: Transaction, options?: ReplyOptions): Promise<TransactionResult>
+  /** Prefer `edit`. Here `undefined` deletes the value, and content type, properties and expiry are replaced. */
   update<T = any>(topic: string, change: Updater<T>, options?: ValueOptions & CallOptions): Promise<Written>
   /** Sends an event: it is delivered, but not stored as a value. */
   publish(topic: string, value: Value, options?: ValueOptions & CallOptions): Promise<void>
   /** The events from `ready` on. Those during a lost connection are missed. */
   events<T = unknown>(filter: string): AsyncIterableIterator<Message<T>> & { readonly ready: Promise<void> }
+  /** Sends an event, and returns the first answer. Fails with `HandlerFailed`, or with `NoAnswer` after the timeout. */
+  request<T = unknown>(topic: string, value?: Value, options?: ValueOptions & ReplyOptions): Promise<Message<T>>
+  /** Calls `handler` for each new message of `filter`, sends its result or error to the caller, and then acknowledges the message. */
+  serve<T = unknown>(filter: string, handler: Handler<T>, options?: ServeOptions): Service
   /** Returns a function that removes the listener. */
   on<E extends keyof DatabaseEvents>(event: E, listener: (detail: DatabaseEvents[E]) => void): () => void
   /** Calls that have no answer yet fail. Queued writes remain only in a store: await `queue.flushed()` first. */
@@ -121,7 +145,51 @@ export interface TopicRecord<T = unknown> extends Message<T> {
 }
 
 /** Strings are written as text, bytes as they are, and all else as JSON. */
-export type Value = string | number | boolean | object | null
+export type Value = string | number | bigint | boolean | object | null
+
+/** Results of the function of `edit`: leave the topic as it is, or delete its value. */
+export const KEEP: unique symbol
+export const DELETE: unique symbol
+type Edited<T> = T | typeof KEEP | typeof DELETE
+export type Editor<T> = (value: T | undefined) => Edited<T> | Promise<Edited<T>>
+
+/** The body of `POST /v1/transactions`. */
+export interface Transaction {
+  if?: readonly { topic: string; [condition: string]: unknown }[]
+  then?: readonly Operation[]
+  else?: readonly Operation[]
+}
+export type Operation = Partial<Record<'put' | 'patch' | 'delete' | 'publish' | 'get' | 'list', object>>
+
+export interface TransactionResult {
+  succeeded: boolean
+  revision: number
+  /** One for each operation that has run, as over HTTP. Integers above 2^53 are a BigInt. */
+  results: any[]
+}
+
+export type Handler<T = unknown> = (message: Message<T>) => unknown
+
+export interface ServeOptions {
+  /** Each message goes to one service of this group. Without it, every service gets each. */
+  group?: string
+  /** The most handlers at a time: 8. The messages of one topic are handled one after another. */
+  concurrency?: number
+  /** The client identifier of a persistent session, in which messages wait while the service is away. */
+  session?: string
+}
+
+export interface Service {
+  /** Resolves when it has subscribed. */
+  readonly ready: Promise<void>
+  /** Lets running handlers finish, within the timeout. */
+  close(): Promise<void>
+}
+
+export interface ReplyOptions extends CallOptions {
+  /** The answer is an event below this topic: `replies`. */
+  replyTo?: string
+}
 
 export type Updater<T> = (value: T | undefined) => T | undefined | Promise<T | undefined>
 
@@ -150,7 +218,7 @@ export interface WriteOptions extends ValueOptions, CallOptions {
 
 export interface Written {
   revision: number
-  /** `false` if the topic has a newer timestamp. */
+  /** `false` if the topic has a newer timestamp, or `edit` has left it as it is. */
   applied: boolean
 }
 
@@ -170,3 +238,13 @@ export class Refused extends BanyanError {
 export class Unavailable extends BanyanError {}
 /** The write was sent, and may have taken effect. */
 export class OutcomeUnknown extends BanyanError {}
+
+/** A queued write has lost against a newer change of its topic. */
+export class Superseded extends BanyanError {}
+/** No answer to a request has arrived in time. It may have been handled, or still be. */
+export class NoAnswer extends OutcomeUnknown {}
+/** The handler of a request has thrown an error with this name and message. */
+export class HandlerFailed extends BanyanError {
+  title: string
+  detail: string
+}

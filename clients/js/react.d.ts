@@ -1,6 +1,17 @@
-import type { Live, LiveState, TopicRecord } from './index.js'
+import type { StandardSchemaV1 } from '@standard-schema/spec'
 
-export function useTopic<T>(live: Live<T>, topic: string): TopicRecord<T> | undefined
+import type { Database, Live, LiveState, TopicRecord } from './index.js'
+
+/**
+ * Keeps a copy while the component is mounted. It is `undefined` in the first render, on a server, and without `db` or `filter`;
+ * the other hooks then report a copy that is loading. `options` are read when the copy opens.
+ */
+export function useLive<T = unknown>(
+  db: Database | null | undefined,
+  filter: string | undefined,
+  options?: { schema?: StandardSchemaV1<unknown, T> },
+): Live<T> | undefined
+export function useTopic<T>(live: Live<T> | undefined, topic: string): TopicRecord<T> | undefined
 /** The records that match `filter`; without one, all. */
-export function useTopics<T>(live: Live<T>, filter?: string): readonly TopicRecord<T>[]
-export function useLiveState<T>(live: Live<T>): LiveState
+export function useTopics<T>(live: Live<T> | undefined, filter?: string): readonly TopicRecord<T>[]
+export function useLiveState<T>(live: Live<T> | undefined): LiveState

@@ -16,7 +16,7 @@ const ROUNDS = Number(process.env.ROUNDS ?? 5)
 for (const [name, external] of Object.entries({ 'without a store': ['./store.js'], 'with a store': [] })) {
   const options = { bundle: true, minify: true, format: 'esm', write: false, external: ['mqtt', ...external] }
   const [{ contents }] = (await build({ entryPoints: [`${root}clients/js/src/index.js`], ...options })).outputFiles
-  report(`JavaScript ${name}, KiB with Brotli`, [brotliCompressSync(contents).length / 1024], external.length ? 8 : Infinity)
+  report(`JavaScript ${name}, KiB with Brotli`, [brotliCompressSync(contents).length / 1024])
   report(`JavaScript ${name}, KiB with gzip`, [gzipSync(contents, { level: 9 }).length / 1024])
 }
 

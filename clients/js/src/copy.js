@@ -6,7 +6,8 @@ import { Emitter } from './signals.js'
 
 /** @import { IPublishPacket } from 'mqtt' */
 /** @import { TopicRecord } from '../index.js' */
-/** @import { Answer, Link } from './link.js' */
+/** @import { Answer } from './connection.js' */
+/** @import { Link } from './link.js' */
 
 /** @typedef {{ cluster: string, since: number, revision: number, asOf: number, isNarrowed: boolean }} Position */
 /** @typedef {[topic: string, record: TopicRecord | undefined, reset?: string]} Update */

@@ -1,11 +1,17 @@
 // The calls of a program, and the subscriptions that they share.
 
+import { Former, patched, withHidden } from './changes.js'
+import { FIXED } from './connection.js'
 import { Copy, MARKER } from './copy.js'
-import { check, checkOptions, ConditionFailed, Refused } from './errors.js'
+import { check, checkOptions, ConditionFailed, Refused, warnOfOptions } from './errors.js'
+import { exchange } from './exchange.js'
+import { isObject, LONG_NUMBER, Original } from './json.js'
 import { Link } from './link.js'
 import { Live } from './live.js'
 import { Queue } from './queue.js'
-import { contentOf, decode, draftOf, VALUE_OPTIONS, withValue } from './records.js'
+import { contentOf, draftOf, encode, VALUE_OPTIONS, withValue } from './records.js'
+import { Requests } from './requests.js'
+import { Service } from './service.js'
 import { Emitter, Stream } from './signals.js'
 import { byTopic, checkTopic, matches } from './topics.js'
 import { controlsOf, Writer } from './writer.js'
@@ -13,18 +19,33 @@ import { controlsOf, Writer } from './writer.js'
 /** @import * as api from '../index.js' */
 /** @import { Draft } from './records.js' */
 
+export const KEEP = Symbol.for('banyan-live.KEEP')
+export const DELETE = Symbol.for('banyan-live.DELETE')
+
 const CALL_OPTIONS = ['timeout', 'signal']
 const EVENT_OPTIONS = [...VALUE_OPTIONS, ...CALL_OPTIONS]
 const WRITE_OPTIONS = [...EVENT_OPTIONS, 'ifRevision', 'ifAbsent', 'ifPresent', 'timestamp']
 const UNREAD_EVENTS_MAX = 100_000
 /** Keeps the position of a quiet copy within the time for which the cluster stores deletions. */
 const SYNC_MS = 3_600_000
+/** Of logged warnings, and of records that were read with long numbers. */
+const REMEMBERED_MAX = 100
 
 /** @extends {Emitter<api.DatabaseEvents>} */
 export class Database extends Emitter {
   #link
   #writer
   #store
+  #requests
+  #settings
+  /** @type {Set<Service>} */
+  #services = new Set()
+  /** @type {Set<Live>} the open copies with a schema */
+  #checked = new Set()
+  /** @type {Map<string, api.TopicRecord>} the latest results of `get` and `list` that a put could damage */
+  #fragile = new Map()
+  /** @type {Set<unknown>} */
+  #warnings = new Set()
   /** @type {Map<string, Copy>} a connection has one subscription for each filter */
   #copies = new Map()
   /** @type {Map<Copy, Promise<void>>} the copies that are being saved */
@@ -37,12 +58,22 @@ export class Database extends Emitter {
    * @param {api.ConnectOptions} options
    */
   constructor(urls, options) {
-    super()
+    super({ names: ['state', 'disconnect', 'refused', 'error', 'warning'], warn: (text) => this.#warn(text) })
     checkOptions(options, ['username', 'password', 'store', 'timeout', 'mqtt'])
     const { store, username = '' } = options
     // history.js uses the public field.
     const link = (this.link = this.#link = new Link(urls, options))
     this.#writer = new Writer(link)
+    this.#settings = { urls, options }
+    this.#requests = new Requests(
+      link,
+      (filter) => this.#acquire(filter, false)[0],
+      (draft, options) => this.#publish(draft, options),
+    )
+    for (const [name, value] of Object.entries({ ...FIXED, properties: undefined })) {
+      const warn = () => this.#warn(`mqtt.${name} has no effect, because the library sets it`)
+      if ((Object(options.mqtt)[name] ?? value) !== value) queueMicrotask(warn)
+    }
     if (store) {
       this.#store = import('./store.js')
         .then(({ open }) => open(store, username))
@@ -58,12 +89,14 @@ export class Database extends Emitter {
           ...this.#copiesOf(topic).map(({ records }) => +(records.get(topic)?.timestamp ?? 0) + 1),
         ),
       write: (draft, timestamp) => this.#write(draft, { timeout: Infinity }, { timestamp }),
+      draftOf: (topic, value, options) => this.#draftOfPut(topic, value, options),
       report: (event, detail) => this.#report(event, detail),
     })
     const timer = setInterval(() => this.#copies.forEach((copy) => copy.sync(() => {}).catch(() => {})), SYNC_MS)
     link.on('message', (packet) => {
       if (packet.retain || packet.topic === MARKER) for (const copy of this.#copies.values()) copy.receive(packet)
     })
+    link.on('disconnect', (cause) => this.emit('disconnect', cause))
     link.on('state', (state) => {
       if (link.error) clearInterval(timer)
       for (const copy of this.#copies.values()) copy.restart()
@@ -77,8 +110,14 @@ export class Database extends Emitter {
 
   /** @type {import('./queue.js').Parts['report']} */
   #report(event, detail) {
-    if (!this.emit(event, detail)) console.error('banyan-live:', detail)
+    if (this.emit(event, detail) || this.#warnings.has(detail)) return
+    if (event !== 'warning') return console.error('banyan-live:', detail)
+    if (this.#warnings.size < REMEMBERED_MAX) this.#warnings.add(detail)
+    console.warn('banyan-live:', detail)
   }
+
+  /** @param {string} text */
+  #warn = (text) => this.#report('warning', text)
 
   /** @param {string} topic */
   #copiesOf(topic) {
@@ -115,7 +154,10 @@ export class Database extends Emitter {
     check(!schema || schema['~standard'], 'schema must be a Standard Schema')
     const [copy, release] = this.#acquire(filter)
     if (this.#store && !this.#kept.has(copy)) this.#kept.set(copy, this.#keep(copy))
-    return new Live({ link: this.#link, copy, queue: this.queue, schema, release })
+    const live = new Live({ link: this.#link, copy, queue: this.queue, schema, release, warn: this.#warn })
+    if (schema) this.#checked.add(live)
+    live.on('state', (state) => state === 'closed' && this.#checked.delete(live))
+    return live
   }
 
   /** @param {Copy} copy */
@@ -148,38 +190,54 @@ export class Database extends Emitter {
   async list(filter, options = {}) {
     checkOptions(options, CALL_OPTIONS)
     const [copy, release] = this.#acquire(filter)
-    return this.#link
-      .wait(
-        copy.sync(() => [...copy.records.values()].sort(byTopic)),
-        options,
-      )
-      .finally(release)
+    const read = copy.sync(() => [...copy.records.values()].sort(byTopic))
+    const records = await this.#link.wait(read, options).finally(release)
+    for (const record of records.slice(0, REMEMBERED_MAX)) {
+      this.#fragile.delete(record.topic)
+      if (typeof record.value === 'string' || LONG_NUMBER.test(record.text)) this.#fragile.set(record.topic, record)
+    }
+    for (const topic of this.#fragile.keys()) if (this.#fragile.size > REMEMBERED_MAX) this.#fragile.delete(topic)
+    return records
+  }
+
+  /**
+   * A value that the program writes back keeps what it could not see: the digits of long numbers, and members that a schema hides.
+   *
+   * @type {(topic: string, value: unknown, options: api.ValueOptions) => Draft}
+   */
+  #draftOfPut(topic, value, options) {
+    const draft = draftOf('put', topic, value, options)
+    const seen = [...this.#checked].map((live) => live.get(topic)).find((record) => record && !record.issues)
+    const mayBeDamaged = draft.doubt || (isObject(value) && 0 in value)
+    const shown = () =>
+      this.queue.entries.get(topic)?.record ?? this.#copiesOf(topic)[0]?.records.get(topic) ?? this.#fragile.get(topic)
+    const record = seen ? withValue(seen) : mayBeDamaged && shown()
+    if (!record) return draft
+    const former = new Former(record)
+    return former.replacedBy(topic, seen ? withHidden(value, seen.value, former.value) : value, options, false)
   }
 
   /** @type {api.Database['put']} */
   async put(topic, value, options = {}) {
-    return this.#writeAfterQueue(draftOf('put', topic, value, options), options)
+    return this.#writeInTurn(this.#draftOfPut(topic, value, options), options)
   }
 
   /** @type {api.Database['delete']} */
   async delete(topic, options = {}) {
-    return this.#writeAfterQueue(draftOf('delete', topic, '', options), options)
+    return this.#writeInTurn(draftOf('delete', topic, '', options), options)
   }
 
   /** @type {(draft: Draft, options: api.WriteOptions) => Promise<api.Written>} */
-  async #writeAfterQueue(draft, options) {
+  #writeInTurn(draft, options) {
     checkOptions(options, WRITE_OPTIONS)
     // Now, because the caller may reuse the object.
     const controls = controlsOf(options)
-    const { queue } = this
-    const isFree = () => !queue.entries.has(draft.topic) || this.#link.error
-    await queue.settled
-    if (!isFree()) await this.#link.wait(queue.until('step', isFree), options)
-    return this.#write(draft, options, controls)
+    return this.queue.inTurn([draft.topic], options, () => this.#write(draft, options, controls))
   }
 
   /** @type {(draft: Draft, options: api.CallOptions, controls: ReturnType<controlsOf>) => Promise<api.Written>} */
   async #write(draft, options, controls) {
+    if (draft.doubt) this.#warn(draft.doubt)
     const written = await this.#writer.write(draft, true, controls, options)
     const shown = this.#copiesOf(draft.topic).map((copy) =>
       copy.show(draft.topic, written.revision, written.applied && !draft.bytes.length),
@@ -189,36 +247,119 @@ export class Database extends Emitter {
     return written
   }
 
+  /**
+   * Writes the draft that `change` makes of the present record, and starts again if another write came first.
+   *
+   * @type {(topic: string, options: api.WriteOptions, change: (record?: api.TopicRecord) => Promise<Draft | undefined>) => Promise<api.Written>}
+   */
+  #replace(topic, options, change) {
+    checkOptions(options, EVENT_OPTIONS)
+    return this.queue.inTurn([topic], options, async () => {
+      for (let round = 1; ; round++) {
+        const record = await this.get(topic, { timeout: options.timeout, signal: options.signal })
+        const [draft, revision] = [await change(record), record?.revision ?? 0]
+        try {
+          return draft ? await this.#write(draft, options, controlsOf({ ifRevision: revision })) : { revision, applied: false }
+        } catch (error) {
+          if (!(error instanceof ConditionFailed)) throw error
+        }
+        await new Promise((resolve) => setTimeout(resolve, Math.random() * Math.min(2 ** round, 250)))
+      }
+    })
+  }
+
+  /** @type {(topic: string, change: api.Editor<any>, options?: api.WriteOptions) => Promise<api.Written>} */
+  async edit(topic, change, options = {}) {
+    return this.#replace(topic, options, async (record) => {
+      const former = new Former(record, true)
+      const value = await change(former.value)
+      check(value !== undefined, `${topic}: the function must return the new value, KEEP or DELETE`)
+      if (value === KEEP) return undefined
+      return value === DELETE ? record && draftOf('delete', topic, '', {}) : former.editedTo(topic, value, options)
+    })
+  }
+
+  /** @type {api.Database['patch']} */
+  async patch(topic, changes, options = {}) {
+    check(isObject(changes), 'a patch must be an object, in which null removes a member')
+    return this.#replace(topic, options, async (record) => {
+      if (!record) throw new ConditionFailed(`${topic} has no value to patch: current revision 0`)
+      const former = new Former(record, true)
+      check(isObject(former.value), `${topic} is not a JSON object: replace it with put()`)
+      return former.editedTo(topic, patched(former.value, changes), options)
+    })
+  }
+
   /** @type {(topic: string, change: api.Updater<any>, options?: api.WriteOptions) => Promise<api.Written>} */
   async update(topic, change, options = {}) {
-    checkOptions(options, EVENT_OPTIONS)
-    for (let round = 1; ; round++) {
-      const record = await this.get(topic, { timeout: options.timeout, signal: options.signal })
-      // Decoded again, because `change` may modify its argument.
-      const former = record && decode({ ...record, bytes: record.bytes.slice() })
-      const value = await change(former)
-      check(value !== undefined || JSON.stringify(former) === JSON.stringify(record?.value), 'the function must return the value')
-      const conditional = { ...options, ifRevision: record?.revision ?? 0 }
-      try {
-        return await (value === undefined ? this.delete(topic, conditional) : this.put(topic, value, conditional))
-      } catch (error) {
-        if (!(error instanceof ConditionFailed)) throw error
-      }
-      await new Promise((resolve) => setTimeout(resolve, Math.random() * Math.min(2 ** round, 250)))
-    }
+    return this.#replace(topic, options, async (record) => {
+      const former = new Former(record)
+      const value = await change(former.value)
+      check(value !== KEEP && value !== DELETE, 'KEEP and DELETE are for edit()')
+      if (value !== undefined) return former.replacedBy(topic, value, options)
+      check(JSON.stringify(former.value) === JSON.stringify(record?.value), 'the function must return the value')
+      if (record)
+        this.#warn(`update() deletes ${topic}, because its function has returned nothing: use edit() with KEEP or DELETE`)
+      return draftOf('delete', topic, '', options)
+    })
+  }
+
+  /** @type {api.Database['transaction']} */
+  async transaction(request, options = {}) {
+    checkOptions(options, [...CALL_OPTIONS, 'replyTo'])
+    check(isObject(request), 'a transaction must be an object with if, then and else')
+    const [bytes, , doubt] = encode(request)
+    check(!doubt, String(doubt))
+    const operations = [request.then, request.else].flat().flatMap((operation) => Object.values(operation ?? {}))
+    const topics = [request.if, operations].flat().flatMap((part) => Object(part).topic ?? [])
+    const answer = await this.queue.inTurn(topics, options, async () => {
+      await this.#link.wait(this.#writer.drained(), options)
+      return exchange(this.#link, '$db/txn', new TextDecoder().decode(bytes), options)
+    })
+    const shown = [...this.#copies.values()].filter((copy) => copy.hasRecords).map((copy) => copy.sync(() => {}))
+    await this.#link.wait(Promise.all(shown), options).catch(() => {})
+    return new Original(answer, true).value
   }
 
   /** @type {api.Database['publish']} */
   async publish(topic, value, options = {}) {
     checkOptions(options, EVENT_OPTIONS)
-    const draft = draftOf('event', topic, value, options)
-    // Keeps its place among the writes.
-    await this.queue.settled
-    await this.#writer.write(draft, false, {}, options)
+    await this.#publish(draftOf('event', topic, value, options), options)
   }
 
-  /** @type {api.Database['events']} */
-  events(filter) {
+  /** @type {(draft: Draft, options: api.CallOptions) => Promise<unknown>} */
+  #publish(draft, options) {
+    if (draft.doubt) this.#warn(draft.doubt)
+    // Keeps its place among the writes.
+    return this.queue.inTurn([], options, () => this.#writer.write(draft, false, {}, options))
+  }
+
+  /** @type {api.Database['request']} */
+  async request(topic, value = null, options = {}) {
+    checkOptions(options, [...EVENT_OPTIONS, 'replyTo'])
+    return this.#requests.send(draftOf('event', topic, value, options), options)
+  }
+
+  /** @type {api.Database['serve']} */
+  serve(filter, handler, options = {}) {
+    if (this.#link.error) throw this.#link.error
+    const service = new Service(filter, handler, options, {
+      ...this.#settings,
+      publish: (draft) => this.#publish(draft, { timeout: Infinity }),
+      report: (error) => this.#report('error', error),
+      disconnected: (cause) => this.emit('disconnect', cause),
+    })
+    this.#services.add(service)
+    service
+      .until('step', () => service.error)
+      .then(() => service.close())
+      .then(() => this.#services.delete(service))
+    return service
+  }
+
+  /** @type {(filter: string, options?: never) => any} */
+  events(filter, options) {
+    warnOfOptions(options, [], this.#warn)
     const link = this.#link
     const [copy, release] = this.#acquire(filter, false)
     const stop = link.on('message', (packet) => {
@@ -229,7 +370,7 @@ export class Database extends Emitter {
     /** @type {Stream<api.Message<any>>} */
     const stream = new Stream(() => [stop(), release()])
     copy.until('step', () => copy.error).then(() => stream.end(link.state === 'closed' ? undefined : copy.error))
-    return /** @type {any} */ (Object.defineProperty(stream, 'ready', { get: () => link.wait(copy.sync(() => {})) }))
+    return Object.defineProperty(stream, 'ready', { get: () => link.wait(copy.sync(() => {})) })
   }
 
   close() {
@@ -237,15 +378,10 @@ export class Database extends Emitter {
   }
 
   async #close() {
+    // Running handlers still need the link.
+    if (this.#services.size) await Promise.all([...this.#services].map((service) => service.close()))
     await Promise.all([this.#link.close(), this.queue.settled, ...this.#kept.values()])
-    if (this.#store)
-      await this.#store.then(
-        (store) => store.close(),
-        () => {},
-      )
-    else
-      this.queue.entries.forEach(({ record }, topic) =>
-        this.#report('refused', { topic, value: record?.value, error: /** @type {Error} */ (this.#link.error) }),
-      )
+    const store = await this.#store?.catch(() => {})
+    store?.close()
   }
 }

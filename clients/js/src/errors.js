@@ -24,14 +24,37 @@ export class OutcomeUnknown extends BanyanError {
   name = 'OutcomeUnknown'
 }
 
+export class Superseded extends BanyanError {
+  name = 'Superseded'
+}
+
+export class NoAnswer extends OutcomeUnknown {
+  name = 'NoAnswer'
+}
+
+export class HandlerFailed extends BanyanError {
+  name = 'HandlerFailed'
+
+  /**
+   * @param {string} topic
+   * @param {{ title?: string, detail?: string }} problem
+   */
+  constructor(topic, { title = 'Error', detail = '' }) {
+    super(`${topic}: ${title}: ${detail}`)
+    this.title = title
+    this.detail = detail
+  }
+}
+
 /** Reason codes of MQTT. */
 export const IMPLEMENTATION_SPECIFIC = 0x83
 const NOT_AUTHORIZED = 0x87
+export const QUOTA_EXCEEDED = 0x97
 
-/** @type {(topic: string, answer: import('./link.js').Answer) => BanyanError} */
+/** @type {(topic: string, answer: import('./connection.js').Answer) => BanyanError} */
 export function refusalOf(topic, { code, reason }) {
   const Kind = code === NOT_AUTHORIZED ? NotAllowed : reason.startsWith('condition-failed') ? ConditionFailed : Refused
-  return new Kind(`${topic}: ${reason}`)
+  return Object.assign(new Kind(`${topic}: ${reason}`), { code })
 }
 
 /** @type {(condition: unknown, message: string) => asserts condition} */
@@ -48,4 +71,9 @@ export function checkOptions(options, known) {
   check(typeof options === 'object', 'options must be an object')
   check((options.timeout ?? 1) > 0, 'timeout must be a positive number of ms')
   for (const name in options) check(known.includes(name), `${name} is not an option: use ${known.join(', ')}`)
+}
+
+/** @type {(options: unknown, known: string[], warn: (text: string) => void) => void} for calls that have accepted any */
+export function warnOfOptions(options, known, warn) {
+  for (const name in Object(options)) if (!known.includes(name)) warn(`${name} is not an option of this call, and has no effect`)
 }

@@ -1,20 +1,17 @@
 // Earlier values. It is an entry point of its own, so that other programs do not load it.
 
-import { check, checkOptions, NotAllowed, refusalOf, Refused, Unavailable } from './errors.js'
-import { randomName } from './link.js'
+import { check, checkOptions } from './errors.js'
+import { exchange } from './exchange.js'
 import { contentOf, sizeOf, withValue } from './records.js'
 import { checkTopic } from './topics.js'
 
 /** @import * as api from '../history.js' */
-/** @import { CallOptions, Database } from '../index.js' */
-/** @import { Answer, Link } from './link.js' */
+/** @import { Database } from '../index.js' */
 
 const OPTIONS = ['fromTime', 'toTime', 'since', 'until', 'where', 'order', 'limit', 'cursor', 'replyTo', 'timeout', 'signal']
 /** Writes on the same connection wait behind a page. */
 const PAGE_ITEMS = 1000
 const REQUEST_BYTES_MAX = 65_536
-/** @type {Record<number, typeof Unavailable>} by the status of a problem */
-const ERRORS = { 401: NotAllowed, 403: NotAllowed, 429: Unavailable, 503: Unavailable, 504: Unavailable }
 
 /** @type {(microseconds: number) => Date} */
 const dateOf = (microseconds) => new Date(Math.round(microseconds / 1000))
@@ -27,9 +24,10 @@ export async function history(db, filter, options = {}) {
 
 /** @type {typeof api.historySteps} */
 export async function historySteps(db, filter, seconds, options = {}) {
-  checkOptions(options, [...OPTIONS, 'path'])
+  checkOptions(options, [...OPTIONS, 'path', 'offset'])
+  const { offset, ...others } = options
   check(Number.isInteger(seconds) && seconds > 0, 'a step must be a positive whole number of seconds')
-  return read(db, filter, { step_s: seconds }, options, (page) => page.steps.map(stepOf))
+  return read(db, filter, { step_s: seconds, step_offset_s: offset }, others, (page) => page.steps.map(stepOf))
 }
 
 /** @type {(step: any) => api.Step} */
@@ -64,11 +62,10 @@ function packetOf({ topic, payload: text, payload_base64: base64, content_type: 
  * @returns {Promise<api.Past<T>>}
  */
 async function read(db, filter, query, options, itemsOf) {
-  const { fromTime: from, toTime: to, limit = Infinity, replyTo = 'replies', timeout, signal, ...others } = options
+  const { fromTime: from, toTime: to, limit = Infinity, replyTo, timeout, signal, ...others } = options
   const { link } = Object(db)
   check(link, 'the first argument must be the result of connect()')
   checkTopic(filter, true)
-  checkTopic(replyTo)
   check(limit > 0 && limit === Math.floor(limit), 'limit must be a positive whole number')
   for (const time of [from, to]) check(time === undefined || (time instanceof Date && +time >= 0), 'a time must be a Date')
   query = { ...query, ...others, from, to, [/[+#]/.test(filter) ? 'filter' : 'topic']: filter }
@@ -76,43 +73,12 @@ async function read(db, filter, query, options, itemsOf) {
   const items = []
   for (;;) {
     query.limit = Math.min(limit - items.length, PAGE_ITEMS)
-    const page = await request(link, query, `${replyTo}/${randomName()}`, { timeout, signal })
-    const { revision, horizon, partial = false, next, status } = page
-    if (status) throw new (ERRORS[status] ?? Refused)(`${filter}: ${page.detail}`)
+    const page = JSON.parse(await exchange(link, '$db/history', JSON.stringify(query), { replyTo, timeout, signal }))
+    const { revision, horizon, partial = false, next } = page
     items.push(...itemsOf(page))
     if (!next || items.length >= limit) {
       return { items, revision, horizon: { ...horizon, time: dateOf(horizon.time) }, partial, next: next ?? undefined }
     }
     query.cursor = next
   }
-}
-
-/**
- * Requests a page, again on each new connection: every node can continue a cursor.
- *
- * @type {(link: Link, query: Query, responseTopic: string, options: CallOptions) => Promise<any>}
- */
-async function request(link, query, responseTopic, options) {
-  const stops = [() => link.request((client) => client.unsubscribe(responseTopic))]
-  const answered = new Promise((resolve, reject) => {
-    /** @param {Answer} answer */
-    function acknowledged(answer) {
-      if (answer.code >= 0x80) reject(refusalOf('cannot receive the answer (see the option replyTo)', answer))
-    }
-    function send() {
-      if (link.error) return reject(link.error)
-      if (link.session?.prefix === '') return reject(new Refused('this node has no histories: upgrade to Banyan 0.3'))
-      link.request((client) => client.subscribe(responseTopic, { qos: 1 }), acknowledged)
-      link.request(
-        (client) => client.publish('$db/history', JSON.stringify(query), { qos: 1, properties: { responseTopic } }),
-        acknowledged,
-      )
-    }
-    stops.push(
-      link.on('state', send),
-      link.on('message', ({ topic, payload }) => topic === responseTopic && resolve(payload)),
-    )
-    send()
-  })
-  return JSON.parse(await link.wait(answered, options, () => false).finally(() => stops.forEach((stop) => stop())))
 }

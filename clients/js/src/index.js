@@ -2,7 +2,18 @@
 
 import { Database } from './database.js'
 
-export { BanyanError, ConditionFailed, NotAllowed, OutcomeUnknown, Refused, Unavailable } from './errors.js'
+export { DELETE, KEEP } from './database.js'
+export {
+  BanyanError,
+  ConditionFailed,
+  HandlerFailed,
+  NoAnswer,
+  NotAllowed,
+  OutcomeUnknown,
+  Refused,
+  Superseded,
+  Unavailable,
+} from './errors.js'
 
 /** @type {typeof import('../index.js').connect} */
 export const connect = (urls, options = {}) => new Database([urls].flat(), options)

@@ -1,6 +1,6 @@
 // A copy as its user sees it: sorted, checked by a schema, and with the queued writes.
 
-import { check } from './errors.js'
+import { check, warnOfOptions } from './errors.js'
 import { isSame, withValue } from './records.js'
 import { Emitter, Stream } from './signals.js'
 import { byTopic, checkTopic, matches } from './topics.js'
@@ -40,9 +40,9 @@ export class Live extends Emitter {
   #parts
   #stops
 
-  /** @param {{ link: Link, copy: Copy, queue: Queue, schema?: StandardSchemaV1, release: () => void }} parts */
+  /** @param {{ link: Link, copy: Copy, queue: Queue, schema?: StandardSchemaV1, release: () => void, warn: (text: string) => void }} parts */
   constructor(parts) {
-    super()
+    super({ names: ['change', 'state', 'invalid'], warn: parts.warn })
     const { copy, queue, release } = (this.#parts = parts)
     /** @param {string[]} topics */
     const matching = (topics) => topics.filter((topic) => matches(copy.filter, topic))
@@ -101,6 +101,7 @@ export class Live extends Emitter {
 
   /** @param {CallOptions} [options] */
   sync(options) {
+    warnOfOptions(options, ['timeout', 'signal'], this.#parts.warn)
     return this.#wait(
       this.#parts.copy.sync(() => {}),
       options,

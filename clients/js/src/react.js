@@ -1,13 +1,13 @@
 // Hooks for React.
 
-import { useMemo, useSyncExternalStore } from 'react'
+import { useEffect, useMemo, useState, useSyncExternalStore } from 'react'
 
 import { matches } from './topics.js'
 
 /**
  * The result of `read`, which runs again only after `listen` has reported a change.
  *
- * @type {<T>(listen: (changed: () => void) => () => void, read: () => T, dependencies: unknown[]) => T}
+ * @type {<T>(listen: (changed: () => void) => (() => void) | undefined, read: () => T, dependencies: unknown[]) => T}
  */
 function useReading(listen, read, dependencies) {
   const { subscribe, snapshot } = useMemo(() => {
@@ -19,37 +19,56 @@ function useReading(listen, read, dependencies) {
       subscribe(render) {
         // The copy may have changed since the first render.
         cached = undefined
-        return listen(() => {
+        const stop = listen(() => {
           // React reads at each call, and a load has thousands of changes.
           if (cached) queueMicrotask(render)
           cached = undefined
         })
+        return () => stop?.()
       },
     }
   }, dependencies)
   return useSyncExternalStore(subscribe, snapshot, snapshot)
 }
 
+/** @type {typeof import('../react.js').useLive} */
+export function useLive(db, filter, options) {
+  const [opened, setOpened] = useState(
+    /** @type {{ db?: unknown, filter?: string, live?: import('../index.js').Live<any> }} */ ({}),
+  )
+  // Only an effect is sure to be undone, and it does not run on a server. `options` is often a new object at each render.
+  useEffect(() => {
+    if (!db || !filter) return
+    const live = db.live(filter, options)
+    setOpened({ db, filter, live })
+    return () => {
+      live.close()
+      setOpened({})
+    }
+  }, [db, filter])
+  return opened.db === db && opened.filter === filter ? opened.live : undefined
+}
+
 /** @type {typeof import('../react.js').useTopic} */
 export const useTopic = (live, topic) =>
   useReading(
-    (changed) => live.on('change', (change) => change.topic === topic && changed()),
-    () => live.get(topic),
+    (changed) => live?.on('change', (change) => change.topic === topic && changed()),
+    () => live?.get(topic),
     [live, topic],
   )
 
 /** @type {typeof import('../react.js').useTopics} */
 export const useTopics = (live, filter = '#') =>
   useReading(
-    (changed) => live.on('change', ({ topic }) => matches(filter, topic) && changed()),
-    () => live.list(filter),
+    (changed) => live?.on('change', ({ topic }) => matches(filter, topic) && changed()),
+    () => live?.list(filter) ?? [],
     [live, filter],
   )
 
 /** @type {typeof import('../react.js').useLiveState} */
 export const useLiveState = (live) =>
   useReading(
-    (changed) => live.on('state', changed),
-    () => live.state,
+    (changed) => live?.on('state', changed),
+    () => live?.state ?? 'loading',
     [live],
   )

@@ -1,15 +1,23 @@
 // Values as payloads, and messages as records.
 
 import { check, Refused } from './errors.js'
+import { Original } from './json.js'
 import { checkTopic } from './topics.js'
 
 /** @import { IPublishPacket } from 'mqtt' */
 /** @import { Message, Properties, TopicRecord, ValueOptions } from '../index.js' */
 
 /** @typedef {Omit<Message, 'value' | 'text'>} Content */
-/** @typedef {Content & { expiresIn?: number }} Draft a checked message to send */
+/** @typedef {{ responseTopic?: string, correlationData?: any, payloadFormatIndicator?: boolean }} Extras further properties */
+/**
+ * A checked message to send. `deadline` is the cluster's time at which it expires, and replaces `expiresIn`; `doubt` is a warning.
+ *
+ * @typedef {Content & { expiresIn?: number, deadline?: number, extras?: Extras, doubt?: string }} Draft
+ */
 
 export const VALUE_OPTIONS = ['expiresIn', 'contentType', 'properties']
+/** The content type of an answer that is an error (RFC 9457). */
+export const PROBLEM = 'application/problem+json'
 
 /** The user properties of a value that a node adds or acts on. */
 const RESERVED = /^(banyan-.*|revision|timestamp|publisher|reset(-revision)?|write-id|if-(revision|absent|present))$/
@@ -24,31 +32,33 @@ const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 /** @type {(parts: unknown) => number} an upper bound */
 export const sizeOf = (parts) => encoder.encode(JSON.stringify(parts)).length
 
-/** @type {(key: string, value: unknown) => unknown} */
-function refuseLoss(_, value) {
-  const isLost = typeof value === 'number' ? !isFinite(value) : [Map, Set, Promise, Blob].some((kind) => value instanceof kind)
-  check(!isLost, `it contains ${isLost && value}`)
-  return value
-}
+/** @param {unknown} value */
+export const isBytes = (value) => ArrayBuffer.isView(value) || value instanceof ArrayBuffer
 
-/** @type {(value: unknown) => [Uint8Array, string]} the payload and its content type */
-function encode(value) {
-  if (typeof value === 'string') return [encoder.encode(value), 'text/plain']
-  if (ArrayBuffer.isView(value)) value = value.buffer.slice(value.byteOffset, value.byteOffset + value.byteLength)
+/** @type {(value: unknown, original?: Original) => [payload: Uint8Array, contentType: string, doubt?: string]} */
+export function encode(value, original) {
+  if (value === undefined) return [new Uint8Array(), 'application/json']
+  if (typeof value === 'string' && !original) {
+    check(!/\p{Cs}/u.test(value), 'the text contains half of a character, which UTF-8 cannot hold: use toWellFormed()')
+    return [encoder.encode(value), 'text/plain']
+  }
+  if (ArrayBuffer.isView(value)) value = new Uint8Array(value.buffer, value.byteOffset, value.byteLength).slice().buffer
   if (value instanceof ArrayBuffer) return [new Uint8Array(value.slice(0)), 'application/octet-stream']
   try {
-    return [encoder.encode(JSON.stringify(value, refuseLoss)), 'application/json']
+    original ??= new Original()
+    return [encoder.encode(original.spell(value)), 'application/json', original.doubt]
   } catch (error) {
-    throw new Refused(`the value is not JSON, convert it first: ${/** @type {Error} */ (error).message}`)
+    const reason = error instanceof RangeError ? 'it contains itself, or is nested too deeply' : Object(error).message
+    throw new Refused(`the value is not JSON, convert it first: ${reason}`)
   }
 }
 
-/** @type {(kind: 'put' | 'delete' | 'event', topic: string, value: unknown, options: ValueOptions) => Draft} */
-export function draftOf(kind, topic, value, { expiresIn, contentType, properties = NO_PROPERTIES }) {
+/** @type {(kind: 'put' | 'delete' | 'event', topic: string, value: unknown, options: ValueOptions, original?: Original) => Draft} */
+export function draftOf(kind, topic, value, { expiresIn, contentType, properties = NO_PROPERTIES }, original) {
   checkTopic(topic)
-  const [bytes, defaultType] = encode(value)
+  const [bytes, defaultType, doubt] = encode(value, original)
   check(bytes.length || kind !== 'put', `${topic}: a value cannot be empty: use null, or delete()`)
-  check(expiresIn === undefined || (expiresIn > 0 && expiresIn < 2 ** 31), 'expiresIn must be a positive number of seconds')
+  check(expiresIn === undefined || (expiresIn > 0 && expiresIn <= 2 ** 32 - 1), 'expiresIn must be a positive number of seconds')
   if (bytes.length) contentType ??= defaultType
   const pairs = Object.entries(properties).flatMap(([name, values]) => [values].flat().map((value) => [name, value]))
   const texts = [contentType ?? '', ...pairs.flat()]
@@ -56,11 +66,11 @@ export function draftOf(kind, topic, value, { expiresIn, contentType, properties
   check(
     pairs.length <= PROPERTIES_MAX &&
       !(Symbol.iterator in Object(properties)) &&
-      texts.every((text) => typeof text === 'string' && !/\p{Cc}/u.test(text)) &&
+      texts.every((text) => typeof text === 'string' && !/[\p{Cc}\p{Cs}]/u.test(text)) &&
       sizeOf(texts) < METADATA_BYTES_MAX,
     `properties must be an object of at most ${PROPERTIES_MAX} strings and 15 kB, without control characters`,
   )
-  return { topic, bytes, contentType, properties: JSON.parse(JSON.stringify(properties)), expiresIn }
+  return { topic, bytes, contentType, properties: JSON.parse(JSON.stringify(properties)), expiresIn, doubt }
 }
 
 /** @type {(content: Content) => unknown} */
@@ -109,12 +119,44 @@ export function contentOf({ topic, payload, retain, properties: { contentType, u
 export function recordOf(packet) {
   if (!packet.payload.length) return undefined
   const expiresIn = packet.properties?.messageExpiryInterval
-  return Object.assign(withValue(contentOf(packet)), {
+  const record = Object.assign(withValue(contentOf(packet)), {
     revision: Number(annotation(packet, 'revision')),
     timestamp: new Date(Math.round(Number(annotation(packet, 'timestamp')) * 1000)),
     expiresAt: expiresIn === undefined ? undefined : new Date(Date.now() + expiresIn * 1000),
     publisher: annotation(packet, 'publisher'),
     pending: false,
+  })
+  noteExtras(record, packet)
+  return record
+}
+
+/** @type {WeakMap<TopicRecord, Extras & { shadowed: Properties }>} only of records that have some */
+const extras = new WeakMap()
+
+/**
+ * The properties that a record does not show. `shadowed` has the writer's own ones that are named like annotations.
+ *
+ * @type {(record: TopicRecord) => Extras & { shadowed?: Properties }}
+ */
+export const extrasOf = (record) => extras.get(record) ?? {}
+
+/** @type {(record: TopicRecord, packet: IPublishPacket) => void} */
+function noteExtras(
+  record,
+  { properties: { responseTopic, correlationData, payloadFormatIndicator, userProperties = {} } = {} },
+) {
+  const { timestamp, publisher } = userProperties
+  if (!(responseTopic || correlationData || payloadFormatIndicator || [timestamp, publisher].some(Array.isArray))) return
+  // A number is the time of that one write.
+  const dates = [timestamp].flat().filter((text) => !/^[\d.]+$/.test(text))
+  extras.set(record, {
+    payloadFormatIndicator,
+    ...(responseTopic && { responseTopic }),
+    ...(correlationData && { correlationData: Object(correlationData.constructor).from(correlationData) }),
+    shadowed: {
+      ...(dates.length && { timestamp: dates }),
+      ...(Array.isArray(publisher) && { publisher: publisher.slice(0, -1) }),
+    },
   })
 }
 

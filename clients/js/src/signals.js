@@ -4,14 +4,20 @@
 export class Emitter {
   /** @type {{ [E in keyof Events]?: Set<(detail: Events[E]) => void> }} */
   #listeners = {}
+  #known
 
-  constructor() {
+  /** @param {{ names: string[], warn: (text: string) => void }} [known] for the events that a program names */
+  constructor(known) {
+    this.#known = known
     // Vue would wrap the object in a proxy, which has no access to private fields.
     Object.defineProperty(this, '__v_skip', { value: true })
   }
 
   /** @type {<E extends keyof Events>(event: E, listener: (detail: Events[E]) => void) => () => void} */
   on(event, listener) {
+    if (this.#known?.names.includes(String(event)) === false) {
+      this.#known.warn(`${String(event)} is not an event: use ${this.#known.names.join(', ')}`)
+    }
     const listeners = (this.#listeners[event] ??= new Set()).add(listener)
     return () => listeners.delete(listener)
   }

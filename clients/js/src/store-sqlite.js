@@ -9,7 +9,12 @@ import { check } from './errors.js'
 export async function open(path, user) {
   const sqlite = process.getBuiltinModule?.('node:sqlite')
   check(sqlite, `it needs Node.js 22.13 or later, and this is ${process.version}`)
-  closeSync(openSync(path, 'a', 0o600))
+  try {
+    // Closing an existing file would drop the locks of all connections that this process has to it.
+    closeSync(openSync(path, 'wx', 0o600))
+  } catch (error) {
+    if (Object(error).code !== 'EEXIST') throw error
+  }
   const database = new sqlite.DatabaseSync(path)
   database.exec(`PRAGMA busy_timeout = 5000; PRAGMA journal_mode = WAL;
     CREATE TABLE IF NOT EXISTS banyan_live_js (user, space, key, row, PRIMARY KEY (user, space, key)) WITHOUT ROWID`)

@@ -5,7 +5,8 @@ import { randomName } from './link.js'
 import { sizeOf } from './records.js'
 
 /** @import { WriteOptions, Written } from '../index.js' */
-/** @import { Answer, Link, Session } from './link.js' */
+/** @import { Answer, Session } from './connection.js' */
+/** @import { Link } from './link.js' */
 /** @import { Draft } from './records.js' */
 
 /**
@@ -45,6 +46,8 @@ export class Writer {
   #link
   #name = randomName()
   #number = 0
+  /** @type {Promise<Written> | undefined} */
+  #last
   /** @type {Set<Write>} unanswered, oldest first */
   #writes = new Set()
   /** Packets without an answer on this connection, also those of writes that have timed out. */
@@ -62,7 +65,7 @@ export class Writer {
   /** @type {(draft: Draft, retain: boolean, controls: Write['controls'], options: WriteOptions) => Promise<Written>} */
   write(draft, retain, controls, options) {
     options.signal?.throwIfAborted()
-    return new Promise((resolve, reject) => {
+    return (this.#last = new Promise((resolve, reject) => {
       const write = /** @type {Write} */ ({ draft, retain, controls })
       const answered = new Promise((resolve, reject) => Object.assign(write, { resolve, reject }))
       this.#writes.add(write)
@@ -71,7 +74,12 @@ export class Writer {
       this.#link
         .wait(answered, options, () => !write.first)
         .then(resolve, (error) => reject(this.#writes.delete(write) ? failureOf(write, error) : error))
-    })
+    }))
+  }
+
+  /** Resolves when the latest write has ended. */
+  async drained() {
+    await this.#last?.catch(() => {})
   }
 
   #send() {
@@ -86,8 +94,10 @@ export class Writer {
   /** @type {(write: Write, session: Session) => void} */
   #publish(write, session) {
     const { draft, retain, controls, first } = write
-    const { topic, bytes, contentType, expiresIn, properties } = draft
-    if (bytes.length + sizeOf([topic, contentType, properties]) + OVERHEAD_BYTES > session.packetMax) {
+    const { topic, bytes, contentType, properties, deadline, extras } = draft
+    const expiresIn = deadline === undefined ? draft.expiresIn : (deadline - session.now()) / 1000
+    if (Number(expiresIn) <= 0) return this.#fail(write, new Refused(`${topic}: the value has expired before it could be sent`))
+    if (bytes.length + sizeOf([topic, contentType, properties, extras]) + OVERHEAD_BYTES > session.packetMax) {
       return this.#fail(write, new Refused(`${topic}: the value exceeds packet_bytes_max (${session.packetMax}): split it`))
     }
     if (first && first.cluster !== session.cluster) return this.#fail(write, new Refused('the cluster was replaced'))
@@ -97,6 +107,7 @@ export class Writer {
     const userProperties = { ...properties }
     for (const [name, value] of Object.entries(controls)) if (value) userProperties[session.prefix + name] = value
     const packet = {
+      ...extras,
       userProperties,
       ...(contentType && { contentType }),
       ...(expiresIn && { messageExpiryInterval: Math.ceil(expiresIn) }),

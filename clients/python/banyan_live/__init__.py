@@ -1,32 +1,53 @@
 """A live copy of a subtree of Banyan, for asyncio. `banyan_live.blocking` has the same for scripts and notebooks."""
 
-from ._database import Database, Events, connect
-from ._errors import BanyanError, ConditionFailed, NotAllowed, OutcomeUnknown, Refused, Unavailable
+from ._changes import DELETE, KEEP
+from ._database import Database, Events, TransactionResult, connect
+from ._errors import (
+    BanyanError,
+    ConditionFailed,
+    HandlerFailed,
+    NoAnswer,
+    NotAllowed,
+    OutcomeUnknown,
+    Refused,
+    Superseded,
+    Unavailable,
+)
 from ._history import Horizon, Past, Step, Version
+from ._link import Disconnect
 from ._live import Change, Live
 from ._queue import Queue, RefusedWrite
 from ._records import Message, TopicRecord
+from ._service import Service
 from ._signals import Stream
 from ._writer import Written
 
 __all__ = [
+    "DELETE",
+    "KEEP",
     "BanyanError",
     "Change",
     "ConditionFailed",
     "Database",
+    "Disconnect",
     "Events",
+    "HandlerFailed",
     "Horizon",
     "Live",
     "Message",
+    "NoAnswer",
     "NotAllowed",
     "OutcomeUnknown",
     "Past",
     "Queue",
     "Refused",
     "RefusedWrite",
+    "Service",
     "Step",
     "Stream",
+    "Superseded",
     "TopicRecord",
+    "TransactionResult",
     "Unavailable",
     "Version",
     "Written",

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import queue
+import selectors
 import socket
 import threading
 import time
@@ -24,6 +25,13 @@ BACKLOG_MAX = 10_000
 # Messages that follow each other this closely are collected, since a change of thread costs as much as reading one.
 BURST_GAP_S = 0.001
 BURST_S = 0.01
+# Properties of a message that paho-mqtt has these names for.
+EXTRAS = ("ResponseTopic", "CorrelationData", "PayloadFormatIndicator")
+# The first byte of AUTH, which paho-mqtt neither sends nor reads, and its reason code.
+AUTH = 0xF0
+REAUTHENTICATE = 0x19
+# `select` refuses descriptors from 1,024, except on Windows, which has no `poll`.
+Selector = getattr(selectors, "PollSelector", selectors.SelectSelector)
 
 _paho: Any = paho.mqtt.properties
 _read_strictly = _paho.readUTF
@@ -69,23 +77,39 @@ class Received(NamedTuple):
     content_type: str | None
     expires_in: int | None
     pairs: list[tuple[str, str]]
+    extras: dict[str, Any]
+    packet_id: int
+    """0 with QoS 0."""
+
+
+class Worker(NamedTuple):
+    """A connection that acknowledges messages itself."""
+
+    receive_maximum: int
+    session_expiry_s: int
 
 
 class Connection(Client):
     """`loop_start` connects. The functions that it is given run in the event loop, in the order of the packets."""
 
-    def __init__(self, url: SplitResult, client_id: str, received: Callable[[Received], object]) -> None:
+    def __init__(
+        self, url: SplitResult, client_id: str, received: Callable[[Received], object], worker: Worker | None
+    ) -> None:
         super().__init__(
             CallbackAPIVersion.VERSION2,
             client_id,
             protocol=MQTTv5,
             reconnect_on_failure=False,
+            manual_ack=bool(worker),
             transport="websockets" if url.scheme.startswith("ws") else "tcp",
         )
         self.url = url
+        self.token: str | None = None
+        """For the authentication method `token`."""
+        self._worker = worker or Worker(0, 0)
         self.received_bytes = 0
         self.awaited: dict[int | None, Callable[[Answer], object]] = {}
-        """By packet identifier; 0 for CONNACK."""
+        """By packet identifier; 0 for CONNACK and AUTH."""
         self.ended: asyncio.Future[Answer] = asyncio.get_running_loop().create_future()
         self._received = received
         self._inbox: queue.SimpleQueue[Callable[[], object]] = queue.SimpleQueue()
@@ -105,17 +129,67 @@ class Connection(Client):
         """The thread. It also connects, because paho-mqtt does not report why its own attempt has failed."""
         problem = "closed without an answer (wrong port, or no quorum)"
         try:
-            asked = properties_for(PacketTypes.CONNECT, UserProperty=[("annotate", "on"), ("banyan-annotate", "on")])
+            asked = properties_for(
+                PacketTypes.CONNECT,
+                UserProperty=[("annotate", "on"), ("banyan-annotate", "on")],
+                ReceiveMaximum=self._worker.receive_maximum,
+                SessionExpiryInterval=self._worker.session_expiry_s,
+                **self._method,
+            )
             port = self.url.port or DEFAULT_PORTS[self.url.scheme]
-            self.connect(self.url.hostname or "", port, KEEP_ALIVE_S, clean_start=True, properties=asked)
+            self.connect(
+                self.url.hostname or "",
+                port,
+                KEEP_ALIVE_S,
+                clean_start=not self._worker.session_expiry_s,
+                properties=asked,
+            )
             self._with_socket(lambda raw: raw.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1))
             if not self.ended.done():
-                super().loop_forever(timeout)
+                while self.socket() and not self._turn(timeout):
+                    pass
         except Exception as error:  # noqa: BLE001 - every failure leads to the next address
             problem = str(error) or repr(error)
         self._with_socket(lambda raw: raw.close())
         self._pass(partial(self.end, Answer(0, problem)))
         return MQTTErrorCode.MQTT_ERR_SUCCESS
+
+    def _turn(self, timeout: float) -> MQTTErrorCode:
+        """One round of paho-mqtt's own loop, without its `select`."""
+        stream: Any = self.socket()
+        waker: Any = self._sockpairR
+        # TLS may have decrypted more than was read.
+        is_pending = hasattr(stream, "pending") and stream.pending()
+        with Selector() as selector:
+            selector.register(stream, selectors.EVENT_READ | (selectors.EVENT_WRITE if self.want_write() else 0))
+            selector.register(waker, selectors.EVENT_READ)
+            ready = [key.fileobj for key, _ in selector.select(0 if is_pending else timeout)]
+        if waker in ready:
+            waker.recv(65_536)
+        if (is_pending or stream in ready) and (failure := self.loop_read()):
+            return failure
+        return (self.want_write() and self.loop_write()) or self.loop_misc()
+
+    @property
+    def _method(self) -> dict[str, object]:
+        return {"AuthenticationMethod": "token", "AuthenticationData": self.token.encode()} if self.token else {}
+
+    def renew(self, token: str) -> None:
+        self.token = token
+        properties: Any = properties_for(PacketTypes.AUTH, **self._method)
+        body = bytes([REAUTHENTICATE]) + properties.pack()
+        self._packet_queue(AUTH, bytes([AUTH]) + _paho.VariableByteIntegers.encode(len(body)) + body, 0, 0)
+
+    def _packet_handle(self) -> MQTTErrorCode:
+        if self._in_packet["command"] != AUTH:
+            return super()._packet_handle()
+        properties, _ = _paho.Properties(PacketTypes.AUTH).unpack(self._in_packet["packet"][1:])
+        self._answer(0, ReasonCode(PacketTypes.AUTH), properties)
+        return MQTTErrorCode.MQTT_ERR_SUCCESS
+
+    def acknowledge(self, message: Received) -> None:
+        if message.packet_id and not self.ended.done():
+            self.ack(message.packet_id, 1)
 
     def end(self, cause: Answer) -> None:
         """Drops the connection, and all packets that have not been handled."""
@@ -154,6 +228,8 @@ class Connection(Client):
             found("ContentType"),
             found("MessageExpiryInterval"),
             found("UserProperty", []),
+            {name: found(name) for name in EXTRAS if found(name)},
+            message.qos and message.mid,
         )
         former, self._received_at = self._received_at, time.monotonic()
         is_in_burst = message.retain and self._received_at - former < BURST_GAP_S

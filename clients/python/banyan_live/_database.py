@@ -5,30 +5,54 @@ import contextlib
 import inspect
 import math
 import random
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass
 from functools import partial
-from typing import Any, Literal, Self, TypeVar, Unpack, cast, overload
+from typing import Any, Literal, Self, TypeVar, Unpack, get_args, overload
 
+from ._changes import DELETE, KEEP, Former, Marker, patched, with_hidden
 from ._connection import Received
 from ._copy import MARKER, Copy
 from ._errors import ConditionFailed, Refused, Unavailable
+from ._exchange import Exchange
 from ._history import Past, Step, Version, read_past, steps_of, versions_of
 from ._link import DatabaseState, Link
 from ._live import Live, validator_of
-from ._options import ConnectOptions, EventOptions, HistoryOptions, WriteOptions, check_options
+from ._options import (
+    ConnectOptions,
+    EventOptions,
+    HistoryOptions,
+    RequestOptions,
+    ServeOptions,
+    ValueOptions,
+    WriteOptions,
+    check_options,
+)
 from ._queue import Queue
-from ._records import Draft, Message, TopicRecord, decode, draft_of, event_of
+from ._records import Draft, Message, TopicRecord, draft_of, encode, event_of
+from ._requests import Requests
+from ._service import Handler, Parts, Service
 from ._signals import Buffer, Signal, Stop, Stream, listen, log
 from ._store import Store, keep
 from ._topics import check_topic, matches, order
 from ._writer import Writer, Written
 
 T = TypeVar("T")
-DatabaseEvent = Literal["state", "refused", "error"]
+DatabaseEvent = Literal["state", "disconnect", "refused", "error", "warning"]
 
 UNREAD_EVENTS_MAX = 100_000
 # Keeps the position of a quiet copy within the time for which the cluster stores deletions.
 SYNC_S = 3600
+# So many different warnings are logged only once.
+WARNINGS_MAX = 100
+
+
+@dataclass(frozen=True)
+class TransactionResult:
+    succeeded: bool
+    revision: int
+    results: list[Any]
+    """One for each operation that has run, as over HTTP."""
 
 
 def connect(*addresses: str, **options: Unpack[ConnectOptions]) -> "Database":
@@ -66,12 +90,21 @@ class Database:
         self._copies: dict[str, Copy] = {}
         self._kept: dict[Copy, asyncio.Task[None]] = {}
         self._closed: asyncio.Task[None] | None = None
-        self._signals = {event: Signal[Any]() for event in ("state", "refused", "error")}
+        self._signals = {event: Signal[Any]() for event in get_args(DatabaseEvent)}
+        self._warnings: set[object] = set()
+        self._checked: dict[int, Live[Any]] = {}
+        """The open copies with a schema, by their identity."""
+        self._requests = Requests(link, partial(self._acquire, needs_records=False), self._publish)
+        self._services: set[Service] = set()
+        disconnected, report = self._signals["disconnect"].emit, partial(self._report, "error")
+        self._service_parts = Parts(addresses, options, self._publish, report, disconnected, self._services.discard)
+        link.disconnects.on(disconnected)
         self.queue = Queue(
             link,
             self._store,
             self._latest,
             lambda draft, timestamp: self._write(draft, {"timestamp": timestamp, "timeout": math.inf}),
+            self._draft_of_put,
             self._report,
         )
         link.messages.on(self._receive)
@@ -83,7 +116,7 @@ class Database:
         return self._link.state
 
     def on(self, event: DatabaseEvent, listener: Callable[[Any], object]) -> Stop:
-        """The listener gets the state, a `RefusedWrite`, or an error of the store. Returns a function to remove it."""
+        """The listener gets the state, a `Disconnect`, a `RefusedWrite`, an error or a text. Returns its removal."""
         return listen(self._signals, event, listener)
 
     @overload
@@ -99,7 +132,11 @@ class Database:
             copy.restart()
             earlier = [saved for other, saved in self._kept.items() if other.error]
             self._kept[copy] = asyncio.create_task(self._keep(self._store, copy, earlier))
-        return Live(self._link, copy, self.queue, validate, partial(self._release, copy))
+        live = Live[Any](self._link, copy, self.queue, validate, partial(self._release, copy))
+        if schema:
+            self._checked[id(live)] = live
+            live.on("state", lambda state: state == "closed" and self._checked.pop(id(live), None))
+        return live
 
     async def get(self, topic: str, *, timeout: float | None = None) -> TopicRecord[Any] | None:
         """Contains every write that was acknowledged before the call."""
@@ -120,51 +157,110 @@ class Database:
         return await read_past(self._link, filter, {"details": True, "json": False}, options, versions_of)
 
     async def history_steps(
-        self, filter: str, seconds: int, *, path: str = "$", **options: Unpack[HistoryOptions]
+        self, filter: str, seconds: int, *, path: str = "$", offset: int = 0, **options: Unpack[HistoryOptions]
     ) -> Past[Step]:
-        """The numbers at `path`, summed up for each topic in steps of `seconds`. Steps without a number are omitted."""
+        """The numbers at `path`, summed up for each topic in steps of `seconds`. Steps without a number are omitted.
+
+        `offset` shifts the steps: with -7200, days begin at midnight in UTC+2.
+        """
         check_options(options, HistoryOptions)
         if not (isinstance(seconds, int) and seconds > 0):
             raise Refused("a step must be a positive whole number of seconds")
-        return await read_past(self._link, filter, {"step_s": seconds, "path": path}, options, steps_of)
+        query = {"step_s": seconds, "path": path, **({"step_offset_s": offset} if offset else {})}
+        return await read_past(self._link, filter, query, options, steps_of)
 
     async def put(self, topic: str, value: object, **options: Unpack[WriteOptions]) -> Written:
         """Returns when a majority of the nodes has the value on disk, and the connected copies show it.
 
         Strings are written as text, bytes as they are, and all else as JSON.
         """
-        return await self._write_after_queue(draft_of("put", topic, value, options), options)
+        return await self._write_in_turn(self._draft_of_put(topic, value, options), options)
 
     async def delete(self, topic: str, **options: Unpack[WriteOptions]) -> Written:
-        return await self._write_after_queue(draft_of("delete", topic, "", options), options)
+        return await self._write_in_turn(draft_of("delete", topic, "", options), options)
+
+    async def edit(self, topic: str, change: Callable[[Any], object], **options: Unpack[EventOptions]) -> Written:
+        """Writes the result of `change`, and starts again if another write came first.
+
+        `change` gets `None` if there is no value, and returns the new one, `KEEP` or `DELETE`. Unchanged bytes, content
+        type, properties and expiry stay.
+        """
+
+        def draft(record: TopicRecord[Any] | None, former: Former, value: object) -> Draft | None:
+            if value is None and not (record and record.value is None):
+                raise Refused(f"{topic}: the function must return the new value, KEEP or DELETE")
+            if value is KEEP or (value is DELETE and not record):
+                return None
+            return draft_of("delete", topic, "", {}) if value is DELETE else former.edited_to(topic, value, options)
+
+        return await self._replace(topic, change, draft, options)
+
+    async def patch(self, topic: str, changes: dict[str, Any], **options: Unpack[EventOptions]) -> Written:
+        """Like `edit`: sets these members of a JSON object, and removes those that are `None` (RFC 7396)."""
+
+        def draft(record: TopicRecord[Any] | None, former: Former, value: object) -> Draft:
+            if not record:
+                raise ConditionFailed(f"{topic} has no value to patch: current revision 0")
+            if not isinstance(former.value, dict):
+                raise Refused(f"{topic} is not a JSON object: replace it with put()")
+            return former.edited_to(topic, value, options)
+
+        if not isinstance(changes, dict):
+            raise Refused("a patch must be an object, in which None removes a member")
+        return await self._replace(topic, lambda value: patched(value, changes), draft, options)
 
     async def update(self, topic: str, change: Callable[[Any], object], **options: Unpack[EventOptions]) -> Written:
-        """Writes the result of `change`, and starts again if another write came first. `None` stands for no value."""
-        check_options(options, EventOptions)
-        pause = 0.002
-        while True:
-            record = await self.get(topic, timeout=options.get("timeout"))
-            # Decoded again, because `change` may modify its argument.
-            former = record and decode(record.bytes, record.content_type)
-            value = change(former)
-            if inspect.isawaitable(value):
-                value = await value
-            if value is None and record and former != record.value:
+        """Prefer `edit`. Here `None` deletes the value, and content type, properties and expiry are replaced."""
+
+        def draft(record: TopicRecord[Any] | None, former: Former, value: object) -> Draft:
+            if isinstance(value, Marker):
+                raise Refused("KEEP and DELETE are for edit()")
+            if value is not None:
+                return former.replaced_by(topic, value, options)
+            if record and former.value != record.value:
                 raise Refused("the function must return the value; None would delete it")
-            revision = record.revision if record else 0
-            with contextlib.suppress(ConditionFailed):
-                if value is None:
-                    return await self.delete(topic, if_revision=revision, **options)
-                return await self.put(topic, value, if_revision=revision, **options)
-            await asyncio.sleep(random.uniform(0, pause))
-            pause = min(2 * pause, 0.25)
+            if record:
+                advice = "use edit() with KEEP or DELETE"
+                self._report("warning", f"update() deletes {topic}, because its function has returned None: {advice}")
+            return draft_of("delete", topic, "", options)
+
+        return await self._replace(topic, change, draft, options)
+
+    async def transaction(
+        self, request: Mapping[str, Any], *, reply_to: str = "replies", timeout: float | None = None
+    ) -> TransactionResult:
+        """Runs `then` if all conditions in `if` hold, otherwise `else`: at one revision, all or nothing."""
+        try:
+            operations = [each for name in ("then", "else") for one in request.get(name, []) for each in one.values()]
+            topics = [str(part["topic"]) for part in [*request.get("if", []), *operations] if "topic" in part]
+        except (AttributeError, TypeError):
+            raise Refused("a transaction must be an object with lists in if, then and else") from None
+        exchange = Exchange(self._link, "$db/txn", encode(dict(request))[0], reply_to)
+        async with self.queue.turn(topics, timeout):
+            await self._link.wait(self._writer.drained(), timeout)
+            answer = await exchange.answer(timeout)
+        shown = (copy.sync(lambda: None, timeout) for copy in self._copies.values() if copy.has_records)
+        await asyncio.gather(*shown, return_exceptions=True)
+        return TransactionResult(answer["succeeded"], answer["revision"], answer["results"])
 
     async def publish(self, topic: str, value: object, **options: Unpack[EventOptions]) -> None:
         """Sends an event: it is delivered, but not stored as a value."""
         check_options(options, EventOptions)
-        draft = draft_of("event", topic, value, options)
-        await self.queue.let_pass(None, None)
-        await self._writer.write(draft, cast(WriteOptions, options), retain=False)
+        await self._publish(draft_of("event", topic, value, options), options.get("timeout") or self._link.timeout)
+
+    async def request(self, topic: str, value: object = None, **options: Unpack[RequestOptions]) -> Message[Any]:
+        """Sends an event, and returns the first answer. Raises `HandlerFailed`, or `NoAnswer` after the timeout."""
+        check_options(options, RequestOptions)
+        reply_to, timeout = options.get("reply_to", "replies"), options.get("timeout") or self._link.timeout
+        return await self._requests.send(draft_of("event", topic, value, options), reply_to, timeout)
+
+    def serve(self, filter: str, handler: Handler, **options: Unpack[ServeOptions]) -> Service:
+        """Calls `handler` for each new message, sends its result or error to the caller, and then acknowledges it."""
+        if self._link.error:
+            raise self._link.error
+        service = Service(filter, handler, options, self._service_parts)
+        self._services.add(service)
+        return service
 
     def events(self, filter: str) -> Events:
         copy, buffer = self._acquire(filter, needs_records=False), Buffer[Message[Any]]()
@@ -198,17 +294,64 @@ class Database:
 
     async def _close(self) -> None:
         self._renewal.cancel()
+        # Running handlers still need the link.
+        await asyncio.gather(*(service.close() for service in self._services))
         await self._link.close()
         await asyncio.gather(self.queue.finish(), *self._kept.values())
         if self._store:
             await self._store.close()
 
-    async def _write_after_queue(self, draft: Draft, options: WriteOptions) -> Written:
+    async def _write_in_turn(self, draft: Draft, options: WriteOptions) -> Written:
         check_options(options, WriteOptions)
-        await self.queue.let_pass(draft.topic, options.get("timeout"))
-        return await self._write(draft, options)
+        async with self.queue.turn([draft.topic], options.get("timeout")):
+            return await self._write(draft, options)
+
+    async def _publish(self, draft: Draft, timeout: float) -> None:
+        if draft.doubt:
+            self._report("warning", draft.doubt)
+        # Keeps its place among the writes.
+        async with self.queue.turn([], timeout):
+            await self._writer.write(draft, {"timeout": timeout}, retain=False)
+
+    async def _replace(
+        self,
+        topic: str,
+        change: Callable[[Any], object],
+        draft_for: Callable[[TopicRecord[Any] | None, Former, object], Draft | None],
+        options: EventOptions,
+    ) -> Written:
+        """Writes the draft for the result of `change`, and starts again if another write came first."""
+        check_options(options, EventOptions)
+        check_topic(topic)
+        pause, timeout = 0.002, options.get("timeout") or self._link.timeout
+        async with self.queue.turn([topic], timeout):
+            while True:
+                record = await self.get(topic, timeout=timeout)
+                former, revision = Former(record), record.revision if record else 0
+                value = change(former.value)
+                if not (draft := draft_for(record, former, await value if inspect.isawaitable(value) else value)):
+                    return Written(revision, applied=False)
+                with contextlib.suppress(ConditionFailed):
+                    return await self._write(draft, {"if_revision": revision, "timeout": timeout})
+                await asyncio.sleep(random.uniform(0, pause))
+                pause = min(2 * pause, 0.25)
+
+    def _draft_of_put(self, topic: str, value: object, options: ValueOptions) -> Draft:
+        """A value that the program writes back keeps the members that a schema hides."""
+        draft = draft_of("put", topic, value, options)
+        for live in self._checked.values():
+            if (
+                (seen := live.get(topic))
+                and not seen.issues
+                and not isinstance(value, str | bytes | bytearray | memoryview)
+            ):
+                former = Former(seen)
+                return former.replaced_by(topic, with_hidden(value, seen.value, former.value), options)
+        return draft
 
     async def _write(self, draft: Draft, options: WriteOptions) -> Written:
+        if draft.doubt:
+            self._report("warning", draft.doubt)
         written = await self._writer.write(draft, options, retain=True)
         is_deletion = written.applied and not draft.payload
         # The write has succeeded even if the connection is lost now. The copies are stale then.
@@ -278,5 +421,11 @@ class Database:
             copy.request_marker()
 
     def _report(self, event: str, detail: object) -> None:
-        if not self._signals[event].emit(detail):
-            log.error("%r", detail)
+        if self._signals[event].emit(detail):
+            return
+        if event != "warning":
+            log.error("%r", detail, exc_info=detail if isinstance(detail, Exception) else None)
+        elif detail not in self._warnings:
+            log.warning("%s", detail)
+            if len(self._warnings) < WARNINGS_MAX:
+                self._warnings.add(detail)

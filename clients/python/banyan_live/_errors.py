@@ -4,10 +4,14 @@
 FAILURE_MIN = 0x80
 IMPLEMENTATION_SPECIFIC = 0x83
 NOT_AUTHORIZED = 0x87
+QUOTA_EXCEEDED = 0x97
 
 
 class BanyanError(Exception):
     """The base of all errors of this library."""
+
+    code = 0
+    """The reason code of MQTT, if a node has sent one."""
 
 
 class ConditionFailed(BanyanError):
@@ -39,8 +43,29 @@ class OutcomeUnknown(BanyanError):
     """The write was sent, and may have taken effect."""
 
 
+class Superseded(BanyanError):
+    """A queued write has lost against a newer change of its topic."""
+
+
+class NoAnswer(OutcomeUnknown):
+    """No answer to a request has arrived in time. It may have been handled, or still be."""
+
+
+class HandlerFailed(BanyanError):
+    """The handler of a request has raised an error with this name and message."""
+
+    def __init__(self, topic: str, title: str, detail: str) -> None:
+        super().__init__(topic, title, detail)
+        self.title, self.detail = title, detail
+
+    def __str__(self) -> str:
+        return ": ".join(map(str, self.args))
+
+
 def refusal_of(topic: str, code: int, reason: str) -> BanyanError:
     kind = (
         NotAllowed if code == NOT_AUTHORIZED else ConditionFailed if reason.startswith("condition-failed") else Refused
     )
-    return kind(f"{topic}: {reason}")
+    error = kind(f"{topic}: {reason}")
+    error.code = code
+    return error

@@ -1,19 +1,15 @@
 """Earlier values."""
 
-import asyncio
 import base64
 import json
 import math
-import secrets
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any, Generic, TypeVar
 
-from paho.mqtt.packettypes import PacketTypes
-
-from ._connection import Answer, properties_for
-from ._errors import FAILURE_MIN, BanyanError, NotAllowed, Refused, Unavailable, refusal_of
+from ._errors import Refused
+from ._exchange import Exchange
 from ._link import Link
 from ._options import HistoryOptions
 from ._records import RESERVED, TopicRecord, decode, properties_of
@@ -24,8 +20,6 @@ T = TypeVar("T")
 # Writes on the same connection wait behind a page.
 PAGE_ITEMS = 1000
 REQUEST_BYTES_MAX = 65_536
-# By the status of a problem.
-ERRORS = {401: NotAllowed, 403: NotAllowed, 429: Unavailable, 503: Unavailable, 504: Unavailable}
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,7 +114,6 @@ async def read_past(
     check_topic(filter, is_filter=True)
     query = {**query, **options, "filter" if "+" in filter or "#" in filter else "topic": filter}
     limit, timeout, reply_to = query.get("limit"), query.pop("timeout", None), query.pop("reply_to", "replies")
-    check_topic(reply_to)
     if limit is not None and not (isinstance(limit, int) and limit > 0):
         raise Refused("limit must be a positive whole number")
     for name in ("from", "to"):
@@ -131,50 +124,11 @@ async def read_past(
     items: list[T] = []
     while True:
         query["limit"] = min((limit or math.inf) - len(items), PAGE_ITEMS)
-        page = await _request(link, json.dumps(query, default=str), f"{reply_to}/{secrets.token_hex(16)}", timeout)
-        if "status" in page:
-            raise ERRORS.get(page["status"], Refused)(f"{filter}: {page['detail']}")
+        if len(body := json.dumps(query, default=str).encode()) > REQUEST_BYTES_MAX:
+            raise Refused("the options exceed 64 KiB: shorten them")
+        page = await Exchange(link, "$db/history", body, reply_to).answer(timeout)
         items.extend(items_of(page))
         if not page["next"] or len(items) >= (limit or math.inf):
             horizon = Horizon(page["horizon"]["revision"], _time_of(page["horizon"]["time"]))
             return Past(items, page["revision"], horizon, page.get("partial", False), page["next"])
         query["cursor"] = page["next"]
-
-
-async def _request(link: Link, query: str, response_topic: str, timeout: float | None) -> Any:
-    """Requests a page, again on each new connection: every node can continue a cursor."""
-    if len(query) > REQUEST_BYTES_MAX:
-        raise Refused("the options exceed 64 KiB: shorten them")
-    outcomes = asyncio.Queue[bytes | BanyanError]()
-    settle = outcomes.put_nowait
-
-    def acknowledged(answer: Answer) -> None:
-        if answer.code >= FAILURE_MIN:
-            settle(refusal_of("cannot receive the answer (see the option reply_to)", answer.code, answer.reason))
-
-    def send(_: object = None) -> None:
-        if link.error:
-            settle(link.error)
-        elif link.session and not link.session.prefix:
-            settle(Refused("this node has no histories: upgrade to Banyan 0.3"))
-        elif link.session:
-            connection = link.session.connection
-            properties = properties_for(PacketTypes.PUBLISH, ResponseTopic=response_topic)
-            connection.awaited[connection.subscribe(response_topic, 1)[1]] = acknowledged
-            connection.awaited[connection.publish("$db/history", query, 1, properties=properties).mid] = acknowledged
-
-    stops = [
-        link.states.on(send),
-        link.messages.on(lambda message: settle(message.payload) if message.topic == response_topic else None),
-    ]
-    try:
-        send()
-        outcome = await link.wait(outcomes.get(), timeout, lambda: False)
-    finally:
-        for stop in stops:
-            stop()
-        if link.session:
-            link.session.connection.unsubscribe(response_topic)
-    if isinstance(outcome, BanyanError):
-        raise outcome
-    return json.loads(outcome)

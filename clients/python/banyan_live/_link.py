@@ -8,14 +8,15 @@ import math
 import random
 import re
 import secrets
-import time
 from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
 from typing import Literal, TypeVar
 from urllib.parse import SplitResult, urlsplit
 
-from ._connection import DEFAULT_PORTS, Answer, Connection, Received
+from ._connection import DEFAULT_PORTS, Answer, Connection, Received, Worker
 from ._errors import BanyanError, NotAllowed, Refused, Unavailable
 from ._options import ConnectOptions
+from ._process import in_child, steady
 from ._signals import Signal
 
 T = TypeVar("T")
@@ -34,6 +35,18 @@ OLD_BROKER = 0x84
 LOGIN_REFUSED = (0x83, 0x85, 0x86, 0x87, 0x8C, 0x90)
 REDIRECTED = (0x9C, 0x9D)
 FOREIGN = "this broker is not Banyan 0.2 or later: check the address"
+FORKED = "this belongs to the process before a fork: open it again"
+# A token of the cluster, or a JWT.
+TOKEN = re.compile(r"bnyn_|eyJ[\w-]+\.[\w-]+\.[\w-]+$")
+RENEWAL_S_MIN = 0.1
+
+
+@dataclass(frozen=True)
+class Disconnect:
+    address: str
+    code: int
+    """The reason code of MQTT, such as 0x8E for a takeover; 0 if the node has sent none."""
+    reason: str
 
 
 def _url_of(address: str, has_tls: bool) -> SplitResult:
@@ -65,30 +78,38 @@ class Session:
         self.has_sequences = window > 0
         self.window = min(window or 32, getattr(connack.properties, "ReceiveMaximum", math.inf))
         self.packet_max = getattr(connack.properties, "MaximumPacketSize", math.inf)
-        self._time, self._wall, self._steady = float(annotations["time"]), time.time(), time.monotonic()
+        self._time, self._steady = float(annotations["time"]), steady()
         self.lag = min(self._steady - began_at, 2)
         """The most by which `now` is behind, seconds."""
 
     def now(self) -> float:
-        """The cluster's clock. The wall clock can be set back, and the steady one stops while a device sleeps."""
-        return self._time + max(time.time() - self._wall, time.monotonic() - self._steady)
+        """The cluster's clock."""
+        return self._time + steady() - self._steady
 
 
 class Link:
-    def __init__(self, addresses: Sequence[str], options: ConnectOptions) -> None:
+    def __init__(self, addresses: Sequence[str], options: ConnectOptions, worker: Worker | None = None) -> None:
         urls = [_url_of(address, bool(options.get("tls"))) for address in addresses or [""]]
         self.state: DatabaseState = "connecting"
         self.session: Session | None = None
+        self.last_session: Session | None = None
+        """Its clock runs on while the link is offline."""
+        self.timeout = options.get("timeout") or 10
         self.error: BanyanError | None = None
         """Present once it is refused or closed."""
         self.states = Signal[DatabaseState]()
         self.messages = Signal[Received]()
-        self._options = options
+        self.disconnects = Signal[Disconnect]()
+        self._options, self._worker = options, worker
         self._client_id = options.get("client_id") or f"live-{secrets.token_hex(12)}"
         self._problems: dict[str, str] = {}
         self._attempts = 0
         self._pause_ended = asyncio.Event()
         self._task = asyncio.create_task(self._run(urls))
+        in_child(self._orphan)
+
+    def _orphan(self) -> None:
+        self.state, self.session, self.error = "closed", None, Refused(FORKED)
 
     async def _run(self, urls: list[SplitResult]) -> None:
         pause, refusals = FIRST_PAUSE_S, 0
@@ -98,7 +119,11 @@ class Link:
             except Exception as error:  # noqa: BLE001 - the function for the password may need a network too
                 code, reason = 0, repr(error)
             self.session = None
+            if self.state == "online" and not code and reason.startswith("closed without"):
+                reason = "connection lost"
             self._problems[url.netloc] = FOREIGN if code == OLD_BROKER else reason
+            if not self.error:
+                self.disconnects.emit(Disconnect(url.netloc, code, reason))
             if self.state == "online":
                 pause, refusals = FIRST_PAUSE_S, 0
             elif code in LOGIN_REFUSED:
@@ -121,7 +146,7 @@ class Link:
         self._attempts += 1
         connection = await self._prepare(url)
         timer = asyncio.get_running_loop().call_later(CONNECT_TIMEOUT_S, connection.end, Answer(0, "timeout"))
-        began_at = time.monotonic()
+        began_at, renewals = steady(), []
 
         def accept(connack: Answer) -> None:
             timer.cancel()
@@ -130,7 +155,8 @@ class Link:
             elif not connack.annotations.keys() >= {"cluster", "time"}:
                 connection.end(Answer(0, FOREIGN))
             elif not self.error:
-                self.session = Session(connection, connack, began_at)
+                self.session = self.last_session = Session(connection, connack, began_at)
+                renewals.append(asyncio.create_task(self._renew(self.session, connack)))
                 self._problems.clear()
                 self._enter("online")
 
@@ -140,24 +166,44 @@ class Link:
             return await connection.ended
         finally:
             timer.cancel()
+            for renewal in renewals:
+                renewal.cancel()
             connection.end(Answer(0, "closed"))
 
-    async def _prepare(self, url: SplitResult) -> Connection:
+    async def _renew(self, session: Session, answer: Answer) -> None:
+        """Requests a new token whenever half of the remaining time has passed: the function may fail, or have a cache."""
+        connection, answers = session.connection, asyncio.Queue[Answer]()
+        while (half := (float(answer.annotations.get("banyan-expires", 0)) - session.now()) / 2) >= RENEWAL_S_MIN:
+            await asyncio.sleep(half)
+            with contextlib.suppress(Exception):
+                if (token := await self._password()) and token != connection.token:
+                    connection.awaited[0] = answers.put_nowait
+                    connection.renew(token)
+                    answer = await answers.get()
+
+    async def _password(self) -> str | None:
         given = self._options.get("password")
         returned = given() if callable(given) else given
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT_S):
-                password = await returned if inspect.isawaitable(returned) else returned
+                return await returned if inspect.isawaitable(returned) else returned
         except TimeoutError:
             raise TimeoutError("password() has not returned") from None
+
+    async def _prepare(self, url: SplitResult) -> Connection:
+        password = await self._password()
         username = self._options.get("username") or ""
-        connection = Connection(url, self._client_id, self.messages.emit)
-        if username or password:
+        connection = Connection(url, self._client_id, self.messages.emit, self._worker)
+        if callable(self._options.get("password")) and TOKEN.match(str(password)):
+            connection.token = password
+        elif username or password:
             connection.username_pw_set(username, password)
         if url.scheme in ("mqtts", "wss"):
             connection.tls_set_context(self._options.get("tls"))
         if prepare := self._options.get("mqtt"):
             prepare(connection)
+        if self._worker:
+            connection.will_clear()
         return connection
 
     @property
@@ -180,7 +226,7 @@ class Link:
         The timeout does not end while the link is online and `is_in_line`: a large load, or a write behind many others,
         is no failure.
         """
-        third = (timeout or self._options.get("timeout") or 10) / 3
+        third = (timeout or self.timeout) / 3
         task = asyncio.ensure_future(work)
         try:
             for thirds in itertools.count(1):

@@ -8,7 +8,8 @@ from typing import Any, Generic, Literal, Self, TypeVar
 
 from ._copy import Copy
 from ._errors import BanyanError, Refused
-from ._link import Link
+from ._link import FORKED, Link
+from ._process import in_child
 from ._queue import Queue
 from ._records import TopicRecord, is_same
 from ._signals import Buffer, Signal, Stop, Stream, listen
@@ -64,6 +65,11 @@ class Live(Mapping[str, TopicRecord[T]]):
         self._stops = [release]
         # Later, so that the caller can add its listeners first.
         asyncio.get_running_loop().call_soon(self._begin)
+        in_child(self._orphan)
+
+    def _orphan(self) -> None:
+        if self.state != "closed":
+            self.state, self.error = "closed", Refused(FORKED)
 
     def _begin(self) -> None:
         def matching(topics: Iterable[str]) -> Iterable[str]:

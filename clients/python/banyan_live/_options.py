@@ -17,7 +17,7 @@ Properties = Mapping[str, str | Sequence[str]]
 class ConnectOptions(TypedDict, total=False):
     username: str
     password: str | Callable[[], str | Awaitable[str]]
-    """A password or a token. A function is called before each attempt to connect."""
+    """A password or a token. A function is called before each attempt to connect, and before a token expires."""
     store: str | os.PathLike[str]
     """An SQLite file that keeps copies and queue over restarts."""
     timeout: float
@@ -47,6 +47,20 @@ class WriteOptions(EventOptions, total=False):
     if_present: bool
     timestamp: datetime
     """The write takes effect only if this is newer than the topic's value or deletion."""
+
+
+class RequestOptions(EventOptions, total=False):
+    reply_to: str
+    """The answer is an event below this topic: `replies`."""
+
+
+class ServeOptions(TypedDict, total=False):
+    group: str
+    """Each message goes to one service of this group. Without it, every service gets each."""
+    concurrency: int
+    """The most handlers at a time: 8. The messages of one topic are handled one after another."""
+    session: str
+    """The client identifier of a persistent session, in which messages wait while the service is away."""
 
 
 class HistoryOptions(TypedDict, total=False):

@@ -1,14 +1,14 @@
 """Values as payloads, and messages as records."""
 
-import dataclasses
 import json
 import re
 from dataclasses import dataclass, field
-from datetime import UTC, date, datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from typing import Any, Generic, Literal, NoReturn, TypeVar
 
 from ._connection import Received
 from ._errors import Refused
+from ._json import Original
 from ._options import Properties, ValueOptions
 from ._topics import CHARACTER, check_topic
 
@@ -19,6 +19,8 @@ RESERVED = re.compile("banyan-.*|revision|timestamp|publisher|reset(-revision)?|
 # The limits of a node, less the properties that the library adds. A node disconnects a client that exceeds them.
 PROPERTIES_MAX = 27
 METADATA_BYTES_MAX = 15_000
+# The content type of an answer that is an error (RFC 9457).
+PROBLEM = "application/problem+json"
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,6 +48,8 @@ class TopicRecord(Message[T]):
     """Whether it is a queued write that is not confirmed yet."""
     issues: Exception | None = None
     """Present if `value` does not fit the schema, and so is not a `T`."""
+    extras: dict[str, Any] | None = field(default=None, repr=False, compare=False)
+    """Further properties of MQTT, for `edit`."""
 
 
 @dataclass(frozen=True)
@@ -57,49 +61,59 @@ class Draft:
     content_type: str | None
     pairs: list[tuple[str, str]]
     expires_in: float | None
+    deadline: float | None = None
+    """The cluster's time at which it expires; it replaces `expires_in`."""
+    extras: dict[str, Any] = field(default_factory=dict)
+    """Further properties, by their names in paho-mqtt."""
+    doubt: str | None = None
+    """A warning."""
 
     @property
     def metadata_bytes(self) -> int:
         """An upper bound."""
-        return len(json.dumps([self.content_type, self.pairs], ensure_ascii=False).encode())
+        return len(json.dumps([self.content_type, self.pairs, repr(self.extras)], ensure_ascii=False).encode())
 
 
-def _as_json(value: Any) -> object:
-    if hasattr(value, "model_dump"):
-        return value.model_dump(mode="json", by_alias=True)
-    if dataclasses.is_dataclass(type(value)):
-        return dataclasses.asdict(value)
-    if isinstance(value, date):
-        return value.isoformat()
-    raise TypeError(f"it contains a {type(value).__name__}")
-
-
-def _encode(value: object) -> tuple[bytes, str]:
+def encode(value: object, original: Original | None = None) -> tuple[bytes, str, str | None]:
+    """The payload, its content type, and a warning."""
     if isinstance(value, bytes | bytearray | memoryview):
-        return bytes(value), "application/octet-stream"
+        return bytes(value), "application/octet-stream", None
     try:
-        if isinstance(value, str):
-            return value.encode(), "text/plain"
-        text = json.dumps(value, default=_as_json, allow_nan=False, ensure_ascii=False, separators=(",", ":"))
-        return text.encode(), "application/json"
-    except (TypeError, ValueError) as error:
+        if isinstance(value, str) and not original:
+            return value.encode(), "text/plain", None
+        original = original or Original()
+        return original.spell(value).encode(), "application/json", original.doubt
+    except (TypeError, ValueError, RecursionError) as error:
         raise Refused(f"the value is not JSON, convert it first: {error}") from None
 
 
-def draft_of(kind: Literal["put", "delete", "event"], topic: str, value: object, options: ValueOptions) -> Draft:
+def draft_of(
+    kind: Literal["put", "delete", "event"],
+    topic: str,
+    value: object,
+    options: ValueOptions,
+    original: Original | None = None,
+) -> Draft:
     check_topic(topic)
-    payload, default_type = _encode(value)
+    payload, default_type, doubt = encode(value, original)
     if kind == "put" and not payload:
         raise Refused(f"{topic}: a value cannot be empty: use None, or delete()")
     expires_in = options.get("expires_in")
-    if expires_in is not None and not (isinstance(expires_in, int | float) and 0 < expires_in < 2**31):
+    if expires_in is not None and not (isinstance(expires_in, int | float) and 0 < expires_in <= 2**32 - 1):
         raise Refused("expires_in must be a positive number of seconds")
     pairs: list[tuple[str, Any]] = []
     for name, values in dict(options.get("properties") or {}).items():
         if RESERVED.fullmatch(str(name)):
             raise Refused(f"the property {name} is reserved: use another name")
         pairs.extend((name, one) for one in (values if isinstance(values, list | tuple) else [values]))
-    draft = Draft(topic, payload, options.get("content_type") or (default_type if payload else None), pairs, expires_in)
+    draft = Draft(
+        topic,
+        payload,
+        options.get("content_type") or (default_type if payload else None),
+        pairs,
+        expires_in,
+        doubt=doubt,
+    )
     texts = [draft.content_type or "", *(text for pair in pairs for text in pair)]
     are_texts = all(isinstance(text, str) and re.fullmatch(f"{CHARACTER}*", text) for text in texts)
     if not are_texts or len(pairs) > PROPERTIES_MAX or draft.metadata_bytes > METADATA_BYTES_MAX:
@@ -157,7 +171,14 @@ def record_of(message: Received, annotations: dict[str, str]) -> TopicRecord[Any
         timestamp=datetime.fromtimestamp(float(annotations["timestamp"]), UTC),
         expires_at=None if message.expires_in is None else datetime.now(UTC) + timedelta(seconds=message.expires_in),
         publisher=annotations.get("publisher"),
+        extras=_extras_of(message) if message.extras or len(annotations) < len(message.pairs) else None,
     )
+
+
+def _extras_of(message: Received) -> dict[str, Any]:
+    """Also the writer's own properties that are named like annotations. A number is the time of that one write."""
+    dates = [pair for pair in message.pairs if pair[0] == "timestamp" and not re.fullmatch(r"[\d.]+", pair[1])]
+    return {**message.extras, "UserProperty": dates + [pair for pair in message.pairs if pair[0] == "publisher"][:-1]}
 
 
 def is_same(one: TopicRecord[Any] | None, other: TopicRecord[Any] | None) -> bool:

@@ -4,16 +4,19 @@ import asyncio
 import json
 import os
 import sqlite3
+import threading
 from collections.abc import Callable, Mapping
 from dataclasses import asdict
 from datetime import datetime
-from typing import Any
+from typing import Any, TypeVar
 
 from ._copy import Copy, Position
 from ._errors import Refused
+from ._process import at_fork
 from ._records import TopicRecord, decode
 from ._signals import in_thread
 
+T = TypeVar("T")
 # Fields as JSON, and a payload.
 Row = tuple[Any, bytes]
 
@@ -25,17 +28,31 @@ CREATE TABLE IF NOT EXISTS banyan_live (user, space, key, fields, payload, PRIMA
 OF_SPACE = "FROM banyan_live WHERE user = ? AND space = ?"
 
 
+# SQLite loses writes if a process inherits an open file. So all are closed before a fork, and opened at their next use.
+_open: dict["Store", sqlite3.Connection] = {}
+_using = threading.Lock()
+
+
+def _close_all() -> None:
+    _using.acquire()
+    while _open:
+        _open.popitem()[1].close()
+
+
+at_fork(before=_close_all, after_in_parent=_using.release, after_in_child=_using.release)
+
+
 class Store:
     """Rows by space and key. Calls run one after another."""
 
     def __init__(self, path: str | os.PathLike[str], user: str) -> None:
-        self._user = user
+        self._user, self._path = user, os.path.abspath(path)
         self._turn = asyncio.Lock()
         try:
             if not os.path.exists(path):
                 os.close(os.open(path, os.O_CREAT, 0o600))
-            self._database = sqlite3.connect(path, check_same_thread=False)
-            self._database.executescript(SCHEMA)
+            with _using:
+                self._database.executescript(SCHEMA)
         except (OSError, sqlite3.Error) as error:
             raise Refused(f"cannot open the store {path}: {error}") from None
 
@@ -44,8 +61,7 @@ class Store:
             rows = self._database.execute(f"SELECT key, fields, payload {OF_SPACE}", (self._user, space))
             return {key: (json.loads(fields), payload) for key, fields, payload in rows}
 
-        async with self._turn:
-            return await in_thread(read)
+        return await self._run(read)
 
     async def write(self, space: str, rows: Mapping[str, Row | None], version: int | None = None) -> bool:
         """Atomic; `None` removes a row. With `version`, it takes effect only if that is the version in the row `""`."""
@@ -65,12 +81,24 @@ class Store:
                         execute(f"DELETE {OF_SPACE} AND key = ?", (*place, key))
             return True
 
-        async with self._turn:
-            return await in_thread(write)
+        return await self._run(write)
 
     async def close(self) -> None:
+        await self._run(lambda: _open.pop(self).close() if self in _open else None)
+
+    @property
+    def _database(self) -> sqlite3.Connection:
+        if self not in _open:
+            _open[self] = sqlite3.connect(self._path, check_same_thread=False)
+        return _open[self]
+
+    async def _run(self, action: Callable[[], T]) -> T:
+        def locked() -> T:
+            with _using:
+                return action()
+
         async with self._turn:
-            await in_thread(self._database.close)
+            return await in_thread(locked)
 
 
 def _row_of(record: TopicRecord[Any] | None) -> Row | None:

@@ -25,7 +25,7 @@ OVERHEAD_BYTES = 400
 class Written:
     revision: int
     applied: bool
-    """False if the topic has a newer timestamp."""
+    """False if the topic has a newer timestamp, or `edit` has left it as it is."""
 
 
 @dataclass(eq=False)
@@ -79,6 +79,11 @@ class Writer:
         finally:
             self._waiting.pop(write, None)
 
+    async def drained(self) -> None:
+        """Returns when the present writes have ended."""
+        if writes := [*self._in_flight, *self._waiting]:
+            await asyncio.wait([write.answer for write in writes])
+
     def _start_again(self) -> None:
         unanswered = [write for write in self._in_flight if not write.answer.done()]
         self._waiting, self._in_flight = OrderedDict.fromkeys([*unanswered, *self._waiting]), []
@@ -96,6 +101,10 @@ class Writer:
         if len(draft.payload) + len(draft.topic.encode()) + draft.metadata_bytes + OVERHEAD_BYTES > session.packet_max:
             write.fail(Refused(f"{draft.topic}: the value exceeds packet_bytes_max ({session.packet_max}): split it"))
             return
+        expires_in = draft.expires_in if draft.deadline is None else draft.deadline - session.now()
+        if expires_in is not None and expires_in <= 0:
+            write.fail(Refused(f"{draft.topic}: the value has expired before it could be sent"))
+            return
         if not write.first:
             write.first = session
             write.controls["sequence" if session.has_sequences else "write-id"] = f"{self._name}:{next(self._numbers)}"
@@ -106,7 +115,8 @@ class Writer:
             PacketTypes.PUBLISH,
             UserProperty=[*draft.pairs, *((session.prefix + name, value) for name, value in write.controls.items())],
             ContentType=draft.content_type,
-            MessageExpiryInterval=math.ceil(draft.expires_in or 0),
+            MessageExpiryInterval=math.ceil(expires_in or 0),
+            **draft.extras,
         )
         self._in_flight.append(write)
         session.uploading += len(draft.payload)

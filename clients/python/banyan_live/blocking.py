@@ -1,7 +1,7 @@
 """The same calls without `await`, for scripts and notebooks. Any thread may use them.
 
 One background thread keeps all copies current. Listeners and the function for the password run there. They may read
-copies, but make no calls that wait. A forked process must connect again.
+copies, but make no calls that wait. In a forked process, a database and its copies open again at their first use.
 """
 
 import asyncio
@@ -15,16 +15,21 @@ from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, Unpack, 
 
 import banyan_live as aio
 
-from ._link import DatabaseState
-from ._live import LiveState
-from ._options import ConnectOptions, EventOptions
-from ._signals import in_thread
+from ._database import DatabaseEvent
+from ._link import FORKED, DatabaseState
+from ._live import LiveEvent, LiveState
+from ._options import ConnectOptions, EventOptions, ServeOptions
+from ._process import at_fork
+from ._service import Handler
+from ._signals import Stop, in_thread
 
 T = TypeVar("T")
+R = TypeVar("R")
 P = ParamSpec("P")
 
 _THREAD_NAME = "banyan-live"
 _starting = threading.Lock()
+at_fork(before=_starting.acquire, after_in_parent=_starting.release, after_in_child=_starting.release)
 
 
 @functools.cache
@@ -75,12 +80,66 @@ def _calling(method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate[A
 
 def connect(*addresses: str, **options: Unpack[ConnectOptions]) -> "Database":
     """Returns at once, and connects to one of `addresses` in the background."""
-    return Database(_call(lambda: aio.connect(*addresses, **options)))
+
+    def begin() -> aio.Database:
+        if process == os.getpid() or not options.get("client_id"):
+            return aio.connect(*addresses, **options)
+        # Processes with one identifier would keep taking over each other's connection.
+        return aio.connect(*addresses, **options | {"client_id": f"{options['client_id']}-{os.getpid()}"})
+
+    process = os.getpid()
+    return Database(begin)
 
 
-class Stream(Generic[T]):
+class _Reopening(Generic[T]):
+    """An object of the background thread. A fork has no such thread, so each process gets its own object."""
+
+    def __init__(self, begin: Callable[[], T]) -> None:
+        self._begin: Callable[[], T] | None = begin
+        """`None` if it does not open again."""
+        # The objects of other processes stay: their finalizers would end the connections of those.
+        self._by_process = {os.getpid(): _call(begin)}
+        self._listeners: dict[tuple[str, Callable[[Any], object]], Stop] = {}
+
+    @property
+    def _inner(self) -> T:
+        return self._by_process[os.getpid()] if os.getpid() in self._by_process else _call(self._reopen)
+
+    def _reopen(self) -> T:
+        if os.getpid() not in self._by_process:
+            if not self._begin:
+                raise aio.Refused(FORKED)
+            self._by_process[os.getpid()] = self._begin()
+            for event, listener in self._listeners:
+                self._on(event, listener)
+        return self._inner
+
+    def _on(self, event: str, listener: Callable[[Any], object]) -> Stop:
+        inner: Any = self._inner
+        self._listeners[event, listener] = _call(lambda: inner.on(event, listener))
+        return lambda: self._listeners.pop((event, listener), lambda: None)()
+
+
+class Service(_Reopening[aio.Service]):
+    def __init__(self, begin: Callable[[], aio.Service]) -> None:
+        super().__init__(begin)
+        self._begin = None
+        _wait(self._inner.__aenter__)
+
+    wait = _waiting(aio.Service.wait)
+    close = _waiting(aio.Service.close)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+class Stream(_Reopening[aio.Stream[T]]):
     def __init__(self, inner: aio.Stream[T]) -> None:
-        self._inner = inner
+        super().__init__(lambda: inner)
+        self._begin = None
 
     close = _calling(aio.Stream.close)
 
@@ -94,15 +153,29 @@ class Stream(Generic[T]):
             raise StopIteration from None
 
 
-class Live(Mapping[str, aio.TopicRecord[T]]):
+class Live(_Reopening[aio.Live[T]], Mapping[str, aio.TopicRecord[T]]):
     """A copy that changes between calls. `items()`, `values()` and `list()` each return one state of it."""
 
-    def __init__(self, inner: aio.Live[T]) -> None:
-        self._inner = inner
+    def __init__(self, begin: Callable[[], aio.Live[T]]) -> None:
+        super().__init__(begin)
+        _wait(self._inner.__aenter__)
 
     sync = _waiting(aio.Live.sync)
-    on = _calling(aio.Live.on)
-    close = _calling(aio.Live.close)
+
+    def on(self, event: LiveEvent, listener: Callable[[Any], object]) -> Stop:
+        return self._on(event, listener)
+
+    def close(self) -> None:
+        self._begin = None
+        if os.getpid() in self._by_process:
+            _call(self._inner.close)
+
+    def _read(self, read: Callable[[aio.Live[T]], R]) -> R:
+        inner = self._inner
+        # Only after a fork.
+        if inner.state == "loading" or (inner.error and not inner.revision):
+            _wait(lambda: inner.ready)
+        return _call(lambda: read(inner))
 
     @property
     def state(self) -> LiveState:
@@ -121,25 +194,25 @@ class Live(Mapping[str, aio.TopicRecord[T]]):
         return self._inner.as_of
 
     def changes(self) -> Stream[aio.Change[T]]:
-        return Stream(_call(self._inner.changes))
+        return Stream(self._read(aio.Live.changes))
 
     def list(self, filter: str = "#") -> Sequence[aio.TopicRecord[T]]:
-        return _call(lambda: self._inner.list(filter))
+        return self._read(lambda inner: inner.list(filter))
 
     def items(self) -> ItemsView[str, aio.TopicRecord[T]]:
-        return _call(self._inner.items)
+        return self._read(aio.Live.items)
 
     def values(self) -> ValuesView[aio.TopicRecord[T]]:
-        return _call(self._inner.values)
+        return self._read(aio.Live.values)
 
     def __iter__(self) -> Iterator[str]:
-        return _call(self._inner.__iter__)
+        return self._read(aio.Live.__iter__)
 
     def __getitem__(self, topic: str) -> aio.TopicRecord[T]:
-        return _call(lambda: self._inner[topic])
+        return self._read(lambda inner: inner[topic])
 
     def __len__(self) -> int:
-        return _call(self._inner.__len__)
+        return self._read(aio.Live.__len__)
 
     def __repr__(self) -> str:
         return repr(self._inner)
@@ -152,8 +225,12 @@ class Live(Mapping[str, aio.TopicRecord[T]]):
 
 
 class Queue:
-    def __init__(self, inner: aio.Queue) -> None:
-        self._inner = inner
+    def __init__(self, current: Callable[[], aio.Queue]) -> None:
+        self._current = current
+
+    @property
+    def _inner(self) -> aio.Queue:
+        return self._current()
 
     put = _waiting(aio.Queue.put)
     delete = _waiting(aio.Queue.delete)
@@ -164,11 +241,10 @@ class Queue:
         return self._inner.size
 
 
-class Database:
-    def __init__(self, inner: aio.Database) -> None:
-        self._inner = inner
-        self.queue = Queue(inner.queue)
-        self._process = os.getpid()
+class Database(_Reopening[aio.Database]):
+    def __init__(self, begin: Callable[[], aio.Database]) -> None:
+        super().__init__(begin)
+        self.queue = Queue(lambda: self._inner.queue)
         # Saves the copies, and reports queued writes that are lost.
         atexit.register(self.close)
 
@@ -179,7 +255,12 @@ class Database:
     put = _waiting(aio.Database.put)
     delete = _waiting(aio.Database.delete)
     publish = _waiting(aio.Database.publish)
-    on = _calling(aio.Database.on)
+    patch = _waiting(aio.Database.patch)
+    transaction = _waiting(aio.Database.transaction)
+    request = _waiting(aio.Database.request)
+
+    def on(self, event: DatabaseEvent, listener: Callable[[Any], object]) -> Stop:
+        return self._on(event, listener)
 
     @property
     def state(self) -> DatabaseState:
@@ -191,10 +272,18 @@ class Database:
     def live(self, filter: str, *, schema: type[T]) -> Live[T]: ...
     def live(self, filter: str, *, schema: type | None = None) -> Live[Any]:
         """Returns when the copy is complete."""
-        return Live(_wait(lambda: self._inner.live(filter, schema=schema).__aenter__()))
+        return Live(lambda: self._inner.live(filter, schema=schema))
+
+    def serve(self, filter: str, handler: Handler, **options: Unpack[ServeOptions]) -> Service:
+        """Returns when it has subscribed. The handlers run in threads, and may make any call."""
+        return Service(lambda: self._inner.serve(filter, handler, **options))
+
+    def edit(self, topic: str, change: Callable[[Any], object], **options: Unpack[EventOptions]) -> aio.Written:
+        """Writes the result of `change`: a value, `KEEP` or `DELETE`. Starts again if another write came first."""
+        return _wait(lambda: self._inner.edit(topic, lambda value: in_thread(lambda: change(value)), **options))
 
     def update(self, topic: str, change: Callable[[Any], object], **options: Unpack[EventOptions]) -> aio.Written:
-        """Writes the result of `change`, and starts again if another write came first. `None` stands for no value."""
+        """Prefer `edit`. Here `None` deletes the value, and content type, properties and expiry are replaced."""
         return _wait(lambda: self._inner.update(topic, lambda value: in_thread(lambda: change(value)), **options))
 
     def events(self, filter: str) -> Stream[aio.Message[Any]]:
@@ -206,7 +295,8 @@ class Database:
     def close(self) -> None:
         """Calls that have no answer yet fail. Queued writes remain only in a store: call `queue.flushed()` first."""
         atexit.unregister(self.close)
-        if self._process == os.getpid():
+        self._begin = None
+        if os.getpid() in self._by_process:
             _wait(self._inner.close)
 
     def __enter__(self) -> Self:

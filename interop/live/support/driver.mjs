@@ -3,21 +3,32 @@
 import { z } from 'zod'
 
 import { history, historySteps } from '../../../clients/js/src/history.js'
-import { connect } from '../../../clients/js/src/index.js'
+import * as library from '../../../clients/js/src/index.js'
 
 let db
 let refusals
+/** The details of the other events of the database. */
+let reports
+/** The values that the handlers of services have received. */
+let handled
+let release
+const realNow = Date.now
+
 /** Copies and streams of events, by name. */
 const followed = new Map()
 
 function revive(key, value) {
   if (['timestamp', 'fromTime', 'toTime'].includes(key) && typeof value === 'number') return new Date(value)
   if (value?.$bytes) return new Uint8Array(value.$bytes)
+  if (value?.$integer) return BigInt(value.$integer)
+  if (value?.$marker) return library[value.$marker]
+  if (value?.$set) return new Set(value.$set)
   if (value?.$inTurn) return () => value.$inTurn.shift()
   return value?.$length ? 'x'.repeat(value.$length) : value?.$nan ? NaN : value
 }
 
 function plain(_, value) {
+  if (typeof value === 'bigint') return { $integer: String(value) }
   if (value instanceof Error) return { ...value, error: value.name, message: value.message }
   return value instanceof Uint8Array ? { $bytes: [...value] } : (value ?? null)
 }
@@ -37,13 +48,37 @@ const sourceOf = (name) => followed.get(name).source
 
 const steps = {
   connect(urls, options) {
-    db = connect(urls, options)
+    db = library.connect(urls, options)
+    reports = { warning: [], error: [], disconnect: [] }
+    for (const event in reports) db.on(event, (detail) => reports[event].push(detail))
     refusals = []
     db.on('refused', ({ topic, error }) => refusals.push([topic, error.name]))
   },
   close: () => db?.close(),
   state: () => db.state,
   refusals: () => refusals,
+  reports: (event) => reports[event].splice(0),
+  listen: (event) => void db.on(event, () => {}),
+  setClock: (seconds) => void (Date.now = () => realNow() + seconds * 1000),
+  returning: (call, topic, value) => db[call](topic, () => value),
+  setting: (call, topic, members) => db[call](topic, (value) => (members ? { ...value, ...members } : value)),
+  writeBack: (name, topic, members) => db.put(topic, { ...sourceOf(name).get(topic).value, ...members }),
+  together: (...several) => Promise.all(several.map(attempt)),
+  serve(name, filter, options) {
+    handled = []
+    const released = new Promise((resolve) => (release = resolve))
+    async function handle({ value }) {
+      handled.push(value)
+      if (value?.hold) await released
+      if (value?.fail) throw new TypeError(value.fail)
+      return value
+    }
+    followed.set(name, { source: db.serve(filter, handle, options) })
+    return sourceOf(name).ready
+  },
+  handled: () => handled,
+  release: () => release(),
+  stop: (name) => sourceOf(name).close(),
   async increment(topic, times) {
     while (times--) await db.update(topic, (count = 0) => count + 1)
   },
@@ -94,8 +129,9 @@ const steps = {
   },
 }
 
-export async function perform(line) {
-  const [name, ...given] = JSON.parse(line, revive)
+function attempt([name, ...given]) {
   const run = async () => (steps[name] ?? db[name]).apply(db, given)
-  return JSON.stringify(await run().catch((error) => error), plain)
+  return run().catch((error) => error)
 }
+
+export const perform = async (line) => JSON.stringify(await attempt(JSON.parse(line, revive)), plain)

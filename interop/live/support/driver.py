@@ -6,6 +6,8 @@ import inspect
 import json
 import re
 import sys
+import time
+
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime
 from operator import attrgetter
@@ -15,7 +17,8 @@ import banyan_live
 
 # The place of the options among the arguments of a step.
 OPTIONS_AT = {"connect": 1, "put": 2, "publish": 2, "queue.put": 2, "delete": 1, "get": 1, "list": 1}
-OPTIONS_AT |= {"history": 1, "historySteps": 2}
+OPTIONS_AT |= {"history": 1, "historySteps": 2, "patch": 2, "transaction": 1, "request": 2, "serve": 2}
+REAL_TIME = time.time
 
 
 @dataclasses.dataclass
@@ -44,11 +47,62 @@ class Followed:
 class Steps:
     def __init__(self) -> None:
         self.followed: dict[str, Followed] = {}
+        self.services: dict[str, banyan_live.Service] = {}
 
     def connect(self, urls: list[str], **options: Any) -> None:
         self.db = banyan_live.connect(*urls, **options)
         self.refusals: list[object] = []
         self.db.on("refused", lambda write: self.refusals.append([write.topic, type(write.error).__name__]))
+        self.reported: dict[Any, list[object]] = {"warning": [], "error": [], "disconnect": []}
+        for event, details in self.reported.items():
+            self.db.on(event, details.append)
+
+    def reports(self, event: str) -> object:
+        details = self.reported[event].copy()
+        self.reported[event].clear()
+        return details
+
+    def listen(self, event: Any) -> None:
+        self.db.on(event, print)
+
+    def set_clock(self, seconds: int) -> None:
+        time.time = lambda: REAL_TIME() + seconds
+
+    def returning(self, call: str, topic: str, value: object = None) -> object:
+        return getattr(self.db, call)(topic, lambda _: value)
+
+    def setting(self, call: str, topic: str, members: dict[str, object] | None = None) -> object:
+        def change(value: Any) -> object:
+            return (value if isinstance(value, dict) else {}) | members if members else value
+
+        return getattr(self.db, call)(topic, change)
+
+    def write_back(self, name: str, topic: str, members: dict[str, object]) -> object:
+        value = self.followed[name].source[topic].value
+        changed = value | members if isinstance(value, dict) else dataclasses.replace(value, **members)
+        return self.db.put(topic, changed)
+
+    def together(self, *several: list[Any]) -> object:
+        return asyncio.gather(*(attempt(self, step) for step in several))
+
+    def serve(self, name: str, filter: str, **options: Any) -> object:
+        async def handle(message: banyan_live.Message[Any]) -> object:
+            self.handled.append(message.value)
+            match message.value:
+                case {"hold": _}:
+                    await released.wait()
+                case {"fail": reason}:
+                    raise TypeError(reason)
+            return message.value
+
+        released = asyncio.Event()
+        self.handled: list[object] = []
+        self.release = released.set
+        self.services[name] = self.db.serve(filter, handle, **options)
+        return self.services[name].ready
+
+    def stop(self, name: str) -> object:
+        return self.services[name].close()
 
     async def increment(self, topic: str, times: int) -> None:
         for _ in range(times):
@@ -119,6 +173,12 @@ def revive(fields: dict[str, Any]) -> object:
             return bytes(numbers)
         case {"$inTurn": answers}:
             return lambda: answers.pop(0)
+        case {"$integer": digits}:
+            return int(digits)
+        case {"$marker": name}:
+            return getattr(banyan_live, name)
+        case {"$set": items}:
+            return set(items)
         case {"$length": length}:
             return "x" * length
         case {"$nan": _}:
@@ -134,7 +194,7 @@ def plain(value: Any) -> object:
         return {"$bytes": list(value)}
     if isinstance(value, datetime):
         return value.isoformat()
-    names = (field.name for field in dataclasses.fields(value))
+    names = (field.name for field in dataclasses.fields(value) if field.name != "extras")
     return {re.sub("_(.)", lambda found: found[1].upper(), name): getattr(value, name) for name in names}
 
 
@@ -146,13 +206,17 @@ async def perform(steps: Steps, name: str, *given: Any) -> object:
     return await result if inspect.isawaitable(result) else result
 
 
+async def attempt(steps: Steps, step: list[Any]) -> object:
+    try:
+        return await perform(steps, *step)
+    except banyan_live.BanyanError as error:
+        return error
+
+
 async def main() -> None:
     steps = Steps()
     while line := await asyncio.to_thread(sys.stdin.readline):
-        try:
-            result = await perform(steps, *json.loads(line, object_hook=revive))
-        except banyan_live.BanyanError as error:
-            result = error
+        result = await attempt(steps, json.loads(line, object_hook=revive))
         print(json.dumps(result, default=plain), flush=True)
 
 

@@ -1,0 +1,181 @@
+// One connection to one node.
+
+import mqtt from 'mqtt'
+
+import { TIMER_MS_MAX } from './deadline.js'
+import { Emitter } from './signals.js'
+
+/** @import { IClientOptions, IPublishPacket, MqttClient } from 'mqtt' */
+
+/** @typedef {{ code: number, reason: string, annotations: Record<string, string>, packetMax: number }} Answer */
+/**
+ * @typedef {object} Session
+ * @property {string} cluster
+ * @property {string} prefix of control properties; empty at a node of 0.2
+ * @property {number} window the writes that may be in flight
+ * @property {boolean} hasSequences
+ * @property {number} packetMax bytes
+ * @property {() => number} now the cluster's clock by the monotonic one, which may stop while the device sleeps; ms
+ * @property {() => number} nowByWall the same by the wall clock, which may be set
+ * @property {number} lag the most by which they were behind at the start, ms
+ */
+/** @typedef {{ receiveMaximum: number, sessionExpiryInterval: number }} Worker a connection that acknowledges messages itself */
+/**
+ * @typedef {object} Settings
+ * @property {IClientOptions} options
+ * @property {() => Promise<string | undefined>} [newPassword]
+ * @property {Worker} [worker]
+ */
+
+/** A node without a quorum holds a CONNECT for 5 s. */
+export const CONNECT_TIMEOUT_MS = 6000
+export const FOREIGN = 'this broker is not Banyan 0.2 or later: check the address'
+/** The options of MQTT.js that the library needs for itself. */
+export const FIXED = /** @type {const} */ ({ protocolVersion: 5, clean: true, reconnectPeriod: 0, resubscribe: false })
+const KEEP_ALIVE_S = 20
+/** A token of the cluster, or a JWT. */
+const TOKEN = /^(bnyn_|eyJ[\w-]+\.[\w-]+\.[\w-]+$)/
+const RENEWAL_MS_MIN = 100
+const REAUTHENTICATE = 0x19
+/** With an error, MQTT.js sends no PUBACK. */
+const UNACKNOWLEDGED = new Error()
+
+/** @type {(packet: any) => Answer} */
+function answerOf({ reasonCode, granted, properties = {} }) {
+  const code = granted?.[0] ?? reasonCode ?? 0
+  const standard = Object(mqtt.ReasonCodes)[code] || `reason code ${code}`
+  const { reasonString = standard, userProperties = {}, maximumPacketSize = Infinity } = properties
+  return { code, reason: reasonString, annotations: userProperties, packetMax: maximumPacketSize }
+}
+
+/** @type {(token: any) => IClientOptions['properties']} */
+const methodOf = (token) => ({ authenticationMethod: 'token', authenticationData: token })
+
+/** @extends {Emitter<{ data: void, open: Session, message: IPublishPacket, end: { code: number, reason: string } }>} */
+export class Connection extends Emitter {
+  isEnded = false
+  /** @type {Session | undefined} */
+  #session
+  #client
+  #start = performance.now()
+  /** @type {Map<number, (answer: Answer) => void>} by packet identifier */
+  #awaited = new Map()
+  #newPassword
+  #token
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #renewal
+
+  /**
+   * @param {URL} url
+   * @param {Settings} settings
+   */
+  constructor(url, { options, newPassword, worker }) {
+    super()
+    const renews = newPassword && TOKEN.test(String(options.password))
+    this.#newPassword = newPassword
+    this.#token = options.password
+    const client = (this.#client = mqtt.connect(url.href, {
+      connectTimeout: CONNECT_TIMEOUT_MS,
+      keepalive: KEEP_ALIVE_S,
+      ...options,
+      ...FIXED,
+      ...(renews && { password: undefined }),
+      clean: !worker?.sessionExpiryInterval,
+      properties: {
+        userProperties: { annotate: 'on', 'banyan-annotate': 'on' },
+        ...worker,
+        ...(renews && methodOf(this.#token)),
+      },
+    }))
+    if (worker) client.handleMessage = (_, done) => done(UNACKNOWLEDGED)
+    const stream = Object(client.stream)
+    stream.on('data', () => {
+      this.emit('data', undefined)
+      // Over TCP, the acknowledgements of one chunk leave together, and at once.
+      if (!stream.setNoDelay?.()) return
+      stream.cork()
+      setImmediate(() => stream.uncork())
+    })
+    client.on('error', (error) => this.end(error.message || String(Object(error).code)))
+    client.on('close', () => this.end(this.#session ? 'connection lost' : 'closed without an answer (wrong port, or no quorum)'))
+    // The callbacks of MQTT.js omit the PUBACK, and report a SUBACK only after the messages that follow it.
+    client.on('packetreceive', (packet) => this.isEnded || this.#receive(packet))
+    client.on('connect', (packet) => this.isEnded || this.#open(packet))
+  }
+
+  /** @param {import('mqtt').Packet} packet */
+  #receive(packet) {
+    if (packet.cmd === 'publish') return void this.emit('message', packet)
+    const [answer, id] = [answerOf(packet), packet.messageId ?? 0]
+    if (packet.cmd === 'disconnect' || (packet.cmd === 'connack' && answer.code)) return this.end(answer.reason, answer.code)
+    if (packet.cmd === 'auth') this.#planRenewal(answer.annotations)
+    this.#awaited.get(id)?.(answer)
+    this.#awaited.delete(id)
+  }
+
+  /** @param {import('mqtt').IConnackPacket} packet */
+  #open(packet) {
+    const { annotations, packetMax } = answerOf(packet)
+    const { cluster, time, 'sequence-window': window } = annotations
+    if (!cluster || !time) return this.end(FOREIGN)
+    const [wall, steady] = [Date.now(), performance.now()]
+    this.#session = {
+      cluster,
+      packetMax,
+      prefix: window ? 'banyan-' : '',
+      hasSequences: +window > 0,
+      window: Math.min(+window || 32, packet.properties?.receiveMaximum ?? Infinity),
+      now: () => +time * 1000 + (performance.now() - steady),
+      nowByWall: () => +time * 1000 + (Date.now() - wall),
+      lag: Math.min(steady - this.#start, 2000),
+    }
+    this.#planRenewal(annotations)
+    this.emit('open', this.#session)
+  }
+
+  /**
+   * Requests a new token whenever half of the remaining time has passed: the program's function may fail, or have a cache.
+   *
+   * @param {Answer['annotations']} annotations
+   */
+  #planRenewal(annotations) {
+    const half = (Number(annotations['banyan-expires']) * 1000 - Number(this.#session?.now())) / 2
+    const renew = async () => {
+      const token = await this.#newPassword?.().catch(() => {})
+      if (!token || token === this.#token) return this.#planRenewal(annotations)
+      this.#token = token
+      this.#send({ cmd: 'auth', reasonCode: REAUTHENTICATE, properties: methodOf(token) })
+    }
+    if (half >= RENEWAL_MS_MIN && !this.isEnded) this.#renewal = setTimeout(renew, Math.min(half, TIMER_MS_MAX))
+  }
+
+  /** @param {object} packet one for which MQTT.js has no public call */
+  #send(packet) {
+    if (!this.isEnded) this.#client['_sendPacket'](packet, undefined, undefined, true)
+  }
+
+  /** @param {IPublishPacket} packet */
+  acknowledge({ qos, messageId }) {
+    if (qos) this.#send({ cmd: 'puback', messageId, reasonCode: 0 })
+  }
+
+  /** @type {(send: (client: MqttClient) => void, answered?: (answer: Answer) => void) => void} */
+  request(send, answered) {
+    send(this.#client)
+    if (answered) this.#awaited.set(this.#client.getLastMessageId(), answered)
+  }
+
+  /** With a DISCONNECT, so that the node publishes no will. */
+  leave() {
+    return this.#client.endAsync()
+  }
+
+  /** @type {(reason: string, code?: number) => void} */
+  end(reason, code = 0) {
+    if (this.isEnded) return
+    this.isEnded = true
+    clearTimeout(this.#renewal)
+    this.#client.end(true)
+    this.emit('end', { code, reason })
+  }
+}

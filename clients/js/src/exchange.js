@@ -1,0 +1,76 @@
+// A request that a node answers itself, at a topic below `$db`.
+
+import { NotAllowed, OutcomeUnknown, refusalOf, Refused, Unavailable } from './errors.js'
+import { randomName } from './link.js'
+import { checkTopic } from './topics.js'
+
+/** @import { ReplyOptions } from '../index.js' */
+/** @import { Answer, Session } from './connection.js' */
+/** @import { Link } from './link.js' */
+
+/** @type {Record<number, typeof Unavailable>} by the status of a problem */
+const ERRORS = { 401: NotAllowed, 403: NotAllowed, 429: Unavailable, 503: Unavailable, 504: Unavailable }
+/** Room in a packet for the topics and properties, bytes. */
+const OVERHEAD_BYTES = 1400
+
+/**
+ * Sends `body`, again on each new connection, and returns the answer. A transaction has a key, so it runs once.
+ *
+ * @type {(link: Link, topic: '$db/history' | '$db/txn', body: string, options: ReplyOptions) => Promise<string>}
+ */
+export async function exchange(link, topic, body, { replyTo = 'replies', ...options }) {
+  checkTopic(replyTo)
+  options.signal?.throwIfAborted()
+  const [id, writes] = [randomName(), topic === '$db/txn']
+  const responseTopic = `${replyTo}/${id}`
+  const stops = [() => link.request((client) => client.unsubscribe(responseTopic))]
+  /** @type {Session[]} the connections on which it may have run */
+  const attempts = []
+  let isOver = false
+  const answered = new Promise((resolve, reject) => {
+    /** @param {Answer} answer */
+    const refuse = (answer) => reject(refusalOf('cannot receive the answer (see the option replyTo)', answer))
+    /** @param {Session} session */
+    function publish(session) {
+      const properties = { responseTopic, ...(writes && { userProperties: { [`${session.prefix}write-id`]: id } }) }
+      attempts.push(session)
+      link.request(
+        (client) => client.publish(topic, body, { qos: 1, properties }),
+        (answer) => answer.code >= 0x80 && attempts.pop() && refuse(answer),
+      )
+    }
+    function send() {
+      const { session, error } = link
+      if (error) return reject(error)
+      if (!session) return
+      if (!writes && !session.prefix) return reject(new Refused('this node has no histories: upgrade to Banyan 0.3'))
+      if (writes && attempts.some(({ cluster }) => cluster !== session.cluster))
+        return reject(new Refused('the cluster was replaced'))
+      if (new Blob([body]).size + OVERHEAD_BYTES > session.packetMax) {
+        return reject(new Refused(`the request exceeds packet_bytes_max (${session.packetMax}): split it`))
+      }
+      link.request(
+        (client) => client.subscribe(responseTopic, { qos: 1 }),
+        (answer) => (answer.code >= 0x80 ? refuse(answer) : isOver || publish(session)),
+      )
+    }
+    stops.push(
+      link.on('state', send),
+      link.on('message', ({ topic, payload }) => topic === responseTopic && resolve(String(payload))),
+    )
+    send()
+  })
+  try {
+    const text = await link.wait(answered, options, () => false)
+    const { status, detail } = JSON.parse(text)
+    if (!status) return text
+    if (status !== 504) attempts.pop()
+    throw new (ERRORS[status] ?? Refused)(detail)
+  } catch (cause) {
+    if (!writes || !attempts.length) throw cause
+    throw new OutcomeUnknown(`the transaction may have run: ${Object(cause).message}`, { cause })
+  } finally {
+    isOver = true
+    stops.forEach((stop) => stop())
+  }
+}

@@ -1,0 +1,184 @@
+// JSON without loss: a value that JSON cannot hold is refused, and the unchanged parts of a stored text keep their bytes.
+
+import { check } from './errors.js'
+
+/**
+ * A value within a text. `before` has the blanks and the name before it, `after` the blanks behind it.
+ *
+ * @typedef {{ value: any, text: string, before: string, after: string, name: string, children?: Part[] }} Part
+ */
+
+const TOKEN = /\s*("[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s{}[\],:]+)/y
+/** Shorter numbers survive the conversion to a double. */
+export const LONG_NUMBER = /[\d.]{16}/
+
+/** @type {(value: unknown) => string} */
+const kindOf = (value) => Object.prototype.toString.call(value).slice(8, -1)
+/** @type {(value: unknown) => value is Record<string, any>} */
+export const isObject = (value) => kindOf(value) === 'Object'
+
+/** @param {Part} part */
+const whole = ({ before, text, after }) => before + text + after
+
+/** A stored JSON text. Without one, it writes as `JSON.stringify` does. */
+export class Original {
+  /** @type {string | undefined} what the last `spell` could not write exactly, although earlier versions have accepted it */
+  doubt
+  #text
+  #at = 0
+  #hasBigInts
+  /** @type {Map<object, Part>} finds the objects of `value`, wherever a program moves them */
+  #parts = new Map()
+  /** @type {Map<number, Set<string>>} the texts of the long numbers that are rounded to each double */
+  #spellings = new Map()
+  #root
+
+  /**
+   * @param {string} [text] valid JSON
+   * @param {boolean} [hasBigInts] whether integers that a double would round become a BigInt
+   */
+  constructor(text = '', hasBigInts = false) {
+    this.#text = text
+    this.#hasBigInts = hasBigInts
+    this.#root = text ? this.#read(0, this.#next()) : undefined
+    /** The program may modify it. */
+    this.value = this.#root?.value
+  }
+
+  #next() {
+    TOKEN.lastIndex = this.#at
+    const token = TOKEN.exec(this.#text)?.[1] ?? ''
+    this.#at = token ? TOKEN.lastIndex : this.#text.length
+    return token
+  }
+
+  /**
+   * Reads the value that begins with `token`, and the separator after it.
+   *
+   * @type {(from: number, token: string, name?: string) => Part}
+   */
+  #read(from, token, name = '') {
+    const start = this.#at - token.length
+    const children = token === '{' || token === '[' ? this.#readChildren(token === '{') : undefined
+    const end = this.#at
+    const separator = this.#next()
+    let value
+    if (!children) value = this.#scalar(token)
+    else if (token === '[') value = children.map((child) => child.value)
+    else value = Object.fromEntries(children.map((child) => [child.name, child.value]))
+    const [before, after] = [this.#text.slice(from, start), this.#text.slice(end, this.#at - separator.length)]
+    const part = { value, name, children, before, text: this.#text.slice(start, end), after }
+    if (children) this.#parts.set(value, part)
+    return part
+  }
+
+  /** @param {boolean} hasNames */
+  #readChildren(hasNames) {
+    const children = []
+    do {
+      const [from, token] = [this.#at, this.#next()]
+      if (token === '}' || token === ']') break
+      if (hasNames) this.#next() // the colon
+      children.push(hasNames ? this.#read(from, this.#next(), JSON.parse(token)) : this.#read(from, token))
+    } while (this.#text[this.#at - 1] === ',')
+    return children
+  }
+
+  /** @param {string} token */
+  #scalar(token) {
+    const value = JSON.parse(token)
+    if (typeof value !== 'number' || Number.isSafeInteger(value) || !LONG_NUMBER.test(token)) return value
+    if (this.#hasBigInts && /^-?\d+$/.test(token)) return BigInt(token)
+    this.#spellings.set(value, (this.#spellings.get(value) ?? new Set()).add(token))
+    return value
+  }
+
+  /**
+   * The JSON of `value`, in which everything that equals the original has its original text.
+   *
+   * @param {unknown} value
+   */
+  spell(value) {
+    const text = this.#write(value, this.#root, true)
+    return this.#root ? whole({ ...this.#root, text }) : text
+  }
+
+  /** @type {(value: any, part: Part | undefined, isInPlace: boolean) => string} without `isInPlace`, `part` is a guess */
+  #write(value, part, isInPlace) {
+    check(!(value instanceof Date && isNaN(+value)), 'it contains an invalid Date')
+    if (typeof value?.toJSON === 'function') value = value.toJSON()
+    if ([Number, String, Boolean].some((kind) => value instanceof kind)) value = value.valueOf()
+    if (typeof value !== 'object' || !value) return this.#writeScalar(value, part, isInPlace)
+    const isArray = Array.isArray(value)
+    const hasMembers = isObject(value) || (Object.keys(value).length && !ArrayBuffer.isView(value) && !(value instanceof Error))
+    check(isArray || hasMembers, `it contains a ${kindOf(value)}`)
+    isInPlace ||= this.#parts.has(value)
+    part = this.#parts.get(value) ?? part
+    const former = part?.text[0] === (isArray ? '[' : '{') ? part.children : undefined
+    const children = isArray ? this.#items(value, former ?? [], isInPlace) : this.#members(value, former ?? [], isInPlace)
+    if (part && former?.length === 0 && !children.length) return part.text
+    // The blanks before the closing bracket stay there.
+    const [last, closing] = [former?.at(-1), former?.at(-1)?.after ?? '']
+    const texts = children.map(([place, text]) => (place === last ? place.before + text : whole({ ...place, text })))
+    return isArray ? `[${texts}${closing}]` : `{${texts}${closing}}`
+  }
+
+  /** @type {(value: unknown, part: Part | undefined, isInPlace: boolean) => string} */
+  #writeScalar(value, part, isInPlace) {
+    const spellings = typeof value === 'number' ? this.#spellings.get(value) : undefined
+    if (part && Object.is(part.value, value) && (isInPlace || !spellings)) return part.text
+    if (spellings) {
+      check(spellings.size === 1, `JavaScript rounds several of its numbers to ${value}; edit() keeps integers exact`)
+      return [...spellings][0]
+    }
+    if (typeof value === 'bigint') return String(value)
+    if (Number.isInteger(value) && !Number.isSafeInteger(value) && !String(value).includes('e')) {
+      this.doubt = 'a number above 2^53 may have lost digits: use a BigInt, and edit() to change such a value'
+    }
+    const text = JSON.stringify(value)
+    check(
+      text && (text !== 'null' || value === null),
+      `it contains ${typeof value === 'function' ? 'a function' : String(value)}`,
+    )
+    return text
+  }
+
+  /** @type {(items: unknown[], former: Part[], isInPlace: boolean) => [place: Part, text: string][]} */
+  #items(items, former, isInPlace) {
+    const changed = former.filter((part, index) => !Object.is(part.value, items[index]))
+    // Otherwise the items may have moved.
+    isInPlace &&= items.length >= former.length && changed.length <= (items.length === former.length ? 1 : 0)
+    const moved = new Map(changed.map((part) => [part.value, part]))
+    const added = placeAfter(former, '')
+    return Array.from(items, (item, index) => {
+      const part = Object.is(former[index]?.value, item) ? former[index] : (moved.get(item) ?? former[index])
+      return [former[index] ?? added, this.#write(item, part, isInPlace)]
+    })
+  }
+
+  /** @type {(object: object, former: Part[], isInPlace: boolean) => [place: Part, text: string][]} */
+  #members(object, former, isInPlace) {
+    const members = new Map()
+    for (const [name, value] of Object.entries(object)) {
+      if (typeof value === 'function' || typeof value === 'symbol') this.doubt = `a member that is a ${typeof value} is left out`
+      else if (value !== undefined) members.set(name, value)
+    }
+    // Of several members with one name, the last one counts.
+    const counting = new Map(former.map((part) => [part.name, part]))
+    /** @type {[Part, string][]} */
+    const written = former
+      .filter(({ name }) => members.has(name))
+      .map((part) => [part, counting.get(part.name) === part ? this.#write(members.get(part.name), part, isInPlace) : part.text])
+    for (const [name, value] of members) {
+      if (!counting.has(name))
+        written.push([placeAfter(former, `${JSON.stringify(name)}:`), this.#write(value, undefined, false)])
+    }
+    return written
+  }
+}
+
+/** @type {(former: Part[], label: string) => Part} a new place, indented like the last one */
+function placeAfter(former, label) {
+  const indentation = /^\s*/.exec(former.at(-1)?.before ?? '')
+  return { value: undefined, name: '', text: '', before: indentation + label, after: '' }
+}

@@ -1,0 +1,209 @@
+// A worker. It has a connection of its own, so that its unacknowledged messages hold up no copy.
+
+import { within } from './deadline.js'
+import { check, checkOptions, IMPLEMENTATION_SPECIFIC, refusalOf, Refused } from './errors.js'
+import { Link, randomName } from './link.js'
+import { contentOf, draftOf, PROBLEM, withValue } from './records.js'
+import { Emitter } from './signals.js'
+import { checkTopic, matches } from './topics.js'
+
+/** @import { IPublishPacket } from 'mqtt' */
+/** @import { ConnectOptions, Disconnect, Handler, ServeOptions } from '../index.js' */
+/** @import { Connection } from './connection.js' */
+/** @import { Draft } from './records.js' */
+
+/** @typedef {{ packet: IPublishPacket, connection?: Connection, expiresAt: number }} Job */
+/**
+ * @typedef {object} Parts
+ * @property {string[]} urls
+ * @property {ConnectOptions} options
+ * @property {(draft: Draft) => Promise<unknown>} publish
+ * @property {(error: unknown) => void} report
+ * @property {(cause: Disconnect) => void} disconnected
+ */
+
+/** A node assigns this many messages to a member of a group in any case. */
+const UNACKNOWLEDGED_MIN = 128
+const CONCURRENCY_MAX = 4096
+/** Only messages of QoS 0 can exceed it: nothing holds them back. */
+const JOBS_MAX = 100_000
+/** The node shortens it to `session_expiry_max_s`. */
+const FOR_EVER_S = 2 ** 32 - 1
+
+/** @extends {Emitter<{ step: void }>} */
+export class Service extends Emitter {
+  /** @type {Error | undefined} present once it takes no more messages */
+  error
+  #parts
+  #link
+  #filter
+  #handler
+  #concurrency
+  /** Whether the cluster sends the messages of a lost connection again. */
+  #isRedelivered
+  #isSubscribed = false
+  /** @type {Map<string, Job[]>} by topic; the first job is running, or its topic is `#due` */
+  #lines = new Map()
+  /** @type {string[]} */
+  #due = []
+  /** Numbers of jobs: in the lines, in a handler, and begun but not acknowledged. */
+  #waiting = 0
+  #running = 0
+  #unfinished = 0
+  /** @type {Promise<void> | undefined} */
+  #closed
+
+  /**
+   * @param {string} filter
+   * @param {Handler<any>} handler
+   * @param {ServeOptions} options
+   * @param {Parts} parts
+   */
+  constructor(filter, handler, options, parts) {
+    super()
+    checkOptions(options, ['group', 'concurrency', 'session'])
+    checkTopic(filter, true)
+    const { group, session, concurrency = 8 } = options
+    check(typeof handler === 'function', 'the handler must be a function')
+    check(
+      group === undefined || (typeof group === 'string' && /^[^/+#\p{Cc}]+$/u.test(group)),
+      'group must be a name without /, + and #',
+    )
+    check(session === undefined || (session && typeof session === 'string'), 'session must be a client identifier')
+    check(
+      Number.isInteger(concurrency) && concurrency > 0 && concurrency <= CONCURRENCY_MAX,
+      `concurrency must be 1 to ${CONCURRENCY_MAX}`,
+    )
+    this.#parts = parts
+    this.#filter = filter
+    this.#handler = handler
+    this.#concurrency = concurrency
+    this.#isRedelivered = Boolean(group || session)
+    const mqtt = { ...parts.options.mqtt, will: undefined, clientId: session ?? `serve-${randomName()}` }
+    const worker = {
+      receiveMaximum: Math.max(UNACKNOWLEDGED_MIN, 2 * concurrency),
+      sessionExpiryInterval: session ? FOR_EVER_S : 0,
+    }
+    const link = (this.#link = new Link(parts.urls, { ...parts.options, mqtt }, worker))
+    link.on('message', (packet) => this.#receive(packet))
+    link.on('disconnect', parts.disconnected)
+    link.on('state', () => (link.error ? this.#fail(link.error) : this.#subscribe(group ? `$share/${group}/${filter}` : filter)))
+  }
+
+  get ready() {
+    return this.#link.wait(this.until('step', () => this.#isSubscribed || this.error)).then(() => {
+      if (this.error) throw this.error
+    })
+  }
+
+  /** @param {string} filter */
+  #subscribe(filter) {
+    this.#isSubscribed = false
+    this.#link.request(
+      (client) => client.subscribe(filter, { qos: 1, rap: true, rh: 2 }),
+      (answer) => {
+        // The node has no quorum.
+        if (answer.code === IMPLEMENTATION_SPECIFIC) return this.#link.interrupt(answer.reason)
+        if (answer.code >= 0x80) return this.#fail(refusalOf(filter, answer))
+        this.#isSubscribed = true
+        this.emit('step', undefined)
+      },
+    )
+  }
+
+  /** @param {Error} error */
+  #fail(error) {
+    if (this.error) return
+    this.#parts.report((this.error = error))
+    this.close()
+  }
+
+  /** @param {IPublishPacket} packet */
+  #receive(packet) {
+    const [{ topic }, { connection }] = [packet, this.#link]
+    const problem = this.#problemWith(packet)
+    if (problem) {
+      this.#parts.report(new Refused(`${this.#filter}: ${problem}`))
+      return connection?.acknowledge(packet)
+    }
+    const line = this.#lines.get(topic) ?? []
+    if (!line.length) this.#due.push(topic)
+    line.push({
+      packet,
+      connection,
+      expiresAt: performance.now() + (packet.properties?.messageExpiryInterval ?? Infinity) * 1000,
+    })
+    this.#lines.set(topic, line)
+    this.#waiting++
+    this.#advance()
+  }
+
+  /** @param {IPublishPacket} packet */
+  #problemWith({ topic, payload, qos }) {
+    if (topic.startsWith('$SYS/gap/')) return `the cluster has dropped waiting messages of the revisions ${payload}`
+    if (!matches(this.#filter, topic)) return `a message of ${topic} is discarded: give each filter its own session`
+    if (!qos && this.#waiting >= JOBS_MAX) return `too many messages of QoS 0 wait, so one of ${topic} is discarded`
+  }
+
+  #advance() {
+    while (this.#due.length && this.#running < this.#concurrency && !this.error) this.#work(String(this.#due.shift()))
+  }
+
+  /** @param {string} topic */
+  async #work(topic) {
+    const line = this.#lines.get(topic) ?? []
+    const [{ packet, connection, expiresAt }] = line
+    const isOutdated = (connection?.isEnded && packet.qos && this.#isRedelivered) || expiresAt < performance.now()
+    this.#running++
+    this.#unfinished++
+    const outcome = await (isOutdated ? undefined : this.#handle(packet))
+    this.#running--
+    this.#waiting--
+    line.shift()
+    if (line.length) this.#due.push(topic)
+    else this.#lines.delete(topic)
+    const answered = outcome && this.#answer(packet, outcome).catch(this.#parts.report)
+    this.#advance()
+    await answered
+    connection?.acknowledge(packet)
+    this.#unfinished--
+    this.emit('step', undefined)
+  }
+
+  /** @type {(packet: IPublishPacket) => Promise<{ value?: unknown, error?: unknown }>} */
+  async #handle(packet) {
+    try {
+      return { value: await this.#handler(withValue(contentOf(packet))) }
+    } catch (error) {
+      return { error }
+    }
+  }
+
+  /** @type {(packet: IPublishPacket, outcome: { value?: unknown, error?: unknown }) => Promise<void>} */
+  async #answer({ properties: { responseTopic, correlationData } = {} }, outcome) {
+    /** @type {(topic: string, value: unknown, contentType?: string) => Promise<unknown>} */
+    const send = (topic, value, contentType) =>
+      this.#parts.publish({ ...draftOf('event', topic, value, { contentType }), extras: correlationData && { correlationData } })
+    try {
+      if ('error' in outcome) throw outcome.error
+      if (responseTopic) await send(responseTopic, outcome.value ?? null)
+    } catch (error) {
+      if (!responseTopic) throw error
+      const { name = 'Error', message = error } = Object(error)
+      await send(responseTopic, { title: String(name), detail: String(message) }, PROBLEM)
+    }
+  }
+
+  close() {
+    return (this.#closed ??= this.#close())
+  }
+
+  async #close() {
+    this.error ??= new Refused('the service is closed')
+    this.emit('step', undefined)
+    const failure = () => new Refused(`${this.#filter}: closed while handlers were running`)
+    const finished = this.until('step', () => !this.#unfinished)
+    await within(finished, { timeout: this.#link.timeout, failure }).catch(this.#parts.report)
+    await this.#link.close()
+  }
+}

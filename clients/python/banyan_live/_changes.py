@@ -1,0 +1,116 @@
+"""The value that follows a stored one: by a function, by a merge patch, or written back through a schema."""
+
+import enum
+import time
+from dataclasses import replace
+from typing import Any
+
+from ._errors import Refused
+from ._json import Original, plain
+from ._options import ValueOptions
+from ._records import Draft, TopicRecord, decode, draft_of
+
+
+class Marker(enum.Enum):
+    """Results of the function of `edit`: leave the topic as it is, or delete its value."""
+
+    KEEP = enum.auto()
+    DELETE = enum.auto()
+
+
+KEEP, DELETE = Marker.KEEP, Marker.DELETE
+
+
+class Former:
+    """A stored value that a program is about to change."""
+
+    def __init__(self, record: TopicRecord[Any] | None) -> None:
+        self.value: Any = record and decode(record.bytes, record.content_type)
+        """A copy, which the program may modify."""
+        self._record, self._original = record, None
+        # Text that is not JSON is its own value.
+        if record and not isinstance(self.value, bytes) and self.value != record.text:
+            try:
+                self._original = Original(record.text)
+            except RecursionError:
+                raise Refused(f"{record.topic} is nested too deeply: replace it with put()") from None
+            self.value = self._original.value
+
+    def replaced_by(self, topic: str, value: object, options: ValueOptions, *, quotes_text: bool = False) -> Draft:
+        """As for a put, but the unchanged parts of the payload keep their bytes."""
+        is_json = not isinstance(value, str) or isinstance(self.value, str) or quotes_text
+        return draft_of("put", topic, value, options, self._original if is_json else None)
+
+    def edited_to(self, topic: str, value: object, options: ValueOptions) -> Draft:
+        """Also keeps all else of the record that `options` does not replace."""
+        if not (record := self._record):
+            return self.replaced_by(topic, value, options)
+        is_binary = isinstance(value, bytes | bytearray | memoryview)
+        if not (self._original or is_binary or isinstance(value, str | int | float) or options.get("content_type")):
+            raise Refused(f"{topic} is not JSON: return text or bytes, or replace it with put()")
+        kept = ValueOptions(properties=record.properties)
+        if record.expires_at:
+            kept["expires_in"] = max(record.expires_at.timestamp() - time.time(), 1)
+        content_type = options.get("content_type") or record.content_type
+        draft = self.replaced_by(topic, value, kept | options, quotes_text="json" in (content_type or "").lower())
+        extras = dict(record.extras or {})
+        shadowed = extras.pop("UserProperty", [])
+        if is_binary:
+            extras.pop("PayloadFormatIndicator", None)
+        pairs = draft.pairs + ([] if "properties" in options else shadowed)
+        return replace(draft, content_type=content_type, pairs=pairs, extras=extras)
+
+
+def patched(target: object, patch: object) -> object:
+    """RFC 7396."""
+    if not isinstance(patch, dict):
+        return patch
+    members = dict(target) if isinstance(target, dict) else {}
+    for name, value in patch.items():
+        if value is None:
+            members.pop(name, None)
+        else:
+            members[name] = patched(members.get(name), value)
+    return members
+
+
+def with_hidden(value: Any, seen: Any, stored: Any) -> object:
+    """`value`, with the members of `stored` that a schema has removed from `seen`.
+
+    The program cannot have meant to delete them.
+    """
+    if not _has_hidden(seen, stored):
+        return value
+    value, seen = plain(value), plain(seen)
+    if isinstance(value, list) and isinstance(seen, list):
+        return _items_with_hidden(value, seen, stored)
+    if not (isinstance(value, dict) and isinstance(seen, dict)):
+        return value
+    hidden = {name: member for name, member in stored.items() if name not in seen}
+    return hidden | {name: with_hidden(member, seen.get(name), stored.get(name)) for name, member in value.items()}
+
+
+def _has_hidden(seen: Any, stored: Any) -> bool:
+    try:
+        seen = plain(seen)
+    except (TypeError, ValueError):
+        # Such a value cannot be written back.
+        return False
+    if isinstance(seen, list) and isinstance(stored, list):
+        return len(seen) == len(stored) and any(map(_has_hidden, seen, stored))
+    are_objects = isinstance(seen, dict) and isinstance(stored, dict)
+    return are_objects and any(name not in seen or _has_hidden(seen[name], stored[name]) for name in stored)
+
+
+def _items_with_hidden(items: list[Any], seen: list[Any], stored: list[Any]) -> list[object]:
+    unused, origins = dict(enumerate(seen)), list[int]()
+    for place, item in enumerate(items):
+        equal = [index for index, other in unused.items() if plain(other) == plain(item)]
+        origins.append(min(equal, key=lambda index: (seen[index] is not item, index != place), default=-1))
+        unused.pop(origins[-1], None)
+    # Items were only added or removed, or each changed one has stayed in its place.
+    if len(items) == len(seen) and all(origin in (index, -1) for index, origin in enumerate(origins)):
+        origins = list(range(len(items)))
+    elif unused and -1 in origins:
+        raise Refused("the schema hides members of items that have moved: use edit()")
+    return [item if at < 0 else with_hidden(item, seen[at], stored[at]) for item, at in zip(items, origins)]

@@ -1,0 +1,139 @@
+"""JSON without loss: a value that JSON cannot hold is refused, and the unchanged parts of a text keep their bytes."""
+
+import dataclasses
+import json
+import math
+import re
+from dataclasses import dataclass
+from datetime import date
+from typing import Any
+
+TOKEN = re.compile(r'\s*("[^"\\]*(?:\\.[^"\\]*)*"|[{}\[\],:]|[^\s{}\[\],:]+|$)')
+
+
+def _check_dump(value: Any) -> None:
+    """pydantic would write these as `null` and as asterisks."""
+    if hasattr(value, "get_secret_value") or (isinstance(value, float) and not math.isfinite(value)):
+        raise ValueError(f"it contains {value!r}")
+    for each in value.values() if isinstance(value, dict) else value if isinstance(value, list | tuple) else []:
+        _check_dump(each)
+
+
+def plain(value: Any) -> Any:
+    """The value in the types of JSON, as far as its first level."""
+    if value is None or isinstance(value, dict | list | tuple | str | int | float):
+        return list(value) if isinstance(value, tuple) else value
+    if hasattr(value, "model_dump"):
+        _check_dump(value.model_dump())
+        return value.model_dump(mode="json", by_alias=True)
+    if dataclasses.is_dataclass(type(value)):
+        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
+    if isinstance(value, date):
+        return value.isoformat()
+    raise TypeError(f"it contains a {type(value).__name__}")
+
+
+_dump = json.JSONEncoder(allow_nan=False, ensure_ascii=False).encode
+
+
+@dataclass(eq=False)
+class Part:
+    """A value within a text. `before` has the blanks and the name before it, `after` the blanks behind it."""
+
+    before: str
+    after: str = ""
+    text: str = ""
+    name: str = ""
+    value: Any = None
+    children: list["Part"] = dataclasses.field(default_factory=list)
+
+
+class Original:
+    """A stored JSON text, which must be valid. Without one, it writes compact JSON."""
+
+    def __init__(self, text: str = "") -> None:
+        self.doubt: str | None = None
+        """What the last `spell` could not write exactly, although earlier versions have accepted it."""
+        self._text, self._at = text, 0
+        self._parts: dict[int, Part] = {}
+        """Finds the objects of `value` by their identity, wherever a program moves them."""
+        self._root = self._read(0, self._next()) if text else Part("")
+        self.value = self._root.value
+        """The program may modify it."""
+
+    def _next(self) -> str:
+        found = TOKEN.match(self._text, self._at)
+        assert found
+        self._at = found.end()
+        return found[1]
+
+    def _read(self, begin: int, token: str, name: str = "") -> Part:
+        """Reads the value that begins with `token`, and the separator after it."""
+        start = self._at - len(token)
+        part = Part(self._text[begin:start], name=name)
+        if token in ("{", "["):
+            part.children = children = self._read_children(has_names=token == "{")
+            part.value = {one.name: one.value for one in children} if token == "{" else [one.value for one in children]
+        else:
+            part.value = json.loads(token)
+        end, separator = self._at, self._next()
+        part.text, part.after = self._text[start:end], self._text[end : self._at - len(separator)]
+        if isinstance(part.value, dict | list | float):
+            self._parts[id(part.value)] = part
+        return part
+
+    def _read_children(self, *, has_names: bool) -> list[Part]:
+        children: list[Part] = []
+        while not children or self._text[self._at - 1] == ",":
+            begin, token, name = self._at, self._next(), ""
+            if token in ("}", "]"):
+                break
+            if has_names:
+                name, _, token = json.loads(token), self._next(), self._next()
+            children.append(self._read(begin, token, name))
+        return children
+
+    def spell(self, value: object) -> str:
+        """The JSON of `value`, in which everything that equals the original has its original text."""
+        return self._root.before + self._write(value, self._root) + self._root.after
+
+    def _write(self, value: Any, part: Part) -> str:
+        part, value = self._parts.get(id(value), part), plain(value)
+        if not isinstance(value, dict | list):
+            is_same = part.text and value == part.value and isinstance(value, bool) == isinstance(part.value, bool)
+            return part.text if is_same else _dump(value)
+        opening, closing = "{}" if isinstance(value, dict) else "[]"
+        former = part.children if part.text.startswith(opening) else []
+        if part.text.startswith(opening) and not former and not value:
+            return part.text
+        # New places are indented like the last one, and the blanks before the closing bracket stay there.
+        last = former[-1] if former else Part("")
+        indentation = last.before.removesuffix(last.before.lstrip())
+        if isinstance(value, dict):
+            children = self._members(value, former, indentation)
+        else:
+            places = [*former, *[Part(indentation)] * (len(value) - len(former))]
+            children = [(place, self._write(item, place)) for item, place in zip(value, places)]
+        texts = (place.before + text + ("" if place is last else place.after) for place, text in children)
+        return opening + ",".join(texts) + last.after + closing
+
+    def _members(self, given: dict[Any, Any], former: list[Part], indentation: str) -> list[tuple[Part, str]]:
+        members = {self._name(key): value for key, value in given.items()}
+        if len(members) < len(given):
+            raise ValueError("two of its keys have the same text")
+        # Of several members with one name, the last one counts.
+        counting = {part.name: part for part in former}
+        added = [Part(f"{indentation}{_dump(name)}:", name=name) for name in members if name not in counting]
+        return [
+            (part, self._write(members[part.name], part) if counting.get(part.name, part) is part else part.text)
+            for part in former + added
+            if part.name in members
+        ]
+
+    def _name(self, key: object) -> str:
+        if isinstance(key, str):
+            return key
+        if not isinstance(key, int | float | None):
+            raise TypeError(f"it has a {type(key).__name__} as a key")
+        self.doubt = "a key that is no string is stored, and read again, as a string"
+        return _dump(key)

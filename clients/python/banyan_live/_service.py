@@ -1,0 +1,230 @@
+"""A worker. It has a connection of its own, so that its unacknowledged messages hold up no copy."""
+
+import asyncio
+import inspect
+import math
+import re
+import time
+from collections import deque
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import replace
+from typing import Any, NamedTuple, Self
+
+from paho.mqtt.subscribeoptions import SubscribeOptions
+
+from ._connection import Answer, Connection, Received, Worker
+from ._errors import FAILURE_MIN, IMPLEMENTATION_SPECIFIC, BanyanError, Refused, refusal_of
+from ._link import Link
+from ._options import ConnectOptions, ServeOptions, check_options
+from ._records import PROBLEM, Message, draft_of, event_of
+from ._requests import Publish
+from ._signals import Signal, in_thread
+from ._topics import check_topic, matches
+
+Handler = Callable[[Message[Any]], object]
+
+# A node assigns this many messages to a member of a group in any case.
+UNACKNOWLEDGED_MIN = 128
+CONCURRENCY_MAX = 4096
+# Only messages of QoS 0 can exceed it: nothing holds them back.
+JOBS_MAX = 100_000
+# The node shortens it to `session_expiry_max_s`.
+FOR_EVER_S = 2**32 - 1
+
+
+class Job(NamedTuple):
+    message: Received
+    connection: Connection
+    expires_at: float
+
+
+class Parts(NamedTuple):
+    addresses: Sequence[str]
+    options: ConnectOptions
+    publish: Publish
+    report: Callable[[Exception], object]
+    disconnected: Callable[[Any], object]
+    closed: Callable[["Service"], object]
+
+
+class Service:
+    """`async with` waits until it has subscribed, and closes it."""
+
+    def __init__(self, filter: str, handler: Handler, options: ServeOptions, parts: Parts) -> None:
+        check_options(options, ServeOptions)
+        check_topic(filter, is_filter=True)
+        group, session, concurrency = options.get("group"), options.get("session"), options.get("concurrency", 8)
+        if not callable(handler):
+            raise Refused("the handler must be a function")
+        if group is not None and not (isinstance(group, str) and re.fullmatch(r"[^/+#\x00-\x1f]+", group)):
+            raise Refused("group must be a name without /, + and #")
+        if session is not None and not (session and isinstance(session, str)):
+            raise Refused("session must be a client identifier")
+        if not (isinstance(concurrency, int) and 0 < concurrency <= CONCURRENCY_MAX):
+            raise Refused(f"concurrency must be 1 to {CONCURRENCY_MAX}")
+        self._filter, self._handler, self._parts, self._concurrency = filter, handler, parts, concurrency
+        self._subscription = f"$share/{group}/{filter}" if group else filter
+        self._is_redelivered = bool(group or session)
+        """Whether the cluster sends the messages of a lost connection again."""
+        self._is_subscribed = False
+        self._error: BanyanError | None = None
+        self._lines: dict[str, deque[Job]] = {}
+        """By topic; the first job is running, or its topic is due."""
+        self._due = deque[str]()
+        self._waiting = self._running = 0
+        self._tasks: set[asyncio.Task[None]] = set()
+        self._closed: asyncio.Task[None] | None = None
+        self._steps = Signal[None]()
+        worker = Worker(max(UNACKNOWLEDGED_MIN, 2 * concurrency), FOR_EVER_S if session else 0)
+        self._link = link = Link(parts.addresses, parts.options | {"client_id": session or ""}, worker)
+        link.messages.on(self._receive)
+        link.disconnects.on(parts.disconnected)
+        link.states.on(lambda _: self._end(link.error) if link.error else self._subscribe())
+
+    @property
+    def ready(self) -> Awaitable[None]:
+        """Waits until it has subscribed."""
+        return self._until_ready()
+
+    async def _until_ready(self) -> None:
+        await self._link.wait(self._steps.until(lambda: self._is_subscribed or self._closed), None)
+        if self._closed:
+            raise self._error or Refused("the service is closed")
+
+    async def wait(self) -> None:
+        """Returns when it is closed. Raises the refusal that has closed it, if any."""
+        await self._steps.until(lambda: self._closed)
+        await self.close()
+        if self._error:
+            raise self._error
+
+    async def close(self) -> None:
+        """Lets running handlers finish, within the timeout."""
+        await asyncio.shield(self._end(None))
+
+    async def __aenter__(self) -> Self:
+        try:
+            await self.ready
+        except BaseException:
+            await self.close()
+            raise
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    def _end(self, error: BanyanError | None) -> asyncio.Task[None]:
+        if not self._closed:
+            self._error, self._closed = error, asyncio.create_task(self._close())
+            self._steps.emit(None)
+            if error:
+                self._parts.report(error)
+        return self._closed
+
+    async def _close(self) -> None:
+        if self._tasks and (await asyncio.wait(self._tasks, timeout=self._link.timeout))[1]:
+            self._parts.report(Refused(f"{self._filter}: closed while handlers were running"))
+        await self._link.close()
+        self._parts.closed(self)
+
+    def _subscribe(self) -> None:
+        self._is_subscribed = False
+        if session := self._link.session:
+            options = SubscribeOptions(qos=1, retainAsPublished=True, retainHandling=2)
+            _, packet_id = session.connection.subscribe(self._subscription, options=options)
+            session.connection.awaited[packet_id] = self._subscribed
+
+    def _subscribed(self, answer: Answer) -> None:
+        if answer.code == IMPLEMENTATION_SPECIFIC:
+            # The node has no quorum.
+            self._link.interrupt(answer.reason)
+        elif answer.code >= FAILURE_MIN:
+            self._end(refusal_of(self._subscription, answer.code, answer.reason))
+        else:
+            self._is_subscribed = True
+            self._steps.emit(None)
+
+    def _receive(self, message: Received) -> None:
+        if not (session := self._link.session):
+            return
+        if problem := self._problem_with(message):
+            self._parts.report(Refused(f"{self._filter}: {problem}"))
+            session.connection.acknowledge(message)
+            return
+        if message.topic not in self._lines:
+            self._due.append(message.topic)
+        expires_at = math.inf if message.expires_in is None else time.monotonic() + message.expires_in
+        self._lines.setdefault(message.topic, deque()).append(Job(message, session.connection, expires_at))
+        self._waiting += 1
+        self._advance()
+
+    def _problem_with(self, message: Received) -> str | None:
+        if message.topic.startswith("$SYS/gap/"):
+            return f"the cluster has dropped waiting messages of the revisions {message.payload.decode()}"
+        if not matches(self._filter, message.topic):
+            return f"a message of {message.topic} is discarded: give each filter its own session"
+        if not message.packet_id and self._waiting >= JOBS_MAX:
+            return f"too many messages of QoS 0 wait, so one of {message.topic} is discarded"
+        return None
+
+    def _advance(self) -> None:
+        while self._due and self._running < self._concurrency and not self._closed:
+            self._running += 1
+            task = asyncio.create_task(self._work(self._due.popleft()))
+            self._tasks.add(task)
+            task.add_done_callback(self._tasks.discard)
+
+    async def _work(self, topic: str) -> None:
+        line = self._lines[topic]
+        message, connection, expires_at = line[0]
+        is_lost = connection.ended.done() and message.packet_id and self._is_redelivered
+        is_outdated = is_lost or expires_at < time.monotonic()
+        outcome = None if is_outdated else await self._handle(event_of(message))
+        self._running, self._waiting = self._running - 1, self._waiting - 1
+        line.popleft()
+        if line:
+            self._due.append(topic)
+        else:
+            del self._lines[topic]
+        self._advance()
+        try:
+            if not is_outdated:
+                await self._answer(message, outcome)
+        except Exception as error:  # noqa: BLE001 - also that of a handler without a caller
+            self._parts.report(error)
+        connection.acknowledge(message)
+
+    async def _handle(self, message: Message[Any]) -> object:
+        """Returns the result of the handler, or its exception. A plain function may block, so it gets a thread."""
+        handler = self._handler
+        try:
+            result = await (
+                handler(message) if inspect.iscoroutinefunction(handler) else in_thread(lambda: handler(message))
+            )
+            return await result if inspect.isawaitable(result) else result
+        except asyncio.CancelledError:
+            if (task := asyncio.current_task()) and task.cancelling():
+                raise
+            return RuntimeError("the handler was cancelled")
+        except Exception as error:  # noqa: BLE001 - it goes to the caller
+            return error
+
+    async def _answer(self, request: Received, outcome: object) -> None:
+        topic, extras = (
+            request.extras.get("ResponseTopic", ""),
+            {"CorrelationData": request.extras.get("CorrelationData")},
+        )
+
+        async def send(value: object, content_type: str | None = None) -> None:
+            draft = draft_of("event", topic, value, {"content_type": content_type})
+            await self._parts.publish(replace(draft, extras=extras), math.inf)
+
+        try:
+            if isinstance(outcome, Exception):
+                raise outcome
+            if topic:
+                await send(outcome)
+        except Exception as error:
+            if not topic:
+                raise
+            await send({"title": type(error).__name__, "detail": str(error)}, PROBLEM)
