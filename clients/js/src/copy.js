@@ -44,6 +44,7 @@ export class Copy extends Emitter {
   #answered = 0
   /** The revision of the last request's SUBACK. Markers before it belong to resets. */
   #awaitedRevision = Infinity
+  #isRefreshing = false
 
   /**
    * @param {Link} link
@@ -63,6 +64,13 @@ export class Copy extends Emitter {
     this.error ??= this.#link.error
     this.emit('step', [])
     queueMicrotask(() => this.#request())
+  }
+
+  /** Makes the next `sync` replace all records, even the unchanged ones. */
+  refresh() {
+    if (this.#isRefreshing) return
+    this.#isRefreshing = true
+    this.#identifier = 0
   }
 
   /** @param {Error} error */
@@ -113,7 +121,7 @@ export class Copy extends Emitter {
     const userProperties = { [`${session.prefix}marker`]: 'on' }
     if (isNew) {
       const { position } = this
-      const resumes = position?.cluster === session.cluster && !position.isNarrowed
+      const resumes = position?.cluster === session.cluster && !position.isNarrowed && !this.#isRefreshing
       if (resumes) userProperties[`${session.prefix}since`] = String(position.since)
       this.#identifier = lastIdentifier = (lastIdentifier % IDENTIFIER_MAX) + 1
       this.#load = { updates: [], isFull: !resumes, isNarrowed: false }
@@ -171,6 +179,11 @@ export class Copy extends Emitter {
     this.#load = undefined
     this.isCurrent = true
     if (revision >= this.#awaitedRevision) this.#answered = this.#sent
+    if (this.#isRefreshing) {
+      for (const [topic, record] of updates)
+        if (record && isSame(this.records.get(topic), record)) this.records.set(topic, record)
+    }
+    this.#isRefreshing = false
     this.#apply(updates, revision, revision)
     this.#request()
   }

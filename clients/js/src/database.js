@@ -256,6 +256,9 @@ export class Database extends Emitter {
     checkOptions(options, EVENT_OPTIONS)
     return this.queue.inTurn([topic], options, async () => {
       for (let round = 1; ; round++) {
+        // A store omits some properties, and the clock may have been set since an expiry was computed.
+        const open = this.#copies.get(topic)
+        if (this.#store || open?.records.get(topic)?.expiresAt) open?.refresh()
         const record = await this.get(topic, { timeout: options.timeout, signal: options.signal })
         const [draft, revision] = [await change(record), record?.revision ?? 0]
         try {

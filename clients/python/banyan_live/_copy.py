@@ -66,10 +66,16 @@ class Copy:
         # Each load has another, so that the rest of an abandoned one is ignored. 0 without a subscription.
         self._identifier = 0
         self._load: Load | None = None
+        self._is_refreshing = False
         # Numbers of requests for a marker: the last one that is needed, that was sent, and that was answered.
         self._needed = self._sent = self._answered = 0
         # The revision of the last request's SUBACK. Markers before it belong to resets.
         self._awaited_revision = math.inf
+
+    def refresh(self) -> None:
+        """Makes the next `sync` replace all records, even the unchanged ones."""
+        if not self._is_refreshing:
+            self._is_refreshing, self._identifier = True, 0
 
     def restart(self, error: BanyanError | None = None) -> None:
         """Abandons the subscription. Without `error`, it makes a new one as soon as possible."""
@@ -121,7 +127,7 @@ class Copy:
         if is_new:
             self._identifier = next(_identifiers) % IDENTIFIER_MAX + 1
             self._load = Load(is_full=True)
-            if position and position.cluster == session.cluster and not position.is_narrowed:
+            if position and position.cluster == session.cluster and not (position.is_narrowed or self._is_refreshing):
                 pairs.append((f"{session.prefix}since", str(position.since)))
                 self._load.is_full = False
         self._sent += 1
@@ -183,6 +189,11 @@ class Copy:
         self._load, self.is_current = None, True
         if revision >= self._awaited_revision:
             self._answered = self._sent
+        if self._is_refreshing:
+            self._is_refreshing = False
+            self.records |= {
+                topic: new for topic, new in updates.items() if new and is_same(self.records.get(topic), new)
+            }
         self._apply(updates, revision, revision)
         self._request()
 

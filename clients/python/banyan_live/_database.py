@@ -326,6 +326,10 @@ class Database:
         pause, timeout = 0.002, options.get("timeout") or self._link.timeout
         async with self.queue.turn([topic], timeout):
             while True:
+                # A store omits some properties, and the clock may have been set since an expiry was computed.
+                copy = self._copies.get(topic)
+                if copy and (self._store or any(known.expires_at for known in copy.records.values())):
+                    copy.refresh()
                 record = await self.get(topic, timeout=timeout)
                 former, revision = Former(record), record.revision if record else 0
                 value = change(former.value)

@@ -2,8 +2,9 @@
 
 import json
 import re
+import time
 from dataclasses import dataclass, field
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from typing import Any, Generic, Literal, NoReturn, TypeVar
 
 from ._connection import Received
@@ -169,7 +170,9 @@ def record_of(message: Received, annotations: dict[str, str]) -> TopicRecord[Any
         properties=properties_of([pair for pair in message.pairs if not RESERVED.fullmatch(pair[0])]),
         revision=int(annotations["revision"]),
         timestamp=datetime.fromtimestamp(float(annotations["timestamp"]), UTC),
-        expires_at=None if message.expires_in is None else datetime.now(UTC) + timedelta(seconds=message.expires_in),
+        expires_at=None
+        if message.expires_in is None
+        else datetime.fromtimestamp(time.time() + message.expires_in, UTC),
         publisher=annotations.get("publisher"),
         extras=_extras_of(message) if message.extras or len(annotations) < len(message.pairs) else None,
     )

@@ -124,6 +124,8 @@ class Service:
     async def _close(self) -> None:
         if self._tasks and (await asyncio.wait(self._tasks, timeout=self._link.timeout))[1]:
             self._parts.report(Refused(f"{self._filter}: closed while handlers were running"))
+            for task in self._tasks:
+                task.cancel()
         await self._link.close()
         self._parts.closed(self)
 
