@@ -6,7 +6,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { eventually, range, step } from '../support/check.mjs'
 import { directory, freePort, launch } from '../support/sandbox.mjs'
 import { KINDS, root, startClient } from './support/clients.mjs'
-import { asAdmin, enforce, PASSWORD, setRules, startNodes } from './support/nodes.mjs'
+import { asAdmin, enforce, PASSWORD, retainedAt, setRules, startNodes, stockClient } from './support/nodes.mjs'
 
 const STEP_MS = 60_000
 
@@ -46,6 +46,14 @@ function stepsAround({ kind: username, relay, urls, attempt }, name) {
     finish: () => started,
     write: (topic, json, fields) =>
       admin('POST', 'publish', { topic, retain: true, ...(json === null ? { payload: '' } : { json }), ...fields }),
+    writeText: (topic, payload) => admin('POST', 'publish', { topic, payload, retain: true }),
+    text: async (topic) => String((await retainedAt(relay.nodes[0], topic)).payload),
+    hoursLeft: async (topic) => Math.floor((await retainedAt(relay.nodes[0], topic)).properties.messageExpiryInterval / 3600),
+    takeOver: async () =>
+      void (
+        await stockClient(relay.nodes[0], { username, clientId: name, clean: false, properties: { sessionExpiryInterval: 60 } })
+      ).end(true),
+    inOtherTab: (topic, value) => attempt('queueApart', topic, value, urls, { username, store: name }),
     transact: (...puts) => admin('POST', 'transactions', { then: puts.map(([topic, json]) => ({ put: { topic, json } })) }),
     async fill(topic, count) {
       const messages = range(count).map((json) => ({ topic, json, retain: true }))
@@ -102,6 +110,7 @@ async function playAll(kind) {
       process.exitCode = 1
     })
     await client.call('close')
+    await client.call('setClock', 0)
   }
 }
 

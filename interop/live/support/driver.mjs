@@ -58,7 +58,7 @@ const steps = {
   state: () => db.state,
   refusals: () => refusals,
   reports: (event) => reports[event].splice(0),
-  listen: (event) => void db.on(event, () => {}),
+  listen: (event) => db.on(event, () => {}) && reports.warning.pop(),
   setClock: (seconds) => void (Date.now = () => realNow() + seconds * 1000),
   returning: (call, topic, value) => db[call](topic, () => value),
   setting: (call, topic, members) => db[call](topic, (value) => (members ? { ...value, ...members } : value)),
@@ -75,6 +75,12 @@ const steps = {
     }
     followed.set(name, { source: db.serve(filter, handle, options) })
     return sourceOf(name).ready
+  },
+  async queueApart(topic, value, urls, options) {
+    const other = library.connect(urls, options)
+    other.on('warning', () => {})
+    await other.queue.put(topic, value)
+    await other.close()
   },
   handled: () => handled,
   release: () => release(),

@@ -7,7 +7,6 @@ import json
 import re
 import sys
 import time
-
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime
 from operator import attrgetter
@@ -62,8 +61,11 @@ class Steps:
         self.reported[event].clear()
         return details
 
-    def listen(self, event: Any) -> None:
-        self.db.on(event, print)
+    def listen(self, event: Any) -> object:
+        try:
+            return self.db.on(event, print)
+        except banyan_live.Refused as error:
+            return str(error)
 
     def set_clock(self, seconds: int) -> None:
         time.time = lambda: REAL_TIME() + seconds
@@ -100,6 +102,12 @@ class Steps:
         self.release = released.set
         self.services[name] = self.db.serve(filter, handle, **options)
         return self.services[name].ready
+
+    async def queue_apart(self, topic: str, value: object, urls: list[str], options: Any) -> None:
+        other = banyan_live.connect(*urls, **options)
+        other.on("warning", lambda _: None)
+        await other.queue.put(topic, value)
+        await other.close()
 
     def stop(self, name: str) -> object:
         return self.services[name].close()

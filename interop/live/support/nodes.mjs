@@ -1,6 +1,9 @@
 // Clusters for the libraries.
 
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+
+import mqtt from 'mqtt'
 
 import { startCluster, untilUpgraded } from '../../support/cluster.mjs'
 
@@ -19,6 +22,26 @@ export async function asAdmin({ url }, method, path, body) {
   const text = await response.text()
   assert(response.ok, text)
   return JSON.parse(text)
+}
+
+/** MQTT.js, without the libraries. */
+export const stockClient = ({ ports }, options) =>
+  mqtt.connectAsync(`mqtt://127.0.0.1:${ports.mqtt}`, {
+    protocolVersion: 5,
+    reconnectPeriod: 0,
+    username: 'admin',
+    password: PASSWORD,
+    ...options,
+  })
+
+/** The packet of the topic's value. */
+export async function retainedAt(node, topic) {
+  // A read over HTTP waits until the node has all acknowledged writes.
+  await asAdmin(node, 'GET', 'topics?limit=1')
+  const client = await stockClient(node)
+  const [, , packet] = await once(client.subscribe(topic), 'message')
+  await client.endAsync()
+  return packet
 }
 
 /** Creates or changes a user with a role of its own. */

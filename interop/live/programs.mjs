@@ -1,0 +1,141 @@
+// The libraries where programs run: on full disks, with short tokens, beside stock clients, and in crowded or forked processes.
+
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { readFileSync, statSync, writeFileSync } from 'node:fs'
+
+import { connect } from '../../clients/js/src/index.js'
+import { becomes, eventually, range, step, ticks } from '../support/check.mjs'
+import { directory, freePort, launch, logTo, run } from '../support/sandbox.mjs'
+import { KINDS, python, startClient } from './support/clients.mjs'
+import { asAdmin, enforce, PASSWORD, startNodes, stockClient } from './support/nodes.mjs'
+
+const [node] = await startNodes('programs', 1)
+await enforce(node)
+const [address, login] = [`127.0.0.1:${node.ports.mqtt}`, { username: 'admin', password: PASSWORD }]
+const clients = await Promise.all(KINDS.map((kind) => startClient(kind, [node])))
+const inAll = (action) => Promise.all(clients.map(action))
+const db = connect(address, login)
+const inPython = (options = '') => `from banyan_live.blocking import connect
+db = connect("${address}", username="admin", password="${PASSWORD}", ${options})`
+
+async function check(title, action) {
+  if (title.includes(process.env.ONLY ?? '')) await step(title, action)
+}
+
+await check('a queued write outlasts full disks', async () => {
+  await node.kill()
+  node.flags = ['--disk-free-min-bytes=1024 GiB', '--disk-free-min-percent=100']
+  await node.start()
+  await inAll(async ({ kind, call, attempt, urls }) => {
+    await call('connect', urls, login)
+    await becomes(async () => (await attempt('put', 'probe', 1)).error, 'Refused')
+    await call('queue.put', `full/${kind}`, 1)
+    await eventually(async () => assert.match(String(await call('reports', 'warning')), /wait for room/), 20)
+  })
+  await node.kill()
+  node.flags = []
+  await node.start()
+  await inAll(async ({ kind, call }) => {
+    await call('queue.flushed')
+    assert.equal((await call('get', `full/${kind}`)).value, 1)
+    await call('close')
+  })
+})
+
+await check('no event is missed over three expiries of a token', async () => {
+  const create = (expires_s) => asAdmin(node, 'POST', 'security/me/token', { expires_s })
+  const tokens = (await Promise.all([6, 9, 12, 3600].map(create))).map(({ token }) => token)
+  await inAll(async ({ call, urls }) => {
+    await call('connect', urls, { password: { $inTurn: tokens } })
+    await call('events', 'e', 'ticks')
+    await call('ready', 'e')
+  })
+  let [count, hasExpired] = [0, false]
+  const witness = await stockClient(node, { username: '', password: tokens[2] })
+  witness.on('close', () => (hasExpired = true))
+  for await (const tick of ticks(3000, 20)) {
+    await db.publish('ticks', tick)
+    count++
+    if (hasExpired) break
+  }
+  assert(hasExpired)
+  await inAll(async ({ call }) => {
+    await call('ready', 'e')
+    assert.deepEqual(
+      await call('read', 'e'),
+      range(count).map((tick) => ['ticks', tick]),
+    )
+    assert.deepEqual(await call('reports', 'disconnect'), [])
+    await call('close')
+  })
+  return `${count} events`
+})
+
+await check('stock clients ask and answer', async () => {
+  const stock = await stockClient(node)
+  stock.on('message', (_, payload, { properties: { responseTopic, correlationData } }) => {
+    stock.publish(responseTopic, `${payload}!`, { properties: { correlationData } })
+  })
+  await stock.subscribeAsync('stock')
+  await inAll(async ({ kind, call, urls }) => {
+    await call('connect', urls, login)
+    assert.equal((await call('request', 'stock', kind)).value, `${kind}!`)
+    await call('serve', 's', kind, { group: 'all' })
+    const request = `-h 127.0.0.1 -p ${node.ports.mqtt} -u admin -t ${kind} -e to/${kind} -m [1] -D publish correlation-data 42 -F %D:%p`
+    assert.equal(await run('mosquitto_rr', [...request.split(' '), '-P', PASSWORD]), '42:[1]\n')
+    await call('close')
+  })
+})
+
+await check('Python connects with 1,100 open files', async () => {
+  const program = `import os, resource
+resource.setrlimit(resource.RLIMIT_NOFILE, (2048, 2048))
+files = [open(os.devnull) for _ in range(1100)]
+${inPython()}
+print(db.put("files", 1).applied)`
+  assert.equal(await run(python[0], [...python.slice(1), '-c', program]), 'True\n')
+})
+
+await check('the workers of gunicorn --preload have current copies, and send queued writes', async () => {
+  const program = `import os
+${inPython('store="web.db", client_id="web"')}
+copy = db.live("setting")
+def app(request, respond):
+    db.queue.put(f"visits{request['PATH_INFO']}", 1)
+    respond("200 OK", [])
+    return [f"[{os.getpid()}, {copy['setting'].value}]".encode()]`
+  writeFileSync(`${directory}/web.py`, program)
+  await db.put('setting', 0)
+  const host = `127.0.0.1:${await freePort()}`
+  const server = launch(
+    python[0],
+    [...python.slice(1), '-m', 'gunicorn', '--preload', '-w2', `-b${host}`, 'web:app'],
+    logTo('web'),
+  )
+  let visits = 0
+  const byWorker = new Map()
+  async function visit() {
+    byWorker.set(...(await (await fetch(`http://${host}/${crypto.randomUUID()}`)).json()))
+    visits++
+  }
+  await eventually(visit)
+  await db.put('setting', 1)
+  await becomes(() => Promise.all(range(4).map(visit)).then(() => [...byWorker.values()]), [1, 1], 30)
+  await becomes(async () => (await db.list('visits/#')).length, visits)
+  server.kill()
+  await once(server, 'exit')
+  assert.doesNotMatch(readFileSync(`${directory}/web.log`, 'utf8'), /Traceback/)
+})
+
+if (parseInt(process.versions.node) < 22) console.log('--  the locks of a store: not run, because a store needs Node.js 22')
+else {
+  await check('a second connection leaves the locks of a store', async () => {
+    const store = `${directory}/locks.db`
+    for (const index of range(2)) await connect(address, { ...login, store }).queue.put('locks', index)
+    // The last user of a file removes its log. It recognises other users by their locks.
+    await run('python3', ['-c', 'import sqlite3; db = sqlite3.connect("locks.db"); db.execute("PRAGMA table_list"); db.close()'])
+    assert(statSync(`${store}-wal`).size)
+  })
+}
+process.exit()
