@@ -1,0 +1,132 @@
+// `useLive` opens and closes its copy, in Chromium and with the development build of React.
+
+import assert from 'node:assert/strict'
+
+import { build } from 'esbuild'
+
+import { becomes, step } from '../support/check.mjs'
+import { call } from '../support/http.mjs'
+import { directory, run } from '../support/sandbox.mjs'
+import { newPage, root, serve } from './support/clients.mjs'
+import { startNodes } from './support/nodes.mjs'
+
+const [node] = await startNodes('react', 1)
+const put = (topic, value) => call('PUT', `${node.url}/v1/topics/${topic}`, value)
+
+const APP = `import { StrictMode } from 'react'
+  import { z } from 'zod'
+  import { useLive, useLiveState, useTopic, useTopics } from '${root}clients/js/src/react.js'
+
+  const renders = []
+  function Values({ db, filter }) {
+    const live = useLive(db, filter, { schema: z.number().transform((number) => 10 * number) })
+    const text = useLiveState(live) + ' [' + useTopics(live).map(({ topic }) => topic) + '] ' + useTopic(live, 'a/1')?.value
+    renders.push(text)
+    return <p>{text}</p>
+  }
+  const app = (db, filters) => (
+    <StrictMode>{filters.map((filter, index) => <Values key={index} db={db} filter={filter} />)}</StrictMode>
+  )`
+
+const SERVER = `${APP}
+  import { renderToString } from 'react-dom/server'
+
+  process.stdout.write(renderToString(app({ live() { throw new Error('the server has opened a copy') } }, ['a/+'])))`
+
+const BROWSER = `${APP}
+  import { flushSync } from 'react-dom'
+  import { createRoot, hydrateRoot } from 'react-dom/client'
+  import { connect } from '${root}clients/js/src/index.js'
+
+  const copies = []
+  function open() {
+    const db = connect('ws://127.0.0.1:${node.ports.http}/mqtt')
+    return { live: (...parameters) => (copies.push(db.live(...parameters)), copies.at(-1)) }
+  }
+  let db = open()
+  const main = document.querySelector('main')
+  const served = main.firstChild
+  const root = served ? hydrateRoot(main, app(db, ['a/+'])) : createRoot(main)
+  globalThis.app = {
+    render: (filters) => ((renders.length = 0), flushSync(() => root.render(app(db, filters)))),
+    replaceDatabase: () => void (db = open()),
+    unmount: () => root.unmount(),
+    renders: () => renders,
+    states: () => copies.map(({ state }) => state),
+    keptServedElement: () => served.isConnected,
+  }`
+
+const bundle = (contents, options) =>
+  build({
+    stdin: { contents, loader: 'jsx', resolveDir: `${root}interop` },
+    // The library would find a second React in the root of the repository.
+    alias: { react: `${root}interop/node_modules/react` },
+    bundle: true,
+    jsx: 'automatic',
+    ...options,
+  })
+
+await bundle(SERVER, { platform: 'node', outfile: `${directory}/server.cjs` })
+const html = await run('node', ['server.cjs'])
+const { outputFiles } = await bundle(BROWSER, { format: 'esm', write: false })
+const origin = await serve((path) =>
+  path === '/app.js' ? outputFiles[0].text : `<main>${path === '/served' ? html : ''}</main><script type="module" src="app.js"></script>`,
+)
+const page = await newPage()
+page.on('console', (message) => assert(!['error', 'warning'].includes(message.type()), message.text()))
+const app = (name, parameter) => page.evaluate(([name, parameter]) => globalThis.app[name](parameter), [name, parameter])
+const shows = (...texts) => becomes(() => page.locator('p').allTextContents(), texts)
+const hasOpen = async (count) => assert.equal((await app('states')).filter((state) => state !== 'closed').length, count)
+
+await put('a/1', 1)
+await put('b/1', 1)
+await page.goto(origin)
+
+await step('StrictMode closes the first copy, and the second follows changes', async () => {
+  await app('render', ['a/+'])
+  await shows('live [a/1] 10')
+  assert.deepEqual(await app('states'), ['closed', 'live'])
+  await put('a/1', 2)
+  await shows('live [a/1] 20')
+})
+await step('a render with new options keeps the copy', async () => {
+  await app('render', ['a/+'])
+  assert.deepEqual(await app('states'), ['closed', 'live'])
+})
+await step('a new filter replaces the copy, and no render shows the old one', async () => {
+  await app('render', ['b/+'])
+  await shows('live [b/1] undefined')
+  assert.doesNotMatch(String(await app('renders')), /a\/1|closed/)
+  await hasOpen(1)
+})
+await step('a new database replaces the copy', async () => {
+  await app('replaceDatabase')
+  await app('render', ['b/+'])
+  await becomes(() => app('states'), ['closed', 'closed', 'closed', 'live'])
+})
+await step('no filter closes the copy, and the former filter opens a new one', async () => {
+  await app('render', [undefined])
+  await shows('loading [] undefined')
+  await hasOpen(0)
+  await app('render', ['b/+'])
+  await shows('live [b/1] undefined')
+  assert.doesNotMatch(String(await app('renders')), /closed/)
+})
+await step('an unmount closes only the copy of its component', async () => {
+  await app('render', ['a/+', 'a/+'])
+  await shows('live [a/1] 20', 'live [a/1] 20')
+  await app('render', ['a/+'])
+  await hasOpen(1)
+  await put('a/1', 3)
+  await shows('live [a/1] 30')
+  await app('unmount')
+  await hasOpen(0)
+})
+await step('a server opens no copy, and hydration keeps its HTML', async () => {
+  assert.equal(html, '<p>loading [] undefined</p>')
+  await page.goto(`${origin}/served`)
+  await shows('live [a/1] 30')
+  assert(await app('keptServedElement'))
+  await hasOpen(1)
+})
+process.exit()
