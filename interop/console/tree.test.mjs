@@ -13,6 +13,13 @@ const open = (route) => openPage(`${node.url}/console/#/${route}`)
 const active = (page) => page.locator('.active [title]').getAttribute('title')
 afterEach(closePages)
 
+test('an empty tree points to Watch', async () => {
+  const page = await open('topics')
+  await see(page, 'Only retained messages are stored')
+  await page.getByRole('main').getByRole('link', { name: 'Watch' }).click()
+  await page.waitForURL(/#\/watch$/)
+})
+
 test('branches appear and disappear', async () => {
   const page = await open('topics')
   await see(page, 'No topics yet')

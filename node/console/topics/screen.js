@@ -228,5 +228,10 @@ function firstSteps() {
     'Paste one of these lines into a terminal. The topic appears here within seconds.',
     code(`mosquitto_pub ${mqtt} -q 1 -r -t home/kitchen -m 21.5`),
     code(`${curl} -X PUT ${link.base}v1/topics/home/hall -d 19.0`),
+    [
+      'Only retained messages are stored. If your devices publish without retain, open ',
+      h('a', { href: href('watch') }, 'Watch'),
+      '.',
+    ],
   )
 }
