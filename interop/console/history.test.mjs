@@ -83,6 +83,31 @@ test('values have a chart and differences, and an earlier one returns', async ()
   assert.deepEqual(await payloads('room/#'), [value(0)])
 })
 
+test('the legend of a chart describes the whole period', async () => {
+  await keep('freezer')
+  const start = Math.floor(Date.now() / 1000) - 3000
+  for (const [after, payload] of [
+    [0, '-25'],
+    [0.1, '5'],
+    [2000, '-22'],
+    [2000.1, '-18'],
+  ])
+    await write(node, [{ topic: 'freezer/1', payload, timestamp: start + after }])
+  const page = await open('history/freezer/1')
+  await see(page, 'Maximum')
+  assert.deepEqual(await page.locator('.legend > span').allTextContents(), ['Mean:-15', 'Maximum:5', 'Minimum:-25'])
+})
+
+test('the preview of a revert marks a cut value', async () => {
+  await keep('note')
+  await set('note/1', 'short')
+  await set('note/1', `x${'ü'.repeat(200)}`)
+  const page = await open('history/note/1')
+  await press(rowWith(page, 'short'), 'Revert to…')
+  await becomes(() => column(page, 'Afterwards'), ['short'])
+  assert.match((await column(page, 'Now'))[0], /^xü+…$/)
+})
+
 test('the changes of a branch that was busy long ago are listed without a gap', async () => {
   await keep('busy')
   await write(node, [...numbered('busy', 2500), ...numbered('elsewhere', 2500)])

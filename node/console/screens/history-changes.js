@@ -156,7 +156,8 @@ export async function previewRevert(verb, request) {
   const effect = h('p', '', summary(plan, ['Restores', 'Deletes', 'Keeps', 'Omits']))
   if (!topics.length) return inform(`Nothing to ${verb.toLowerCase()}`, effect)
   const unlisted = plan.written + plan.deleted - topics.length
-  const remark = 'Subscribers receive these changes. A topic that changes after this preview is kept.'
+  const remark =
+    'Subscribers receive these changes. A topic that changes after this preview is kept, as is presence that the cluster writes.'
   const changes = table(topics, [
     ['Topic', ({ topic }) => topic, 'mono'],
     ['Now', ({ now }) => now ?? badge('plain', 'absent'), 'mono'],

@@ -127,8 +127,8 @@ async function chartOf(past, path, end, period_s) {
     steps.push(...(page.steps ?? []))
   }
 
-  /** @type {(name: string, value: (step: Api['PastStep']) => number) => import('../ui/chart.js').Series} */
-  function series(name, value) {
+  /** @type {(name: string, value: (step: Api['PastStep']) => number, summary: number) => import('../ui/chart.js').Series} */
+  function series(name, value, summary) {
     /** @type {[number, number][]} */
     const points = []
     for (const [index, step] of steps.entries()) {
@@ -137,13 +137,15 @@ async function chartOf(past, path, end, period_s) {
       points.push([Math.max(step.at, from), value(step)])
       if (following > next) points.push([Math.max(next, from), step.last], [Math.max(following, from), step.last])
     }
-    return { name, points }
+    return { name, points, summary }
   }
-  const lines = [series('Mean', ({ sum, count }) => sum / count)]
+  /** @param {'sum' | 'count'} name */
+  const total = (name) => steps.reduce((sum, step) => sum + step[name], 0)
+  const lines = [series('Mean', ({ sum, count }) => sum / count, total('sum') / total('count'))]
   if (steps.some(({ min, max }) => min < max))
     lines.push(
-      series('Maximum', ({ max }) => max),
-      series('Minimum', ({ min }) => min),
+      series('Maximum', ({ max }) => max, Math.max(...steps.map(({ max }) => max))),
+      series('Minimum', ({ min }) => min, Math.min(...steps.map(({ min }) => min))),
     )
   return chart(`${path} in steps of ${seconds(step_s)}`, lines)
 }

@@ -8,7 +8,11 @@ const STYLES = 5
 /** The age of the first point from which the axis shows dates. */
 const DATED_AFTER_US = 12 * 3600e6
 
-/** @typedef {{ name: string, points: [at: number, value: number | null][] }} Series */
+/**
+ * The legend shows `summary`, or else the last value.
+ *
+ * @typedef {{ name: string, points: [at: number, value: number | null][], summary?: number }} Series
+ */
 
 /** @type {(tag: string, attributes: import('./dom.js').Attributes, ...content: Content[]) => Element} */
 const svg = (tag, attributes, ...content) =>
@@ -67,9 +71,9 @@ export function chart(title, series, { unit = format.number, fromZero = false, g
     svg('path', { class: 'rules', d: 'M0,0h100M0,50h100M0,100h100' }),
     series.map((each, index) => svg('path', { class: `line-${index % STYLES}`, d: line(each.points) })),
   )
-  const legend = series.map(({ name, points }, index) => {
+  const legend = series.map(({ name, points, summary }, index) => {
     const sample = svg('svg', { 'aria-hidden': true }, svg('path', { class: `line-${index % STYLES}`, d: 'M1,4h14' }))
-    return h('span', '', sample, `${name}:`, h('b', '', unit(points.findLast(([at]) => at === last)?.[1])))
+    return h('span', '', sample, `${name}:`, h('b', '', unit(summary ?? points.findLast(([at]) => at === last)?.[1])))
   })
   const scale = h(
     'div',
