@@ -7,6 +7,7 @@ import { becomes, eventually, range } from '../support/check.mjs'
 import { call } from '../support/http.mjs'
 import { before, closePages, dialog, download, enter, go, openPage, press, row, see } from './support/browser.mjs'
 import { numbered, startNodes, stored, write } from './support/data.mjs'
+import { randomEdits } from './support/edits.mjs'
 
 const [node] = await startNodes()
 const open = (route) => openPage(`${node.url}/console/#/${route}`)
@@ -48,6 +49,160 @@ test('an edit keeps properties, QoS, expiry and line ends', async () => {
     assert(Math.abs(edited.expires_at - former.expires_at) < 10e6)
     assert.deepEqual(edited, { ...former, ...PROPERTIES, payload: 'a\r\nc', expires_at: edited.expires_at })
   }
+})
+
+async function save(page, button = 'Save') {
+  await press(dialog(page), button)
+  await dialog(page).waitFor({ state: 'detached' })
+}
+
+const SEED = Number(process.env.SEED ?? 1)
+
+test(`the editor returns every byte that was not edited, with SEED=${SEED}`, async () => {
+  const page = await open('topics/random')
+  const field = dialog(page).getByLabel('Payload')
+  const read = async () => {
+    const [{ payload, payload_base64, ...rest }] = await stored(node, 'random')
+    return { ...rest, base64: payload_base64 ?? Buffer.from(payload).toString('base64') }
+  }
+  for (const { bytes, content_type, changes, edited } of randomEdits(SEED, Number(process.env.ROUNDS ?? 20))) {
+    await write(node, [
+      { topic: 'random', ...PROPERTIES, payload_format: 0, content_type, payload_base64: bytes.toString('base64') },
+    ])
+    const former = await read()
+    for (const [replacements, expected] of [
+      [[], bytes],
+      [changes, edited],
+    ]) {
+      await press(page, 'Edit')
+      for (const [old, text] of replacements) {
+        await field.evaluate(
+          (area, old) => area.setSelectionRange(area.value.indexOf(old), area.value.indexOf(old) + old.length),
+          old,
+        )
+        await page.keyboard.insertText(text)
+      }
+      await field.press('Control+Enter')
+      await page.waitForFunction(() => !document.querySelector('dialog') || document.querySelector('dialog [role=alert]'))
+      if (replacements.length && (await dialog(page).count())) await save(page, 'Save anyway')
+      assert.equal(await dialog(page).count(), 0)
+      assert.deepEqual(await read(), { ...former, base64: expected.toString('base64') })
+    }
+  }
+})
+
+test('mixed line ends stay with their lines, or the edit is refused', async () => {
+  const long = (line) => range(2100).reduce((text, index) => text + line(index) + ['\r\n', '\n', '\r'][index % 3], '')
+  const [distinct, repeated] = [long(String), long((index) => index % 2)]
+  for (const [payload, edited, isRefused] of [
+    ['a\r\nb\nc\rd\ne', 'new\r\na\r\nc\rd\ne\r\nlast'],
+    ['a\r\nbc\nd\re\rf\n', 'a\r\nb\r\nc\nd\ref\n'],
+    [`${distinct}a`, `new\r\n${distinct}b`],
+    [`a${repeated}a`, `b${repeated}b`],
+    [`${repeated}a`, `new\r\n${repeated}b`, true],
+  ]) {
+    await write(node, [{ topic: 'mixed', payload }])
+    const page = await open('topics/mixed')
+    await press(page, 'Edit')
+    // Typing thousands of lines is slow.
+    await page.locator('[name=_payload]').evaluate((area, text) => (area.value = text), edited)
+    await press(page, 'Save')
+    await see(page, isRefused ? 'in one place at a time' : 'Saved mixed')
+    assert.deepEqual(await payloads('mixed'), [isRefused ? payload : edited])
+    await page.close()
+  }
+})
+
+test('an edit of one user property leaves the others', async () => {
+  const others = [
+    ['a=b', 'c'],
+    ['a', 'b=c'],
+    ['', ''],
+    ['timestamp', '2026-01-01T00:00:00Z'],
+    ['timestamp', '31.12.2026'],
+  ]
+  await write(node, [{ topic: 'labelled', payload: 'a', user_properties: [...others, ['note', 'x=1\r\ny=old']] }])
+  const page = await startEdit('labelled', 'a')
+  await page.getByText('Expiry, QoS and properties').click()
+  const field = dialog(page).getByLabel('User properties')
+  await field.fill((await field.inputValue()).replace('old', 'new'))
+  await save(page)
+  assert.deepEqual((await stored(node, 'labelled'))[0].user_properties, [...others, ['note', 'x=1\r\ny=new']])
+})
+
+for (const [state, offset] of [
+  ['ahead', 86_400_000],
+  ['behind', -86_400_000],
+]) {
+  test(`edit and undo keep the expiry while the browser's clock is ${state}`, async () => {
+    const topic = `${state}/lease`
+    await write(node, [{ topic, payload: 'a', expiry_s: 3600 }])
+    const [former] = await stored(node, topic)
+    const page = await startEdit(topic, 'b')
+    await page.clock.setSystemTime(Date.now() + offset)
+    await save(page)
+
+    await go(page, `topics/${state}`)
+    await see(page, 'This branch')
+    await write(node, [
+      { topic: `${state}/brief`, payload: 'a', expiry_s: 8 },
+      { topic: 'timer', payload: 'a', expiry_s: 8 },
+    ])
+    await press(page, 'Delete…')
+    await press(dialog(page), 'Delete')
+    await see(page, 'Deleted 2 topics')
+    await becomes(() => payloads('timer'), [])
+    await press(page, 'Undo')
+    await see(page, 'Restored 1 topic. Left 1 that expired meanwhile.')
+    const [restored] = await stored(node, topic)
+    assert.equal(restored.payload, 'b')
+    assert(Math.abs(restored.expires_at - former.expires_at) < 10e6)
+  })
+}
+
+test('a value that expires during its edit returns only by choice', async () => {
+  const page = await open('topics/fleeting')
+  await page.clock.setSystemTime(Date.now() - 86_400_000)
+  await see(page, 'Set value')
+  await write(node, [{ topic: 'fleeting', payload: 'a', expiry_s: 8 }])
+  await page.getByRole('button', { name: /^(Edit|Set value)$/ }).click()
+  assert.equal(await dialog(page).getByLabel('Payload').inputValue(), 'a')
+  await becomes(() => payloads('fleeting'), [])
+  await enter(dialog(page), { Payload: 'b' }, 'Save')
+  await see(dialog(page), 'Deleted or expired')
+  await save(page, 'Overwrite with yours')
+  assert.deepEqual(await payloads('fleeting'), ['b'])
+})
+
+test('broken JSON is saved only after a question', async () => {
+  const page = await open('topics/target')
+  for (const [payload, broken, content_type] of [
+    ['{"target":21}', '{"target":21,5}'],
+    ['21', '21,5'],
+    ['off', '{"target":21,5}'],
+    ['{"temp":NaN,"target":21}', '{"temp":NaN,"target":22}', 'application/json'],
+  ]) {
+    await write(node, [{ topic: 'target', payload, content_type }])
+    await press(page, 'Edit')
+    await enter(dialog(page), { Payload: broken }, 'Save')
+    await see(dialog(page), 'This is not JSON')
+    await dialog(page).getByLabel('Content type').press('Enter')
+    assert.deepEqual(await payloads('target'), [payload])
+    await save(page, 'Save anyway')
+    assert.deepEqual(await payloads('target'), [broken])
+  }
+
+  await press(page, 'Publish event')
+  await page.getByLabel('Retain').check()
+  await enter(dialog(page), { Payload: '[1,]' }, 'Publish')
+  await save(page, 'Publish anyway')
+  assert.deepEqual(await payloads('target'), ['[1,]'])
+
+  await press(page, 'Edit')
+  await enter(dialog(page), { Payload: '[2,]', 'Content type': 'application/json' }, 'Save')
+  await see(dialog(page), 'or change the content type')
+  await enter(dialog(page), { Payload: '[warn] plain text', 'Content type': '' })
+  await save(page)
 })
 
 for (const [choice, expected] of [

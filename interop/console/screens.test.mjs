@@ -69,6 +69,8 @@ test('topics', async () => {
   await go(page, `${PUMP}/config`)
   await see(page.getByRole('region'), 'target_flow')
   await press(page, 'Edit')
+  await enter(dialog(page), { Payload: '{"target_flow":200,5}', 'Content type': '' }, 'Save')
+  await inspect(page, 'edit-question', 'This is not JSON')
   await enter(dialog(page), { Payload: '{"target_flow":200}' })
   await write(nodes[0], [{ topic: 'sites/lisbon/pump-1/config', json: { target_flow: 140 } }])
   await press(page, 'Save')

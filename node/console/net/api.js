@@ -25,6 +25,9 @@ export class Problem extends Error {
 /** @type {(error: unknown, ...statuses: number[]) => boolean} */
 export const hasStatus = (error, ...statuses) => error instanceof Problem && statuses.includes(error.body.status ?? 0)
 
+/** @type {(detail?: string) => boolean} whether a write was refused because its expiry has passed, by the cluster's clock */
+export const isOfExpiry = (detail = '') => detail.includes('expires_at: this Unix time has passed')
+
 /** @type {(error: unknown) => string} */
 export const explain = (error) => (error instanceof Error ? error.message : String(error))
 

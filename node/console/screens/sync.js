@@ -2,6 +2,7 @@
 
 import { get, Problem, send } from '../net/api.js'
 import { link } from '../net/link.js'
+import { withLineEnds } from '../topics/payload.js'
 import { ask, confirm } from '../ui/dialog.js'
 import { h, render } from '../ui/dom.js'
 import { beside, checkbox, field, lines } from '../ui/form.js'
@@ -136,15 +137,16 @@ function conflictOf(conflict) {
 /** @param {Api['Conflict']} conflict */
 function merge(conflict) {
   const base = () => conflict.branches.find(({ state }) => state !== 'deleted') ?? conflict.branches[0]
+  const shown = base().payload ?? ''
   const versions = h('div', '', sideBySide(conflict.branches.map(versionOf)))
-  const fields = [versions, field('Merged value', 'payload', base().payload, { rows: 6, required: true, autofocus: true })]
+  const fields = [versions, field('Merged value', 'payload', shown, { rows: 6, required: true, autofocus: true })]
   /** @param {import('../ui/form.js').Values} values */
   async function action({ payload }) {
     if (parseJson(base().payload ?? '') instanceof Object && parseJson(payload) === undefined) {
       const detail = 'This is not JSON, unlike the document. Check its quotes, commas and brackets.'
       throw new Problem({ field: 'payload', detail })
     }
-    await resolve(conflict, { keep: base().rev, payload }, (present) => {
+    await resolve(conflict, { keep: base().rev, payload: withLineEnds(payload, shown) }, (present) => {
       conflict = present
       render(versions, sideBySide(conflict.branches.map(versionOf)))
       return 'Check the versions above, and save again.'

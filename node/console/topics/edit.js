@@ -1,6 +1,6 @@
 // The forms that write one message: edit a value, create a topic, publish.
 
-import { explain, getRecord, hasStatus, Problem, send } from '../net/api.js'
+import { explain, getRecord, hasStatus, isOfExpiry, Problem, send } from '../net/api.js'
 import { ask, STAY } from '../ui/dialog.js'
 import { h } from '../ui/dom.js'
 import { beside, checkbox, field, pairs, submit } from '../ui/form.js'
@@ -8,21 +8,37 @@ import * as format from '../ui/format.js'
 import { linesOf } from '../ui/message.js'
 import { sideBySide } from '../ui/versions.js'
 import { notify, WRITES } from '../ui/widgets.js'
+import { asShown, doubtAbout, payloadOf } from './payload.js'
 
 /** @import { Values } from '../ui/form.js' */
 /** @typedef {Api['Record'] | null} Stored */
 
 /** User properties that were instructions for one write. */
 const OF_ONE_WRITE = ['timestamp', 'write-id', 'if-revision', 'if-absent', 'if-present']
+const DECIMAL = /^-?\d+(\.\d+)?$/
 const OVERWRITE = 'Overwrite with yours'
 const KEEP = 'Keep this one'
 
-/** @type {(record: Stored) => boolean} */
-const hasExpired = (record) => (record?.expires_at ?? Infinity) < Date.now() * 1000
-
-/** @type {(record: Stored) => [string, string][]} */
+/** @type {(record: Stored) => [string, string][]} a `timestamp` that is not a number is an ordinary property */
 const lastingProperties = (record) =>
-  (record?.user_properties ?? []).filter(([name]) => !OF_ONE_WRITE.includes(name.replace(/^banyan-/, '')))
+  (record?.user_properties ?? []).filter(
+    ([name, value]) => !OF_ONE_WRITE.includes(name.replace(/^banyan-/, '')) || (name === 'timestamp' && !DECIMAL.test(value)),
+  )
+
+/** @type {(pair: [string, string]) => string} */
+const lineOf = (pair) => pair.join('=').replaceAll('\r', '‹U+000D›').replaceAll('\n', '‹U+000A›')
+
+/** @type {(text: string) => string} */
+const withBreaks = (text) => text.replaceAll('‹U+000D›', '\r').replaceAll('‹U+000A›', '\n')
+
+/** @type {(values: Values, shown: Stored) => [string, string][]} unchanged lines stay exact, also with `=` in a name */
+function propertiesOf(values, shown) {
+  const unused = lastingProperties(shown)
+  return pairs(values, 'user_properties').map(([name, value]) => {
+    const index = unused.findIndex((pair) => lineOf(pair) === `${name}=${value}`)
+    return index < 0 ? [withBreaks(name), withBreaks(value)] : unused.splice(index, 1)[0]
+  })
+}
 
 /**
  * The texts of the fields for `record`, with the line ends that a browser gives them.
@@ -30,13 +46,10 @@ const lastingProperties = (record) =>
  * @param {Stored} record
  */
 const textsOf = (record) => ({
-  payload: (record?.payload_base64 ?? record?.payload ?? '').replace(/\r\n?/g, '\n'),
+  payload: asShown(record?.payload_base64 ?? record?.payload ?? ''),
   content_type: (record?.content_type ?? '').replace(/[\r\n]/g, ''),
   response_topic: (record?.response_topic ?? '').replace(/[\r\n]/g, ''),
-  user_properties: lastingProperties(record)
-    .map((pair) => pair.join('='))
-    .join('\n')
-    .replace(/\r\n?/g, '\n'),
+  user_properties: lastingProperties(record).map(lineOf).join('\n'),
   qos: String(record?.qos ?? 1),
 })
 
@@ -64,21 +77,6 @@ function messageFields(record, hasFocus) {
   ]
 }
 
-/** @type {(values: Values, shown: Stored) => Pick<Api['Record'], 'payload' | 'payload_base64'>} */
-function payloadOf({ payload, encoding, content_type }, shown) {
-  if (encoding === 'base64') return { payload_base64: payload.replace(/\s/g, '') }
-  if (shown?.payload && payload === textsOf(shown).payload) return { payload: shown.payload }
-  try {
-    if (payload && /[/+]json\s*(;|$)/i.test(content_type)) JSON.parse(payload)
-  } catch (error) {
-    throw new Problem({
-      field: 'payload',
-      detail: `This is not JSON: ${explain(error)}. Correct it, or change the content type.`,
-    })
-  }
-  return { payload: shown?.payload?.includes('\r\n') ? payload.replaceAll('\n', '\r\n') : payload }
-}
-
 /**
  * The message of a form that began with the record `shown`. Properties that the user has not changed are exactly those of
  * `replaced`.
@@ -89,14 +87,14 @@ function messageOf(topic, values, shown, replaced) {
   const texts = textsOf(shown)
   /** @param {keyof typeof texts} name */
   const isKept = (name) => replaced !== null && values[name] === texts[name]
-  const expiresAt = values.expiry_s || hasExpired(replaced) ? undefined : replaced?.expires_at
+  const expiresAt = values.expiry_s ? undefined : replaced?.expires_at
   return {
     topic,
     ...payloadOf(values, shown),
     qos: isKept('qos') ? (replaced?.qos ?? undefined) : Number(values.qos),
     content_type: isKept('content_type') ? shown?.content_type : values.content_type || undefined,
     response_topic: isKept('response_topic') ? replaced?.response_topic : values.response_topic || undefined,
-    user_properties: isKept('user_properties') ? lastingProperties(replaced) : pairs(values, 'user_properties'),
+    user_properties: isKept('user_properties') ? lastingProperties(replaced) : propertiesOf(values, shown),
     correlation_data_base64: replaced?.correlation_data_base64,
     payload_format: values.encoding === 'text' || replaced?.payload_base64 ? replaced?.payload_format : undefined,
     expiry_s: Number(values.expiry_s) || undefined,
@@ -136,6 +134,7 @@ async function replace(put, replaced, isForced) {
     answer.results.forEach(requireApplied)
     return answer.succeeded
   } catch (error) {
+    if (isOfExpiry(explain(error))) return isForced && replace({ ...put, expires_at: undefined }, replaced, true)
     if (!hasStatus(error, 504)) throw error
     const present = await getRecord(put.topic, AbortSignal.timeout(5000)).catch(() => Promise.reject(error))
     if ((present?.revision ?? 0) === revision) {
@@ -156,20 +155,42 @@ function conflictOf(mine, present) {
     { ...theirs, action: submit(KEEP, { class: null }) },
     { title: 'Yours', text: linesOf(mine), action: submit(OVERWRITE, { ...WRITES, class: 'danger' }) },
   ])
+  return question('Not saved: the topic has changed meanwhile. Choose the version that stays.', versions)
+}
+
+/** @type {(text: string, choices: Content) => HTMLElement} */
+function question(text, choices) {
   // Enter in a field presses the first button of the form, which must not make the choice.
   const save = submit('Save', { ...WRITES, hidden: true })
-  return h(
-    'div',
-    'stack',
-    save,
-    h('p', { class: 'note warn', role: 'alert' }, 'Not saved: the topic has changed meanwhile. Choose the version that stays.'),
-    versions,
-  )
+  return h('div', 'stack', save, h('p', { class: 'note warn', role: 'alert' }, text), choices)
+}
+
+/**
+ * Returns a check that passes broken JSON only after the user has confirmed that very text, in `place`.
+ *
+ * @type {(place: HTMLElement, verb: string, shown: Stored) => (message: Api['MessageOperation'], pressed: string) => boolean}
+ */
+function jsonCheck(place, verb, shown) {
+  const anyway = `${verb} anyway`
+  /** @type {Api['MessageOperation']['payload']} */
+  let confirmed
+  return ({ payload }, pressed) => {
+    if (pressed === anyway) confirmed = payload
+    const doubt = payload !== confirmed && doubtAbout(payload, shown)
+    if (!doubt) return true
+    const choice = h('div', 'row', submit(anyway, { ...WRITES, class: 'danger' }))
+    const element = question(`This is not JSON: ${doubt}. Correct it, or ${anyway.toLowerCase()}.`, choice)
+    place.replaceChildren(element)
+    place.closest('form')?.addEventListener('input', () => element.remove(), { once: true })
+    element.scrollIntoView()
+    return false
+  }
 }
 
 /** @type {(title: string, fields: Content, shown: Stored, fixedTopic?: string) => void} */
 function askForValue(title, fields, shown, fixedTopic) {
   const conflict = h('div', 'contents')
+  const passes = jsonCheck(conflict, 'Save', shown)
   /** @type {(values: Values, pressed: string) => Promise<unknown>} */
   async function save(values, pressed) {
     if (pressed === KEEP) return
@@ -178,7 +199,8 @@ function askForValue(title, fields, shown, fixedTopic) {
     // A busy topic has changed again while the user was choosing.
     const replaced = pressed === OVERWRITE ? await getRecord(topic) : shown
     const put = messageOf(topic, values, shown, replaced ?? shown)
-    if (pressed === OVERWRITE ? await replace(put, replaced, true) : !hasExpired(shown) && (await replace(put, shown, false))) {
+    if (!passes(put, pressed)) return STAY
+    if (await replace(put, replaced, pressed === OVERWRITE)) {
       if (!fixedTopic) location.assign(format.href('topics', topic))
       return notify('good', `Saved ${topic}.`)
     }
@@ -213,15 +235,19 @@ export function create(parent) {
 
 /** @param {string} topic */
 export function publish(topic) {
+  const doubt = h('div', 'contents')
+  const passes = jsonCheck(doubt, 'Publish', null)
   const fields = [
     field('Topic', 'topic', topic, { class: 'mono', required: true }),
     messageFields(null, Boolean(topic)),
     checkbox('Retain: replace the value of the topic. Otherwise only subscribers get the message.', 'retain'),
+    doubt,
   ]
-  /** @param {Values} values */
-  async function action(values) {
+  /** @type {(values: Values, pressed: string) => Promise<unknown>} */
+  async function action(values, pressed) {
     if (values.retain) requirePayload(values)
     const body = { ...messageOf(values.topic, values, null, null), retain: Boolean(values.retain) }
+    if (!passes(body, pressed)) return STAY
     requireApplied(await send('post', '/v1/publish', {}, { body }))
     notify('good', `Published to ${values.topic}.`)
   }

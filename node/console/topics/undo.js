@@ -1,6 +1,6 @@
 // The result of a deletion, and restoring its topics from the copy.
 
-import { explain, hasStatus, send } from '../net/api.js'
+import { explain, hasStatus, isOfExpiry, send } from '../net/api.js'
 import { emit, on } from '../net/link.js'
 import { inform } from '../ui/dialog.js'
 import { byId, visible } from '../ui/dom.js'
@@ -69,11 +69,10 @@ async function restore({ copy, kept, untried }) {
   /** @type {string[]} */
   const refused = []
   for await (const part of copy.parts()) {
-    const deleted = part.filter(({ topic }) => !kept.has(topic) && !untried?.has(topic))
-    const records = deleted.filter(({ expires_at }) => !expires_at || expires_at > Date.now() * 1000)
-    expired += deleted.length - records.length
+    const records = part.filter(({ topic }) => !kept.has(topic) && !untried?.has(topic))
     for (const [index, result] of (await publishAbsent(records)).entries()) {
       if (result.status === 412) present++
+      else if (isOfExpiry(result.detail)) expired++
       else if (result.detail || result.superseded_by)
         refused.push(`${records[index].topic}: ${result.detail ?? 'Its deletion has a newer timestamp.'}`)
       else restored++
