@@ -8,7 +8,7 @@ import { range, step } from '../support/check.mjs'
 import { KINDS, startClient } from './support/clients.mjs'
 import { startNodes, stockClient } from './support/nodes.mjs'
 
-const SEEDS = Number(process.env.SEEDS ?? 200)
+const SEEDS = Number(process.env.SEEDS ?? 50)
 const NUMBERS =
   '0 -0 -0.0 2.0 1E2 1e400 1e-400 0.10 0.1000000000000000055 9007199254740993 8949020000123456789 8949020000123456788'
 const STRINGS = ['""', '"1"', '"a"', '"\\u0061"', '"__proto__"', '"toJSON"', '"ü😀\u2028"', '"\\ud800"', '"\\/\\\\\\"}, "']

@@ -88,6 +88,13 @@ await check('stock clients ask and answer', async () => {
   })
 })
 
+await check('JavaScript refuses text that was spread into an object', async () => {
+  await asAdmin(node, 'POST', 'publish', { topic: 'sensor', payload: '{"temp":NaN}', retain: true })
+  const change = (value) => ({ ...value, interval: 5 })
+  await assert.rejects(db.update('sensor', change), /not JSON/)
+  await assert.rejects(db.put('sensor', change((await db.get('sensor')).value)), /not JSON/)
+})
+
 await check('Python connects with 1,100 open files', async () => {
   const program = `import os, resource
 resource.setrlimit(resource.RLIMIT_NOFILE, (2048, 2048))
