@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use banyan_core::store::{Direction, Store, StoreSnapshot};
 use banyan_storage::disk::MemoryDisk;
@@ -39,6 +40,8 @@ impl SimNode {
     /// Replaces its data while it is down.
     pub fn load(&self, image: &Image) {
         self.wipe();
+        // The image is of a running node, so it has no mark of a removal. The other nodes must tell it again.
+        self.removals.store(0, Ordering::Relaxed);
         for (path, bytes) in &image.files {
             self.disk.memory().replace(path, Some(bytes.clone()));
         }
