@@ -48,9 +48,9 @@ async function check(kind) {
   await stock.subscribeAsync(kind, { nl: true })
   for (const seed of range(SEEDS)) {
     for (const { before, after, contentType, changes } of casesOf(seed)) {
-      // Python cannot tell a function that returns null from one that returns nothing.
-      if (kind === 'python' && String(before).trim() === 'null') continue
       for (const verb of [['setting', 'update'], ['setting', 'edit'], ...(changes ? [['patch']] : [])]) {
+        // In Python null is None, for which `update` deletes.
+        if (kind === 'python' && verb.includes('update') && String(before).trim() === 'null') continue
         const name = `seed ${seed}: ${verb} of ${contentType} ${JSON.stringify(String(before))}`
         await stock.publishAsync(kind, before, { qos: 1, retain: true, properties: contentType && { contentType } })
         const written = once(stock, 'message')
