@@ -25,7 +25,7 @@ pub struct Document<'a> {
     pub fields: Fields<'a>,
     /// The path `$`.
     pub payload: Value,
-    text: Box<str>,
+    text: &'a str,
     spelled: OnceLock<Option<Value>>,
 }
 
@@ -46,7 +46,7 @@ impl<'a> Document<'a> {
     ///
     /// # Errors
     /// The text is not JSON although it begins, after any whitespace, with `{` or `[`.
-    pub fn parse(fields: Fields<'a>, payload: &[u8]) -> Result<Option<Self>, InvalidJson> {
+    pub fn parse(fields: Fields<'a>, payload: &'a [u8]) -> Result<Option<Self>, InvalidJson> {
         let Ok(text) = str::from_utf8(payload) else {
             return Ok(None);
         };
@@ -57,7 +57,7 @@ impl<'a> Document<'a> {
             Err(_) => Value::String(text.to_owned()),
         };
         Ok(Some(Self {
-            text: text.into(),
+            text,
             ..Self::new(fields, payload)
         }))
     }
@@ -67,7 +67,7 @@ impl<'a> Document<'a> {
         Self {
             fields,
             payload,
-            text: Box::default(),
+            text: "",
             spelled: OnceLock::new(),
         }
     }
@@ -75,7 +75,7 @@ impl<'a> Document<'a> {
     /// The payload with the text of each number in its place. Only a comparison of long integers needs it.
     pub(crate) fn spelled(&self) -> Option<&Value> {
         self.spelled
-            .get_or_init(|| Value::parse(&quote_numbers(&self.text)).ok())
+            .get_or_init(|| Value::parse(&quote_numbers(self.text)).ok())
             .as_ref()
     }
 }

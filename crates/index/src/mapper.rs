@@ -89,10 +89,12 @@ impl Mapper {
         let (mut inputs, mut bytes) = (Vec::new(), 0);
         for (topic, record) in records {
             let metadata = record.metadata();
-            let parse = |payload: &[u8]| Document::parse(fields(topic, record, &metadata), payload);
+            let parse = |payload| Document::parse(fields(topic, record, &metadata), payload);
+            let json;
             let parsed = match &self.definition.database {
                 Some(database) => {
-                    couch_document(database, topic, record).map_or(Ok(None), |json| parse(json.as_bytes()))
+                    json = couch_document(database, topic, record);
+                    json.as_ref().map_or(Ok(None), |json| parse(json.as_bytes()))
                 }
                 None => parse(record.payload_bytes()),
             };

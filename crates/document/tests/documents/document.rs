@@ -10,7 +10,7 @@ const FIELDS: Fields = Fields {
     content_type: None,
 };
 
-fn document(payload: &str) -> Document<'static> {
+fn document(payload: &str) -> Document<'_> {
     Document::parse(FIELDS, payload.as_bytes()).unwrap().unwrap()
 }
 
