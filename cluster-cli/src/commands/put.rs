@@ -69,6 +69,7 @@ impl Put {
             ("Content-Type", self.content_type.clone()),
             ("Banyan-Expiry", self.expiry.map(|seconds| seconds.to_string())),
             ("Banyan-Timestamp", self.timestamp.clone()),
+            // Without it, a node could take the request for an import of version 0.2.
             (
                 "Banyan-Verbatim",
                 (!self.user_property.is_empty()).then(|| "false".to_owned()),

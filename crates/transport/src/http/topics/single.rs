@@ -209,9 +209,13 @@ async fn put(http: &Caller, topic: TopicName, request: &HeaderMap, body: Body) -
         } => applied(StatusCode::CREATED, revision),
         Outcome::Applied { revision, .. } | Outcome::Unchanged { revision } => applied(StatusCode::OK, revision),
         Outcome::Superseded { .. } if may_be_overwriting_import => {
-return Err(Failure::header("Banyan-User-Property", "the stored value is newer than this `timestamp`; to replace it, use `import --overwrite` of banyanctl 0.3 or later."));
-}
-Outcome::Superseded { winner } => {
+            return Err(Failure::header(
+                "Banyan-User-Property",
+                "the stored value is newer than this `timestamp`; to replace it, \
+                 use `import --overwrite` of banyanctl 0.3 or later.",
+            ));
+        }
+        Outcome::Superseded { winner } => {
             let answer = PutAnswer {
                 revision: None,
                 applied: false,
