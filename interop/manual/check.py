@@ -24,9 +24,9 @@ PROGRAMS = ("banyan", "banyanctl")
 
 PLAYGROUND = [("127.0.0.1", first + node) for first in (1883, 8080, 7400) for node in range(3)]
 MACHINES = [(f"127.0.0.{node}", port) for port in (8883, 8443, 7400) for node in (1, 2, 3)]
-RECIPES = "docs/recipes.md"
+RECIPES = "docs/develop/recipes.md"
 # The pages, with the addresses that their nodes listen on.
-PAGES = {"README.md": PLAYGROUND, "docs/try-it.md": PLAYGROUND, "docs/production.md": MACHINES, RECIPES: PLAYGROUND}
+PAGES = {"README.md": PLAYGROUND, "docs/start/try-it.md": PLAYGROUND, "docs/operate/production.md": MACHINES, RECIPES: PLAYGROUND}
 # The only changes to the text of a page. The paths become relative to the folder that stands for a machine.
 SUBSTITUTIONS = {"10.0.0.": "127.0.0.", "/etc/banyan": "etc/banyan", "/var/lib/banyan": "var/lib/banyan"}
 # The playground prints this once all its nodes serve.

@@ -1,4 +1,4 @@
-"""Runs the program of docs/recipes.md, and then its functions with competing clients and lost answers."""
+"""Runs the program of docs/develop/recipes.md, and then its functions with competing clients and lost answers."""
 
 import io
 import itertools
@@ -10,7 +10,7 @@ from typing import Any
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
-PAGE = Path(__file__).resolve().parents[2] / "docs/recipes.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs/develop/recipes.md"
 CLIENTS = 4
 requests = itertools.count()
 
