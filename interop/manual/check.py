@@ -1,5 +1,5 @@
 #!/usr/bin/env -S python3 -B
-"""Checks the manual: runs the commands of its tutorials, and resolves its links."""
+"""Checks the manual: runs the commands of its tutorials, resolves its links, and compares it with --help."""
 
 import argparse
 import os
@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
 from pathlib import Path
 
+import reference
 from pages import CheckError, Step, broken_links, steps
 
 HERE = Path(__file__).resolve().parent
@@ -22,11 +23,16 @@ ROOT = HERE.parent.parent
 TIMEOUT_S = 60
 PROGRAMS = ("banyan", "banyanctl")
 
-PLAYGROUND = [("127.0.0.1", first + node) for first in (1883, 8080, 7400) for node in range(3)]
+PLAYGROUND = [("127.0.0.1", first + node) for first in (1883, 8080, 7400) for node in range(4)]
 MACHINES = [(f"127.0.0.{node}", port) for port in (8883, 8443, 7400) for node in (1, 2, 3)]
 RECIPES = "docs/develop/recipes.md"
 # The pages, with the addresses that their nodes listen on.
-PAGES = {"README.md": PLAYGROUND, "docs/start/try-it.md": PLAYGROUND, "docs/operate/production.md": MACHINES, RECIPES: PLAYGROUND}
+PAGES = {
+    "README.md": PLAYGROUND,
+    "docs/start/try-it.md": PLAYGROUND,
+    "docs/operate/production.md": MACHINES,
+    RECIPES: PLAYGROUND,
+}
 # The only changes to the text of a page. The paths become relative to the folder that stands for a machine.
 SUBSTITUTIONS = {"10.0.0.": "127.0.0.", "/etc/banyan": "etc/banyan", "/var/lib/banyan": "var/lib/banyan"}
 # The playground prints this once all its nodes serve.
@@ -156,12 +162,27 @@ def recipe_steps() -> list[Step]:
     ]
 
 
-def check_commands(names: list[str]) -> None:
-    require(PACKAGES)
+def find_programs() -> Path:
     programs = Path(os.environ.get("BANYAN_BIN", ROOT / "target/debug")).resolve()
     for program in PROGRAMS:
         if not os.access(programs / program, os.X_OK):
             raise CheckError(f"{programs / program} is missing: run `cargo build`, or set BANYAN_BIN to its folder")
+    return programs
+
+
+def check_reference() -> None:
+    page = ROOT / reference.PAGE
+    current = reference.generate(find_programs() / "banyanctl")
+    if "BANYAN_WRITE" in os.environ:
+        page.write_text(current, encoding="utf-8")
+    if read(page) != current:
+        raise CheckError(f"{reference.PAGE} is outdated: run `BANYAN_WRITE=1 interop/manual/check.py reference`")
+    print(f"{reference.PAGE} is current")
+
+
+def check_commands(names: list[str]) -> None:
+    require(PACKAGES)
+    programs = find_programs()
     for name in names:
         if name not in PAGES:
             raise CheckError(f"{name} is not a tutorial; choose from {', '.join(PAGES)}")
@@ -191,16 +212,18 @@ def check_links() -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("check", nargs="?", choices=["commands", "links"], help="by default both")
+    parser.add_argument("check", nargs="?", choices=["commands", "links", "reference"], help="by default all")
     parser.add_argument("pages", nargs="*", metavar="PAGE", help=f"for `commands`; by default {', '.join(PAGES)}")
     arguments = parser.parse_args()
     # Exit by an exception, so that the nodes are stopped and their files removed.
     for ending in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM):
         signal.signal(ending, lambda number, _frame: sys.exit(128 + number))
     try:
-        if arguments.check != "commands":
+        if arguments.check in (None, "links"):
             check_links()
-        if arguments.check != "links":
+        if arguments.check in (None, "reference"):
+            check_reference()
+        if arguments.check in (None, "commands"):
             check_commands(arguments.pages or list(PAGES))
     except CheckError as error:
         sys.exit(str(error))
