@@ -11,12 +11,15 @@ import { directory, run } from '../support/sandbox.mjs'
 const CHART = fileURLToPath(new URL('../../ops/helm/banyan', import.meta.url))
 const KUBERNETES = '--kube-version=1.30.0'
 
-/** @type {(values: string, file?: string) => Promise<string>} */
-const render = (values, file = 'secrets-values.yaml') =>
-  run('helm', ['template', 'plant', CHART, KUBERNETES, `--values=${CHART}/ci/${file}`, `--set=${values}`])
+/** @type {(values: string, file?: string, kubernetes?: string) => Promise<string>} */
+const render = (values, file = 'secrets-values.yaml', kubernetes = KUBERNETES) =>
+  run('helm', ['template', 'plant', CHART, kubernetes, `--values=${CHART}/ci/${file}`, `--set=${values}`])
 
 /** @type {(manifests: string, pattern: RegExp) => string} */
 const find = (manifests, pattern) => pattern.exec(manifests)?.[1] ?? assert.fail(`the chart contains no ${pattern}`)
+
+/** @type {(manifests: string, kind: string) => string} */
+const resource = (manifests, kind) => find(manifests, new RegExp(`\nkind: ${kind}\n([^]*?)(\n---|$)`))
 
 for (const file of readdirSync(join(CHART, 'ci'))) {
   await step(`${file} passes the lint, and gives valid settings`, async () => {
@@ -50,6 +53,42 @@ await step('a recovery changes nothing unless it is confirmed, and a restored cl
   assert.match(await render('stopped=true,restore.file=a,backup.claim=b'), /resource-policy: keep/)
 })
 
+await step('readiness outlasts stale DNS where Kubernetes ignores minReadySeconds', async () => {
+  assert.match(await render('', undefined, '--kube-version=1.33.4-vendor.1'), /initialDelaySeconds: 30/)
+  assert.doesNotMatch(await render('', undefined, '--kube-version=1.34.0-vendor.1'), /initialDelaySeconds/)
+  assert.match(await render('probes.readiness.initialDelaySeconds=0'), /initialDelaySeconds: 0/)
+})
+
+await step('with a public CA, backups and Prometheus need no ca.crt', async () => {
+  for (const publicCa of [false, true]) {
+    const manifests = await render(`tls.publicCa=${publicCa},tls.serverSecret=acme`, 'everything-values.yaml')
+    for (const kind of ['CronJob', 'ServiceMonitor']) {
+      assert.equal(resource(manifests, kind).includes('ca.crt'), !publicCa, kind)
+    }
+    assert.match(manifests, /alert: BanyanBackupOld/)
+  }
+})
+
+await step('all pods get the account, the labels and the affinity', async () => {
+  const manifests = await render('stopped=true,recover.pod=plant-banyan-0', 'everything-values.yaml')
+  for (const kind of ['StatefulSet', 'CronJob', 'Job']) {
+    const text = resource(manifests, kind)
+    assert.match(text, /serviceAccountName: "plant-banyan"[^]*nodeAffinity/)
+    assert.equal(text.match(/site: north/g)?.length, 2, `the ${kind} and its pod have the label, and no selector`)
+    assert.equal(/example.org\/rack[^]*kubernetes.io\/hostname/.test(text), kind === 'StatefulSet')
+  }
+  assert.match(resource(manifests, 'ServiceAccount'), /role: database[^]* name: plant-banyan/)
+  assert.deepEqual(resource(manifests, 'ServiceMonitor').match(/release: .*/g), ['release: prometheus'])
+
+  const existing = await render('serviceAccount.name=ours')
+  assert.match(existing, /serviceAccountName: "ours"/)
+  assert.doesNotMatch(existing, /kind: ServiceAccount/)
+})
+
+await step('the values of an earlier chart can be reused', async () => {
+  assert.equal(await render('serviceAccount=null,affinity=null,commonLabels=null,tls.publicCa=null'), await render(''))
+})
+
 await step('wrong values are refused with their remedy', async () => {
   for (const [values, reason] of Object.entries({
     'replica=5': /dditional propert/,
@@ -60,6 +99,8 @@ await step('wrong values are refused with their remedy', async () => {
     'tls.peerSecret=': /need certificates/,
     'settings.data_dir=/x': /the chart determines/,
     'settings.tls_client_certificates=required': /set plaintext.http/,
+    'tls.publicCa=true': /needs serverName/,
+    'commonLabels.app\\.kubernetes\\.io/name=x': /remove it from commonLabels/,
     'backup.enabled=true': /set backup.claim/,
     'monitoring.enabled=true': /set monitoring.tokenSecret/,
     'restore.file=a,backup.claim=b': /need stopped=true/,

@@ -1,4 +1,4 @@
-// Runs the commands of docs/kubernetes.md.
+// Runs the commands of docs/operate/kubernetes.md.
 
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
@@ -9,7 +9,7 @@ import { promisify } from 'node:util'
 import { directory } from '../../support/sandbox.mjs'
 import { KUBECONFIG } from './control-plane.mjs'
 
-const page = readFileSync(new URL('../../../docs/kubernetes.md', import.meta.url), 'utf8')
+const page = readFileSync(new URL('../../../docs/operate/kubernetes.md', import.meta.url), 'utf8')
 symlinkSync(new URL('../../../ops', import.meta.url), join(directory, 'ops'))
 
 /** As in one terminal, exported variables stay. */

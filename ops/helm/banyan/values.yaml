@@ -1,4 +1,4 @@
-# docs/kubernetes.md shows how to install and operate this chart.
+# docs/operate/kubernetes.md shows how to install and operate this chart.
 
 image:
   # Required. Build the image from the repository's Dockerfile, and push it to your registry.
@@ -33,6 +33,8 @@ tls:
   serverSecret: ""
   # A Secret with the ca.crt by which backups and Prometheus verify that certificate. If empty, the same Secret.
   serverCaSecret: ""
+  # Set true if a public CA signs that certificate, as with ACME. Backups and Prometheus then need no ca.crt.
+  publicCa: false
   # The name under which clients reach the Service; the certificate must contain it. If empty, NAME.NAMESPACE.svc.
   serverName: ""
   # A Secret with the ca.crt of device certificates. Clients may then present a certificate.
@@ -58,12 +60,12 @@ service:
   # More fields of the Service, as in {externalTrafficPolicy: Local}.
   spec: {}
 
-# Settings of the nodes (docs/settings.md), as in {drain_will_delay_s: 30}. A change restarts one pod after the other.
+# Settings of the nodes (docs/reference/settings.md), as in {drain_will_delay_s: 30}. A change restarts the pods.
 settings: {}
 # Longest time in which a stopping pod hands its clients over. The pod's grace period is 20 s longer.
 drainSeconds: 30
 
-# For 10,000 devices. 100,000 need 2Gi; a million need 8Gi and 4 cores (docs/operations.md, "Size").
+# For 10,000 devices. 100,000 need 2Gi; a million need 8Gi and 4 cores (docs/operate/size.md).
 # There is no CPU limit, because throttling delays heartbeats.
 resources:
   requests: { cpu: 2 }
@@ -80,13 +82,25 @@ onePodPerHost: true
 zoneSpread: ScheduleAnyway
 disruptionBudget: true
 nodeSelector: {}
+# Applies in addition to onePodPerHost. The pods of Jobs get only its nodeAffinity.
+affinity: {}
 tolerations: []
 priorityClassName: ""
+# Labels of all pods, and of all resources except claims. Selectors do not use them.
+commonLabels: {}
+# Labels of the pods of nodes.
 podLabels: {}
 podAnnotations: {}
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
+
+# The account of all pods. Banyan does not use the Kubernetes API, so it needs no role, and no token is mounted.
+serviceAccount:
+  create: false
+  # If empty, the name of the other resources with `create`, and otherwise the default account of the namespace.
+  name: ""
+  annotations: {}
 
 # On OpenShift, set the three ids to null.
 podSecurityContext:

@@ -17,6 +17,15 @@ storage: { className: fast }
 nodeSelector: { disk: ssd }
 tolerations: [{ key: dedicated, operator: Exists }]
 priorityClassName: high
+affinity:
+  nodeAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution:
+      nodeSelectorTerms: [{ matchExpressions: [{ key: pool, operator: In, values: [databases] }] }]
+  podAntiAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution:
+      - { topologyKey: example.org/rack, labelSelector: { matchLabels: { app: batch } } }
+serviceAccount: { create: true, annotations: { example.org/role: database } }
+commonLabels: { site: north, release: plant }
 podLabels: { team: plant }
 podAnnotations: { example.org/owner: plant }
 extraEnv: [{ name: TOKIO_WORKER_THREADS, value: "2" }]

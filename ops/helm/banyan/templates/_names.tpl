@@ -25,6 +25,20 @@ metadata:
     {{- include "banyan.labels" $root | nindent 4 }}
     app.kubernetes.io/version: {{ quote $root.Chart.AppVersion }}
     app.kubernetes.io/managed-by: {{ $root.Release.Service }}
+    {{- with $root.Values.commonLabels }}{{ toYaml . | nindent 4 }}{{ end }}
+{{- end }}
+
+{{/* monitoring.labels override commonLabels. */}}
+{{- define "banyan.monitoringMetadata" -}}
+{{- $own := dict "metadata" (dict "labels" (.Values.monitoring.labels | default dict)) -}}
+{{- mergeOverwrite (include "banyan.metadata" (list . "") | fromYaml) $own | toYaml -}}
+{{- end }}
+
+{{/* Empty for the default account. The values lack serviceAccount after `helm upgrade --reuse-values`. */}}
+{{- define "banyan.serviceAccount" -}}
+{{- with .Values.serviceAccount -}}
+{{- if .name }}{{ .name }}{{ else if .create }}{{ include "banyan.name" $ }}{{ end -}}
+{{- end -}}
 {{- end }}
 
 {{/* Follows the name of a pod in its peer address. */}}

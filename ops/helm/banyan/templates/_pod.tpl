@@ -2,6 +2,9 @@
 {{- define "banyan.commonPod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
+{{- with include "banyan.serviceAccount" . }}
+serviceAccountName: {{ quote . }}
+{{- end }}
 securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
 {{- range $field, $value := pick .Values "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
 {{- if $value }}
@@ -9,6 +12,30 @@ securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
 {{- end }}
 {{- end }}
 {{- end }}
+
+{{- define "banyan.jobPod" -}}
+{{ include "banyan.commonPod" . }}
+{{- with (.Values.affinity).nodeAffinity }}
+affinity: { nodeAffinity: {{ toJson . }} }
+{{- end }}
+restartPolicy: Never
+{{- end }}
+
+{{/* The value `affinity`, with the term of onePodPerHost appended. */}}
+{{- define "banyan.affinity" -}}
+{{- $affinity := .Values.affinity | default dict | deepCopy -}}
+{{- if .Values.onePodPerHost -}}
+  {{- $selector := dict "matchLabels" (include "banyan.nodeLabels" . | fromYaml) -}}
+  {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $selector -}}
+  {{- $anti := $affinity.podAntiAffinity | default dict -}}
+  {{- $key := "requiredDuringSchedulingIgnoredDuringExecution" -}}
+  {{- $_ := set $affinity "podAntiAffinity" (set $anti $key (append (get $anti $key | default list) $term)) -}}
+{{- end -}}
+{{- with $affinity }}{{ toYaml . }}{{ end -}}
+{{- end }}
+
+{{/* DNS may return the former address of a restarted pod for this long. The next pod must not stop earlier. */}}
+{{- define "banyan.staleDnsSeconds" }}30{{ end }}
 
 {{- define "banyan.commonContainer" -}}
 {{- $repository := required "set image.repository to an image that you have built from Banyan's Dockerfile" .Values.image.repository -}}
@@ -33,8 +60,16 @@ resources:
 {{- $_ := set $secrets "admin" (required "set admin.secret to a Secret with the password of the first administrator" .Values.admin.secret) -}}
 {{- with .Values.tls.clientCaSecret }}{{ $_ := set $secrets "clients" . }}{{ end -}}
 {{- $listener := include "banyan.internalListener" . -}}
+{{- $probes := deepCopy .Values.probes -}}
+{{- /* These versions ignore minReadySeconds in a rolling update of Parallel pods, so readiness itself must wait. */ -}}
+{{- if and (semverCompare "< 1.34.0-0" .Capabilities.KubeVersion.Version) $probes.readiness -}}
+  {{- if not (hasKey $probes.readiness "initialDelaySeconds") -}}
+    {{- $_ := set $probes.readiness "initialDelaySeconds" (include "banyan.staleDnsSeconds" . | int) -}}
+  {{- end -}}
+{{- end -}}
+{{- $labels := include "banyan.nodeLabels" . | fromYaml -}}
 metadata:
-  labels: {{- merge (include "banyan.nodeLabels" . | fromYaml) .Values.podLabels | toYaml | nindent 4 }}
+  labels: {{- merge $labels .Values.podLabels (.Values.commonLabels | default dict) | toYaml | nindent 4 }}
   annotations: {{- merge (dict "checksum/settings" (include "banyan.settings" . | sha256sum)) .Values.podAnnotations | toYaml | nindent 4 }}
 spec:
   {{- include "banyan.commonPod" . | nindent 2 }}
@@ -46,13 +81,8 @@ spec:
       whenUnsatisfiable: {{ .Values.zoneSpread }}
       labelSelector:
         matchLabels: {{- include "banyan.nodeLabels" . | nindent 10 }}
-  {{- if .Values.onePodPerHost }}
-  affinity:
-    podAntiAffinity:
-      requiredDuringSchedulingIgnoredDuringExecution:
-        - topologyKey: kubernetes.io/hostname
-          labelSelector:
-            matchLabels: {{- include "banyan.nodeLabels" . | nindent 14 }}
+  {{- with include "banyan.affinity" . }}
+  affinity: {{- nindent 4 . }}
   {{- end }}
   containers:
     - name: banyan
@@ -73,7 +103,7 @@ spec:
       {{- range $kind, $path := dict "startup" "live" "liveness" "live" "readiness" "ready" }}
       {{ $kind }}Probe:
         httpGet: { path: /health/{{ $path }}, port: {{ $listener }}, scheme: {{ upper $listener }} }
-        {{- get $.Values.probes $kind | toYaml | nindent 8 }}
+        {{- get $probes $kind | toYaml | nindent 8 }}
       {{- end }}
       lifecycle:
         # Until load balancers have removed the pod, they would send its clients back to it.

@@ -14,9 +14,9 @@ spec:
       template:
         metadata:
           labels: {{- include "banyan.labels" . | nindent 12 }}
+            {{- with .Values.commonLabels }}{{ toYaml . | nindent 12 }}{{ end }}
         spec:
-          {{- include "banyan.commonPod" . | nindent 10 }}
-          restartPolicy: Never
+          {{- include "banyan.jobPod" . | nindent 10 }}
           containers:
             - name: backup
               {{- include "banyan.commonContainer" . | nindent 14 }}
@@ -26,7 +26,9 @@ spec:
                 - --token-file=/etc/banyan/token/token
                 {{- if eq (include "banyan.internalListener" .) "https" }}
                 - --endpoint={{ include "banyan.origin" . }}
+                {{- if not .Values.tls.publicCa }}
                 - --ca=/etc/banyan/ca/ca.crt
+                {{- end }}
                 {{- else }}
                 - --endpoint=http://{{ include "banyan.name" . }}-peers:8080
                 {{- end }}
@@ -36,7 +38,9 @@ spec:
               volumeMounts:
                 - { name: backups, mountPath: /backups }
                 - { name: token, mountPath: /etc/banyan/token, readOnly: true }
+                {{- if not .Values.tls.publicCa }}
                 - { name: ca, mountPath: /etc/banyan/ca, readOnly: true }
+                {{- end }}
           volumes:
             - name: backups
               persistentVolumeClaim:
@@ -45,10 +49,12 @@ spec:
               secret:
                 secretName: {{ required "set backup.tokenSecret to a Secret whose key `token` has the right `admin`" .Values.backup.tokenSecret | quote }}
                 defaultMode: 288 # 0440
+            {{- if not .Values.tls.publicCa }}
             - name: ca
               secret:
                 secretName: {{ include "banyan.serverCaSecret" . | quote }}
                 items: [{ key: ca.crt, path: ca.crt }]
                 # Without the key, the Job fails at once and names the file.
                 optional: true
+            {{- end }}
 {{- end }}

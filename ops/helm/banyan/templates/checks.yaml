@@ -4,7 +4,17 @@
 {{- $listed := .Values.members | default $replicas | int -}}
 
 {{- if not (or .Values.tls.certManager.enabled (and .Values.tls.peerSecret .Values.tls.serverSecret)) -}}
-  {{- fail "the nodes need certificates: set tls.certManager.enabled, or tls.peerSecret and tls.serverSecret (docs/kubernetes.md)" -}}
+  {{- fail "the nodes need certificates: set tls.certManager.enabled, or tls.peerSecret and tls.serverSecret (docs/operate/kubernetes.md)" -}}
+{{- end -}}
+{{- with .Values.tls -}}
+  {{- if and .publicCa (or .serverCaSecret (not .serverName) (not (or .serverSecret .certManager.issuerRef))) -}}
+    {{- fail "tls.publicCa needs serverName, either serverSecret or certManager.issuerRef, and no serverCaSecret" -}}
+  {{- end -}}
+{{- end -}}
+{{- range $label, $_ := .Values.commonLabels -}}
+  {{- if regexMatch `^app\.kubernetes\.io/(name|instance|component|version|managed-by)$` $label -}}
+    {{- fail (printf "the chart determines the label %s: remove it from commonLabels" $label) -}}
+  {{- end -}}
 {{- end -}}
 {{- if gt (int .Values.members) $replicas -}}
   {{- fail "members must not exceed replicas; 0 makes all pods members" -}}

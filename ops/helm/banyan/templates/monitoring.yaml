@@ -2,8 +2,7 @@
 {{- $listener := include "banyan.internalListener" . }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
-{{ include "banyan.metadata" (list . "") }}
-    {{- with .Values.monitoring.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+{{ include "banyan.monitoringMetadata" . }}
 spec:
   selector:
     matchLabels:
@@ -20,8 +19,10 @@ spec:
       {{- if eq $listener "https" }}
       tlsConfig:
         serverName: {{ include "banyan.serverName" . }}
+        {{- if not .Values.tls.publicCa }}
         ca:
           secret: { name: {{ include "banyan.serverCaSecret" . | quote }}, key: ca.crt }
+        {{- end }}
       {{- end }}
       # Some metrics have a label `service` of their own.
       honorLabels: true
@@ -36,8 +37,7 @@ spec:
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
-{{ include "banyan.metadata" (list . "") }}
-    {{- with .Values.monitoring.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+{{ include "banyan.monitoringMetadata" . }}
 spec: {{- .Files.Get "files/rules.yml" | replace `job="banyan"` $selector | fromYaml | toYaml | nindent 2 }}
 {{- end }}
 {{- end }}

@@ -28,7 +28,9 @@ spec: {{- include "banyan.claimSpec" . | nindent 2 }}
 apiVersion: batch/v1
 kind: Job
 {{- /* A Job cannot change, so other arguments need another name. */}}
-{{ include "banyan.metadata" (list . (printf "-repair-%s" (pick .Values "restore" "recover" "backup" "image" "resources" | toJson | adler32sum))) }}
+{{- $inputs := pick .Values "restore" "recover" "backup" "image" "resources" "commonLabels" }}
+{{- $hash := list $inputs (include "banyan.jobPod" .) | toJson | adler32sum }}
+{{ include "banyan.metadata" (list . (printf "-repair-%s" $hash)) }}
     app.kubernetes.io/component: repair
 spec:
   backoffLimit: 0
@@ -37,9 +39,9 @@ spec:
       labels:
         {{- include "banyan.labels" . | nindent 8 }}
         app.kubernetes.io/component: repair
+        {{- with .Values.commonLabels }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
-      {{- include "banyan.commonPod" . | nindent 6 }}
-      restartPolicy: Never
+      {{- include "banyan.jobPod" . | nindent 6 }}
       containers:
         - name: repair
           {{- include "banyan.commonContainer" . | nindent 10 }}

@@ -8,8 +8,7 @@ spec:
   replicas: {{ ternary 0 .Values.replicas .Values.stopped }}
   # No pod is ready before a quorum runs, so none must wait for another.
   podManagementPolicy: Parallel
-  # DNS may return the former address of a restarted pod for this long.
-  minReadySeconds: 30
+  minReadySeconds: {{ include "banyan.staleDnsSeconds" . }}
   selector:
     matchLabels: {{- include "banyan.nodeLabels" . | nindent 6 }}
   template: {{- include "banyan.nodePod" . | nindent 4 }}
