@@ -1,5 +1,5 @@
-# Three nodes on one machine, to try out or to test against. For production run one node a machine, with certificates between
-# them (docs/operations.md, "Secure").
+# Three nodes on one machine, to try out or to test against. For production run one node a machine, with
+# certificates between them (docs/operate/production.md).
 #
 #   docker compose up -d --wait
 #   docker compose exec banyan1 banyanctl status
@@ -7,21 +7,20 @@
 
 x-node: &node
   image: banyan
-  build: .
   restart: unless-stopped
   # Longer than a node takes to drain and to stop in order.
   stop_grace_period: 25s
   read_only: true
+  # For imports and exports with banyanctl.
+  tmpfs: [/tmp]
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  ulimits:
-    nofile: 1048576
 
 x-settings: &settings
   BANYAN_MQTT: 0.0.0.0:1883
   BANYAN_HTTP: 0.0.0.0:8080
   BANYAN_PEER: 0.0.0.0:7400
-  # The listed nodes found a cluster. Later, a node with an empty volume joins it, and a node that is taken off the list leaves.
+  # The listed nodes create a cluster. Later, a node with an empty volume joins it, and an unlisted node leaves.
   BANYAN_NODES: banyan1:7400,banyan2:7400,banyan3:7400
   BANYAN_JOIN_SECRET: ${BANYAN_JOIN_SECRET:-only for trying it out}
   BANYAN_DRAIN_ON_STOP_S: "10"
@@ -32,16 +31,20 @@ x-settings: &settings
 services:
   banyan1:
     <<: *node
+    # Only one service builds the image: concurrent builds of one tag can fail.
+    build: .
     environment: { <<: *settings, BANYAN_PEER_ADVERTISE: "banyan1:7400" }
     volumes: [data1:/var/lib/banyan]
     ports: ["127.0.0.1:1883:1883", "127.0.0.1:8080:8080"]
   banyan2:
     <<: *node
+    pull_policy: never
     environment: { <<: *settings, BANYAN_PEER_ADVERTISE: "banyan2:7400" }
     volumes: [data2:/var/lib/banyan]
     ports: ["127.0.0.1:1884:1883", "127.0.0.1:8081:8080"]
   banyan3:
     <<: *node
+    pull_policy: never
     environment: { <<: *settings, BANYAN_PEER_ADVERTISE: "banyan3:7400" }
     volumes: [data3:/var/lib/banyan]
     ports: ["127.0.0.1:1885:1883", "127.0.0.1:8082:8080"]
