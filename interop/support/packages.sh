@@ -25,12 +25,22 @@ apt_install() { # PROGRAM_OR_FILE:PACKAGE...
     DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" > /dev/null
 }
 
-# Does nothing if package.json has not changed since the last call.
+has_node_sqlite() {
+    node --eval 'require("node:sqlite")' 2> /dev/null
+}
+
+# Does nothing if the manifests have not changed since the last call. Only interop has a lock file: the library and the examples
+# get the versions that their users would get.
 npm_install() { # FOLDER
-    need npm 'Node.js 20 and npm'
-    if ! cmp -s "$1/package.json" "$1/node_modules/.installed"; then
-        (cd "$1" && npm install --no-audit --no-fund --no-package-lock --loglevel=error)
-        cp "$1/package.json" "$1/node_modules/.installed"
+    need npm 'Node.js 22 and npm'
+    local command=(install --no-package-lock) manifests=("$1/package.json")
+    if [ "$1" -ef "$interop" ]; then
+        command=(ci)
+        manifests+=("$1/package-lock.json")
+    fi
+    if ! cat "${manifests[@]}" | cmp -s - "$1/node_modules/.installed"; then
+        (cd "$1" && npm "${command[@]}" --no-audit --no-fund --loglevel=error)
+        cat "${manifests[@]}" > "$1/node_modules/.installed"
     fi
 }
 
