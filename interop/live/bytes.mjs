@@ -17,6 +17,14 @@ const FRAGMENTS = ['\ufeff', '\r\n', '\0', '\u00a0', 'NaN', '{"t":NaN}', '21,5',
 const JSON_TYPES = [undefined, 'application/json', 'application/senml+json; charset=utf-8']
 const TYPES = [...JSON_TYPES, 'text/plain', 'text/csv; charset=iso-8859-1', 'application/octet-stream']
 
+/** Properties of a writer, mostly under names that a node also uses. */
+const OWN = [
+  { timestamp: '31.12.2026', site: 'a' },
+  { publisher: 'Penguin', timestamp: '2026-12-31' },
+  { revision: ['B', 'C'], reset: 'on', 'reset-revision': '1' },
+  { 'banyan-site': 'a', 'banyan-own-if-absent': 'on', since: '1990' },
+]
+
 function casesOf(seed) {
   let count = 0
   const pick = (items) => items[createHash('sha256').update(`${seed}/${count++}`).digest().readUInt32BE() % items.length]
@@ -52,12 +60,15 @@ async function check(kind) {
         // In Python null is None, for which `update` deletes.
         if (kind === 'python' && verb.includes('update') && String(before).trim() === 'null') continue
         const name = `seed ${seed}: ${verb} of ${contentType} ${JSON.stringify(String(before))}`
-        await stock.publishAsync(kind, before, { qos: 1, retain: true, properties: contentType && { contentType } })
+        const userProperties = OWN[seed % OWN.length]
+        await stock.publishAsync(kind, before, { qos: 1, retain: true, properties: { userProperties, ...(contentType && { contentType }) } })
         const written = once(stock, 'message')
         assert.equal((await attempt(...verb, kind, changes)).message, undefined, name)
         const [, payload, { properties }] = await written
         assert(payload.equals(Buffer.from(after)), `${name} became ${JSON.stringify(String(payload))}`)
-        if (!verb.includes('update')) assert.equal(properties?.contentType, contentType, name)
+        if (verb.includes('update')) continue
+        assert.equal(properties?.contentType, contentType, name)
+        assert.deepEqual({ ...properties?.userProperties }, userProperties, name)
       }
     }
   }

@@ -82,7 +82,7 @@ export class Connection extends Emitter {
       ...(renews && { password: undefined }),
       clean: !worker?.sessionExpiryInterval,
       properties: {
-        userProperties: { annotate: 'on', 'banyan-annotate': 'on' },
+        userProperties: { annotate: 'on', 'banyan-annotate': 'on', 'banyan-own-properties': 'on' },
         ...worker,
         ...(renews && methodOf(this.#token)),
       },

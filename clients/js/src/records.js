@@ -21,6 +21,8 @@ export const PROBLEM = 'application/problem+json'
 
 /** The user properties of a value that a node adds or acts on. */
 const RESERVED = /^(banyan-.*|revision|timestamp|publisher|reset(-revision)?|write-id|if-(revision|absent|present))$/
+/** A node puts this before a writer's property that has such a name. */
+const OWN = 'banyan-own-'
 /** The limits of a node, less the properties that the library adds. A node disconnects a client that exceeds them. */
 const PROPERTIES_MAX = 27
 const METADATA_BYTES_MAX = 15_000
@@ -134,7 +136,7 @@ export function recordOf(packet) {
 const extras = new WeakMap()
 
 /**
- * The properties that a record does not show. `shadowed` has the writer's own ones that are named like annotations.
+ * The properties that a record does not show. `shadowed` has the writer's own ones that have reserved names.
  *
  * @type {(record: TopicRecord) => Extras & { shadowed?: Properties }}
  */
@@ -145,18 +147,13 @@ function noteExtras(
   record,
   { properties: { responseTopic, correlationData, payloadFormatIndicator, userProperties = {} } = {} },
 ) {
-  const { timestamp, publisher } = userProperties
-  if (!(responseTopic || correlationData || payloadFormatIndicator || [timestamp, publisher].some(Array.isArray))) return
-  // A number is the time of that one write.
-  const dates = [timestamp].flat().filter((text) => !/^[\d.]+$/.test(text))
+  const own = Object.keys(userProperties).filter((name) => name.startsWith(OWN) && RESERVED.test(name.slice(OWN.length)))
+  if (!(responseTopic || correlationData || payloadFormatIndicator || own.length)) return
   extras.set(record, {
     payloadFormatIndicator,
     ...(responseTopic && { responseTopic }),
     ...(correlationData && { correlationData: Object(correlationData.constructor).from(correlationData) }),
-    shadowed: {
-      ...(dates.length && { timestamp: dates }),
-      ...(Array.isArray(publisher) && { publisher: publisher.slice(0, -1) }),
-    },
+    shadowed: Object.fromEntries(own.map((name) => [name.slice(OWN.length), userProperties[name]])),
   })
 }
 

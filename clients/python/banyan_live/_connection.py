@@ -131,7 +131,7 @@ class Connection(Client):
         try:
             asked = properties_for(
                 PacketTypes.CONNECT,
-                UserProperty=[("annotate", "on"), ("banyan-annotate", "on")],
+                UserProperty=[("annotate", "on"), ("banyan-annotate", "on"), ("banyan-own-properties", "on")],
                 ReceiveMaximum=self._worker.receive_maximum,
                 SessionExpiryInterval=self._worker.session_expiry_s,
                 **self._method,

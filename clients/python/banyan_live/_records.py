@@ -17,6 +17,8 @@ T = TypeVar("T")
 
 # The user properties of a value that a node adds or acts on.
 RESERVED = re.compile("banyan-.*|revision|timestamp|publisher|reset(-revision)?|write-id|if-(revision|absent|present)")
+# A node puts this before a writer's property that has such a name.
+OWN = "banyan-own-"
 # The limits of a node, less the properties that the library adds. A node disconnects a client that exceeds them.
 PROPERTIES_MAX = 27
 METADATA_BYTES_MAX = 15_000
@@ -174,14 +176,16 @@ def record_of(message: Received, annotations: dict[str, str]) -> TopicRecord[Any
         if message.expires_in is None
         else datetime.fromtimestamp(time.time() + message.expires_in, UTC),
         publisher=annotations.get("publisher"),
-        extras=_extras_of(message) if message.extras or len(annotations) < len(message.pairs) else None,
+        extras=_extras_of(message),
     )
 
 
-def _extras_of(message: Received) -> dict[str, Any]:
-    """Also the writer's own properties that are named like annotations. A number is the time of that one write."""
-    dates = [pair for pair in message.pairs if pair[0] == "timestamp" and not re.fullmatch(r"[\d.]+", pair[1])]
-    return {**message.extras, "UserProperty": dates + [pair for pair in message.pairs if pair[0] == "publisher"][:-1]}
+def _extras_of(message: Received) -> dict[str, Any] | None:
+    """Also the writer's own properties that have reserved names."""
+    own = [(name.removeprefix(OWN), value) for name, value in message.pairs if name.startswith(OWN)]
+    if not (own or message.extras):
+        return None
+    return {**message.extras, "UserProperty": [pair for pair in own if RESERVED.fullmatch(pair[0])]}
 
 
 def is_same(one: TopicRecord[Any] | None, other: TopicRecord[Any] | None) -> bool:

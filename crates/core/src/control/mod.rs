@@ -44,6 +44,8 @@ pub enum Control {
     Where,
     /// Write or event over MQTT: its writer and its number.
     Sequence,
+    /// CONNECT: annotated values also contain those of the writer's properties whose names Banyan uses.
+    OwnProperties,
 }
 
 impl Control {
@@ -63,7 +65,7 @@ impl Control {
     ];
 
     fn all() -> impl Iterator<Item = Self> {
-        Self::SHORT.into_iter().chain([Self::Sequence])
+        Self::SHORT.into_iter().chain([Self::Sequence, Self::OwnProperties])
     }
 
     /// The name without `banyan-`.
@@ -82,6 +84,7 @@ impl Control {
             Self::Deliver => "deliver",
             Self::Where => "where",
             Self::Sequence => "sequence",
+            Self::OwnProperties => "own-properties",
         }
     }
 
@@ -104,7 +107,7 @@ impl Control {
 
     const fn places(self) -> &'static [Place] {
         match self {
-            Self::Annotate => &[Place::Connect],
+            Self::Annotate | Self::OwnProperties => &[Place::Connect],
             Self::Timestamp | Self::IfRevision | Self::IfAbsent | Self::IfPresent => &[Place::Write],
             Self::WriteId | Self::Sequence => &[Place::Write, Place::Event],
             Self::Since | Self::Marker | Self::Consistency | Self::Deliver | Self::Where => &[Place::Subscribe],

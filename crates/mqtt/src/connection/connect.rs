@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use banyan_core::control::Control;
 use banyan_core::limits::CLIENT_ID_BYTES_MAX;
 use banyan_core::timestamp::format_timestamp_us;
 use bytes::Bytes;
@@ -25,6 +26,8 @@ pub(super) struct ClientTerms {
     pub(super) authentication: Authentication,
     /// `annotate=on`
     pub(super) annotate: bool,
+    /// `banyan-own-properties=on`
+    pub(super) own_properties: bool,
     /// The client has subscribed with `since` or `marker=on`, so it takes `reset` for a property of the node.
     pub(super) reads_resets: bool,
     /// Request Problem Information.
@@ -42,6 +45,7 @@ impl ClientTerms {
             client_id: Bytes::new(),
             authentication: Authentication::Plain,
             annotate: false,
+            own_properties: false,
             reads_resets: false,
             problem_information: true,
             packet_bytes_max: u32::MAX,
@@ -80,13 +84,17 @@ impl Refusal {
 impl Connection {
     pub(super) fn on_connect(&mut self, connect: &Connect, out: &mut Vec<Effect>) {
         self.timers.connect_received();
+        let is_on = |control| {
+            connect.version == ProtocolVersion::V5
+                && properties::is_on(control, &connect.user_properties, self.settings.control_names)
+        };
         self.client = ClientTerms {
             version: connect.version,
             is_bridge: connect.is_bridge,
             client_id: Bytes::copy_from_slice(&connect.client_id),
             authentication: Authentication::Plain,
-            annotate: connect.version == ProtocolVersion::V5
-                && properties::asks_for_annotations(&connect.user_properties, self.settings.control_names),
+            annotate: is_on(Control::Annotate),
+            own_properties: is_on(Control::OwnProperties),
             reads_resets: false,
             problem_information: connect.request_problem_information,
             packet_bytes_max: connect.maximum_packet_size.unwrap_or(u32::MAX),

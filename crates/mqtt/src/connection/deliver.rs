@@ -218,10 +218,15 @@ impl Connection {
             self.client.annotate,
             self.client.reads_resets,
         );
+        let renamed = match self.client.own_properties && annotations.is_some() {
+            true => properties::own_of(message.metadata, names),
+            false => Vec::new(),
+        };
         // A writer must not be able to imitate the properties by which a client maintains its copy.
         let is_withheld = |name: &str| {
             !names.is_delivered(name)
                 || (annotate && name == properties::REVISION)
+                || (!renamed.is_empty() && name.starts_with(properties::OWN_PREFIX))
                 || ((annotate || reads_resets) && properties::RESET.contains(&name))
         };
         let has = |is_meant: &dyn Fn(&str) -> bool| message.metadata.user_properties().any(|(name, _)| is_meant(name));
@@ -233,12 +238,18 @@ impl Connection {
         };
         let make = || {
             if !has(&is_withheld) {
-                return encode(message, variant, annotations);
+                return encode(message, variant, annotations, &renamed);
             }
             let metadata = &message.metadata.without_user_properties(is_withheld);
-            encode(&OutgoingMessage { metadata, ..*message }, variant, annotations)
+            encode(
+                &OutgoingMessage { metadata, ..*message },
+                variant,
+                annotations,
+                &renamed,
+            )
         };
         let differs_from_variant = !message.user_properties.is_empty()
+            || !renamed.is_empty()
             || (reads_resets && !annotate && has(&|name| properties::RESET.contains(&name)));
         let shared = message.templates.filter(|_| !differs_from_variant);
         let shared = shared.and_then(|templates| templates.get_or_make(variant, make));
@@ -282,7 +293,12 @@ impl Connection {
     }
 }
 
-fn encode(message: &OutgoingMessage<'_>, variant: Variant, annotations: Option<Annotations<'_>>) -> PublishTemplate {
+fn encode(
+    message: &OutgoingMessage<'_>,
+    variant: Variant,
+    annotations: Option<Annotations<'_>>,
+    renamed: &[(String, &str)],
+) -> PublishTemplate {
     let make = |user_properties: &[(&str, &str)]| {
         PublishTemplate::new(
             variant.version,
@@ -319,5 +335,6 @@ fn encode(message: &OutgoingMessage<'_>, variant: Variant, annotations: Option<A
         user_properties.push((properties::PUBLISHER, publisher));
     }
     user_properties.extend_from_slice(message.user_properties);
+    user_properties.extend(renamed.iter().map(|(name, value)| (name.as_str(), *value)));
     make(&user_properties)
 }

@@ -1,6 +1,8 @@
 //! The [control properties](banyan_core::control) of CONNECT and SUBSCRIBE, and the names of annotations.
 
 use banyan_core::control::{Control, ControlError, ControlNames, Place, check_name, parse_whole};
+use banyan_core::metadata::Metadata;
+use banyan_core::timestamp::parse_timestamp_us;
 use thiserror::Error;
 
 use crate::packet::UserProperties;
@@ -25,6 +27,8 @@ pub(super) const NARROWED: &str = "narrowed";
 pub(super) const SUPERSEDED: &str = "superseded";
 /// The properties of a replay that replaces the client's copy.
 pub(super) const RESET: [&str; 2] = ["reset", "reset-revision"];
+/// Precedes the name of a writer's property, for a client with `banyan-own-properties=on`.
+pub(super) const OWN_PREFIX: &str = "banyan-own-";
 
 fn texts(user_properties: &UserProperties) -> impl Iterator<Item = (&str, &str)> {
     user_properties
@@ -32,17 +36,37 @@ fn texts(user_properties: &UserProperties) -> impl Iterator<Item = (&str, &str)>
         .filter_map(|(name, value)| str::from_utf8(name).ok().zip(str::from_utf8(value).ok()))
 }
 
-/// Whether CONNECT requests annotations.
-pub(super) fn asks_for_annotations(user_properties: &UserProperties, names: ControlNames) -> bool {
-    texts(user_properties).any(|(name, value)| names.meaning(name) == Some(Control::Annotate) && value == "on")
+/// Whether CONNECT switches `control` on.
+pub(super) fn is_on(control: Control, user_properties: &UserProperties, names: ControlNames) -> bool {
+    texts(user_properties).any(|(name, value)| names.meaning(name) == Some(control) && value == "on")
+}
+
+/// The writer's properties that a client could take for Banyan's, each as `banyan-own-NAME`.
+pub(super) fn own_of(metadata: &Metadata, names: ControlNames) -> Vec<(String, &str)> {
+    let is_ambiguous = |&(name, value): &(&str, &str)| match names.meaning(name) {
+        // A number is the time of that one write.
+        Some(Control::Timestamp) => matches!(parse_timestamp_us(value), Ok(None)),
+        Some(_) => false,
+        None => {
+            name.starts_with("banyan-")
+                || Control::named(name).is_some()
+                || [REVISION, PUBLISHER].contains(&name)
+                || RESET.contains(&name)
+        }
+    };
+    let own = metadata.user_properties().filter(is_ambiguous);
+    own.map(|(name, value)| (format!("{OWN_PREFIX}{name}"), value))
+        .collect()
 }
 
 /// Refuses control properties of CONNECT that would be ignored although their names begin with `banyan-`.
 pub(super) fn check_connect(user_properties: &UserProperties) -> Result<(), String> {
     for (name, value) in texts(user_properties) {
         check_name(name, Place::Connect).map_err(|error| error.to_string())?;
-        if name == "banyan-annotate" && !matches!(value, "on" | "off") {
-            return Err("annotate-invalid: write banyan-annotate=on, or omit it".to_owned());
+        if let Some(control @ ("annotate" | "own-properties")) = name.strip_prefix("banyan-")
+            && !matches!(value, "on" | "off")
+        {
+            return Err(format!("{control}-invalid: write {name}=on, or omit it"));
         }
     }
     Ok(())

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::*;
 
 fn asks(user_properties: &UserProperties) -> bool {
-    asks_for_annotations(user_properties, ControlNames::default())
+    is_on(Control::Annotate, user_properties, ControlNames::default())
 }
 
 fn subscribed(user_properties: &UserProperties) -> Result<SubscribeProperties, SubscribePropertiesError> {

@@ -154,6 +154,33 @@ fn a_writer_cannot_imitate_revisions_and_resets() {
 }
 
 #[test]
+fn own_properties_with_reserved_names_are_repeated_only_on_request() {
+    let node = Node::start();
+    let mut options = ConnectOptions::v5("editor");
+    options.connect.user_properties = ["banyan-annotate", "banyan-own-properties"]
+        .into_iter()
+        .map(|name| property(name, "on"))
+        .collect();
+    let (mut editor, mut annotated) = (node.connect(&options), node.annotated("annotated"));
+    editor.follow("t");
+    annotated.follow("t");
+    let mut writer = node.client("writer");
+    for (timestamp, expected) in [("7", None), ("31.12.2026", Some("31.12.2026"))] {
+        writer.put(with_properties(
+            state("t", "1"),
+            &[("timestamp", timestamp), ("revision", "B")],
+        ));
+        let metadata = editor.expect("t", "1").metadata;
+        assert_eq!(metadata.user_property("banyan-own-timestamp"), expected);
+        assert_eq!(metadata.user_property("banyan-own-revision"), Some("B"));
+        assert_eq!(
+            names(&annotated.expect("t", "1")),
+            ["revision", "timestamp", "publisher"]
+        );
+    }
+}
+
+#[test]
 fn names_with_the_prefix_are_observed_or_refused() {
     let node = upgraded(Node::start());
     let mut options = ConnectOptions::v5("client");
