@@ -189,7 +189,7 @@ export class Queue extends Emitter {
    */
   async #send(topic) {
     const { link, report } = this.#parts
-    for (let last = 0, failures = 0; ;) {
+    for (let last = 0, failures = 0, corrections = 0; ;) {
       await link.until('state', () => link.session || link.error)
       const entry = this.entries.get(topic)
       const earlier = (await entry?.earlier) ?? 0
@@ -209,7 +209,7 @@ export class Queue extends Emitter {
           await this.#pause(Math.min(250 * 2 ** failures++, RETRY_MS_MAX))
           continue
         }
-        if (error.message.startsWith(`${topic}: timestamp-ahead`) && !failures++) {
+        if (error.message.startsWith(`${topic}: timestamp-ahead`) && !corrections++) {
           // The clocks have drifted apart since the connection began, or the cluster's was set back.
           Object.assign(queued, { timestamp: undefined, after: (last = 0) })
           entry.earlier = undefined

@@ -249,7 +249,7 @@ class Queue:
 
     async def _send(self, topic: str) -> None:
         """Runs for as long as the topic has an entry."""
-        link, last, failures = self._link, 0.0, 0
+        link, last, failures, is_corrected = self._link, 0.0, 0, False
         while not link.error:
             await link.states.until(lambda: link.session or link.error)
             queued = self.entries[topic]
@@ -262,13 +262,14 @@ class Queue:
             if (error := await self._attempt(queued.draft, last)) and self.entries[topic] is queued:
                 if link.error or isinstance(error, OutcomeUnknown):
                     continue
-                failures += 1
                 if error.code == QUOTA_EXCEEDED:
+                    failures += 1
                     if failures == 1:
                         self._report("warning", f"queued writes wait for room in the cluster{str(error)[len(topic) :]}")
                     await self._pause(min(failures**2 / 4, RETRY_S_MAX))
                     continue
-                if str(error).startswith(f"{topic}: timestamp-ahead") and failures == 1:
+                if str(error).startswith(f"{topic}: timestamp-ahead") and not is_corrected:
+                    is_corrected = True
                     # The clocks have drifted apart since the connection began, or the cluster's was set back.
                     queued.timestamp, queued.after, queued.earlier, last = None, 0, [], 0
                     session.connection.end(Answer(0, "the time of the cluster has changed"))
