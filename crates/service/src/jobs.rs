@@ -1,4 +1,4 @@
-//! The jobs of the cluster as every node sees them, and the leader's choice of their nodes. `banyan_transport::jobs` runs them.
+//! The jobs of the cluster as every node sees them, and the leader's choice of their nodes. `banyan_outbound::jobs` runs them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

@@ -9,7 +9,9 @@
 //! | [`deletes`] | the search before a delete by filter |
 //! | [`events`] | events of QoS 0, which bypass the log |
 //! | [`lists`], [`needle`] | lists of topics and their cursors; search for a text |
-//! | [`feeds`] | change feeds and message streams |
+//! | [`changes`], [`feeds`] | reading the changes after a cursor; waking change feeds, and message streams |
+//! | [`past`] | earlier values, earlier states and reverts |
+//! | [`record`] | records as the items of all these |
 //! | [`documents`], [`jobs`] | revising the documents that clients read; the choice of a node for each job |
 //! | [`clients`], [`sessions`] | MQTT clients; the messages that wait for sessions and groups |
 //! | [`logins`], `enforcer` | refusals and password checks of all members; changed rules for open connections |
@@ -22,6 +24,7 @@
 //! | [`peer_requests`] | passes the requests of other nodes to these parts |
 //! | [`components`] | clock, randomness, network, disk and stores, which the simulator replaces |
 
+pub mod changes;
 pub mod clients;
 pub mod components;
 pub mod deletes;
@@ -43,12 +46,16 @@ pub mod logins;
 pub mod members;
 pub mod metrics;
 pub mod needle;
+pub mod past;
 pub mod peer_requests;
 pub mod reader;
 pub mod readiness;
+pub mod record;
 pub mod sessions;
 pub mod status;
 pub mod sys_topics;
+#[cfg(test)]
+mod testing;
 pub mod writer;
 
 use std::path::{Path, PathBuf};

@@ -1,4 +1,5 @@
-//! Translates the `log_filter` of versions 0.1 and 0.2, in which every target began with `banyan_node`.
+//! Translates the `log_filter` of earlier versions. In 0.1 and 0.2 every target began with `banyan_node`, and in 0.3
+//! jobs were a part of `banyan_transport`.
 
 /// Former modules that are crates of the same name.
 const CRATES: [&str; 12] = [
@@ -46,6 +47,10 @@ pub(super) fn translate(filter: &str) -> String {
 }
 
 fn translate_directive(directive: &str) -> Option<String> {
+    if let Some(rest) = directive.strip_prefix("banyan_transport") {
+        let includes_jobs = !rest.starts_with("::") || rest.starts_with("::jobs");
+        return includes_jobs.then(|| format!("{directive},banyan_outbound{rest}"));
+    }
     let rest = directive.strip_prefix("banyan_node")?;
     let Some(path) = rest.strip_prefix("::") else {
         // A directive applies to all targets that begin with its own.
@@ -57,7 +62,8 @@ fn translate_directive(directive: &str) -> Option<String> {
     }
     let parent = match module.split(':').next()? {
         module if CRATES.contains(&module) => "",
-        "http" | "jobs" | "mqtt" | "request" => "transport::",
+        "jobs" => "outbound::",
+        "http" | "mqtt" | "request" => "transport::",
         "blocking" | "metrics" | "net" | "trace" => "runtime::",
         "fatal" => "storage::",
         "session" => "delivery::",
@@ -89,6 +95,9 @@ mod tests {
                 "warn,banyan_node=debug,openraft=error",
                 "warn,banyan_=debug,openraft=error",
             ),
+            ("banyan_node::jobs=off", "banyan_outbound::jobs=off"),
+            ("banyan_transport=off", "banyan_transport=off,banyan_outbound=off"),
+            ("banyan_transport::jobs", "banyan_transport::jobs,banyan_outbound::jobs"),
             ("banyan_node::storage::log=trace", "banyan_storage::log=trace"),
             (
                 "banyan_node::consensus::intake=debug",

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Extension;
+use banyan_outbound::jobs::JobParts;
+use banyan_outbound::{jobs, provider};
 use banyan_runtime::blocking;
 use banyan_runtime::net::counted::counted;
 use banyan_runtime::tasks::Tasks;
@@ -14,8 +16,7 @@ use banyan_settings::Settings;
 use banyan_storage::disk::Disk;
 use banyan_storage::fatal::Fatal;
 use banyan_transport::http::{HttpSettings, ServeMqtt};
-use banyan_transport::jobs::JobParts;
-use banyan_transport::{http, jobs, mqtt, provider};
+use banyan_transport::{http, mqtt};
 use futures_util::FutureExt;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;

@@ -52,11 +52,11 @@ fn code_in(path: &Path) -> String {
     lines.filter(|line| !line.trim_start().starts_with("//")).collect()
 }
 
-/// The words after each `crate::` in `code`: one, or all within braces.
-fn named_modules(code: &str) -> BTreeSet<String> {
+/// The words after each `prefix` in `code`: one, or all within braces.
+fn named_modules(code: &str, prefix: &str) -> BTreeSet<String> {
     let is_separator = |character: char| !character.is_alphanumeric() && character != '_';
     let names = code
-        .split("crate::")
+        .split(prefix)
         .skip(1)
         .filter_map(|rest| match rest.strip_prefix('{') {
             Some(list) => list.split('}').next(),
@@ -68,31 +68,56 @@ fn named_modules(code: &str) -> BTreeSet<String> {
         .collect()
 }
 
+/// The modules in `folder`, whose paths begin with `prefix`.
+fn modules(folder: &str, prefix: &str) -> Graph {
+    let of_path = |path: PathBuf| {
+        let name = path.file_stem().expect("a name").to_string_lossy().into_owned();
+        let mut used = named_modules(&code_in(&path), prefix);
+        if path.is_dir() {
+            used.extend(named_modules(&code_in(&path.join("mod.rs")), "super::"));
+        }
+        used.remove(&name);
+        (name, used)
+    };
+    let entries = fs::read_dir(root().join(folder)).expect("sources");
+    entries.map(|entry| of_path(entry.expect("an entry").path())).collect()
+}
+
+#[track_caller]
+fn assert_no_cycle(graph: &Graph) {
+    let in_cycles = Vec::from_iter(
+        graph
+            .iter()
+            .filter(|(name, _)| used_by(name, graph).contains(name.as_str())),
+    );
+    assert!(in_cycles.is_empty(), "{in_cycles:?}");
+}
+
 /// Each of the other crates has one subject.
 #[test]
 fn modules_of_different_subjects_have_no_cycle() {
-    for folder in [
-        "crates/core",
-        "crates/runtime",
-        "crates/service",
-        "crates/transport",
-        "node",
-    ] {
-        let mut modules = Graph::new();
-        for entry in fs::read_dir(root().join(folder).join("src")).expect("sources") {
-            let path = entry.expect("an entry").path();
-            let name = path.file_stem().expect("a name").to_string_lossy().into_owned();
-            let mut used = named_modules(&code_in(&path));
-            used.remove(&name);
-            modules.insert(name, used);
-        }
-        let in_cycles = Vec::from_iter(
-            modules
-                .iter()
-                .filter(|(name, _)| used_by(name, &modules).contains(name.as_str())),
-        );
-        assert!(in_cycles.is_empty(), "{folder}: {in_cycles:?}");
+    for name in ["core", "outbound", "runtime", "service", "transport"] {
+        assert_no_cycle(&modules(&format!("crates/{name}/src"), "crate::"));
     }
+    assert_no_cycle(&modules("node/src", "crate::"));
+}
+
+#[test]
+fn mqtt_uses_nothing_of_http() {
+    let modules = modules("crates/transport/src", "crate::");
+    assert_eq!(used_by("mqtt", &modules), BTreeSet::from(["request"]));
+}
+
+#[test]
+fn resources_of_http_have_no_cycle() {
+    let (folder, shared) = (
+        "crates/transport/src/http",
+        ["connection", "extract", "respond", "routes"],
+    );
+    let mut resources = modules(folder, "crate::http::");
+    resources.retain(|name, _| root().join(folder).join(name).is_dir() && !shared.contains(&name.as_str()));
+    assert!(resources["views"].contains("topics"), "imports are found");
+    assert_no_cycle(&resources);
 }
 
 #[test]

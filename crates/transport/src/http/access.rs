@@ -20,10 +20,10 @@ use banyan_security::{Access, Credentials, Login, LoginError, Permissions};
 use banyan_service::Consistency;
 use futures_util::StreamExt;
 
-use super::extract::query::Query;
 use super::respond::problem::{Answer, Failure};
 use super::{Http, cors};
 pub(super) use crate::request::failure::sentence;
+use crate::request::query::Query;
 use crate::request::{Requester, transaction};
 
 /// The way in, for a node that requires credentials while nobody can create any.

@@ -13,7 +13,7 @@ use axum::http::{HeaderName, HeaderValue};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use banyan_api::problem::ProblemKind;
-use banyan_budget::{Budget, Busy, ConditionError, Pace, Reservation, SMALL_BYTES_MAX, TINY_BYTES_MAX, WAIT_MAX};
+use banyan_budget::{Budget, Busy, Pace, Reservation, SMALL_BYTES_MAX, TINY_BYTES_MAX, WAIT_MAX};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use hyper::body::{Frame, SizeHint};
@@ -49,25 +49,6 @@ pub(super) struct WaitingPlace(Arc<Semaphore>);
 impl Default for WaitingPlace {
     fn default() -> Self {
         Self(Arc::new(Semaphore::new(1)))
-    }
-}
-
-impl From<Busy> for Failure {
-    fn from(Busy: Busy) -> Self {
-        let detail = "This node is busy with the requests of other clients. Try again soon, or use another node.";
-        Self::new(ProblemKind::TooManyRequests, detail)
-    }
-}
-
-impl From<ConditionError> for Failure {
-    fn from(error: ConditionError) -> Self {
-        match error {
-            ConditionError::Invalid(_) => Self::parameter("where", format_args!("{error}.")),
-            ConditionError::Busy => Self::new(
-                ProblemKind::TooManyRequests,
-                format!("Parameter where: {error}. Try again soon, or use another node."),
-            ),
-        }
     }
 }
 

@@ -36,7 +36,7 @@ mod couch;
 mod extract;
 mod fallback;
 mod feeds;
-pub(crate) mod history;
+mod history;
 mod layers;
 mod openapi;
 mod respond;
@@ -53,6 +53,7 @@ use std::time::Duration;
 
 use axum::Router;
 use banyan_core::limits;
+use banyan_outbound::jobs::ServeCouch;
 use banyan_runtime::net::network::Network;
 use banyan_security::sign_in::RecentSignIns;
 use banyan_service::Service;
@@ -64,7 +65,6 @@ pub use self::connection::serve::serve;
 pub use self::connection::websocket::ServeMqtt;
 pub use self::console::Console;
 pub use self::routes::routes;
-use crate::jobs::ServeCouch;
 
 /// Attachments that are decoded and stored at a time.
 const UPLOADS_MAX: usize = 4;

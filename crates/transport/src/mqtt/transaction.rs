@@ -19,8 +19,8 @@ use futures_util::future::BoxFuture;
 
 use super::task::Task;
 use super::write_id;
-use crate::http::history::values::answer_request;
 use crate::request::failure::Failure;
+use crate::request::history::answer_request;
 use crate::request::transaction::Layout;
 use crate::request::{Requester, record_bytes_max, transaction};
 

@@ -7,7 +7,8 @@
 //! | `names` | unknown names: which are refused, and which are listed as ignored |
 //! | `never_expires` | writes that refuse the default expiry, during an upgrade |
 //! | `patch` | a merge patch as a step |
-//! | `record` | a record as JSON |
+//! | `query` | parameters, from a URI or a JSON object |
+//! | `history` | pages of earlier values |
 //! | `transaction` | from the text of a transaction to its answer |
 //! | `cost` | the topics that a command may examine |
 //! | `key`, `write_id` | idempotency keys |
@@ -20,12 +21,13 @@
 
 pub(crate) mod cost;
 pub(crate) mod failure;
+pub(crate) mod history;
 pub(crate) mod key;
 pub(crate) mod message;
 pub(crate) mod names;
 pub(crate) mod never_expires;
 pub(crate) mod patch;
-pub(crate) mod record;
+pub(crate) mod query;
 pub(crate) mod transaction;
 pub(crate) mod write_id;
 

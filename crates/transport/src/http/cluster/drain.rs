@@ -10,8 +10,8 @@ use banyan_service::drain::{DrainOptions, DrainState};
 use banyan_service::drainer::{DrainError, DrainOrder, DrainReport};
 
 use crate::http::access::Caller;
-use crate::http::extract::query::Query;
 use crate::http::respond::problem::Failure;
+use crate::request::query::Query;
 
 /// Returns the progress.
 pub(crate) async fn progress(http: Caller, Path(id): Path<String>, uri: Uri) -> Result<Json<Drain>, Failure> {

@@ -14,8 +14,8 @@ use banyan_service::MemberPlan;
 use banyan_service::members::{IssuedToken, MemberRequest, MemberRequestError, quorum};
 
 use crate::http::access::Caller;
-use crate::http::extract::query::Query;
 use crate::http::respond::problem::{Answer, Failure};
+use crate::request::query::Query;
 
 /// Default lifetime of a join token, seconds.
 const TOKEN_LIFETIME_S: u64 = 3600;

@@ -19,10 +19,10 @@ use tokio::time::{Duration, Instant};
 
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
-use crate::http::extract::query::Query;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::stream;
 use crate::http::respond::stream::Writer;
+use crate::request::query::Query;
 
 const BANYAN_REVISION: HeaderName = HeaderName::from_static("banyan-revision");
 /// Digest of the state, hexadecimal.

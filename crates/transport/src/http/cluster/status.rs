@@ -8,9 +8,9 @@ use banyan_service::status::ClusterAlarm;
 use banyan_service::{MemberRole, MemberStatus};
 
 use crate::http::access::Caller;
-use crate::http::extract::query::Query;
 use crate::http::respond::problem::Answer;
 use crate::http::respond::{gzip, render};
+use crate::request::query::Query;
 
 /// The cluster as this node sees it. Works without a quorum too.
 pub(crate) async fn get_status(http: Caller) -> Json<ClusterStatus> {

@@ -7,8 +7,8 @@ use banyan_api::cluster::TimeReset;
 use banyan_core::security::ClusterRight;
 
 use crate::http::access::Caller;
-use crate::http::extract::query::Query;
 use crate::http::respond::problem::Answer;
+use crate::request::query::Query;
 
 /// Needs an administrator, because credentials that have expired too early become valid again.
 pub(crate) async fn reset(http: Caller, uri: Uri) -> Answer {

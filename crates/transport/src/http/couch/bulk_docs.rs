@@ -14,6 +14,7 @@ use banyan_core::limits::{BATCH_COMMANDS_MAX, ENDED_BRANCHES_MAX, LIVE_BRANCHES_
 use banyan_core::topic::TopicName;
 use banyan_couch::Incoming;
 use banyan_couch::id::LOCAL;
+use banyan_outbound::spool::Spool;
 use banyan_runtime::blocking;
 use futures_util::future::join_all;
 use serde_json::json;
@@ -24,7 +25,6 @@ use super::local;
 use super::output::JSON;
 use super::scope::Scope;
 use super::writer::DocumentWriter;
-use crate::spool::Spool;
 
 /// A chunk takes no further document once it has this many bytes, and no further revision of its last one at twice as many.
 const CHUNK_BYTES_TARGET: usize = 1024 * 1024;

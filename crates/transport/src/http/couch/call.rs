@@ -8,14 +8,14 @@ use banyan_api::problem::ProblemKind;
 use banyan_budget::{Busy, Reservation};
 use banyan_core::sync::Rev;
 use banyan_couch::Shown;
+use banyan_outbound::spool::{Folder, Patience, Spool, SpoolError};
 use serde::de::DeserializeOwned;
 
 use super::error::{CouchError, Result};
 use super::scope::Scope;
 use crate::http::Http;
-use crate::http::extract::query::{NOT_DECODABLE, Query, percent_decode};
 use crate::http::respond::problem::Failure;
-use crate::spool::{Folder, Patience, Spool};
+use crate::request::query::{NOT_DECODABLE, Query, percent_decode};
 
 /// The one method of CouchDB that HTTP lacks.
 pub(super) const COPY: &str = "COPY";
@@ -141,7 +141,7 @@ impl Call {
     /// Receives a body with documents. Only clients that may write can send more than fits into memory.
     pub(super) async fn documents(&self, scope: &Scope) -> Result<Spool> {
         let overflow = scope.require_some_write().map(|()| Folder::of(&scope.http.service));
-        self.receive(&scope.http, Spool::new(overflow)).await
+        self.receive(&scope.http, overflow).await
     }
 
     /// Receives a body that must fit into memory.
@@ -150,7 +150,7 @@ impl Call {
             ProblemKind::PayloadTooLarge,
             "The request has more than 8 MiB. Shorten it.",
         );
-        self.receive(http, Spool::new(Err(too_large))).await
+        self.receive(http, Err(too_large)).await
     }
 
     /// Receives a JSON body with parameters. An empty one is `{}`. Keep the reservation as long as the result.
@@ -159,7 +159,7 @@ impl Call {
             ProblemKind::PayloadTooLarge,
             "The request has more than 8 MiB, or 100,000 values. Split it.",
         );
-        let spool = self.receive(http, Spool::new(Err(too_large.clone()))).await?;
+        let spool = self.receive(http, Err(too_large.clone())).await?;
         let bytes = spool.read(spool.all())?;
         let values = count_commas(&bytes);
         if values >= VALUES_MAX {
@@ -172,9 +172,13 @@ impl Call {
         }
     }
 
-    async fn receive(&self, http: &Http, spool: Spool) -> Result<Spool> {
+    async fn receive(&self, http: &Http, overflow: std::result::Result<Folder, Failure>) -> Result<Spool> {
+        let overflow = overflow.map_err(|Failure(problem)| SpoolError {
+            kind: problem.kind().unwrap_or(ProblemKind::Internal),
+            detail: problem.detail,
+        });
         let body = std::mem::take(&mut *self.body.lock());
-        spool
+        Spool::new(overflow)
             .receive(
                 body,
                 self.header("content-encoding"),

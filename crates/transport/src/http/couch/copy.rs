@@ -9,7 +9,7 @@ use super::error::{Answer, CouchError, Result};
 use super::scope::Scope;
 use super::writer::DocumentWriter;
 use super::{read, write};
-use crate::http::extract::query::percent_decode;
+use crate::request::query::percent_decode;
 
 pub(super) async fn document(scope: Scope, id: &str, call: Call) -> Answer {
     let (target, parent) = destination(&call)?;

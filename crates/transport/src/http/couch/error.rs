@@ -11,6 +11,7 @@ use banyan_core::state::{Outcome, SyncRefusal};
 use banyan_core::store::StoreError;
 use banyan_core::sync::InvalidRev;
 use banyan_couch::Invalid;
+use banyan_outbound::spool::SpoolError;
 use banyan_service::ReadError;
 use banyan_service::documents::ReviseError;
 use serde_json::json;
@@ -236,6 +237,12 @@ impl From<InvalidRev> for CouchError {
 
 impl From<io::Error> for CouchError {
     fn from(error: io::Error) -> Self {
+        SpoolError::from(error).into()
+    }
+}
+
+impl From<SpoolError> for CouchError {
+    fn from(error: SpoolError) -> Self {
         Failure::from(error).into()
     }
 }

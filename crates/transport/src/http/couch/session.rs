@@ -21,9 +21,9 @@ use super::ok;
 use crate::http::Http;
 use crate::http::access::{Caller, Needs, Streaming, authorize};
 use crate::http::extract::body;
-use crate::http::extract::query::Query;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::security::sign_in;
+use crate::request::query::Query;
 
 const COOKIE_START: &str = "AuthSession=";
 /// Largest body of a login, bytes. It is read before the client has proved anything.

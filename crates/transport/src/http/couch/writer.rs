@@ -9,6 +9,7 @@ use banyan_core::state::SyncRefusal;
 use banyan_core::sync::{Attachment, Rev, RevId};
 use banyan_core::topic::TopicName;
 use banyan_couch::{Attached, Incoming, Scanner, digest_of, edit_rev, id, mapping};
+use banyan_outbound::spool::Spool;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use md5::{Digest, Md5};
@@ -16,7 +17,6 @@ use md5::{Digest, Md5};
 use super::error::{CouchError, Result};
 use super::scope::Scope;
 use crate::request::message::refuse_too_large;
-use crate::spool::Spool;
 
 /// JSON needs up to this many bytes for one byte of a payload.
 const ESCAPE_BYTES_MAX: usize = 6;

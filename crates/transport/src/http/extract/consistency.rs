@@ -7,9 +7,9 @@ use axum::response::IntoResponse;
 use banyan_core::state::StateSnapshot;
 use banyan_service::Consistency;
 
-use super::query::Query;
 use crate::http::Http;
 use crate::http::respond::problem::{Answer, Failure};
+use crate::request::query::Query;
 
 /// The age of a local read, seconds.
 pub(crate) const BANYAN_STALENESS: HeaderName = HeaderName::from_static("banyan-staleness");
@@ -37,29 +37,9 @@ impl Read {
     }
 }
 
-/// The consistency in the query; linearizable by default.
-pub(crate) fn parse(query: &Query) -> Result<Consistency, Failure> {
-    let at_least = query.number::<u64>("at_least")?;
-    match (query.get("consistency"), at_least) {
-        (None | Some("at_least"), Some(revision)) => Ok(Consistency::AtLeast(revision)),
-        (None | Some("linearizable"), None) => Ok(Consistency::Linearizable),
-        (Some("local"), None) => Ok(Consistency::Local),
-        (Some(text), None) => text
-            .strip_prefix("at_least=")
-            .or_else(|| text.strip_prefix("at_least:"))
-            .and_then(|revision| revision.parse().ok())
-            .map(Consistency::AtLeast)
-            .ok_or_else(|| Failure::parameter("consistency", "write linearizable, local or at_least=REVISION.")),
-        (Some(_), Some(_)) => Err(Failure::parameter(
-            "at_least",
-            "cannot be combined with consistency; use one of them.",
-        )),
-    }
-}
-
 /// Returns a snapshot with the consistency that the query requests.
 pub(crate) async fn read(http: &Http, query: &Query) -> Result<Read, Failure> {
-    let consistency = parse(query)?;
+    let consistency = query.consistency()?;
     let staleness = matches!(consistency, Consistency::Local)
         .then(|| http.service.readiness().staleness())
         .flatten();

@@ -2,7 +2,7 @@
 //!
 //! | module | responsibility |
 //! |---|---|
-//! | `query` | parameters |
+//! | `path` | topics in the path |
 //! | `headers` | the metadata of a write |
 //! | `conditions` | `If-Match` and the like |
 //! | `body` | bodies of limited size |
@@ -14,4 +14,4 @@ pub(super) mod conditions;
 pub(super) mod consistency;
 pub(super) mod headers;
 pub(super) mod idempotency;
-pub(super) mod query;
+pub(super) mod path;

@@ -16,23 +16,21 @@ use axum::response::Response;
 use banyan_api::changes::ChangesPage;
 use banyan_api::list::{LIMIT_DEFAULT, LIMIT_MAX};
 use banyan_api::problem::ProblemKind;
-use banyan_core::position::MessagePosition;
-use banyan_core::state::{HistoryError, Past, StateSnapshot};
+use banyan_core::state::StateSnapshot;
+use banyan_service::changes::{Bounds, ChangeReader, Position};
 use banyan_service::lists::PAGE_BYTES_MAX;
+use banyan_service::past::Coverage;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
-use super::change_reader::{Bounds, ChangeReader};
 use super::feed::{self, Feed, Format, Reset};
 use crate::http::Http;
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
 use crate::http::extract::consistency::Read;
-use crate::http::extract::query::Query;
-use crate::http::history::Coverage;
 use crate::http::respond::problem::{Answer, Failure};
-use crate::http::respond::render::Shown;
 use crate::http::respond::{gzip, render};
+use crate::request::query::Query;
 
 /// The longest `interval_ms`. Shorter than the interval of heartbeats, so that it does not delay them.
 const INTERVAL_MS_MAX: usize = 10_000;
@@ -67,126 +65,6 @@ pub(crate) const PARAMETERS: &[&str] = &[
     "consistency",
     "at_least",
 ];
-
-/// A position in the order of changes, as text `SHARD.REVISION[.ORDINAL[.BASE]][~RULES]`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Position {
-    /// Everything before this revision was read.
-    pub(crate) revision: u64,
-    /// In this revision, everything up to this ordinal was read.
-    pub(crate) ordinal: u32,
-    /// The reader started without data, so it does not need deletions up to this revision, even if they are no longer
-    /// stored.
-    pub(crate) base: u64,
-    /// [`banyan_security::Readable::mark`] of what the reader could read; 0: everything.
-    pub(crate) rules: u32,
-}
-
-impl Position {
-    /// Before everything in `snapshot`: the position of a reader without data.
-    pub(crate) const fn start(snapshot: &StateSnapshot) -> Self {
-        Self {
-            revision: 0,
-            ordinal: u32::MAX,
-            base: snapshot.compacted_revision,
-            rules: 0,
-        }
-    }
-
-    /// After everything in `revision`.
-    pub(crate) const fn behind(revision: u64) -> Self {
-        Self {
-            revision,
-            ordinal: u32::MAX,
-            base: 0,
-            rules: 0,
-        }
-    }
-
-    /// Parses `since`: a cursor, a plain revision, `0` for everything, or `now`.
-    pub(crate) fn parse(text: &str, snapshot: &StateSnapshot) -> Result<Self, Failure> {
-        if text == "now" {
-            return Ok(Self::behind(snapshot.revision));
-        }
-        let (text, rules) = match text.split_once('~') {
-            Some((text, rules)) => (text, u32::from_str_radix(rules, 16).map_err(|_| invalid_since())?),
-            None => (text, 0),
-        };
-        let mut numbers = text.split('.').map(|part| {
-            let plain = !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
-            if plain { part.parse::<u64>().ok() } else { None }
-        });
-        let mut fields = [None; 4];
-        for field in &mut fields {
-            match numbers.next() {
-                Some(number) => *field = Some(number.ok_or_else(invalid_since)?),
-                None => break,
-            }
-        }
-        if numbers.next().is_some() {
-            return Err(invalid_since());
-        }
-        match fields {
-            [Some(0), None, ..] => Ok(Self::start(snapshot)),
-            [Some(revision), None, ..] => Ok(Self::behind(revision)),
-            [Some(0), Some(revision), ordinal, base] => {
-                let ordinal = u32::try_from(ordinal.unwrap_or(u64::from(u32::MAX))).map_err(|_| invalid_since())?;
-                Ok(Self {
-                    revision,
-                    ordinal,
-                    base: base.unwrap_or(0),
-                    rules,
-                })
-            }
-            _ => Err(invalid_since()),
-        }
-    }
-
-    /// Whether `snapshot` still contains all changes after this position, including deletions.
-    pub(crate) fn is_complete_in(&self, snapshot: &StateSnapshot) -> bool {
-        let Self { revision, ordinal, .. } = *self;
-        self.base >= snapshot.compacted_revision || snapshot.has_deletions_after(MessagePosition { revision, ordinal })
-    }
-
-    /// The position after which `past` is read: for a reader without data, the horizon.
-    pub(crate) fn in_history(&self, past: &Past) -> Result<MessagePosition, HistoryError> {
-        let position = match *self {
-            Self { revision: 0, .. } => MessagePosition::end_of(past.horizon().revision),
-            Self { revision, ordinal, .. } => MessagePosition { revision, ordinal },
-        };
-        past.check(position).map(|()| position)
-    }
-
-    /// Whether a reader who now has the mark `rules` could read as much before this position. Otherwise it begins again.
-    const fn is_of(&self, rules: u32) -> bool {
-        self.rules == 0 || self.rules == rules
-    }
-
-    /// Whether the position is after the latest revision of `snapshot`.
-    fn is_ahead_of(&self, snapshot: &StateSnapshot) -> bool {
-        self.revision.max(self.base) > snapshot.revision
-    }
-}
-
-impl std::fmt::Display for Position {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self {
-            revision,
-            ordinal,
-            base,
-            rules,
-        } = *self;
-        match (ordinal, base > revision) {
-            (u32::MAX, false) => write!(f, "0.{revision}")?,
-            (_, false) => write!(f, "0.{revision}.{ordinal}")?,
-            (_, true) => write!(f, "0.{revision}.{ordinal}.{base}")?,
-        }
-        match rules {
-            0 => Ok(()),
-            rules => write!(f, "~{rules:x}"),
-        }
-    }
-}
 
 pub(crate) fn invalid_since() -> Failure {
     Failure::parameter(
@@ -261,7 +139,7 @@ async fn respond(http: &Caller, query: &Query, headers: &HeaderMap, kind: Kind, 
         }),
         None => {
             let since = query.get("since").unwrap_or("0");
-            let position = Position::parse(since, &read.snapshot)?;
+            let position = Position::parse(since, &read.snapshot).ok_or_else(invalid_since)?;
             check(&position)?;
             // A plain revision, such as that of a list, does not contain the rights with which it was read.
             let is_plain = since.parse::<u64>().is_ok();
@@ -274,7 +152,7 @@ async fn respond(http: &Caller, query: &Query, headers: &HeaderMap, kind: Kind, 
         }
     };
     position.rules = rules;
-    let shown = Shown::of(&http.service, query, query.flag("values", true)?)?;
+    let shown = query.shown(&http.service, query.flag("values", true)?)?;
     let mut reader = ChangeReader::new(Arc::clone(&http.access), filters, readable, shown, position);
     reader.condition = condition;
     reader.every = past.map(|past| Coverage::of(&past));
@@ -336,7 +214,7 @@ fn resume(
     snapshot: &StateSnapshot,
     is_usable: impl Fn(&Position) -> bool,
 ) -> (Position, Option<Reset>) {
-    let known = id.to_str().ok().and_then(|id| Position::parse(id, snapshot).ok());
+    let known = id.to_str().ok().and_then(|id| Position::parse(id, snapshot));
     if let Some(position) = known.filter(is_usable) {
         return (position, None);
     }
@@ -441,76 +319,12 @@ async fn long_poll(
             () = http.service.drain().begins() => true,
             () = tokio::time::sleep_until(deadline) => true,
             () = reader.expired() => true,
-            () = reader.wait(&http.service) => false,
+            () = reader.wait(http.service.feeds()) => false,
         };
         http.service.feeds().wait_for_turn().await;
         snapshot = http.service.reader().local();
         if !reader.can_continue_in(&snapshot) {
             return Err(too_old(&snapshot));
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn positions_read_back() {
-        for text in [
-            "0.42",
-            "0.42.7",
-            "0.42.7.99",
-            "0.42.4294967295.99",
-            "0.42~1f",
-            "0.42.7.99~1",
-        ] {
-            assert_eq!(parse(text).unwrap().to_string(), text);
-        }
-        assert_eq!(parse("42").unwrap(), Position::behind(42));
-        assert_eq!(
-            parse("0").unwrap().to_string(),
-            "0.0.4294967295.5",
-            "a new reader does not need old deletions"
-        );
-    }
-
-    #[test]
-    fn other_texts_are_refused() {
-        for text in [
-            "",
-            ".",
-            "1.2",
-            "0.1.2.3.4",
-            "-1",
-            "0.x",
-            "0.1.4294967296",
-            "99999999999999999999",
-            "later",
-            "0.42~",
-            "0.42~x",
-        ] {
-            assert!(parse(text).is_err(), "{text}");
-        }
-    }
-
-    #[test]
-    fn position_within_the_compacted_revision_has_missed_deletions() {
-        let is_complete = |text| parse(text).unwrap().is_complete_in(&snapshot());
-        assert_eq!(
-            ["0.5.2", "0.5", "0.6.0", "0.5.2.5"].map(is_complete),
-            [false, true, true, true]
-        );
-    }
-
-    fn parse(text: &str) -> Result<Position, Failure> {
-        Position::parse(text, &snapshot())
-    }
-
-    fn snapshot() -> StateSnapshot {
-        let store = std::sync::Arc::new(banyan_core::store::MemoryStore::new());
-        let mut snapshot = banyan_core::state::State::open(store).unwrap().snapshot();
-        snapshot.compacted_revision = 5;
-        snapshot
     }
 }

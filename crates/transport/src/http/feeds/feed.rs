@@ -18,10 +18,10 @@ use banyan_api::changes::Progress;
 use banyan_api::{EVENT_STREAM, NDJSON};
 use banyan_core::state::StateSnapshot;
 use banyan_runtime::tasks;
+use banyan_service::changes::{Bounds, ChangeReader};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
-use super::change_reader::{Bounds, ChangeReader};
 use crate::http::Http;
 use crate::http::access::Caller;
 use crate::http::respond::stream::{CHUNK_BYTES, CHUNK_ROWS, Closed, Writer};
@@ -165,7 +165,7 @@ impl Feed {
             if let Some(interval) = self.interval.filter(|_| has_written) {
                 tokio::time::sleep_until(begun + interval).await;
             }
-            let _ = tokio::time::timeout_at(heartbeat_at, self.reader.wait(&http.service)).await;
+            let _ = tokio::time::timeout_at(heartbeat_at, self.reader.wait(http.service.feeds())).await;
             http.service.feeds().wait_for_turn().await;
         }
     }

@@ -15,11 +15,11 @@ use tokio::time::Instant;
 
 use super::feed::{self, Format};
 use crate::http::access::Caller;
-use crate::http::extract::query::Query;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::render::Shown;
 use crate::http::respond::stream::Writer;
 use crate::http::respond::{gzip, render, stream};
+use crate::request::query::Query;
 
 /// The period of `rate` and of the counts.
 const PERIOD: Duration = Duration::from_secs(1);
@@ -33,7 +33,7 @@ pub(crate) async fn get(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
     }
     http.require_some_of_each(&filters)?;
     let rate = query.number_up_to("rate", RATE_MAX)?.unwrap_or(RATE_DEFAULT);
-    let shown = Shown::of(&http.service, &query, query.flag("values", true)?)?;
+    let shown = query.shown(&http.service, query.flag("values", true)?)?;
     if http.service.drain().is_draining() {
         return Err(Failure::unavailable(
             "This node is shutting down and accepts no new streams. Use another node.",

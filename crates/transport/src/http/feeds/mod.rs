@@ -3,11 +3,9 @@
 //! | module | responsibility |
 //! |---|---|
 //! | `changes` | the route of the change feed, and its pages |
-//! | `change_reader` | reads the changes after a cursor |
 //! | `feed` | the change feed as a stream |
 //! | `messages` | samples of messages as a stream |
 
-pub(super) mod change_reader;
 pub(super) mod changes;
 pub(super) mod feed;
 pub(super) mod messages;

@@ -17,9 +17,9 @@ use banyan_core::state::Outcome;
 use banyan_core::topic::TopicFilter;
 
 use crate::http::access::Caller;
-use crate::http::extract::query::Query;
 use crate::http::extract::{body, conditions, consistency};
 use crate::http::respond::problem::{Answer, Failure};
+use crate::request::query::Query;
 use crate::request::require_level;
 
 pub(crate) async fn list(http: Caller, uri: Uri) -> Answer {

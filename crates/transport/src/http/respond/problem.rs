@@ -5,9 +5,6 @@ use axum::http::{HeaderValue, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use banyan_api::PROBLEM_JSON;
 use banyan_api::problem::ProblemKind;
-use banyan_service::ReadError;
-use banyan_service::documents::ReviseError;
-use banyan_service::lists::ListError;
 
 pub(crate) use crate::request::failure::{Failure, topic_not_found};
 
@@ -18,11 +15,6 @@ const RETRY_AFTER_S: &str = "1";
 pub(crate) type Answer = Result<Response, Failure>;
 
 impl Failure {
-    /// An invalid query parameter.
-    pub(crate) fn parameter(name: &str, detail: impl std::fmt::Display) -> Self {
-        Self::new(ProblemKind::InvalidParameter, format!("Parameter {name}: {detail}"))
-    }
-
     /// An invalid request header.
     pub(crate) fn header(name: &str, detail: impl std::fmt::Display) -> Self {
         Self::new(ProblemKind::InvalidHeader, format!("Header {name}: {detail}"))
@@ -61,54 +53,6 @@ pub(crate) fn session_not_found() -> Failure {
         ProblemKind::SessionNotFound,
         "The client never connected, or its session has ended. List the sessions with GET /v1/sessions.",
     )
-}
-
-impl From<ReadError> for Failure {
-    fn from(error: ReadError) -> Self {
-        let ReadError::Unavailable(reason) = error;
-        Self::unavailable(&format!(
-            "{reason}. Try again, or read the state of this node with consistency=local."
-        ))
-    }
-}
-
-impl From<ReviseError> for Failure {
-    fn from(error: ReviseError) -> Self {
-        match error {
-            ReviseError::Store(error) => error.into(),
-            ReviseError::Unavailable => Self::unavailable(&format!("{error}. Try again.")),
-            ReviseError::DisksLow => Self::new(ProblemKind::InsufficientStorage, format!("{error}.")),
-        }
-    }
-}
-
-impl From<ListError> for Failure {
-    fn from(error: ListError) -> Self {
-        match error {
-            ListError::InvalidCursor => Self::new(
-                ProblemKind::InvalidCursor,
-                "Send the value of `next` unchanged, percent-encoded; to start again, omit cursor.",
-            ),
-            ListError::Expired => Self::new(
-                ProblemKind::CursorExpired,
-                "Cursors expire when they are not used for some time (setting view_lease_s). Start the list again \
-                 without cursor.",
-            ),
-            ListError::RulesChanged => Self::new(
-                ProblemKind::Forbidden,
-                "The rules have changed, and a part of the list may not be read any more. Start it again without cursor.",
-            ),
-            ListError::HolderFailed => Self::new(
-                ProblemKind::Internal,
-                "The node that holds this cursor cannot read its storage.",
-            ),
-            ListError::InvalidAnswer => Self::new(
-                ProblemKind::Internal,
-                "The node that holds this cursor returned an invalid response.",
-            ),
-            ListError::Storage(error) => error.into(),
-        }
-    }
 }
 
 impl IntoResponse for Failure {

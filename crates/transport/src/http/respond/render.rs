@@ -4,34 +4,13 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use banyan_api::problem::ProblemKind;
 use banyan_runtime::blocking;
-use banyan_service::Service;
+pub(crate) use banyan_service::record::{Shown, item, payload, user_properties, weight};
 use serde::Serialize;
 
 use super::problem::{Answer, Failure};
-use crate::http::extract::query::Query;
-pub(crate) use crate::request::record::{Shown, item, payload, user_properties};
-
-impl Shown {
-    /// What `query` requests by `preview`, `details`, `qos` and `json`.
-    pub(in crate::http) fn of(service: &Service, query: &Query, values: bool) -> Result<Self, Failure> {
-        Ok(Self {
-            values,
-            preview: query.number("preview")?,
-            details: query.flag("details", false)?,
-            qos: query.flag("qos", false)?,
-            json: query.flag("json", true)?,
-            names: service.control_names(),
-        })
-    }
-}
 
 /// Number of items from which a response is made in the background, as this takes milliseconds.
 const MANY_ITEMS: usize = 200;
-
-/// The number of small items that take as long to render as `count` items with `bytes` of payloads.
-pub(crate) const fn weight(count: usize, bytes: usize) -> usize {
-    count + bytes / 1024
-}
 
 /// Runs `render`, which renders `count` items.
 pub(crate) async fn run<T: Send + 'static>(count: usize, render: impl FnOnce() -> T + Send + 'static) -> T {

@@ -11,8 +11,8 @@ use banyan_core::topic::TopicName;
 use super::me::rules_by_role;
 use super::{invalid, not_found, read};
 use crate::http::access::Caller;
-use crate::http::extract::query::Query;
 use crate::http::respond::problem::{Answer, Failure};
+use crate::request::query::Query;
 
 pub(in crate::http) async fn post(caller: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
     Query::parse(uri.query(), &[])?;

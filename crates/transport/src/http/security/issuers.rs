@@ -18,8 +18,8 @@ use banyan_security::{Cluster, usable_authorities, usable_keys};
 use super::users::end_sessions;
 use super::{answer, apply, change, invalid, list_of, name_of_path, one_of, read};
 use crate::http::access::{Caller, sentence};
-use crate::http::extract::query::Query;
 use crate::http::respond::problem::{Answer, Failure};
+use crate::request::query::Query;
 
 pub(in crate::http) async fn list(caller: Caller, uri: Uri) -> Answer {
     list_of(&caller, &uri, Directory::issuers, render)

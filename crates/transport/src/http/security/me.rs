@@ -15,8 +15,8 @@ use banyan_security::{Credentials, Login, Permissions};
 use super::passwords::PasswordChange;
 use super::read;
 use crate::http::access::Caller;
-use crate::http::extract::query::Query;
 use crate::http::respond::problem::{Answer, Failure};
+use crate::request::query::Query;
 
 pub(in crate::http) async fn get(caller: Caller, uri: Uri) -> Answer {
     Query::parse(uri.query(), &[])?;

@@ -30,9 +30,10 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use super::access::{Caller, sentence};
-use super::extract::query::Query;
-use super::extract::{body, conditions, query};
+use super::extract::{body, conditions};
 use super::respond::problem::{Answer, Failure};
+use crate::request::query;
+use crate::request::query::Query;
 
 /// How long a change that takes rights away waits for all members.
 const SPREAD_TIMEOUT: Duration = Duration::from_secs(2);

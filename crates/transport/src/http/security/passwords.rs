@@ -11,8 +11,8 @@ use banyan_service::Consistency;
 use super::{Changed, answer, apply_if, invalid};
 use crate::http::access::Caller;
 use crate::http::extract::conditions;
-use crate::http::extract::query::Query;
 use crate::http::respond::problem::{Answer, Failure};
+use crate::request::query::Query;
 
 /// A request that may replace or remove the password of a user.
 pub(super) struct PasswordChange<'a> {

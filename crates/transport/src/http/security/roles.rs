@@ -10,8 +10,8 @@ use banyan_core::security::{Directory, Role, warnings};
 
 use super::{answer, apply, change, list_of, name_of_path, one_of, read, rules};
 use crate::http::access::Caller;
-use crate::http::extract::query::Query;
 use crate::http::respond::problem::Answer;
+use crate::request::query::Query;
 
 pub(in crate::http) async fn list(caller: Caller, uri: Uri) -> Answer {
     list_of(&caller, &uri, Directory::roles, render)

@@ -16,9 +16,9 @@ use banyan_security::{LoginError, TokenText, sign_in};
 
 use super::{apply, change, invalid, tokens};
 use crate::http::access::{Caller, sentence};
-use crate::http::extract::query::Query;
 use crate::http::extract::{body, conditions};
 use crate::http::respond::problem::{Answer, Failure};
+use crate::request::query::Query;
 
 /// Longest time that a sign-in waits for those before it.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);

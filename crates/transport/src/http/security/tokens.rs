@@ -14,8 +14,8 @@ use banyan_security::TokenText;
 use super::users::bounds;
 use super::{apply, change, invalid, name_of_path, not_found, page, read, rules, tagged};
 use crate::http::access::Caller;
-use crate::http::extract::query::Query;
 use crate::http::respond::problem::{Answer, Failure};
+use crate::request::query::Query;
 
 /// Shortest time after which a token ends by disuse, seconds: uses are recorded at intervals.
 const IDLE_S_MIN: u64 = 3_600;

@@ -15,8 +15,8 @@ use banyan_service::Service;
 use super::passwords::PasswordChange;
 use super::{change, invalid, list_of, name_of_path, one_of, read};
 use crate::http::access::Caller;
-use crate::http::extract::query::Query;
 use crate::http::respond::problem::{Answer, Failure};
+use crate::request::query::Query;
 
 /// Sessions that are looked through at a time after their user was deleted.
 const SESSIONS_CHUNK: usize = 1_000;

@@ -7,8 +7,8 @@ use banyan_api::backlog::{Backlog, Backlogs};
 
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
-use crate::http::extract::query::Query;
 use crate::http::respond::problem::Answer;
+use crate::request::query::Query;
 
 /// Number of filters without `limit`.
 const LIMIT_DEFAULT: usize = 20;

@@ -16,10 +16,11 @@ use banyan_service::sessions::{Lag, lags};
 use bytes::Bytes;
 
 use crate::http::access::Caller;
-use crate::http::extract::query::Query;
-use crate::http::extract::{consistency, query};
+use crate::http::extract::consistency;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::{gzip, problem};
+use crate::request::query;
+use crate::request::query::Query;
 
 /// Path before the client identifier.
 const PATH_PREFIX: &str = "/v1/sessions/";

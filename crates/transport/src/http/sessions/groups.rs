@@ -11,9 +11,9 @@ use banyan_service::sessions::{Lag, group_lags};
 use super::clients;
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
-use crate::http::extract::query::Query;
 use crate::http::respond::gzip;
 use crate::http::respond::problem::Answer;
+use crate::request::query::Query;
 
 /// Default and maximum number of groups per page.
 const LIMIT: usize = 200;

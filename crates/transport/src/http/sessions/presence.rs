@@ -14,10 +14,10 @@ use banyan_core::state::Outcome;
 use banyan_core::topic::TopicName;
 
 use crate::http::access::Caller;
-use crate::http::extract::query::Query;
 use crate::http::extract::{body, consistency};
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::message::refuse_reserved;
+use crate::request::query::Query;
 use crate::request::require_level;
 
 /// Leaves room for the longest identifier, of which each byte may be encoded as three.

@@ -21,13 +21,13 @@ use banyan_service::Consistency;
 use bytes::Bytes;
 
 use crate::http::access::Caller;
-use crate::http::extract::query::Query;
+use crate::http::extract::path::topic_of_path;
 use crate::http::extract::{body, consistency};
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::render;
 use crate::http::respond::render::Shown;
-use crate::http::topics::single::topic_of_path;
 use crate::request::message::refuse_too_large;
+use crate::request::query::Query;
 
 const PATH_PREFIX: &str = "/v1/sync/conflicts/";
 
@@ -50,7 +50,7 @@ pub async fn list(http: Caller, uri: Uri) -> Answer {
     let (filter, after, shown) = (
         query.filter()?,
         query.topic("after")?,
-        Shown::of(&http.service, &query, true)?,
+        query.shown(&http.service, true)?,
     );
     let limit = query.number_up_to("limit", PAGE_TOPICS)?.unwrap_or(PAGE_TOPICS);
     http.require_some(filter.as_ref())?;

@@ -16,9 +16,9 @@ use banyan_core::topic::{TopicFilter, TopicName};
 use super::{read, sharing};
 use crate::http::access::{Caller, sentence};
 use crate::http::extract::body;
-use crate::http::extract::query::Query;
+use crate::http::extract::path::topic_of_path;
 use crate::http::respond::problem::{Answer, Failure};
-use crate::http::topics::single::topic_of_path;
+use crate::request::query::Query;
 use crate::request::require_upgrade;
 
 const PATH_PREFIX: &str = "/v1/sync/databases/";

@@ -20,8 +20,8 @@ use bytes::Bytes;
 use super::{databases, read};
 use crate::http::access::Caller;
 use crate::http::extract::body;
-use crate::http::extract::query::Query;
 use crate::http::respond::problem::{Answer, Failure};
+use crate::request::query::Query;
 
 /// Largest settings of a job, with its secret, bytes.
 const SETTINGS_BYTES_MAX: usize = 16 * 1024;

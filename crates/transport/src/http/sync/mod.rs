@@ -10,8 +10,8 @@ use banyan_core::state::StateSnapshot;
 
 use super::access::Caller;
 use super::extract::consistency;
-use super::extract::query::Query;
 use super::respond::problem::Failure;
+use crate::request::query::Query;
 
 /// A snapshot with the consistency that the request names.
 async fn read(http: &Caller, uri: &Uri) -> Result<StateSnapshot, Failure> {

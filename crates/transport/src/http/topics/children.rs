@@ -7,15 +7,16 @@ use banyan_core::keyspace::Selection;
 use banyan_core::store::Direction;
 use banyan_core::topic::TopicName;
 use banyan_service::lists::{Child, List, Listing};
+use banyan_service::past::Coverage;
 
-use super::{list, single};
+use super::list;
+use super::moment;
 use crate::http::access::Caller;
-use crate::http::extract::query::Query;
-use crate::http::history::Coverage;
-use crate::http::history::moment;
+use crate::http::extract::path::topic_of_path;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::render::Shown;
 use crate::http::respond::{gzip, render};
+use crate::request::query::Query;
 
 /// The path in front of the topic.
 const PATH_PREFIX: &str = "/v1/children/";
@@ -46,12 +47,12 @@ pub(crate) async fn get_root(http: Caller, uri: Uri, headers: HeaderMap) -> Answ
 
 pub(crate) async fn get_by_path(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
     let query = Query::parse(uri.query(), &PARAMETERS[1..])?;
-    let parent = single::topic_of_path(&uri, PATH_PREFIX)?;
+    let parent = topic_of_path(&uri, PATH_PREFIX)?;
     answer(&http, Some(parent.as_str()), &query, &headers).await
 }
 
 async fn answer(http: &Caller, parent: Option<&str>, query: &Query, headers: &HeaderMap) -> Answer {
-    let limit = list::limit(query, false)?.unwrap_or(LIMIT_DEFAULT);
+    let limit = query.limit(false)?.unwrap_or(LIMIT_DEFAULT);
     let keeps_snapshot = query.flag("snapshot", true)?;
     let beneath_max = query.number("beneath_max")?.unwrap_or(BENEATH_MAX);
     if !(1..=BENEATH_MAX).contains(&beneath_max) {
@@ -67,7 +68,7 @@ async fn answer(http: &Caller, parent: Option<&str>, query: &Query, headers: &He
         }
         None => list::begin(http, listing(parent, query)?, query).await?,
     };
-    let shown = Shown::of(&http.service, query, list.listing().values)?;
+    let shown = query.shown(&http.service, list.listing().values)?;
     let mut turn = http.service.budgets().pages.take_soon().await?;
     let found = list.next_children(parent, limit, beneath_max, &mut turn).await?;
     let last = found.items.last().filter(|_| found.more && keeps_snapshot);

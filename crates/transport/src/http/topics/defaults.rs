@@ -11,12 +11,12 @@ use banyan_api::problem::ProblemKind;
 use banyan_core::command::{Defaults, SetDefaults};
 use banyan_core::state::Outcome;
 
-use super::single::topic_of_path;
 use crate::http::access::Caller;
-use crate::http::extract::query::Query;
+use crate::http::extract::path::topic_of_path;
 use crate::http::extract::{body, consistency};
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::message::refuse_reserved;
+use crate::request::query::Query;
 use crate::request::require_upgrade;
 
 /// The path in front of the topic.

@@ -17,8 +17,8 @@ use banyan_service::lists::{Listing, PAGE_BYTES_MAX};
 use super::single;
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
-use crate::http::extract::query::Query;
 use crate::http::respond::problem::{Answer, Failure};
+use crate::request::query::Query;
 use crate::request::{cost, require_upgrade};
 
 /// Deletes one topic or many. Without either parameter the request is refused.

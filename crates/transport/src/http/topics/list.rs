@@ -5,20 +5,20 @@ use axum::http::header::{ACCEPT, VARY};
 use axum::http::{HeaderMap, HeaderValue, Uri};
 use axum::response::{IntoResponse, Response};
 use banyan_api::NDJSON;
-use banyan_api::list::{LIMIT_DEFAULT, LIMIT_MAX, ListEnd, ListPage};
+use banyan_api::list::{LIMIT_DEFAULT, ListEnd, ListPage};
 use banyan_core::keyspace::Selection;
 use banyan_service::lists::{List, Listing, Search, row_bytes};
+use banyan_service::past::Coverage;
 
+use super::moment;
 use super::{ndjson, single};
 use crate::http::access::Caller;
 use crate::http::extract::consistency::Read;
-use crate::http::extract::query::Query;
 use crate::http::extract::{conditions, consistency};
-use crate::http::history::Coverage;
-use crate::http::history::moment::{self, Moment};
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::render::Shown;
 use crate::http::respond::{gzip, render};
+use crate::request::query::Query;
 
 /// All parameters of this route.
 const PARAMETERS: &[&str] = &[
@@ -83,8 +83,8 @@ pub(crate) async fn get_root(http: Caller, uri: Uri, headers: HeaderMap) -> Answ
     refuse(&query, &["view"], &[], "can only be used with topic=.")?;
     conditions::refuse_tags(&headers)?;
     let stream = accepts_ndjson(&headers);
-    let limit = limit(&query, stream)?;
-    let shown = Shown::of(&http.service, &query, true)?;
+    let limit = query.limit(stream)?;
+    let shown = query.shown(&http.service, true)?;
     if query.flag("count", false)? {
         refuse(
             &query,
@@ -148,9 +148,9 @@ pub(crate) async fn begin(
     query: &Query,
 ) -> Result<(List, Coverage, Option<Read>), Failure> {
     http.require_some(listing.filter().as_ref())?;
-    let (moment, mut coverage) = (Moment::of(query)?, Coverage::default());
+    let (moment, mut coverage) = (moment::of(query)?, Coverage::default());
     if listing.selects_node_topics() && moment.is_none() {
-        consistency::parse(query)?;
+        query.consistency()?;
         return Ok((
             http.service.lists().start_node_topics(&http.access, listing)?,
             coverage,
@@ -159,7 +159,7 @@ pub(crate) async fn begin(
     }
     let mut read = consistency::read(http, query).await?;
     if let Some(moment) = moment {
-        coverage = moment.rewind(http, &mut read.snapshot, listing.filter().as_ref())?;
+        coverage = moment::rewind(http, moment, &mut read.snapshot, listing.filter().as_ref())?;
     }
     Ok((
         http.service.lists().start(&http.access, read.snapshot.clone(), listing),
@@ -235,24 +235,6 @@ fn listing(query: &Query) -> Result<Listing, Failure> {
         direction: query.direction()?,
         values: query.flag("values", true)?,
     })
-}
-
-/// Parses `limit`. Pages have a default and a maximum, streams have neither.
-pub(crate) fn limit(query: &Query, stream: bool) -> Result<Option<usize>, Failure> {
-    let limit = query.number::<usize>("limit")?;
-    match limit {
-        Some(0) => Err(Failure::parameter(
-            "limit",
-            "write 1 or more; to count topics, use count=true.",
-        )),
-        Some(limit) if !stream && limit > LIMIT_MAX => Err(Failure::parameter(
-            "limit",
-            format_args!(
-                "write at most {LIMIT_MAX} per page. Follow `next` for more, or stream with Accept: {NDJSON}."
-            ),
-        )),
-        limit => Ok(limit),
-    }
 }
 
 /// Returns an error if the query contains a parameter of `names` that is not in `except`.

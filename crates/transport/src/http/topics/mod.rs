@@ -7,6 +7,7 @@
 //! | `list` | lists by filter, prefix and range; counting |
 //! | `ndjson` | lists as a stream in constant memory |
 //! | `children` | the next level below a topic |
+//! | `moment` | `as_of` and `as_of_time` of these reads |
 //! | `delete_filter` | delete by filter |
 //! | `node_topics` | topics beneath `$SYS` |
 //! | `defaults` | expiry for a subtree |
@@ -17,6 +18,7 @@ pub(super) mod children;
 pub(super) mod defaults;
 pub(super) mod delete_filter;
 pub(super) mod list;
+mod moment;
 pub(super) mod ndjson;
 pub(super) mod node_topics;
 pub(super) mod patch;

@@ -10,9 +10,9 @@ use banyan_api::list::ListEnd;
 use banyan_api::problem::ProblemKind;
 use banyan_runtime::tasks;
 use banyan_service::lists::{List, row_bytes};
+use banyan_service::past::Coverage;
 
 use crate::http::Http;
-use crate::http::history::Coverage;
 use crate::http::respond::problem::Failure;
 use crate::http::respond::render::Shown;
 use crate::http::respond::stream::{Closed, Writer};

@@ -16,18 +16,19 @@ use serde::de::IgnoredAny;
 use super::single;
 use crate::http::access::Caller;
 use crate::http::extract::headers::Described;
-use crate::http::extract::query::Query;
+use crate::http::extract::path::topic_of_path;
 use crate::http::extract::{body, headers};
 use crate::http::respond::problem;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::message::refuse_reserved;
+use crate::request::query::Query;
 use crate::request::{json_text, patch, require_upgrade, transaction, write_id};
 
 const MERGE_PATCH: &str = "application/merge-patch+json";
 
 pub(crate) async fn by_path(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
     Query::parse(uri.query(), &[])?;
-    patch(&http, single::topic_of_path(&uri, single::PATH_PREFIX)?, &headers, body).await
+    patch(&http, topic_of_path(&uri, single::PATH_PREFIX)?, &headers, body).await
 }
 
 pub(crate) async fn by_query(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {

@@ -11,11 +11,11 @@ use banyan_core::timestamp::{Author, parse_json_time_us};
 use futures_util::future::join_all;
 
 use crate::http::access::Caller;
-use crate::http::extract::query::Query;
 use crate::http::extract::{body, conditions, headers};
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::message::{self, Translated};
 use crate::request::never_expires::{self, ForcedDefaults};
+use crate::request::query::Query;
 use crate::request::{json_text, key, names, write_id};
 
 /// Publishes. If a message in an array fails, its result is a problem; the status is 200 nevertheless.

@@ -15,20 +15,20 @@ use banyan_core::security::Action;
 use banyan_core::state::Outcome;
 use banyan_core::topic::TopicName;
 use banyan_runtime::blocking;
-use bytes::Bytes;
 
+use super::moment;
 use super::node_topics;
 use crate::http::access::Caller;
 use crate::http::extract::conditions::{Form, Verdict};
 use crate::http::extract::headers::Described;
-use crate::http::extract::query::Query;
-use crate::http::extract::{body, conditions, consistency, headers, query};
-use crate::http::history::moment::Moment;
+use crate::http::extract::path::topic_of_path;
+use crate::http::extract::{body, conditions, consistency, headers};
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::{problem, render};
 use crate::http::sync::conflicts;
 use crate::request::message::{refuse_reserved, refuse_too_large};
 use crate::request::never_expires::ForcedDefaults;
+use crate::request::query::Query;
 
 /// The path in front of the topic.
 pub(crate) const PATH_PREFIX: &str = "/v1/topics/";
@@ -59,14 +59,6 @@ pub(crate) async fn delete_by_path(http: Caller, uri: Uri, headers: HeaderMap) -
     delete(&http, topic_of_path(&uri, PATH_PREFIX)?, &headers).await
 }
 
-/// The rest of the path after `prefix`, percent-decoded once. `%2F` is a level separator like `/`; `..` is a level like any other.
-pub(crate) fn topic_of_path(uri: &Uri, prefix: &str) -> Result<TopicName, Failure> {
-    let raw = uri.path().strip_prefix(prefix).unwrap_or_default();
-    let decoded =
-        query::percent_decode(raw).ok_or_else(|| Failure::new(ProblemKind::InvalidTopic, query::NOT_DECODABLE))?;
-    Ok(TopicName::from_utf8(Bytes::from(decoded))?)
-}
-
 /// Returns the record in the requested form.
 pub(crate) async fn read(http: &Caller, topic: &TopicName, query: &Query, request: &HeaderMap) -> Answer {
     http.require(Action::Read, topic)?;
@@ -81,14 +73,14 @@ pub(crate) async fn read(http: &Caller, topic: &TopicName, query: &Query, reques
         json: query.flag("json", true)?,
         ..render::Shown::whole(http.service.control_names())
     };
-    let moment = Moment::of(query)?;
+    let moment = moment::of(query)?;
     if topic.is_reserved() && moment.is_none() {
-        consistency::parse(query)?;
+        query.consistency()?;
         return node_topics::read(http, topic, form, request);
     }
     let mut read = consistency::read(http, query).await?;
     if let Some(moment) = moment {
-        moment.rewind(http, &mut read.snapshot, Some(&topic.as_str().parse()?))?;
+        moment::rewind(http, moment, &mut read.snapshot, Some(&topic.as_str().parse()?))?;
     }
     // The revisions of documents have no history.
     let may_show_document = matches!(form, Form::Record) && moment.is_none();

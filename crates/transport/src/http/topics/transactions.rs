@@ -7,8 +7,8 @@ use axum::response::IntoResponse;
 
 use crate::http::access::Caller;
 use crate::http::extract::body;
-use crate::http::extract::query::Query;
 use crate::http::respond::problem::Answer;
+use crate::request::query::Query;
 use crate::request::transaction;
 
 pub(crate) async fn post(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {

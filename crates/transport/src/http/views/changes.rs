@@ -17,13 +17,13 @@ use super::{name_of, selection};
 use crate::http::Http;
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
-use crate::http::extract::query::Query;
 use crate::http::feeds::changes::Kind;
 use crate::http::feeds::feed::{Ended, Format, RETRY, Reset};
 use crate::http::feeds::{changes, feed};
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::stream::{CHUNK_ROWS, Writer};
 use crate::http::respond::{gzip, render};
+use crate::request::query::Query;
 
 pub(in crate::http) const PARAMETERS: &[&str] = &[
     "key",

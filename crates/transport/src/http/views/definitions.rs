@@ -21,9 +21,9 @@ use banyan_views::ViewError;
 use super::name_of;
 use crate::http::access::Caller;
 use crate::http::extract::conditions::{Form, entity_tag};
-use crate::http::extract::query::Query;
 use crate::http::extract::{body, conditions, consistency};
 use crate::http::respond::problem::{Answer, Failure};
+use crate::request::query::Query;
 use crate::request::{require_level, require_upgrade};
 
 pub(in crate::http) async fn list(http: Caller, uri: Uri) -> Answer {

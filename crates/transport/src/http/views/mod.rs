@@ -21,8 +21,8 @@ use banyan_service::lists::ListError;
 use banyan_views::ViewError;
 
 use super::access::sentence;
-use super::extract::query::percent_decode;
 use super::respond::problem::Failure;
+use crate::request::query::percent_decode;
 
 const PATH_PREFIX: &str = "/v1/views/";
 

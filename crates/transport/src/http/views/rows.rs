@@ -20,13 +20,13 @@ use crate::http::Http;
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
 use crate::http::extract::consistency::Read;
-use crate::http::extract::query::Query;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::render::Shown;
 use crate::http::respond::stream::Writer;
 use crate::http::respond::{gzip, render};
 use crate::http::topics::ndjson::Broken;
 use crate::http::topics::{list, ndjson};
+use crate::request::query::Query;
 
 const PAGING: &[&str] = &["limit", "cursor", "consistency", "at_least"];
 
@@ -76,7 +76,7 @@ pub(in crate::http) async fn get_errors(http: Caller, uri: Uri, headers: HeaderM
 
 async fn respond(http: &Caller, name: String, subject: Subject, query: &Query, headers: &HeaderMap) -> Answer {
     let is_stream = list::accepts_ndjson(headers);
-    let (limit, counts) = (list::limit(query, is_stream)?, query.flag("count", false)?);
+    let (limit, counts) = (query.limit(is_stream)?, query.flag("count", false)?);
     if counts {
         list::refuse(query, &["cursor", "limit"], &[], "cannot be combined with count=true.")?;
     }

@@ -4,8 +4,8 @@ use banyan_api::rows::KEYS_MAX;
 use banyan_document::Value;
 use banyan_index::KeyRange;
 
-use crate::http::extract::query::Query;
 use crate::http::respond::problem::Failure;
+use crate::request::query::Query;
 
 /// The ranges of `key` or `keys`, or else of all keys, each within `prefix`, `startkey` and `endkey`.
 pub(super) fn ranges(query: &Query) -> Result<Vec<KeyRange>, Failure> {

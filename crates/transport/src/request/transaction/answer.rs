@@ -8,10 +8,10 @@ use banyan_core::control::ControlNames;
 use banyan_core::state::{Outcome, StepResult, Transacted};
 use banyan_runtime::blocking;
 use banyan_security::{Access, Permissions};
+use banyan_service::record::{Shown, item};
 
 use super::LARGE_BYTES;
 use crate::request::failure::{Failure, topic_not_found};
-use crate::request::record::{Shown, item};
 
 /// The form in which each operation of a transaction is answered.
 pub(crate) struct Layout {

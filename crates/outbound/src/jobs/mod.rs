@@ -37,7 +37,7 @@ use banyan_settings::Remotes;
 use futures_util::future::BoxFuture;
 
 use self::runner::Runner;
-use crate::request::failure::Failure;
+use crate::spool::SpoolError;
 
 /// Interval at which a node compares its running jobs with the state.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -105,9 +105,9 @@ impl JobError {
     }
 }
 
-impl From<Failure> for JobError {
-    fn from(failure: Failure) -> Self {
-        Self::new(failure.into_problem().detail)
+impl From<SpoolError> for JobError {
+    fn from(error: SpoolError) -> Self {
+        Self::new(error.detail)
     }
 }
 

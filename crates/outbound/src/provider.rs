@@ -17,7 +17,7 @@ use banyan_service::issuer_keys::FetchKeys;
 use banyan_settings::Remotes;
 use serde::Deserialize;
 
-use crate::outbound::{ConnectError, Connector};
+use crate::connection::{ConnectError, Connector};
 
 /// Time for both requests.
 const TIMEOUT: Duration = Duration::from_secs(5);

@@ -1,4 +1,10 @@
 //! Records as JSON.
+//!
+//! No client input may cause a panic: the lints deny unwrapping and indexing here.
+#![cfg_attr(
+    not(test),
+    deny(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)
+)]
 
 use banyan_api::record::{Payload, Record, encode_base64};
 use banyan_core::control::ControlNames;
@@ -8,24 +14,24 @@ use banyan_core::topic::TopicName;
 
 /// What the items of a list contain, in addition to topic, revision, times and content type.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Shown {
+pub struct Shown {
     /// Payloads.
-    pub(crate) values: bool,
+    pub values: bool,
     /// Bytes after which payloads are cut.
-    pub(crate) preview: Option<usize>,
+    pub preview: Option<usize>,
     /// The other fields, among them the publisher.
-    pub(crate) details: bool,
+    pub details: bool,
     /// The QoS. It is not among the details, because programs for version 0.2 publish records as read, and rely on QoS 1.
-    pub(crate) qos: bool,
+    pub qos: bool,
     /// Whether JSON payloads are embedded, which does not keep their line ends; otherwise they are text.
-    pub(crate) json: bool,
+    pub json: bool,
     /// Decides which user properties readers receive.
-    pub(crate) names: ControlNames,
+    pub names: ControlNames,
 }
 
 impl Shown {
     /// The whole record.
-    pub(crate) const fn whole(names: ControlNames) -> Self {
+    pub const fn whole(names: ControlNames) -> Self {
         Self {
             values: true,
             preview: None,
@@ -37,7 +43,7 @@ impl Shown {
     }
 
     /// The record without its details.
-    pub(crate) fn brief() -> Self {
+    pub fn brief() -> Self {
         Self {
             details: false,
             ..Self::whole(ControlNames::default())
@@ -46,7 +52,7 @@ impl Shown {
 }
 
 /// The user properties that readers receive.
-pub(crate) fn user_properties(metadata: &Metadata, shown: Shown) -> Vec<(String, String)> {
+pub fn user_properties(metadata: &Metadata, shown: Shown) -> Vec<(String, String)> {
     let delivered = metadata
         .user_properties()
         .filter(|(name, _)| shown.names.is_delivered(name));
@@ -56,7 +62,7 @@ pub(crate) fn user_properties(metadata: &Metadata, shown: Shown) -> Vec<(String,
 }
 
 /// A record as JSON.
-pub(crate) fn item(topic: &TopicName, record: &TopicRecord, shown: Shown) -> Record {
+pub fn item(topic: &TopicName, record: &TopicRecord, shown: Shown) -> Record {
     let metadata = record.metadata();
     let content_type = metadata.content_type();
     let (payload, size) = payload(&record.payload(), content_type, shown);
@@ -84,7 +90,7 @@ pub(crate) fn item(topic: &TopicName, record: &TopicRecord, shown: Shown) -> Rec
 }
 
 /// A payload as JSON, and its whole size if the preview has cut it.
-pub(crate) fn payload(bytes: &[u8], content_type: Option<&str>, shown: Shown) -> (Payload, Option<u64>) {
+pub fn payload(bytes: &[u8], content_type: Option<&str>, shown: Shown) -> (Payload, Option<u64>) {
     match shown.preview.filter(|preview| bytes.len() > *preview) {
         _ if !shown.values => (Payload::default(), None),
         Some(preview) => (Payload::of(beginning(bytes, preview), None), Some(bytes.len() as u64)),
@@ -99,6 +105,11 @@ fn beginning(bytes: &[u8], bytes_max: usize) -> &[u8] {
         Err(error) if error.error_len().is_none() => cut.get(..error.valid_up_to()).unwrap_or(cut),
         _ => cut,
     }
+}
+
+/// The number of small items that take as long to render as `count` items with `bytes` of payloads.
+pub const fn weight(count: usize, bytes: usize) -> usize {
+    count + bytes / 1024
 }
 
 #[cfg(test)]

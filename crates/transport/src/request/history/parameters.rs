@@ -2,21 +2,19 @@
 //!
 //! A cursor is JSON in base64url. It holds no snapshot: versions never change, so every node can continue it.
 
-use std::ops::Range;
-
 use banyan_api::record::{decode_base64url, encode_base64url};
 use banyan_core::keyspace::history::Stamp;
 use banyan_core::position::MessagePosition;
-use banyan_core::store::Direction;
 use banyan_core::topic::{TopicFilter, TopicName};
-use banyan_document::{Condition, Path};
+use banyan_document::Path;
 use banyan_service::Service;
 use banyan_service::lists::ListError;
+use banyan_service::past::{Place, Selection};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::http::extract::query::Query;
-use crate::http::respond::problem::Failure;
+use crate::request::failure::Failure;
+use crate::request::query::Query;
 
 /// The parameters that a cursor contains.
 pub(super) const SELECTING: [&str; 12] = [
@@ -34,27 +32,8 @@ pub(super) const SELECTING: [&str; 12] = [
     "values",
 ];
 
-/// The selected versions.
-pub(super) struct Selection {
-    parameters: Map<String, Value>,
-    pub(super) filter: TopicFilter,
-    /// Timestamps, microseconds.
-    pub(super) times: Range<u64>,
-    /// Only writes after this revision.
-    pub(super) since: u64,
-    /// Only writes up to this revision.
-    pub(super) until: u64,
-    /// The length of a step in microseconds, and the path of the numbers.
-    pub(super) steps: Option<(u64, Path)>,
-    /// The beginning of the first whole step, microseconds since the epoch.
-    step_offset_us: u64,
-    pub(super) condition: Option<Condition>,
-    pub(super) direction: Direction,
-    pub(super) values: bool,
-}
-
-/// The first version of a page. Without a stamp, it is the first of the topic.
-pub(super) type Place = (TopicName, Option<Stamp>);
+/// The selecting parameters of a request, as the client has written them.
+pub(super) struct Parameters(Map<String, Value>);
 
 #[derive(Serialize, Deserialize)]
 struct Cursor {
@@ -64,15 +43,17 @@ struct Cursor {
     stamp: Option<(u64, u64, u32)>,
 }
 
-impl Selection {
-    /// The selection of `query` or of its cursor, and the place of that.
-    pub(super) async fn parse(query: &Query, service: &Service) -> Result<(Self, Option<Place>), Failure> {
+impl Parameters {
+    /// The parameters of `query` or of its cursor, their selection, and the place of the cursor.
+    pub(super) async fn parse(query: &Query, service: &Service) -> Result<(Self, Selection, Option<Place>), Failure> {
         let given: Map<_, _> = SELECTING
             .iter()
             .filter_map(|name| Some(((*name).to_owned(), query.get(name)?.into())))
             .collect();
         let Some(text) = query.get("cursor") else {
-            return Ok((Self::of(given, service).await?, None));
+            let parameters = Self(given);
+            let selection = parameters.selection(service).await?;
+            return Ok((parameters, selection, None));
         };
         let cursor = decode_base64url(text).and_then(|bytes| serde_json::from_slice(&bytes).ok());
         let Cursor {
@@ -91,17 +72,21 @@ impl Selection {
             timestamp_us,
             position: MessagePosition { revision, ordinal },
         });
-        Ok((
-            Self {
-                until,
-                ..Self::of(parameters, service).await?
-            },
-            Some((TopicName::parse(&topic)?, stamp)),
-        ))
+        let parameters = Self(parameters);
+        let selection = Selection {
+            until,
+            ..parameters.selection(service).await?
+        };
+        Ok((parameters, selection, Some((TopicName::parse(&topic)?, stamp))))
     }
 
-    async fn of(parameters: Map<String, Value>, service: &Service) -> Result<Self, Failure> {
-        let query = Query::of_json(&parameters, &SELECTING)?;
+    /// Whether items have their payloads.
+    pub(super) fn has_values(&self) -> Result<bool, Failure> {
+        Query::of_json(&self.0, &SELECTING)?.flag("values", true)
+    }
+
+    async fn selection(&self, service: &Service) -> Result<Selection, Failure> {
+        let query = Query::of_json(&self.0, &SELECTING)?;
         let filter = match (query.filter()?, query.topic("topic")?) {
             (Some(filter), None) => filter,
             (None, Some(topic)) => TopicFilter::parse(topic.as_str())?,
@@ -135,8 +120,7 @@ impl Selection {
                 "is later than `to`; for the latest first, write order=desc.",
             ));
         }
-        Ok(Self {
-            parameters,
+        Ok(Selection {
             filter,
             times,
             since: query.number("since")?.unwrap_or(0),
@@ -145,22 +129,14 @@ impl Selection {
             step_offset_us,
             condition: query.condition(&service.budgets().conditions).await?,
             direction: query.direction()?,
-            values: query.flag("values", true)?,
         })
     }
 
-    /// The beginning of the step that contains `time_us`, and the path of its numbers.
-    pub(super) fn step_of(&self, time_us: u64) -> Option<(u64, &Path)> {
-        let (length_us, path) = self.steps.as_ref()?;
-        let passed_us = time_us.checked_sub(self.step_offset_us);
-        Some((passed_us.map_or(0, |passed_us| time_us - passed_us % length_us), path))
-    }
-
     /// The cursor of the page that begins at this place.
-    pub(super) fn cursor(&self, (topic, stamp): &Place) -> String {
+    pub(super) fn cursor(&self, until: u64, (topic, stamp): &Place) -> String {
         let cursor = Cursor {
-            parameters: self.parameters.clone(),
-            until: self.until,
+            parameters: self.0.clone(),
+            until,
             topic: topic.to_string(),
             stamp: stamp.map(|Stamp { timestamp_us, position }| (timestamp_us, position.revision, position.ordinal)),
         };

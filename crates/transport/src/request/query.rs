@@ -7,6 +7,8 @@
 use std::collections::BTreeSet;
 use std::str::FromStr;
 
+use banyan_api::NDJSON;
+use banyan_api::list::LIMIT_MAX;
 use banyan_api::timestamp::parse_date;
 use banyan_api::url::encode;
 use banyan_budget::Conditions;
@@ -15,10 +17,12 @@ use banyan_core::timestamp::parse_timestamp_us;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_document::Condition;
 use banyan_service::needle::Needle;
+use banyan_service::record::Shown;
+use banyan_service::{Consistency, Service};
 use percent_encoding::percent_decode_str;
 use serde_json::{Map, Value};
 
-use crate::http::respond::problem::Failure;
+use super::failure::Failure;
 
 /// Largest number of filters of a feed.
 const FILTERS_MAX: usize = 32;
@@ -151,6 +155,56 @@ impl Query {
             Some(text) => Ok(Some(conditions.parse(text).await?)),
             None => Ok(None),
         }
+    }
+
+    /// The consistency; linearizable by default.
+    pub(crate) fn consistency(&self) -> Result<Consistency, Failure> {
+        let at_least = self.number::<u64>("at_least")?;
+        match (self.get("consistency"), at_least) {
+            (None | Some("at_least"), Some(revision)) => Ok(Consistency::AtLeast(revision)),
+            (None | Some("linearizable"), None) => Ok(Consistency::Linearizable),
+            (Some("local"), None) => Ok(Consistency::Local),
+            (Some(text), None) => text
+                .strip_prefix("at_least=")
+                .or_else(|| text.strip_prefix("at_least:"))
+                .and_then(|revision| revision.parse().ok())
+                .map(Consistency::AtLeast)
+                .ok_or_else(|| Failure::parameter("consistency", "write linearizable, local or at_least=REVISION.")),
+            (Some(_), Some(_)) => Err(Failure::parameter(
+                "at_least",
+                "cannot be combined with consistency; use one of them.",
+            )),
+        }
+    }
+
+    /// Parses `limit`. Pages have a default and a maximum, streams have neither.
+    pub(crate) fn limit(&self, stream: bool) -> Result<Option<usize>, Failure> {
+        let limit = self.number::<usize>("limit")?;
+        match limit {
+            Some(0) => Err(Failure::parameter(
+                "limit",
+                "write 1 or more; to count topics, use count=true.",
+            )),
+            Some(limit) if !stream && limit > LIMIT_MAX => Err(Failure::parameter(
+                "limit",
+                format_args!(
+                    "write at most {LIMIT_MAX} per page. Follow `next` for more, or stream with Accept: {NDJSON}."
+                ),
+            )),
+            limit => Ok(limit),
+        }
+    }
+
+    /// The parameters `preview`, `details`, `qos` and `json`.
+    pub(crate) fn shown(&self, service: &Service, values: bool) -> Result<Shown, Failure> {
+        Ok(Shown {
+            values,
+            preview: self.number("preview")?,
+            details: self.flag("details", false)?,
+            qos: self.flag("qos", false)?,
+            json: self.flag("json", true)?,
+            names: service.control_names(),
+        })
     }
 
     /// The parameter `order`.

@@ -1,10 +1,10 @@
 //! Why a request was not served, as a problem (RFC 9457). Its kind depends on what the client should do next.
 
+mod conversions;
+
 use banyan_api::problem::{Problem, ProblemKind};
 use banyan_core::limits::{DEFAULTS_MAX, TRANSACTION_COPIED_BYTES_MAX, TRANSACTION_EXAMINED_BYTES_MAX};
 use banyan_core::state::{HistoryRefusal, Outcome, PatchError, SyncRefusal};
-use banyan_core::store::StoreError;
-use banyan_core::topic::{TopicFilterError, TopicNameError};
 use banyan_security::{Access, LoginError, Refused};
 use banyan_service::ProposeError;
 
@@ -23,6 +23,11 @@ impl Failure {
             detail.replace_range(detail.floor_char_boundary(DETAIL_BYTES_MAX).., "…");
         }
         Self(Box::new(Problem::new(kind, detail)))
+    }
+
+    /// An invalid query parameter.
+    pub(crate) fn parameter(name: &str, detail: impl std::fmt::Display) -> Self {
+        Self::new(ProblemKind::InvalidParameter, format!("Parameter {name}: {detail}"))
     }
 
     /// An invalid body.
@@ -205,27 +210,5 @@ impl Failure {
                 format!("{reason}. The write may or may not take effect; read the topic before you write again."),
             ),
         }
-    }
-}
-
-impl From<StoreError> for Failure {
-    fn from(error: StoreError) -> Self {
-        tracing::error!(%error, "cannot read storage for a request");
-        Self::new(
-            ProblemKind::Internal,
-            "The node cannot read its storage. Use another node.",
-        )
-    }
-}
-
-impl From<TopicNameError> for Failure {
-    fn from(error: TopicNameError) -> Self {
-        Self::new(ProblemKind::InvalidTopic, error.to_string())
-    }
-}
-
-impl From<TopicFilterError> for Failure {
-    fn from(error: TopicFilterError) -> Self {
-        Self::new(ProblemKind::InvalidFilter, error.to_string())
     }
 }

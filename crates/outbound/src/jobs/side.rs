@@ -19,8 +19,7 @@ use tokio::time::Instant;
 
 use super::remote::Remote;
 use super::{JobError, JobParts, Result, excerpt};
-use crate::request::failure::Failure;
-use crate::spool::{Folder, Patience, Spool};
+use crate::spool::{Folder, Patience, Spool, SpoolError};
 
 /// Longest silence of a side. Feeds end or send a heartbeat sooner.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
@@ -226,7 +225,7 @@ impl Side {
         // All responses but those with documents are parsed in memory.
         let spool = match head.status.is_success() && rest.starts_with("/_bulk_get") {
             true => self.spool(),
-            false => Spool::new(Err(Failure::body("the response is too large"))),
+            false => Spool::new(Err(SpoolError::body("the response is too large"))),
         };
         let body = spool.receive(body, encoding, Patience::Pause(SILENCE_MAX)).await?;
         if head.status.is_success() {

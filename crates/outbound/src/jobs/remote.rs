@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{JobError, JobParts, Result};
-use crate::outbound::{ConnectError, Connection, Connector};
+use crate::connection::{ConnectError, Connection, Connector};
 
 /// A connection that was unused for longer is not used again: a router may have forgotten it.
 const IDLE_TIME_MAX: Duration = Duration::from_secs(25);

@@ -1,4 +1,14 @@
 //! Reads the changes that one client requests and may read, and waits for further ones.
+//!
+//! No client input may cause a panic: the lints deny unwrapping and indexing here.
+#![cfg_attr(
+    not(test),
+    deny(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)
+)]
+
+#[cfg(test)]
+mod changes_test;
+mod position;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,13 +25,11 @@ use banyan_document::Condition;
 use banyan_index::meets;
 use banyan_runtime::blocking;
 use banyan_security::{Access, Permissions, Readable};
-use banyan_service::Service;
-use banyan_service::feeds::ChangeWatch;
 
-use super::changes::Position;
-use crate::http::history::{self, Coverage};
-use crate::http::respond::render;
-use crate::http::respond::render::Shown;
+pub use self::position::Position;
+use crate::feeds::{ChangeWatch, Feeds};
+use crate::past::{self, Coverage};
+use crate::record::{self, Shown};
 
 /// Rows read before the task yields to others.
 const CHUNK_ROWS: usize = 256;
@@ -34,36 +42,36 @@ const LATE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The size at which a read ends.
 #[derive(Clone, Copy)]
-pub(crate) struct Bounds {
+pub struct Bounds {
     /// Returned changes.
-    pub(crate) rows: usize,
+    pub rows: usize,
     /// Approximate bytes of those.
-    pub(crate) bytes: usize,
+    pub bytes: usize,
     /// Changes that are examined, matching or not. A kibibyte of records counts as one more.
-    pub(crate) examined: usize,
+    pub examined: usize,
 }
 
 /// Reads changes from a position onwards.
-pub(crate) struct ChangeReader {
+pub struct ChangeReader {
     filters: Vec<TopicFilter>,
     access: Arc<Access>,
     /// What it could read when it began.
     readable: Readable,
     shown: Shown,
     /// Values must meet it; deletions need not.
-    pub(crate) condition: Option<Condition>,
+    pub condition: Option<Condition>,
     /// Set if it reads every change, from histories: what those cover.
-    pub(crate) every: Option<Coverage>,
+    pub every: Option<Coverage>,
     /// Set when it first waits. It remains sufficient, because `readable` only shrinks.
     watch: Option<ChangeWatch>,
     scan: ChangeScan,
     /// Everything up to this position was read.
-    pub(crate) position: Position,
+    pub position: Position,
 }
 
 impl ChangeReader {
     /// Starts after `position`. `readable` is the part of `filters` that `access` permits.
-    pub(crate) fn new(
+    pub fn new(
         access: Arc<Access>,
         filters: Vec<TopicFilter>,
         readable: Readable,
@@ -84,12 +92,10 @@ impl ChangeReader {
     }
 
     /// Waits until there may be a change to read, or the reader may [have ended](Self::has_ended).
-    pub(crate) async fn wait(&mut self, service: &Service) {
+    pub async fn wait(&mut self, feeds: &Feeds) {
         let position = self.message_position();
-        let watch = self
-            .watch
-            .get_or_insert_with(|| service.feeds().watch_changes(&self.readable));
-        let change = service.feeds().wait_for_change(watch, position);
+        let watch = self.watch.get_or_insert_with(|| feeds.watch_changes(&self.readable));
+        let change = feeds.wait_for_change(watch, position);
         match self.every {
             Some(_) => drop(tokio::time::timeout(LATE_INTERVAL, change).await),
             None => change.await,
@@ -97,7 +103,7 @@ impl ChangeReader {
     }
 
     /// Whether `snapshot` still contains all changes that the reader needs, including deletions. For histories, `read` checks it.
-    pub(crate) fn can_continue_in(&mut self, snapshot: &StateSnapshot) -> bool {
+    pub fn can_continue_in(&mut self, snapshot: &StateSnapshot) -> bool {
         if self.every.is_some() {
             return true;
         }
@@ -132,19 +138,19 @@ impl ChangeReader {
 
     /// Whether the reader may not read anything any more, or may read more than when it began: then it continues with its cursor,
     /// and gets everything again.
-    pub(crate) fn has_ended(&self) -> bool {
+    pub fn has_ended(&self) -> bool {
         matches!(self.access.permissions(), Permissions::Ended(_))
             || self.access.readable_of_any(&self.filters).is_wider_than(&self.readable)
     }
 
     /// Resolves when its credentials have expired.
-    pub(crate) fn expired(&self) -> impl Future<Output = ()> + use<> {
+    pub fn expired(&self) -> impl Future<Output = ()> + use<> {
         Arc::clone(&self.access).expired()
     }
 
     /// Appends the next matching changes in `snapshot` to `out`, within `bounds`. Returns their size, and whether there may be
     /// more; if not, the position is after everything in `snapshot`.
-    pub(crate) async fn read(
+    pub async fn read(
         &mut self,
         snapshot: &StateSnapshot,
         bounds: Bounds,
@@ -195,7 +201,7 @@ impl ChangeReader {
                 self.position.revision = row.revision;
                 self.position.ordinal = row.ordinal;
                 let row_bytes = row.topic.len() + row.record.as_ref().map_or(0, |record| record.as_bytes().len());
-                examined += render::weight(1, row_bytes);
+                examined += record::weight(1, row_bytes);
                 if is_selected {
                     bytes += row_bytes;
                     out.push(blocking::read(row_bytes > INLINE_BYTES_MAX, || self.item(&row)));
@@ -256,13 +262,13 @@ impl ChangeReader {
                 }
                 (self.position.revision, self.position.ordinal) =
                     (change.stamp.position.revision, change.stamp.position.ordinal);
-                examined += render::weight(1, version.as_ref().map_or(0, Version::bytes));
+                examined += record::weight(1, version.as_ref().map_or(0, Version::bytes));
                 if let Some(version) = version.filter(|version| self.selects(&change.topic, version.record())) {
                     bytes += change.topic.len() + version.bytes();
                     out.push(ChangeItem {
                         cursor: self.position.to_string(),
                         committed_at: Some(change.committed_at_us),
-                        ..history::item(&change.topic, &version, self.shown)
+                        ..past::item(&change.topic, &version, self.shown)
                     });
                 }
             }
@@ -310,7 +316,7 @@ impl ChangeReader {
     fn item(&self, row: &ChangeRow) -> ChangeItem {
         let deleted_at = row.tombstone.as_ref().map_or(0, |tombstone| tombstone.timestamp_us);
         let record = match &row.record {
-            Some(record) => render::item(&row.topic, record, self.shown),
+            Some(record) => record::item(&row.topic, record, self.shown),
             None => Record {
                 topic: row.topic.as_str().to_owned(),
                 revision: row.revision,

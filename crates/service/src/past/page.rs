@@ -6,16 +6,15 @@ use banyan_api::changes::ChangeItem;
 use banyan_api::past::PastPage;
 use banyan_core::keyspace::history::{Stamp, Version};
 use banyan_core::keyspace::{self, TopicRecord};
-use banyan_core::state::Past;
+use banyan_core::state::{HistoryError, Past};
 use banyan_core::store::{Direction, StoreError};
-use banyan_core::topic::TopicName;
+use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_document::{Condition, Path};
 use banyan_index::meets;
 use banyan_security::Readable;
 
-use super::selection::{Place, Selection};
 use super::steps::Steps;
-use crate::http::respond::problem::Failure;
-use crate::http::respond::render::{Shown, weight};
+use crate::record::{Shown, weight};
 
 /// Work after which a page ends, in small versions. It takes some tenths of a second.
 const EXAMINED_MAX: usize = 200_000;
@@ -27,12 +26,62 @@ const TOPIC_WORK: usize = 32;
 const CHUNK_TOPICS: usize = 64;
 const CHUNK_BYTES: usize = 256 * 1024;
 
+/// The selected versions.
+pub struct Selection {
+    /// The topics.
+    pub filter: TopicFilter,
+    /// Timestamps, microseconds.
+    pub times: Range<u64>,
+    /// Only writes after this revision.
+    pub since: u64,
+    /// Only writes up to this revision.
+    pub until: u64,
+    /// The length of a step in microseconds, and the path of the numbers.
+    pub steps: Option<(u64, Path)>,
+    /// The beginning of the first whole step, microseconds since the epoch.
+    pub step_offset_us: u64,
+    /// Values must meet it.
+    pub condition: Option<Condition>,
+    /// The order of topics, and of the versions of each.
+    pub direction: Direction,
+}
+
+impl Selection {
+    /// The beginning of the step that contains `time_us`, and the path of its numbers.
+    fn step_of(&self, time_us: u64) -> Option<(u64, &Path)> {
+        let (length_us, path) = self.steps.as_ref()?;
+        let passed_us = time_us.checked_sub(self.step_offset_us);
+        Some((passed_us.map_or(0, |passed_us| time_us - passed_us % length_us), path))
+    }
+}
+
+/// The first version of a page. Without a stamp, it is the first of the topic.
+pub type Place = (TopicName, Option<Stamp>);
+
+/// Why a page cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub enum PageError {
+    /// The storage has failed.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// The histories cannot be read.
+    #[error(transparent)]
+    History(#[from] HistoryError),
+    /// A page cannot end within a step.
+    #[error("one step has too many values; choose a shorter one")]
+    StepTooLarge,
+}
+
 /// The earlier values that a client has selected and may read.
-pub(super) struct Values {
-    pub(super) selection: Selection,
-    pub(super) past: Past,
-    pub(super) readable: Readable,
-    pub(super) shown: Shown,
+pub struct Values {
+    /// The selected versions.
+    pub selection: Selection,
+    /// The histories.
+    pub past: Past,
+    /// The part of the filter that the client may read.
+    pub readable: Readable,
+    /// The members of each item.
+    pub shown: Shown,
 }
 
 /// A page that is being read.
@@ -54,13 +103,14 @@ impl Draft {
 }
 
 impl Values {
-    /// Reads at most `rows_max` items or steps, and about `bytes_max` bytes, from `place` on. Also returns the next place. Blocks.
-    pub(super) fn page(
+    /// Reads at most `rows_max` items or steps, and about `bytes_max` bytes, from `place` on.
+    /// Also returns the next place, from which the caller makes the cursor.
+    pub fn page(
         &self,
         place: Option<Place>,
         rows_max: usize,
         bytes_max: usize,
-    ) -> Result<(PastPage, Option<Place>), Failure> {
+    ) -> Result<(PastPage, Option<Place>), PageError> {
         let mut draft = Draft {
             rows_max,
             bytes_left: bytes_max.max(1),
@@ -73,12 +123,12 @@ impl Values {
             partial: self.past.is_partial(),
             items: draft.items,
             steps: self.selection.steps.as_ref().map(|_| draft.steps.steps),
-            next: next.as_ref().map(|place| self.selection.cursor(place)),
+            next: None,
         };
         Ok((page, next))
     }
 
-    fn fill(&self, draft: &mut Draft, place: Option<Place>) -> Result<Option<Place>, Failure> {
+    fn fill(&self, draft: &mut Draft, place: Option<Place>) -> Result<Option<Place>, PageError> {
         let (filter, direction) = (
             keyspace::Selection::Filter(self.selection.filter.clone()),
             self.selection.direction,
@@ -119,7 +169,7 @@ impl Values {
         topic: &TopicName,
         current: Option<TopicRecord>,
         first: Option<Stamp>,
-    ) -> Result<Option<Stamp>, Failure> {
+    ) -> Result<Option<Stamp>, PageError> {
         let stamps = self.stamps(draft, topic, current.clone(), first)?;
         for version in self.past.versions(topic, current, stamps, self.selection.direction) {
             let version = version?;
@@ -129,10 +179,7 @@ impl Values {
             }
             draft.examined += weight(1, version.bytes());
             if step.is_some() && draft.examined > STEP_EXAMINED_MAX {
-                return Err(Failure::parameter(
-                    "step_s",
-                    "one step has too many values; choose a shorter one.",
-                ));
+                return Err(PageError::StepTooLarge);
             }
             match (step, version.record()) {
                 _ if !self.selects(topic, &version) => {}

@@ -16,9 +16,7 @@ use flate2::write::MultiGzDecoder;
 use futures_util::StreamExt;
 use tokio::time::{Instant, timeout_at};
 
-use crate::request::failure::Failure;
-
-type Result<T> = std::result::Result<T, Failure>;
+type Result<T> = std::result::Result<T, SpoolError>;
 
 /// Bytes that stay in memory.
 const MEMORY_BYTES_MAX: usize = 8 * 1024 * 1024;
@@ -32,9 +30,31 @@ const INFLATED_AT_ONCE: usize = 1024;
 /// The least rate of a request, bytes per second. Its body holds memory and disk space until it is complete.
 const REQUEST_RATE_MIN: u64 = 1024;
 
+/// Why a body cannot be received, stored or read.
+#[derive(Debug, Clone)]
+pub struct SpoolError {
+    /// The answer to the client, if the body is that of a request.
+    pub kind: ProblemKind,
+    /// The cause.
+    pub detail: String,
+}
+
+impl SpoolError {
+    fn new(kind: ProblemKind, detail: impl Into<String>) -> Self {
+        Self {
+            kind,
+            detail: detail.into(),
+        }
+    }
+
+    pub(crate) fn body(detail: impl Into<String>) -> Self {
+        Self::new(ProblemKind::InvalidBody, detail)
+    }
+}
+
 /// The place for the file of a spool.
 #[derive(Clone)]
-pub(crate) struct Folder {
+pub struct Folder {
     path: PathBuf,
     /// With less free space on its disk, the cluster refuses writes.
     floor_bytes: u64,
@@ -42,7 +62,7 @@ pub(crate) struct Folder {
 
 impl Folder {
     /// The data directory of a node.
-    pub(crate) fn of(service: &Service) -> Self {
+    pub fn of(service: &Service) -> Self {
         Self {
             path: service.data_dir().to_owned(),
             floor_bytes: service.disk_floor_bytes(),
@@ -52,7 +72,7 @@ impl Folder {
 
 /// How long a body may take.
 #[derive(Clone, Copy)]
-pub(crate) enum Patience {
+pub enum Patience {
     /// It may pause for so long, any number of times.
     Pause(Duration),
     /// It may pause for so long, and fall so far behind [`REQUEST_RATE_MIN`].
@@ -70,8 +90,7 @@ impl Patience {
 }
 
 /// Bytes that are appended first, and read later.
-pub(crate) struct Spool {
-    /// The folder for the file, or the error for bytes that would need one.
+pub struct Spool {
     overflow: Result<Folder>,
     file: Option<File>,
     file_bytes: u64,
@@ -80,7 +99,8 @@ pub(crate) struct Spool {
 }
 
 impl Spool {
-    pub(crate) const fn new(overflow: Result<Folder>) -> Self {
+    /// `overflow` is the folder for a file, or the error for bytes that would need one.
+    pub const fn new(overflow: Result<Folder>) -> Self {
         Self {
             overflow,
             file: None,
@@ -90,30 +110,30 @@ impl Spool {
     }
 
     /// An empty spool with the same limits.
-    pub(crate) fn sibling(&self) -> Self {
+    pub fn sibling(&self) -> Self {
         Self::new(self.overflow.clone())
     }
 
     /// Appends `body`, which has the content `encoding`.
-    pub(crate) async fn receive(mut self, body: Body, encoding: Option<&str>, patience: Patience) -> Result<Self> {
+    pub async fn receive(mut self, body: Body, encoding: Option<&str>, patience: Patience) -> Result<Self> {
         let mut decoder = match encoding.map(str::to_ascii_lowercase).as_deref() {
             None | Some("identity") => None,
             Some("gzip") => Some(MultiGzDecoder::new(Vec::new())),
             Some(_) => {
-                return Err(Failure::new(
+                return Err(SpoolError::new(
                     ProblemKind::UnsupportedMediaType,
                     "Use gzip or no Content-Encoding.",
                 ));
             }
         };
-        let not_gzip = |_| Failure::body("The body is not complete gzip.");
-        let stalled = |_| Failure::new(ProblemKind::RequestTimeout, "The body did not arrive in time.");
+        let not_gzip = |_| SpoolError::body("The body is not complete gzip.");
+        let stalled = |_| SpoolError::new(ProblemKind::RequestTimeout, "The body did not arrive in time.");
         let (mut chunks, begun, mut bytes) = (body.into_data_stream(), Instant::now(), 0);
         while let Some(chunk) = timeout_at(patience.deadline(begun, bytes), chunks.next())
             .await
             .map_err(stalled)?
         {
-            let chunk = chunk.map_err(|_| Failure::body("The connection was interrupted within the body."))?;
+            let chunk = chunk.map_err(|_| SpoolError::body("The connection was interrupted within the body."))?;
             bytes += chunk.len() as u64;
             let Some(decoder) = &mut decoder else {
                 self.append(&chunk)?;
@@ -131,7 +151,8 @@ impl Spool {
         Ok(self)
     }
 
-    pub(crate) fn append(&mut self, bytes: &[u8]) -> Result<()> {
+    /// Appends `bytes`.
+    pub fn append(&mut self, bytes: &[u8]) -> Result<()> {
         if self.memory.len() + bytes.len() > MEMORY_BYTES_MAX {
             let folder = self.overflow.clone()?;
             let file = match &mut self.file {
@@ -152,22 +173,24 @@ impl Spool {
     }
 
     /// The positions of all bytes.
-    pub(crate) const fn all(&self) -> Range<u64> {
+    pub const fn all(&self) -> Range<u64> {
         0..self.file_bytes + self.memory.len() as u64
     }
 
-    pub(crate) const fn has_file(&self) -> bool {
+    /// Whether its bytes have outgrown the memory.
+    pub const fn has_file(&self) -> bool {
         self.file.is_some()
     }
 
-    pub(crate) fn read(&self, range: Range<u64>) -> Result<Vec<u8>> {
+    /// Copies the bytes in `range`.
+    pub fn read(&self, range: Range<u64>) -> Result<Vec<u8>> {
         let mut bytes = vec![0; (range.end - range.start) as usize];
         self.reader(range).read_exact(&mut bytes)?;
         Ok(bytes)
     }
 
     /// `range` in parts that fit into memory.
-    pub(crate) fn chunks(range: Range<u64>) -> impl Iterator<Item = Range<u64>> {
+    pub fn chunks(range: Range<u64>) -> impl Iterator<Item = Range<u64>> {
         let end = range.end;
         range
             .step_by(CHUNK_BYTES)
@@ -175,12 +198,13 @@ impl Spool {
     }
 
     /// All bytes as a stream.
-    pub(crate) fn into_body(self: Arc<Self>) -> Body {
-        let chunks = Self::chunks(self.all()).map(move |range| self.read(range).map_err(|failure| failure.0.detail));
+    pub fn into_body(self: Arc<Self>) -> Body {
+        let chunks = Self::chunks(self.all()).map(move |range| self.read(range).map_err(|error| error.detail));
         Body::from_stream(futures_util::stream::iter(chunks))
     }
 
-    pub(crate) fn reader(&self, range: Range<u64>) -> impl BufRead + Send + use<'_> {
+    /// Reads the bytes in `range`.
+    pub fn reader(&self, range: Range<u64>) -> impl BufRead + Send + use<'_> {
         let rest = Rest {
             spool: self,
             position: range.start,
@@ -192,7 +216,7 @@ impl Spool {
     }
 
     /// Scans the JSON in `range`.
-    pub(crate) fn scanner(&self, range: Range<u64>) -> Scanner<impl BufRead + Send + use<'_>> {
+    pub fn scanner(&self, range: Range<u64>) -> Scanner<impl BufRead + Send + use<'_>> {
         Scanner::new(self.reader(range.clone()), range.start)
     }
 }
@@ -224,7 +248,7 @@ impl Read for Rest<'_> {
 }
 
 /// An error of a spool, or of the text that is read from it.
-impl From<io::Error> for Failure {
+impl From<io::Error> for SpoolError {
     fn from(error: io::Error) -> Self {
         let kind = match error.kind() {
             io::ErrorKind::InvalidData => return Self::body(error.to_string()),
