@@ -169,6 +169,21 @@ struct Queue {
 }
 
 impl Queue {
+    fn check_invariants(&self) {
+        debug_assert!(
+            self.assigned_bytes <= self.bytes,
+            "assigned messages are among the waiting ones"
+        );
+        debug_assert!(
+            self.bytes == 0 || !self.items.is_empty(),
+            "only waiting messages are counted"
+        );
+        debug_assert!(
+            self.behind || self.pending_replays.is_empty(),
+            "replays wait only for stored messages"
+        );
+    }
+
     fn push(&mut self, delivery: Delivery) {
         if let Some(budget) = &self.budget {
             delivery.message.count_in(budget);
@@ -422,6 +437,7 @@ impl Outbox {
                 }
             }
         }
+        queue.check_invariants();
         pushed.is_behind = queue.behind;
         pushed.missed_status = queue.missed_status && !queue.behind;
         let wake = wake || queue.close.is_some();
@@ -635,7 +651,7 @@ impl Outbox {
         let through = queue.through.max(MessagePosition::end_of(revision));
         queue.through = through;
         queue.push_replays_up_to(through);
-        debug_assert!(queue.pending_replays.is_empty(), "the outbox has caught up");
+        queue.check_invariants();
         drop(queue);
         self.wake.notify_one();
         missed_status
@@ -678,6 +694,7 @@ impl Outbox {
     /// Removes and returns the oldest item. Returns `None` if it is a message that `may_send` rejects.
     pub fn pop(&self, may_send: impl FnOnce(&Delivery) -> bool) -> Option<Item> {
         let mut queue = self.queue.lock();
+        queue.check_invariants();
         match queue.items.front()? {
             Item::Message(delivery) if !may_send(delivery) => return None,
             _ => {}

@@ -204,6 +204,21 @@ impl Driver {
             .min()
     }
 
+    fn check_invariants(&self) {
+        debug_assert!(
+            self.acknowledged_at.is_some() || self.acknowledged == Progress::default(),
+            "an acknowledgement without a deadline would never be recorded"
+        );
+        debug_assert!(
+            self.shared.is_empty() || self.recording == Recording::SharedExactlyOnce,
+            "the state records all messages in flight of a persistent session"
+        );
+        debug_assert!(
+            self.resends.is_empty() || self.next.messages.is_empty(),
+            "no new message overtakes those of the previous connection"
+        );
+    }
+
     fn acknowledgements_due(&self) -> Option<Instant> {
         let delay = self.window.as_ref().map_or(ACK_DELAY, |_| MEMBER_ACK_DELAY);
         self.acknowledged_at.map(|at| at + delay)
@@ -307,6 +322,7 @@ impl Driver {
             }
             self.views_go_first ^= before != (out.len(), connection.inflight_count());
         }
+        self.check_invariants();
         if self.pending.is_some() {
             return Ok(step);
         }

@@ -33,6 +33,5 @@ mod snapshot_restore;
 mod start;
 mod stock_clients;
 mod surroundings;
-mod three_parties;
 mod topic_cache;
 mod transfer;

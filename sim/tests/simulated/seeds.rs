@@ -141,8 +141,6 @@ fn a_cluster_follows_its_list() {
 
 #[test]
 fn a_fleet_loses_nothing_without_a_notice() {
-    // Retention drops a message between its read and the command that puts it in flight.
-    run_scenario("fleet", 38..39);
     cover_scenario("fleet", 0..2, REQUIRED_OF_FLEET);
 }
 

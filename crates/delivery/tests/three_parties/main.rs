@@ -22,7 +22,7 @@
 //! - In the end no session holds a packet identifier, and connections that were taken over are closed.
 //!
 //! ```sh
-//! BANYAN_SEQUENCES=100000 cargo test --profile sim -p banyan-node --test nodes three_parties::
+//! BANYAN_SEQUENCES=100000 cargo test --profile sim -p banyan-delivery --test three_parties
 //! ```
 //!
 //! | variable | meaning | default |
@@ -31,6 +31,7 @@
 
 mod cluster;
 mod link;
+mod overdue;
 mod publisher;
 mod subscriber;
 
@@ -264,7 +265,7 @@ impl World {
             Step::Apply { node, entries } => (0..entries).for_each(|_| self.apply(node)),
             Step::Dispatch { node } => self.cluster.dispatch(node).await,
             Step::Feed { node } => self.cluster.feed(node),
-            Step::Trim => self.cluster.trim(),
+            Step::Trim => self.cluster.trim(u64::MAX),
             Step::Leave { client, leaving } => self.leave(client, leaving),
             Step::Connect {
                 client,

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use banyan_broker::{Broker, Turns};
 use banyan_consensus::changes::{ChangeBatch, ChangeRing};
 use banyan_core::command::{BatchBuilder, BatchId, Command, Connect, EntryBuilder, Event, Item};
+use banyan_core::feature::FeatureLevel;
 use banyan_core::state::{AppliedId, Disposition, Outcome, Session, State, StateSnapshot};
 use banyan_core::store::MemoryStore;
 use banyan_delivery::session::Registry;
@@ -118,6 +119,7 @@ impl Cluster {
             log: Vec::new(),
             nodes: [1, 2].map(Node::new),
         };
+        cluster.append(|entry| entry.push_item(&Item::RaiseLevel(FeatureLevel::KNOWN)));
         for node_id in [1, 2] {
             cluster.append(|entry| entry.push_item(&Item::OpenOrigin { node_id, nonce: 1 }));
         }
@@ -153,12 +155,12 @@ impl Cluster {
         self.append(|entry| entry.push_batch(batch));
     }
 
-    /// Deletes messages that no session needs.
-    pub fn trim(&mut self) {
+    /// Deletes messages that no session needs, and the others beyond `keep_bytes`.
+    pub fn trim(&mut self, keep_bytes: u64) {
         self.append(|entry| {
             entry.push_item(&Item::Trim {
                 limit: 1_000,
-                keep_bytes: u64::MAX,
+                keep_bytes,
                 keep_us: u64::MAX,
             });
         });
