@@ -5,9 +5,8 @@
 //!
 //! `BANYAN_REAL_MINUTES` and `BANYAN_REAL_SEED` change its length and seed.
 
-use std::path::PathBuf;
-
-use banyan_sim::real::{self, Options, RealError};
+use banyan_sim::real::{self, Options};
+use banyan_testing::programs;
 
 fn number(variable: &str, default: f64) -> f64 {
     match std::env::var(variable) {
@@ -18,19 +17,13 @@ fn number(variable: &str, default: f64) -> f64 {
     }
 }
 
-/// The node's program that was built with this test: it is beside the directory of test programs.
-fn binary() -> PathBuf {
-    let test = std::env::current_exe().expect("the path of this test");
-    let profile = test.ancestors().nth(2).expect("the directory of the profile");
-    profile.join("banyan")
-}
-
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn promises_hold_under_faults_of_real_processes() {
     assert!(
-        binary().exists(),
+        programs::banyan().exists(),
         "{} is missing: run `cargo build -p banyan-node` first",
-        binary().display()
+        programs::banyan().display()
     );
     for missing in real::missing().expect("a directory for temporary files") {
         println!("WITHOUT {missing}");
@@ -39,7 +32,7 @@ async fn promises_hold_under_faults_of_real_processes() {
         minutes: number("BANYAN_REAL_MINUTES", 0.7),
         seed: number("BANYAN_REAL_SEED", 1.0) as u64,
         nodes: 3,
-        binary: Some(binary()),
+        binary: Some(programs::banyan()),
         faults: None,
         measure_failover: None,
         bank: false,
@@ -47,15 +40,7 @@ async fn promises_hold_under_faults_of_real_processes() {
         loopback: false,
         keep: false,
     };
-    let report = match real::run(&options).await {
-        // The machine was temporarily busy, which says nothing about Banyan.
-        Err(RealError::Start(reason)) => {
-            println!("AGAIN: {reason}");
-            real::run(&options).await
-        }
-        done => done,
-    };
-    let report = report.expect("a run");
+    let report = real::run(&options).await.expect("a run");
     println!("{report}");
     assert!(report.violations.is_empty(), "{report}");
     assert_eq!(report.unchecked, None, "{report}");

@@ -1,8 +1,12 @@
 //! Starts the servers of each system, with durable writes and otherwise default settings.
 
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use super::process::{Ports, Process, write_file};
+use banyan_testing::launcher::NodeSettings;
+use banyan_testing::ports::ReservedPort;
+
+use super::process::{Process, write_file};
 use super::system::{Kind, Member, System};
 
 /// The names of NATS servers, before their id.
@@ -14,7 +18,7 @@ const MEMBERS: usize = 3;
 /// Starts servers in folders below `dir`.
 pub(super) struct Launcher {
     pub(super) dir: PathBuf,
-    pub(super) ports: Ports,
+    pub(super) ports: Vec<ReservedPort>,
 }
 
 impl Launcher {
@@ -54,15 +58,19 @@ impl Launcher {
         Ok(system)
     }
 
+    fn reserve_port(&mut self) -> u16 {
+        self.ports.push_mut(ReservedPort::new()).number()
+    }
+
     fn plan(&mut self, label: &str, id: usize) -> Result<Plan, String> {
         let dir = self.dir.join(format!("{label}-{id}"));
         std::fs::create_dir_all(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
         Ok(Plan {
             id,
             dir,
-            client: self.ports.take()?,
-            http: self.ports.take()?,
-            peer: self.ports.take()?,
+            client: self.reserve_port(),
+            http: self.reserve_port(),
+            peer: self.reserve_port(),
         })
     }
 }
@@ -96,22 +104,15 @@ fn owned<const N: usize>(arguments: [&str; N]) -> Vec<String> {
 }
 
 fn banyan(plan: &Plan, all: &[Plan]) -> Vec<String> {
-    let members = list(all, |plan| format!("{}@{}", plan.id, address(plan.peer)));
-    owned([
-        "--data-dir",
-        &plan.data(),
-        "--node-id",
-        &plan.id.to_string(),
-        "--mqtt",
-        &address(plan.client),
-        "--http",
-        &address(plan.http),
-        "--peer",
-        &address(plan.peer),
-        "--members",
-        &members,
-        "--bootstrap",
-    ])
+    let at = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+    let settings = NodeSettings {
+        id: plan.id as u64,
+        data_dir: plan.data().into(),
+        mqtt: at(plan.client),
+        http: at(plan.http),
+        peer: address(plan.peer),
+    };
+    settings.arguments(all.iter().map(|plan| at(plan.peer)))
 }
 
 /// Nothing is stored, and no limit on messages in flight or queued slows it down. `user` applies only to root: another

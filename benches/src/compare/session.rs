@@ -8,7 +8,6 @@ use tokio::sync::watch;
 
 use super::launcher::Launcher;
 use super::options::{Candidate, Common};
-use super::process::Ports;
 use super::system::{Kind, System};
 
 /// File system types that keep files in memory: tmpfs and ramfs.
@@ -38,7 +37,7 @@ impl Session {
             .map_err(|error| format!("--data-dir {}: {error}", options.data_dir.display()))?;
         let mut launcher = Launcher {
             dir: dir.path().to_owned(),
-            ports: Ports::default(),
+            ports: Vec::new(),
         };
         let mut systems = Vec::new();
         for candidate in candidates {

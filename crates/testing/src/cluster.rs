@@ -1,17 +1,18 @@
 //! Nodes as child processes that tests can start, stop, kill and query.
 
 use std::collections::BTreeMap;
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use banyan_api::cluster::{ClusterStatus, Member};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use tempfile::TempDir;
 
+use super::launcher::{self, NodeSettings, Server};
 use super::ports::ReservedPort;
 use super::slow_link::SlowLink;
 use super::{programs, wait};
@@ -55,7 +56,7 @@ struct Node {
     mqtt: ReservedPort,
     http: ReservedPort,
     peer: ReservedPort,
-    child: Mutex<Option<Child>>,
+    child: Mutex<Option<Server>>,
     /// The program, if it is not the one built with the test.
     program: Mutex<Option<PathBuf>>,
 }
@@ -168,7 +169,7 @@ impl Cluster {
 
     /// Process id of node `index`, if it runs.
     pub fn pid(&self, index: usize) -> Option<u32> {
-        self.child(index).as_ref().map(Child::id)
+        self.child(index).as_ref().map(Server::id)
     }
 
     /// Starts node `index` and does not wait for it.
@@ -227,15 +228,13 @@ impl Cluster {
     }
 
     fn without_id(usual: &Command) -> Command {
-        let mut command = Command::new(usual.get_program());
+        let mut command = launcher::command(usual.get_program());
         command.args(
             usual
                 .get_args()
                 .filter(|word| !word.to_string_lossy().starts_with("--node-id=")),
         );
-        for (removed, _) in usual.get_envs() {
-            command.env_remove(removed);
-        }
+
         command
     }
 
@@ -259,16 +258,7 @@ impl Cluster {
     fn spawn_process(&self, index: usize, mut command: Command, stderr: Option<Stdio>) {
         let mut child = self.child(index);
         assert!(child.is_none(), "node {} runs already", self.id(index));
-        let log = OpenOptions::new()
-            .create(true)
-            .append(true)
-            .open(self.log_file(index))
-            .expect("a log file");
-        let spawned = command
-            .stdin(Stdio::piped()) // closes with this process, however that ends, and the node with it
-            .stdout(log.try_clone().expect("a second handle of the log file"))
-            .stderr(stderr.unwrap_or_else(|| log.into()))
-            .spawn();
+        let spawned = Server::start(&mut command, &self.log_file(index), stderr);
         *child = Some(spawned.expect("the banyan program starts"));
     }
 
@@ -309,13 +299,6 @@ impl Cluster {
 
     fn command_at(&self, index: usize, peer: &str, is_founder: bool) -> Command {
         let node = &self.nodes[index];
-        let members: Vec<String> = self
-            .nodes
-            .iter()
-            .enumerate()
-            .take(self.founders)
-            .map(|(other, node)| format!("{}@127.0.0.1:{}", self.id(other), node.peer.number()))
-            .collect();
         let program = node.program.lock().unwrap_or_else(PoisonError::into_inner).clone();
         // Another version may not support every setting of the tests.
         let help = program.as_ref().map(|program| {
@@ -323,23 +306,16 @@ impl Cluster {
             String::from_utf8_lossy(&help.expect("the program runs").stdout).into_owned()
         });
         let knows = |flag: &str| help.as_ref().is_none_or(|help| help.contains(flag));
-        let mut command = Command::new(program.unwrap_or_else(programs::banyan));
-        for (variable, _) in std::env::vars_os() {
-            if variable.to_string_lossy().starts_with("BANYAN_") {
-                command.env_remove(variable);
-            }
-        }
-        command
-            .arg("--data-dir")
-            .arg(self.data_dir(index))
-            .arg(format!("--node-id={}", self.id(index)))
-            .args(["--mqtt", &format!("127.0.0.1:{}", node.mqtt.number())])
-            .args(["--http", &format!("127.0.0.1:{}", node.http.number())])
-            .args(["--peer", peer])
-            .arg("--stop-when-stdin-closes");
-        if is_founder {
-            command.args(["--members", &members.join(","), "--bootstrap"]);
-        }
+        let settings = NodeSettings {
+            id: self.id(index),
+            data_dir: self.data_dir(index),
+            mqtt: self.mqtt(index),
+            http: self.http(index),
+            peer: peer.to_owned(),
+        };
+        let founders = (0..self.founders).filter(|_| is_founder).map(|index| self.peer(index));
+        let mut command = launcher::command(program.unwrap_or_else(programs::banyan));
+        command.args(settings.arguments(founders));
         for (key, value) in &self.settings {
             let flag = format!("--{}", key.replace('_', "-"));
             if knows(&flag) {
@@ -369,21 +345,13 @@ impl Cluster {
 
     /// Sends SIGKILL and waits until the process has ended. Does nothing if it does not run.
     pub fn kill(&self, index: usize) {
-        if let Some(mut child) = self.child(index).take() {
-            child.kill().expect("SIGKILL");
-            child.wait().expect("the killed node's end");
-        }
+        self.child(index).take();
     }
 
     /// Sends SIGKILL to all nodes at the same time.
     pub fn kill_all(&self) {
-        let mut children: Vec<Child> = self.indexes().filter_map(|index| self.child(index).take()).collect();
-        for child in &mut children {
-            child.kill().expect("SIGKILL");
-        }
-        for child in &mut children {
-            child.wait().expect("the killed node's end");
-        }
+        let mut children: Vec<Server> = self.indexes().filter_map(|index| self.child(index).take()).collect();
+        children.iter_mut().for_each(|child| child.signal(Signal::KILL));
     }
 
     /// Sends SIGTERM to node `index`, without waiting for its end.
@@ -413,9 +381,7 @@ impl Cluster {
 
     /// Sends a signal to node `index`.
     pub fn signal(&self, index: usize, signal: Signal) {
-        let id = self.pid(index).expect("the node runs");
-        let pid = Pid::from_raw(id.try_into().expect("a process id")).expect("a process id");
-        kill_process(pid, signal).expect("a signal");
+        self.child(index).as_mut().expect("the node runs").signal(signal);
     }
 
     /// Sends SIGTERM and waits until the process has ended by itself.
@@ -435,11 +401,7 @@ impl Cluster {
     /// Waits until node `index` has ended by itself.
     pub fn wait_for_end_within(&self, index: usize, timeout: Duration) -> ExitStatus {
         let status = wait::until(&format!("end of node {}", self.id(index)), timeout, || {
-            self.child(index)
-                .as_mut()
-                .expect("the node was started")
-                .try_wait()
-                .expect("a status")
+            self.child(index).as_mut().expect("the node was started").ended()
         });
         self.child(index).take();
         status
@@ -454,11 +416,7 @@ impl Cluster {
 
     /// `GET path` at node `index`: status and body. `None` if there is no answer.
     pub fn get(&self, index: usize, path: &str) -> Option<(u16, String)> {
-        let agent: ureq::Agent = ureq::Agent::config_builder()
-            .timeout_global(Some(HTTP_TIMEOUT))
-            .http_status_as_error(false)
-            .build()
-            .into();
+        let agent = crate::http_client(Some(HTTP_TIMEOUT));
         let mut answer = agent.get(self.url(index, path)).call().ok()?;
         let status = answer.status().as_u16();
         let body = answer.body_mut().with_config().limit(u64::MAX).read_to_string().ok()?;
@@ -493,7 +451,7 @@ impl Cluster {
     /// If node `index` has ended by itself.
     pub fn assert_running(&self, index: usize) {
         if let Some(child) = self.child(index).as_mut()
-            && let Some(status) = child.try_wait().expect("a status")
+            && let Some(status) = child.ended()
         {
             panic!("node {} ended by itself: {status}", self.id(index));
         }
@@ -549,37 +507,22 @@ impl Cluster {
         })
     }
 
-    fn child(&self, index: usize) -> MutexGuard<'_, Option<Child>> {
+    fn child(&self, index: usize) -> MutexGuard<'_, Option<Server>> {
         // Kill the nodes also if a failed test has poisoned the lock.
         self.nodes[index].child.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn show_logs(&self) {
         for index in self.indexes() {
-            let log = fs::read_to_string(self.log_file(index)).unwrap_or_default();
-            let lines: Vec<&str> = log.lines().collect();
-            let shown = &lines[lines.len().saturating_sub(LOG_LINES_SHOWN)..];
-            eprintln!(
-                "---- node {}, last {} of {} lines",
-                self.id(index),
-                shown.len(),
-                lines.len()
-            );
-            for line in shown {
-                eprintln!("{line}");
-            }
+            let lines = launcher::last_lines(&self.log_file(index), LOG_LINES_SHOWN);
+            eprintln!("---- the end of the log of node {}\n{lines}", self.id(index));
         }
     }
 }
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        for index in self.indexes() {
-            if let Some(mut child) = self.child(index).take() {
-                let _already_gone = child.kill();
-                let _status = child.wait();
-            }
-        }
+        self.kill_all();
         if std::thread::panicking() {
             self.show_logs();
         }

@@ -1,8 +1,9 @@
-//! Whole clusters for tests: nodes as child processes, and a client that sees every packet. Only tests depend on it.
+//! Whole clusters for tests: nodes as child processes, and a client that sees every packet. No product depends on it.
 //!
 //! | module | responsibility |
 //! |---|---|
 //! | [`cluster`] | nodes that tests can start, stop, kill and query |
+//! | [`launcher`] | their arguments and processes, also for the simulator's real faults and for benchmarks |
 //! | [`page`] | generated pages of the documentation |
 //! | [`ports`] | ports that stay free while their node is down |
 //! | [`programs`] | the programs built with the test |
@@ -31,6 +32,7 @@ pub mod client;
 pub mod cluster;
 pub mod device;
 pub mod evidence;
+pub mod launcher;
 pub mod load;
 pub mod observer;
 pub mod packets;
@@ -50,6 +52,16 @@ impl<F: FnMut()> Drop for OnDrop<F> {
     fn drop(&mut self) {
         (self.0)();
     }
+}
+
+/// An HTTP client that uses no proxy, and returns responses of any status.
+pub fn http_client(timeout: Option<std::time::Duration>) -> ureq::Agent {
+    let config = ureq::Agent::config_builder().proxy(None).http_status_as_error(false);
+    config
+        .allow_non_standard_methods(true)
+        .timeout_global(timeout)
+        .build()
+        .into()
 }
 
 /// The number in the environment variable `name`, or `default`. Selects longer runs of a test.

@@ -52,10 +52,7 @@ impl Cluster {
         volume_mib: u32,
     ) -> Result<Self, RealError> {
         let network = Network::new(stage, machine, size)?;
-        let members: Vec<String> = (0..size)
-            .map(|index| Node::member(index as u64 + 1, network.address(index)))
-            .collect();
-        let members = members.join(", ");
+        let members = Vec::from_iter((0..size).map(|index| network.address(index)));
         let mut nodes = Vec::new();
         for index in 0..size {
             let base = stage.dir().join(format!("node-{}", index + 1));
@@ -72,7 +69,7 @@ impl Cluster {
                 volume: Volume::new(base, machine, volume_mib)?,
                 clock,
                 dir: stage.dir(),
-            })?));
+            })));
         }
         let processes = nodes
             .iter()

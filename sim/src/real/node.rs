@@ -1,13 +1,14 @@
 //! One node as a process that can be started, stopped, killed and paused, and whose exit is detected.
 
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-use rustix::process::{Pid, Signal, kill_process};
+use banyan_testing::launcher::{self, NodeSettings, Server};
+use rustix::process::Signal;
 
 use super::clock::{self, Clock};
 use super::error::RealError;
@@ -23,14 +24,14 @@ const PEER_PORT: u16 = 7400;
 
 /// Settings of every node: small files, so that segments, checkpoints, purges and snapshots occur within minutes, and
 /// short write timeouts, so that clients continue.
-const SETTINGS: &str = r#"bootstrap = true
-log_segment_bytes = "1 MiB"
-log_keep_bytes = "6 MiB"
-checkpoint_bytes = "1 MiB"
-write_timeout_ms = 3000
-allow_anonymous = true
-insecure_peers = true
-"#;
+const SETTINGS: [&str; 6] = [
+    "--log-segment-bytes=1 MiB",
+    "--log-keep-bytes=6 MiB",
+    "--checkpoint-bytes=1 MiB",
+    "--write-timeout-ms=3000",
+    "--allow-anonymous=true",
+    "--insecure-peers=true",
+];
 
 /// The persistent parts of a node.
 #[derive(Debug)]
@@ -44,7 +45,7 @@ pub(super) struct Node {
     address: Ipv4Addr,
     namespace: Option<String>,
     binary: PathBuf,
-    settings_file: PathBuf,
+    arguments: Vec<String>,
     log_file: PathBuf,
     pid_file: PathBuf,
     starts: AtomicU32,
@@ -57,7 +58,7 @@ pub(super) struct NodePlan<'a> {
     pub(super) id: u64,
     pub(super) address: Ipv4Addr,
     pub(super) namespace: Option<String>,
-    pub(super) members: &'a str,
+    pub(super) members: &'a [Ipv4Addr],
     pub(super) binary: &'a Path,
     pub(super) volume: Volume,
     pub(super) clock: Option<Clock>,
@@ -65,41 +66,30 @@ pub(super) struct NodePlan<'a> {
 }
 
 impl Node {
-    /// Writes the settings file. Does not start anything.
-    ///
-    /// # Errors
-    /// The file cannot be written.
-    pub(super) fn new(plan: NodePlan<'_>) -> Result<Self, RealError> {
-        let data_dir = plan.volume.data_dir();
+    /// Does not start anything.
+    pub(super) fn new(plan: NodePlan<'_>) -> Self {
         let base = plan.dir.join(format!("node-{}", plan.id));
-        let settings_file = base.with_extension("toml");
         let address = plan.address;
-        let settings = format!(
-            "data_dir = \"{}\"\nnode_id = {}\nmqtt = [\"{address}:{MQTT_PORT}\"]\nhttp = [\"{address}:{HTTP_PORT}\"]\n\
-             peer = \"{address}:{PEER_PORT}\"\nmembers = [{}]\n{SETTINGS}",
-            data_dir.display(),
-            plan.id,
-            plan.members,
-        );
-        fs::write(&settings_file, settings).map_err(RealError::file(&settings_file))?;
-        Ok(Self {
+        let settings = NodeSettings {
+            id: plan.id,
+            data_dir: plan.volume.data_dir(),
+            mqtt: (address, MQTT_PORT).into(),
+            http: (address, HTTP_PORT).into(),
+            peer: format!("{address}:{PEER_PORT}"),
+        };
+        Self {
             id: plan.id,
             volume: plan.volume,
             clock: plan.clock,
             address,
             namespace: plan.namespace,
             binary: plan.binary.to_owned(),
-            settings_file,
+            arguments: settings.arguments(plan.members.iter().map(|&member| (member, PEER_PORT).into())),
             log_file: base.with_extension("log"),
             pid_file: Stage::pid_file(&base),
             starts: AtomicU32::new(0),
             up: AtomicBool::new(false),
-        })
-    }
-
-    /// One element of `members`: equal on all nodes.
-    pub(super) fn member(id: u64, address: Ipv4Addr) -> String {
-        format!("\"{id}@{address}:{PEER_PORT}\"")
+        }
     }
 
     /// Its MQTT address.
@@ -136,24 +126,16 @@ impl Node {
         let mut command = match &self.namespace {
             Some(namespace) => {
                 // `ip` replaces itself with the node: one process, one pid.
-                let mut command = Command::new("ip");
+                let mut command = launcher::command("ip");
                 command.args(["netns", "exec", namespace]).arg(&self.binary);
                 command
             }
-            None => Command::new(&self.binary),
+            None => launcher::command(&self.binary),
         };
-        for (variable, _) in std::env::vars_os() {
-            if variable.to_string_lossy().starts_with("BANYAN_") {
-                command.env_remove(variable);
-            }
-        }
         if let Some(clock) = &self.clock {
             clock.apply_to(&mut command);
         }
-        command
-            .arg("--config")
-            .arg(&self.settings_file)
-            .arg("--stop-when-stdin-closes");
+        command.args(&self.arguments).args(SETTINGS);
         command
     }
 }
@@ -162,7 +144,7 @@ impl Node {
 #[derive(Debug)]
 pub(super) struct Process {
     node: Arc<Node>,
-    child: Option<Child>,
+    child: Option<Server>,
     /// Its volume was full since the last start: it may notice this at the next write, and exit.
     was_full: bool,
 }
@@ -191,19 +173,7 @@ impl Process {
             return Ok(());
         }
         let node = &self.node;
-        let log = OpenOptions::new()
-            .create(true)
-            .append(true)
-            .open(&node.log_file)
-            .map_err(RealError::file(&node.log_file))?;
-        let second = log.try_clone().map_err(RealError::file(&node.log_file))?;
-        let child = node
-            .command()
-            .stdin(Stdio::piped()) // closes with this process, however that ends, and the node with it
-            .stdout(second)
-            .stderr(log)
-            .spawn()
-            .map_err(RealError::file(&node.binary))?;
+        let child = Server::start(&mut node.command(), &node.log_file, None).map_err(RealError::file(&node.binary))?;
         fs::write(&node.pid_file, child.id().to_string()).map_err(RealError::file(&node.pid_file))?;
         node.starts.fetch_add(1, Ordering::Relaxed);
         self.child = Some(child);
@@ -226,8 +196,7 @@ impl Process {
     pub(super) fn kill(&mut self) {
         self.set_up(false);
         if let Some(mut child) = self.child.take() {
-            let _already_gone = child.kill();
-            let _status = child.wait();
+            child.kill();
             self.forget(child.id());
         }
     }
@@ -253,7 +222,7 @@ impl Process {
     /// Its exit status, returned once, if it has exited by itself since the last start.
     pub(super) fn ended(&mut self) -> Option<ExitStatus> {
         let child = self.child.as_mut()?;
-        let (status, pid) = (child.try_wait().ok()??, child.id());
+        let (status, pid) = (child.ended()?, child.id());
         self.child = None;
         self.set_up(false);
         self.forget(pid);
@@ -265,10 +234,9 @@ impl Process {
         self.child.is_some()
     }
 
-    fn signal(&self, signal: Signal) {
-        let pid = self.child.as_ref().and_then(|child| child.id().try_into().ok());
-        if let Some(pid) = pid.and_then(Pid::from_raw) {
-            let _already_gone = kill_process(pid, signal);
+    fn signal(&mut self, signal: Signal) {
+        if let Some(child) = &mut self.child {
+            child.signal(signal);
         }
     }
 
