@@ -11,8 +11,7 @@ pub const PATIENCE: Duration = Duration::from_secs(120);
 
 /// Sends one request.
 pub fn send(cluster: &Cluster, method: &str, path: &str, body: &str) -> Response<String> {
-    let config = ureq::Agent::config_builder().proxy(None).http_status_as_error(false);
-    let agent: ureq::Agent = config.timeout_global(Some(PATIENCE)).build().into();
+    let agent = banyan_testing::http_client(Some(PATIENCE));
     let request = Request::builder().method(method).uri(cluster.url(0, path));
     let response = match body {
         "" => agent.run(request.body(()).expect("a request")),

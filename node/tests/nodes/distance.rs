@@ -27,11 +27,7 @@ fn start_apart(settings: &[(&str, &str)], delay: Duration) -> (Cluster, Vec<Slow
 }
 
 fn put(cluster: &Cluster, node: usize, topic: &str) -> u16 {
-    let agent: ureq::Agent = ureq::Agent::config_builder()
-        .timeout_global(Some(TIMEOUT))
-        .http_status_as_error(false)
-        .build()
-        .into();
+    let agent = banyan_testing::http_client(Some(TIMEOUT));
     let url = cluster.url(node, &format!("/v1/topics/{topic}"));
     agent.put(url).send("21.5").expect("an answer").status().as_u16()
 }

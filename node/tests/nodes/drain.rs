@@ -15,11 +15,7 @@ use banyan_testing::wait;
 
 /// `METHOD path` at node `index`: status and body.
 fn call(cluster: &Cluster, index: usize, method: &str, path: &str) -> (u16, String) {
-    let agent: ureq::Agent = ureq::Agent::config_builder()
-        .timeout_global(Some(Duration::from_secs(20)))
-        .http_status_as_error(false)
-        .build()
-        .into();
+    let agent = banyan_testing::http_client(Some(Duration::from_secs(20)));
     let url = cluster.url(index, path);
     let answer = match method {
         "GET" => agent.get(url).call(),

@@ -2,13 +2,14 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use banyan_core::state::TombstoneBounds;
 use banyan_function::ChildProcesses;
 use banyan_mqtt::packet::ProtocolVersion;
 use banyan_node::server::Server;
-use banyan_runtime::clock::SystemClock;
+use banyan_runtime::clock::{Clock, SystemClock};
 use banyan_runtime::net::Tcp;
 use banyan_runtime::random::SystemRandom;
 use banyan_service::Service;
@@ -44,6 +45,19 @@ impl Node {
         let node = Self::member(&reserve(1), 0, change, components());
         node.wait_until_ready();
         node
+    }
+
+    /// A single node whose clock the test advances.
+    pub fn with_clock() -> (Self, Arc<TestClock>) {
+        let clock = Arc::new(TestClock::default());
+        let [node] = Self::cluster_on(
+            |_| {},
+            |_| Components {
+                clock: clock.clone(),
+                ..components()
+            },
+        );
+        (node, clock)
     }
 
     /// Three nodes, ready to serve.
@@ -166,11 +180,7 @@ impl Node {
 
     /// `GET path`: status and body.
     pub fn get(&self, path: &str) -> (u16, String) {
-        let agent: ureq::Agent = ureq::Agent::config_builder()
-            .timeout_global(Some(ANSWER_TIMEOUT))
-            .http_status_as_error(false)
-            .build()
-            .into();
+        let agent = banyan_testing::http_client(Some(ANSWER_TIMEOUT));
         let url = format!("http://{}{path}", self.server().http_addresses()[0]);
         let mut answer = agent.get(url).call().expect("an answer");
         let body = answer.body_mut().read_to_string().expect("a body");
@@ -179,11 +189,7 @@ impl Node {
 
     /// `PUT path`: status and body.
     pub fn put(&self, path: &str, payload: &str) -> (u16, String) {
-        let agent: ureq::Agent = ureq::Agent::config_builder()
-            .timeout_global(Some(ANSWER_TIMEOUT))
-            .http_status_as_error(false)
-            .build()
-            .into();
+        let agent = banyan_testing::http_client(Some(ANSWER_TIMEOUT));
         let url = format!("http://{}{path}", self.server().http_addresses()[0]);
         let mut answer = agent.put(url).send(payload).expect("an answer");
         let body = answer.body_mut().read_to_string().expect("a body");
@@ -192,11 +198,7 @@ impl Node {
 
     /// `DELETE path`: status.
     pub fn delete(&self, path: &str) -> u16 {
-        let agent: ureq::Agent = ureq::Agent::config_builder()
-            .timeout_global(Some(ANSWER_TIMEOUT))
-            .http_status_as_error(false)
-            .build()
-            .into();
+        let agent = banyan_testing::http_client(Some(ANSWER_TIMEOUT));
         let url = format!("http://{}{path}", self.server().http_addresses()[0]);
         agent.delete(url).call().expect("an answer").status().as_u16()
     }
@@ -210,6 +212,30 @@ impl Node {
 impl Drop for Node {
     fn drop(&mut self) {
         self.stop();
+    }
+}
+
+/// The system's clock, plus the time that a test has skipped.
+#[derive(Default)]
+pub struct TestClock {
+    skipped_us: AtomicU64,
+}
+
+impl TestClock {
+    /// Skips `seconds`, and waits until `node` has applied that time.
+    pub fn advance(&self, node: &Node, seconds: u32) {
+        self.skipped_us
+            .fetch_add(u64::from(seconds) * 1_000_000, Ordering::Relaxed);
+        let now_us = self.now_us();
+        wait::until("log time of the clock", READY_TIMEOUT, || {
+            (node.service().log_time_us() >= now_us).then_some(())
+        });
+    }
+}
+
+impl Clock for TestClock {
+    fn now_us(&self) -> u64 {
+        SystemClock.now_us() + self.skipped_us.load(Ordering::Relaxed)
     }
 }
 

@@ -356,11 +356,7 @@ impl Run<'_> {
     }
 
     fn put(&self, number: usize, node: usize, serial: u64) -> Result<(), Tried> {
-        let agent: ureq::Agent = ureq::Agent::config_builder()
-            .timeout_global(Some(Duration::from_secs(20)))
-            .http_status_as_error(false)
-            .build()
-            .into();
+        let agent = banyan_testing::http_client(Some(Duration::from_secs(20)));
         let url = self
             .cluster
             .url(node % self.cluster.size(), &format!("/v1/topics/{}", topic(number)));

@@ -1,4 +1,4 @@
-//! Generates `docs/settings.md` from the declarations of the settings.
+//! Generates `docs/reference/settings.md` from the declarations of the settings.
 //!
 //! ```sh
 //! BANYAN_WRITE=1 cargo test --workspace --test repository settings_page
@@ -48,5 +48,5 @@ fn page_lists_every_setting() {
         );
         text.extend(keys.iter().copied().map(row));
     }
-    page::assert_current("settings.md", &text);
+    page::assert_current("reference/settings.md", &text);
 }

@@ -1,5 +1,5 @@
 //! Clients that stall in a large transfer, on every transport and route and in both directions: the node stays within
-//! the memory of `docs/listeners.md`, and serves others. The long form gives each kind a run of its own:
+//! the memory of `docs/reference/limits.md`, and serves others. The long form gives each kind a run of its own:
 //!
 //! ```text
 //! BANYAN_CGROUP=/sys/fs/cgroup cargo test --release -p banyan-node --test hostile -- --ignored --nocapture

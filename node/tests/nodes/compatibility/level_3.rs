@@ -17,7 +17,7 @@ const TRANSFER: &str = r#"{"then":[{"put":{"topic":"kept/balance","json":7}}]}"#
 
 /// Sends a request with JSON, and returns the status and the JSON of the answer.
 fn call(cluster: &Cluster, headers: &[(&str, String)], method: &str, path: &str, body: &str) -> (u16, Value) {
-    let agent: ureq::Agent = ureq::Agent::config_builder().http_status_as_error(false).build().into();
+    let agent = banyan_testing::http_client(None);
     let mut request = ureq::http::Request::builder()
         .method(method)
         .uri(cluster.url(0, path))

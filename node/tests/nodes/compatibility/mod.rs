@@ -31,7 +31,8 @@ const SETTINGS: &[(&str, &str)] = &[
     ("message_keep_s", "315360000"),
 ];
 
-/// The archive named `name`.
+/// The archive named `name`, among the kept ones or in the folder `BANYAN_ARCHIVES`.
 fn archive(name: &str) -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("tests/data/{name}.tar.gz"))
+    let kept = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data");
+    PathBuf::from(std::env::var_os("BANYAN_ARCHIVES").unwrap_or(kept.into())).join(format!("{name}.tar.gz"))
 }

@@ -1,11 +1,9 @@
 //! Messages to the client: QoS, RETAIN, windows, expiry, and retransmission.
 
-use std::thread;
-use std::time::Duration;
-
 use banyan_mqtt::packet::{Packet, ProtocolVersion, Publish, QoS};
-use banyan_testing::client::{ConnectOptions, message};
+use banyan_testing::client::{ANSWER_TIMEOUT, ConnectOptions, message};
 use banyan_testing::packets::{VERSIONS, event, filters, payload_of, puback, state, subscribe_packet};
+use banyan_testing::wait;
 
 use super::{ack, at, kept, next_unacknowledged, receive, send, take};
 use crate::in_process::Node;
@@ -123,12 +121,18 @@ fn full_receive_window_blocks_only_publishes() {
 /// Shows [MQTT-4.1.0-1].
 #[test]
 fn session_does_not_expire_while_connected() {
-    let node = Node::start();
+    let (node, clock) = Node::with_clock();
     let mut session = kept(ConnectOptions::v5("s"));
     session.connect.session_expiry_s = Some(1);
     let mut client = node.connect(&session);
     client.follow("t");
-    thread::sleep(Duration::from_millis(2_500));
+    let mut absent = kept(ConnectOptions::v5("absent"));
+    absent.connect.session_expiry_s = Some(1);
+    clock.advance(&node, 60);
+    node.connect(&absent).disconnect();
+    wait::until("expiry of the absent session", ANSWER_TIMEOUT, || {
+        (node.get("/v1/sessions/absent").0 == 404).then_some(())
+    });
     client.put(event("t", "here"));
     client.expect("t", "here");
     // A takeover, so that none of the interval elapses.
@@ -139,8 +143,8 @@ fn session_does_not_expire_while_connected() {
 /// Shows [MQTT-4.3.3-7].
 #[test]
 fn message_in_flight_does_not_expire() {
-    const EXPIRY_S: u32 = 5; // must not pass before it is sent
-    let node = Node::start();
+    const EXPIRY_S: u32 = 100;
+    let (node, clock) = Node::with_clock();
     let sent = [QoS::AtLeastOnce, QoS::ExactlyOnce].map(|qos| {
         let name = format!("{qos:?}");
         let session = kept(ConnectOptions::v5(&name));
@@ -151,7 +155,7 @@ fn message_in_flight_does_not_expire() {
         send(&mut node.client("publisher"), publish);
         (session, next_unacknowledged(&mut client), qos)
     });
-    thread::sleep(Duration::from_millis(u64::from(EXPIRY_S) * 1_000 + 500));
+    clock.advance(&node, EXPIRY_S + 1);
     for (session, sent, qos) in sent {
         let mut client = node.connect(&session);
         let again = take(&mut client);

@@ -1,6 +1,5 @@
 //! PUBLISH from the client: acknowledgements, identifiers, aliases, and complete QoS 2 exchanges.
 
-use std::thread;
 use std::time::Duration;
 
 use banyan_mqtt::packet::{Packet, Publish, QoS};
@@ -124,12 +123,12 @@ fn qos_2_publish_is_delivered_once() {
 /// Shows [MQTT-4.3.3-13].
 #[test]
 fn qos_2_exchange_completes_after_message_expiry() {
-    let node = Node::start();
+    let (node, clock) = Node::with_clock();
     let mut client = node.client("c");
     let mut publish = message("t", "x", QoS::ExactlyOnce, true);
     publish.message_expiry_s = Some(1);
     assert_eq!(ask(&mut client, &numbered(publish.clone(), 7)), Packet::PubRec(ack(7)));
-    thread::sleep(Duration::from_millis(1_500));
+    clock.advance(&node, 60);
     publish.dup = true;
     assert_eq!(ask(&mut client, &numbered(publish, 7)), Packet::PubRec(ack(7)));
     assert_eq!(ask(&mut client, &Packet::PubRel(ack(7))), Packet::PubComp(ack(7)));

@@ -26,7 +26,7 @@ impl Endpoint {
     pub(crate) fn at(address: SocketAddr) -> Self {
         Self {
             url: format!("http://{address}"),
-            agent: Agent::config_builder().http_status_as_error(false).build().into(),
+            agent: banyan_testing::http_client(None),
         }
     }
 

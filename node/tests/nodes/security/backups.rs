@@ -10,7 +10,6 @@ use banyan_settings::InitialMember;
 use banyan_testing::client::Client;
 use banyan_testing::cluster::Cluster;
 use serde_json::json;
-use ureq::Agent;
 
 use super::{ADMIN, By, Node, PASSWORD, add_token, add_user, basic, login, put, secured};
 
@@ -42,7 +41,7 @@ fn restore(cluster: &Cluster, index: usize, file: &Path, accounts: &Accounts) ->
 
 /// Status of a request for the topic `a` with `authorization`.
 fn ask(cluster: &Cluster, authorization: &str) -> u16 {
-    let agent: Agent = Agent::config_builder().http_status_as_error(false).build().into();
+    let agent = banyan_testing::http_client(None);
     let request = agent
         .get(cluster.url(1, "/v1/topics/a"))
         .header("authorization", authorization);

@@ -27,7 +27,7 @@ const BETWEEN_KILLS: usize = 2;
 
 /// Sends a request of the administrator to one node after the other, until one serves it.
 fn ask(cluster: &Cluster, user: &str, method: &str, path: &str, body: &Value) -> Value {
-    let agent: ureq::Agent = ureq::Agent::config_builder().http_status_as_error(false).build().into();
+    let agent = banyan_testing::http_client(None);
     let mut node = 0;
     until(&format!("{method} {path}"), TIMEOUT, || {
         node += 1;

@@ -137,8 +137,7 @@ pub(crate) struct Guest {
 }
 
 pub(crate) fn agent() -> Agent {
-    let config = Agent::config_builder().http_status_as_error(false);
-    config.timeout_global(Some(TIMEOUT)).build().into()
+    banyan_testing::http_client(Some(TIMEOUT))
 }
 
 pub(crate) fn send(

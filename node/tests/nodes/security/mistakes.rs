@@ -87,7 +87,7 @@ fn a_preflight_needs_no_credentials() {
 #[test]
 fn no_secret_is_in_the_log() {
     let cluster = Cluster::start(1, &[("log_filter", "debug")]);
-    let agent: ureq::Agent = ureq::Agent::config_builder().http_status_as_error(false).build().into();
+    let agent = banyan_testing::http_client(None);
     let send = |authorization: &str, method: &str, path: &str, body: &Value| -> Value {
         let request = ureq::http::Request::builder().method(method).uri(cluster.url(0, path));
         let request = request.header("authorization", authorization).body(body.to_string());

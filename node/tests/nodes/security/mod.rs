@@ -14,7 +14,7 @@
 //! | [`forwarded`] | addresses of clients behind a reverse proxy |
 //! | [`history`] | earlier values within the present rules |
 //! | [`lagging`] | nodes that do not have the latest rules |
-//! | [`matrix`] | which requests each kind of client may send, as `docs/rights.md` shows them |
+//! | [`matrix`] | which requests each kind of client may send, as `docs/reference/rights.md` shows them |
 //! | [`mistakes`] | what went wrong in other systems |
 //! | [`passwords`] | connections after a new password or narrower limits |
 //! | [`program`] | `banyanctl`, as an administrator uses it |
@@ -66,7 +66,6 @@ mod warnings;
 use banyan_testing::client::ConnectOptions;
 use bytes::Bytes;
 use serde_json::{Value, json};
-use ureq::Agent;
 use ureq::http::{HeaderMap, Request};
 
 use crate::in_process::Node;
@@ -117,11 +116,7 @@ impl Answer {
 
 /// Sends a request to `node`; a `null` body is none.
 fn ask(node: &Node, by: By<'_>, method: &str, path: &str, headers: &[(&str, &str)], body: &Value) -> Answer {
-    let agent: Agent = Agent::config_builder()
-        .http_status_as_error(false)
-        .allow_non_standard_methods(true)
-        .build()
-        .into();
+    let agent = banyan_testing::http_client(None);
     let uri = format!("http://{}{path}", node.server().http_addresses()[0]);
     let mut request = Request::builder().method(method).uri(uri);
     for (name, value) in headers {

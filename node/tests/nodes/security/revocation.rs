@@ -195,7 +195,7 @@ fn rules_outlive_a_restart() {
     use banyan_testing::cluster::Cluster;
     let cluster = Cluster::start(1, &[]);
     let call = |by: &str, method: &str, path: &str, body: &str| {
-        let agent: ureq::Agent = ureq::Agent::config_builder().http_status_as_error(false).build().into();
+        let agent = banyan_testing::http_client(None);
         let request = ureq::http::Request::builder()
             .method(method)
             .uri(cluster.url(0, path))

@@ -1,4 +1,4 @@
-//! A second, simple implementation of the rules in `docs/security.md`. The tests compare the answers of nodes with it.
+//! A second, simple implementation of the rules in `docs/operate/security.md`. The tests compare the answers of nodes with it.
 
 /// The rules of a client: those of its user, and those of its token.
 #[derive(Debug, Clone, Default)]

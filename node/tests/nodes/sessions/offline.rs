@@ -1,6 +1,5 @@
 //! Messages for clients that were offline.
 
-use std::thread;
 use std::time::Duration;
 
 use banyan_api::backlog::Backlogs;
@@ -190,7 +189,7 @@ fn subscription_options_survive_reconnect() {
 /// Shows [MQTT-3.3.2-5].
 #[test]
 fn message_expired_while_offline_is_not_delivered() {
-    let node = Node::start();
+    let (node, clock) = Node::with_clock();
     let mut subscriber = resume(node.mqtt(), &session("s"), false);
     subscriber.follow("a");
     go_away(subscriber, &node, "s");
@@ -200,10 +199,10 @@ fn message_expired_while_offline_is_not_delivered() {
         publish.message_expiry_s = Some(expiry_s);
         publisher.put(publish);
     }
-    thread::sleep(Duration::from_millis(1_500));
+    clock.advance(&node, 60);
     let mut subscriber = resume(node.mqtt(), &session("s"), true);
     let publish = subscriber.expect("a", "long");
-    assert!(publish.message_expiry_s.is_some_and(|left| left < 600));
+    assert!(publish.message_expiry_s.is_some_and(|left| left <= 540));
     expect_silence(&mut subscriber);
 }
 

@@ -1,13 +1,12 @@
 //! When a will is published, and when not.
 
 use std::thread;
-use std::time::{Duration, Instant};
 
 use banyan_core::feature::FeatureLevel;
 use banyan_core::metadata::Metadata;
 use banyan_mqtt::packet::{QoS, Will};
 use banyan_mqtt::reason::ReasonCode;
-use banyan_testing::client::{Client, ConnectOptions};
+use banyan_testing::client::{ANSWER_TIMEOUT, Client, ConnectOptions};
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::packets::{payload_of, topic_of};
 use banyan_testing::wait;
@@ -62,9 +61,8 @@ fn will_is_published_only_for_lost_clients() {
 /// Shows [MQTT-3.1.2-8].
 #[test]
 fn will_delay_is_cancelled_by_reconnect() {
-    // Long enough for the client to reconnect on a busy machine.
-    const DELAY_S: u32 = 5;
-    let node = Node::start();
+    const DELAY_S: u32 = 200;
+    let (node, clock) = Node::with_clock();
     let mut witness = Client::connect_soon(node.mqtt(), &ConnectOptions::v5("witness"));
     witness.follow("will/#");
     let (back, gone) = (
@@ -72,18 +70,18 @@ fn will_delay_is_cancelled_by_reconnect() {
         with_will(session("gone"), DELAY_S, false),
     );
     lose(resume(node.mqtt(), &back, false));
-    let gone = resume(node.mqtt(), &gone, false);
-    let lost_at = Instant::now();
-    lose(gone);
+    lose(resume(node.mqtt(), &gone, false));
+    wait::until("end of both connections", ANSWER_TIMEOUT, || {
+        let state = node.service().reader().local();
+        ["back", "gone"]
+            .iter()
+            .try_for_each(|id| state.session(id.as_bytes())?.disconnected_at_us.map(drop))
+    });
+    clock.advance(&node, DELAY_S / 2);
     expect_silence(&mut witness);
     let _back = resume(node.mqtt(), &back, true);
+    clock.advance(&node, DELAY_S / 2);
     witness.expect("will/gone", "gone");
-    assert!(
-        lost_at.elapsed() > Duration::from_secs(DELAY_S.into()) - Duration::from_millis(100),
-        "{:?}",
-        lost_at.elapsed()
-    );
-    thread::sleep(Duration::from_secs(1));
     expect_silence(&mut witness);
 }
 

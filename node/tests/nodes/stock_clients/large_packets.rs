@@ -47,11 +47,7 @@ fn publish_over_websocket(address: SocketAddr, topic: &str, payload: &[u8]) -> W
 }
 
 fn agent() -> ureq::Agent {
-    ureq::Agent::config_builder()
-        .timeout_global(Some(DELIVERY_TIMEOUT))
-        .http_status_as_error(false)
-        .build()
-        .into()
+    banyan_testing::http_client(Some(DELIVERY_TIMEOUT))
 }
 
 fn get(cluster: &Cluster, node: usize, topic: &str) -> Vec<u8> {
