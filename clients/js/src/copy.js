@@ -1,4 +1,4 @@
-// The subscription of one filter, and the records that the cluster has confirmed. docs/live-copy.md explains the rules.
+// The subscription of one filter, and the records that the cluster has confirmed. docs/develop/live-copy.md explains the rules.
 
 import { IMPLEMENTATION_SPECIFIC, refusalOf } from './errors.js'
 import { annotation, isSame, recordOf } from './records.js'

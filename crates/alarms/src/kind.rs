@@ -156,7 +156,7 @@ impl AlarmKind {
             NoQuorum => {
                 "Start the nodes that are down, or repair the network between them; the alarm then clears by itself. \
                  If a majority of the disks is lost for good: banyanctl snapshot restore, or recover \
-                 (docs/operations.md)."
+                 (docs/operate/backup.md)."
             }
             WritesRefused => {
                 "Free disk space on the nodes with a disk-space alarm, or enlarge their disks; the alarm then clears \
@@ -194,12 +194,12 @@ impl AlarmKind {
                  then clears by itself. If the node is lost for good: banyanctl member add --replace ID, or banyanctl member remove ID."
             }
             InsecurePeers => {
-                "Set peer_certificate, peer_key and peer_ca on all nodes instead of insecure_peers (docs/listeners.md, \
+                "Set peer_certificate, peer_key and peer_ca on all nodes instead of insecure_peers (docs/operate/listeners.md, \
                  Between nodes). Until then only the nodes should reach this port."
             }
             Expiring => {
                 "Renew it, or remove it if it is no longer needed; nodes reload certificate files by themselves \
-                 (docs/production.md, Renew the certificates). The alarm then clears by itself."
+                 (docs/operate/production.md, Renew the certificates). The alarm then clears by itself."
             }
             ViewBehind => {
                 "See banyanctl view show NAME. Narrow the filter, simplify the function, or give the node more CPU \

@@ -1,7 +1,7 @@
 //! The memory and processor time that all clients of a node share, whatever their number, transport and route.
 //!
 //! Clients wait for their share as tasks, never as threads. A client that holds memory while others wait must keep its
-//! [`Pace`], or it is disconnected. `docs/listeners.md` lists the resulting bounds.
+//! [`Pace`], or it is disconnected. `docs/reference/limits.md` lists the resulting bounds.
 //!
 //! | module | responsibility |
 //! |---|---|

@@ -32,7 +32,7 @@ impl fmt::Display for EntryData {
     }
 }
 
-/// A node's identity: random, stored at the first start, never reused after the member was removed.
+/// A node's identity: stored at the first start, never reused after the member was removed.
 pub type NodeId = u64;
 /// Raft log id.
 pub type LogId = openraft::type_config::alias::LogIdOf<TypeConfig>;

@@ -1,5 +1,5 @@
 //! The settings, one entry per key. Everything about a key is written here alone: the file reader, the flags, the
-//! environment variables, the help, `docs/settings.md` and the fields of [`Settings`] are generated from its entry.
+//! environment variables, the help, `docs/reference/settings.md` and the fields of [`Settings`] are generated from its entry.
 
 use std::path::PathBuf;
 
@@ -154,7 +154,7 @@ settings! {
     }
     group "Founding and joining" {
         NODES = nodes, list(&[]), example ["node1.example.org:7400", "node2.example.org:7400", "node3.example.org:7400"],
-            "Peer addresses of all nodes that the cluster should have, the same on every node: they found, join and \
+            "Peer addresses of all nodes that the cluster should have, the same on every node: they create, join and \
              leave it by this list. Replaces `node_id`, `bootstrap`, `members` and `join`";
         NODES_FILE = nodes_file, text(None), example "/etc/banyan/nodes",
             "Same as `nodes`, from a file with one address on each line; reloaded when it changes";
@@ -213,7 +213,7 @@ settings! {
         PACKET_BYTES_MAX = packet_bytes_max: u32,
             bytes(limits::PACKET_BYTES_MAX as u64, limits::CONNECT_BYTES_MAX as u64..=limits::PACKET_BYTES_LIMIT as u64),
             example "4 MiB",
-            "Largest MQTT packet or HTTP request body";
+            "Largest MQTT packet, HTTP request body beneath /v1, or document beneath /couch";
         RECEIVE_MAXIMUM = receive_maximum: u16, number(limits::RECEIVE_MAXIMUM as u64, 1..=65_535), example 1024,
             "Receive Maximum: unacknowledged QoS 1 and 2 messages accepted from one client";
         TOPIC_ALIAS_MAXIMUM = topic_alias_maximum: u16,

@@ -94,7 +94,7 @@ fn warn_about_peers(client: &Client) {
     let alarms = status.map(|status| status.alarms).unwrap_or_default();
     for alarm in alarms.iter().filter(|alarm| alarm.kind == INSECURE_PEERS) {
         complain(&format_args!(
-            "! node {}: {}; any program that reaches this port can do everything (docs/listeners.md, Between nodes)",
+            "! node {}: {}; any program that reaches this port can do everything (docs/operate/listeners.md, Between nodes)",
             alarm.node_id, alarm.detail
         ));
     }
