@@ -58,7 +58,7 @@ def read_mqtt(address, topic_filter, expected_count, slow):
         while True:
             complete = len(found) >= expected_count
             try:
-                message = arrived.get(timeout=QUIET_S if complete else 30)
+                message = arrived.get(timeout=QUIET_S if complete else 120)
             except queue.Empty:
                 return found
             if isinstance(message, str):
@@ -75,7 +75,7 @@ def read_mqtt(address, topic_filter, expected_count, slow):
 
 def get(url, accept):
     request = urllib.request.Request(url, headers={"Accept": accept})
-    return urllib.request.urlopen(request, timeout=60)
+    return urllib.request.urlopen(request, timeout=120)
 
 
 def item_payload(item):

@@ -7,7 +7,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { TIMEOUT_MS = 15000, BIG = 100000 };
+enum { TIMEOUT_MS = 120000, QUIET_MS = 500, BIG = 100000 };
 
 static int v5;
 static char error[256];
@@ -186,11 +186,12 @@ static int shared(void) {
         snprintf(payload, sizeof payload, "%d", i);
         TRY(publish(publisher, topic("shared"), payload, 0));
     }
-    for (int member = 0; member < 2; member++)
-        while (next(members[member], name, payload, sizeof payload, 1500)) {
-            times[atoi(payload) % 20]++;
-            shares[member]++;
-        }
+    for (int waited_ms = 0; shares[0] + shares[1] < 20 && waited_ms < TIMEOUT_MS; waited_ms += 2 * QUIET_MS)
+        for (int member = 0; member < 2; member++)
+            while (next(members[member], name, payload, sizeof payload, QUIET_MS)) {
+                times[atoi(payload) % 20]++;
+                shares[member]++;
+            }
     for (int i = 0; i < 20; i++) TRY(times[i] == 1);
     TRY(shares[0] > 0 && shares[1] > 0);
     return leave(members[0]) && leave(members[1]) && leave(publisher);

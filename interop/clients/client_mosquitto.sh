@@ -20,20 +20,20 @@ sub() {
   : >"$work/$name" # or what a former subscriber said would count
   stdbuf -oL mosquitto_sub -V "$level" $(at "$node") -q 1 -d -F 'MSG %t %p' "$@" >>"$work/$name" 2>&1 &
   last=$!
-  for _ in $(seq 150); do grep -q Subscribed "$work/$name" && return 0; sleep 0.1; done
+  for _ in $(seq 1200); do grep -q Subscribed "$work/$name" && return 0; sleep 0.1; done
   fail "$name is not subscribed: $(cat "$work/$name")"
 }
 messages() { grep '^MSG' "$work/$1" | cut -d' ' -f3; }
 # wait_for NAME COUNT: the messages, once there are so many.
 wait_for() {
-  for _ in $(seq 150); do [ "$(messages "$1" | wc -l)" -ge "$2" ] && break; sleep 0.1; done
+  for _ in $(seq 1200); do [ "$(messages "$1" | wc -l)" -ge "$2" ] && break; sleep 0.1; done
   messages "$1"
 }
 same() { [ "$1" = "$2" ] || fail "found '$1' instead of '$2'"; }
 # retained NODE FILTER: what is retained, read until our own message behind it.
 retained() {
-  (sleep 0.3; for _ in $(seq 30); do pub "$1" -t "$top/end" -m end; sleep 0.3; done) & local ends=$!
-  mosquitto_sub -V "$level" $(at "$1") -q 1 -t "$2" -t "$top/end" -W 10 -F '%t %p' | sed '/end$/q' | grep -v ' end$'
+  (sleep 0.3; for _ in $(seq 400); do pub "$1" -t "$top/end" -m end; sleep 0.3; done) & local ends=$!
+  mosquitto_sub -V "$level" $(at "$1") -q 1 -t "$2" -t "$top/end" -W 120 -F '%t %p' | sed '/end$/q' | grep -v ' end$'
   kill "$ends" 2>/dev/null
 }
 
@@ -50,7 +50,7 @@ wildcards() {
 shared() {
   sub s0 0 -t "\$share/mosquitto$level/$top/s" && sub s1 1 -t "\$share/mosquitto$level/$top/s" || return 1
   for count in $(seq 20); do pub 2 -t "$top/s" -m "$count"; done
-  for _ in $(seq 50); do [ "$( (messages s0; messages s1) | wc -l)" -ge 20 ] && break; sleep 0.1; done
+  for _ in $(seq 1200); do [ "$( (messages s0; messages s1) | wc -l)" -ge 20 ] && break; sleep 0.1; done
   sleep 0.5
   same "$( (messages s0; messages s1) | sort -n | xargs)" "$(seq 20 | xargs)" &&
     [ -n "$(messages s0)" ] && [ -n "$(messages s1)" ]
@@ -59,7 +59,7 @@ resumes() {
   local expiry=(); [ "$level" = 5 ] && expiry=(-x 600)
   mosquitto_sub -V "$level" $(at 0) -q 1 -c -i "session$level" "${expiry[@]}" -t "$top/resume" -E || return 1
   for count in 1 2 3; do pub 1 -t "$top/resume" -m "$count"; done
-  same "$(mosquitto_sub -V "$level" $(at 2) -q 1 -c -i "session$level" "${expiry[@]}" -t "$top/resume" -C 3 -W 15 | xargs)" "1 2 3" &&
+  same "$(mosquitto_sub -V "$level" $(at 2) -q 1 -c -i "session$level" "${expiry[@]}" -t "$top/resume" -C 3 -W 120 | xargs)" "1 2 3" &&
     mosquitto_sub -V "$level" $(at 1) -q 1 -i "session$level" -t "$top/none" -E
 }
 wills() {

@@ -3,9 +3,10 @@
 import { readFileSync } from 'node:fs'
 import mqtt from 'mqtt'
 
+import { eventually, PATIENCE_MS } from '../support/check.mjs'
+
 const list = (name, fallback = '') => (process.env[name] ?? fallback).split(',')
 const NODES = list('BANYAN_NODES', '127.0.0.1:1883,127.0.0.1:1884,127.0.0.1:1885')
-const TIMEOUT = 15_000
 
 class Client {
   constructor(client) {
@@ -18,13 +19,13 @@ class Client {
     })
   }
 
-  next(timeout = TIMEOUT) {
+  next() {
     if (this.arrived.length) return Promise.resolve(this.arrived.shift())
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => {
         this.wanted.splice(this.wanted.indexOf(got), 1)
         reject(new Error('nothing came in time'))
-      }, timeout)
+      }, PATIENCE_MS)
       const got = (message) => {
         clearTimeout(timer)
         resolve(message)
@@ -138,17 +139,9 @@ class Suite {
     for (const member of members) await member.subscribe(`$share/mqttjs${this.version}/${this.topic('shared')}`)
     const publisher = await this.at(2, 'publisher')
     for (let count = 0; count < 20; count++) await publisher.publish(this.topic('shared'), String(count))
-    const found = []
-    for (const member of members) {
-      const got = []
-      try {
-        for (;;) got.push(Number((await member.next(1500))[1]))
-      } catch {
-        if (!got.length) throw new Error('one member has everything')
-      }
-      found.push(...got)
-    }
-    same(found.sort((a, b) => a - b), [...Array(20).keys()])
+    const found = () => members.flatMap(({ arrived }) => arrived.map(([, payload]) => Number(payload))).sort((a, b) => a - b)
+    await eventually(() => same(found(), [...Array(20).keys()]))
+    if (members.some(({ arrived }) => !arrived.length)) throw new Error('one member has everything')
     await Promise.all([...members, publisher].map((client) => client.close()))
   }
 

@@ -6,13 +6,14 @@ A client is an adapter: `await connect(Options)` gives an object with `publish`,
 import asyncio
 import os
 import sys
+import time
 from dataclasses import dataclass
 
 NODES = os.environ.get("BANYAN_NODES", "127.0.0.1:1883,127.0.0.1:1884,127.0.0.1:1885").split(",")
 TLS = os.environ.get("BANYAN_TLS", "").split(",")
 WS = os.environ.get("BANYAN_WS", "").split(",")
 CA = os.environ.get("BANYAN_CA")
-TIMEOUT = 15
+TIMEOUT = 120
 END = "end"  # behind everything else that a subscriber gets
 
 
@@ -113,12 +114,14 @@ class Suite:
         for count in range(20):
             await publisher.publish(self.topic("shared"), str(count), 1, False)
         found = [[], []]
-        for member, got in zip(members, found):
-            while True:
-                try:
-                    got.append(int((await member.next(1.5))[1]))
-                except asyncio.TimeoutError:
-                    break
+        deadline = time.monotonic() + TIMEOUT
+        while len(found[0] + found[1]) < 20 and time.monotonic() < deadline:
+            for member, got in zip(members, found):
+                while True:
+                    try:
+                        got.append(int((await member.next(0.5))[1]))
+                    except asyncio.TimeoutError:
+                        break
         same(sorted(found[0] + found[1]), list(range(20)))
         if not found[0] or not found[1]:
             raise Failed(f"one member has everything: {found}")

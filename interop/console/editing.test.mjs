@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { afterEach, test } from 'node:test'
 
-import { becomes, eventually, range } from '../support/check.mjs'
+import { becomes, eventually, PATIENCE_MS, range, withLifetime } from '../support/check.mjs'
 import { call } from '../support/http.mjs'
 import { before, closePages, dialog, download, enter, go, openPage, press, row, see } from './support/browser.mjs'
 import { numbered, startNodes, stored, write } from './support/data.mjs'
@@ -14,6 +14,9 @@ const open = (route) => openPage(`${node.url}/console/#/${route}`)
 const payloads = async (filter) => (await stored(node, filter)).map(({ payload }) => payload)
 const isDeletion = (request) => request.method() === 'DELETE'
 afterEach(closePages)
+
+/** A write moves the expiry by the time that it takes. A wrong clock or a default would move it by hours. */
+const EXPIRY_DRIFT_US = PATIENCE_MS * 1000
 
 const PROPERTIES = {
   content_type: 'text/csv',
@@ -34,6 +37,43 @@ async function startEdit(topic, text) {
   return page
 }
 
+// This one is first: the page opens `a` by itself only if no larger branches fill the screen.
+test('browse, edit, delete and undo by keyboard alone', async () => {
+  await write(node, [
+    { topic: 'a/fern', payload: 'dry' },
+    { topic: 'a/ivy', payload: 'dry' },
+  ])
+  const page = await open('topics')
+  const keys = async (...all) => {
+    for (const key of all) await page.keyboard.press(key)
+  }
+  await row(page, 'a/ivy').waitFor()
+  await keys('ArrowLeft')
+  await row(page, 'a/ivy').waitFor({ state: 'detached' })
+  await keys('ArrowRight')
+  await row(page, 'a/ivy').waitFor()
+  await keys('ArrowRight', 'ArrowDown', 'Enter', 'e')
+  await see(page, 'Edit a/ivy')
+  await keys('Control+a', ...'wet', 'Control+Enter')
+  await see(page, 'Saved a/ivy')
+  await keys('ArrowLeft', 'Delete')
+  await see(page, 'Delete 2 topics?')
+  await keys('Enter')
+  await see(page, 'Deleted 2 topics')
+  assert.deepEqual(await payloads('a/#'), [])
+  await eventually(async () => {
+    await keys('Tab')
+    assert.equal(await page.evaluate(() => document.activeElement.textContent), 'Undo')
+  })
+  await keys('Enter')
+  await becomes(() => payloads('a/#'), ['dry', 'wet'])
+
+  await keys('?')
+  await see(page, 'Use the single keys')
+  await keys('Shift+Tab', 'Space', 'Escape', '/')
+  assert.equal(await page.locator('#search input:focus').count(), 0)
+})
+
 test('an edit keeps properties, QoS, expiry and line ends', async () => {
   const user_properties = [...PROPERTIES.user_properties, ['timestamp', '1700000000']]
   await write(node, [
@@ -46,7 +86,7 @@ test('an edit keeps properties, QoS, expiry and line ends', async () => {
     await press(page, 'Save')
     await see(page, 'Saved kept/')
     const [edited] = await stored(node, former.topic)
-    assert(Math.abs(edited.expires_at - former.expires_at) < 10e6)
+    assert(Math.abs(edited.expires_at - former.expires_at) < EXPIRY_DRIFT_US)
     assert.deepEqual(edited, { ...former, ...PROPERTIES, payload: 'a\r\nc', expires_at: edited.expires_at })
   }
 })
@@ -144,19 +184,27 @@ for (const [state, offset] of [
 
     await go(page, `topics/${state}`)
     await see(page, 'This branch')
-    await write(node, [
-      { topic: `${state}/brief`, payload: 'a', expiry_s: 8 },
-      { topic: 'timer', payload: 'a', expiry_s: 8 },
-    ])
-    await press(page, 'Delete…')
-    await press(dialog(page), 'Delete')
+    await withLifetime(async (expiry_s) => {
+      await write(node, [
+        { topic: 'early', payload: 'a', expiry_s },
+        { topic: `${state}/brief`, payload: 'a', expiry_s },
+        { topic: 'timer', payload: 'a', expiry_s },
+      ])
+      await press(page, 'Delete…')
+      await press(dialog(page), 'Delete')
+      await see(page, /Deleted \d topic/)
+      if ((await payloads('early')).length) return
+      await press(page, 'Undo')
+      await see(page, 'Restored')
+      return false
+    })
     await see(page, 'Deleted 2 topics')
     await becomes(() => payloads('timer'), [])
     await press(page, 'Undo')
     await see(page, 'Restored 1 topic. Left 1 that expired meanwhile.')
     const [restored] = await stored(node, topic)
     assert.equal(restored.payload, 'b')
-    assert(Math.abs(restored.expires_at - former.expires_at) < 10e6)
+    assert(Math.abs(restored.expires_at - former.expires_at) < EXPIRY_DRIFT_US)
   })
 }
 
@@ -164,9 +212,13 @@ test('a value that expires during its edit returns only by choice', async () => 
   const page = await open('topics/fleeting')
   await page.clock.setSystemTime(Date.now() - 86_400_000)
   await see(page, 'Set value')
-  await write(node, [{ topic: 'fleeting', payload: 'a', expiry_s: 8 }])
-  await page.getByRole('button', { name: /^(Edit|Set value)$/ }).click()
-  assert.equal(await dialog(page).getByLabel('Payload').inputValue(), 'a')
+  await withLifetime(async (expiry_s) => {
+    await write(node, [{ topic: 'fleeting', payload: 'a', expiry_s }])
+    await page.getByRole('button', { name: /^(Edit|Set value)$/ }).click()
+    if ((await dialog(page).getByLabel('Payload').inputValue()) === 'a') return
+    await page.keyboard.press('Escape')
+    return false
+  })
   await becomes(() => payloads('fleeting'), [])
   await enter(dialog(page), { Payload: 'b' }, 'Save')
   await see(dialog(page), 'Deleted or expired')
@@ -214,7 +266,7 @@ for (const [choice, expected] of [
     const page = await startEdit('contested', 'mine')
     await write(node, [{ topic: 'contested', payload: 'theirs' }])
     await press(page, 'Save')
-    await becomes(() => dialog(page).locator('mark').allTextContents(), ['theirs\n', 'mine\n'], 20)
+    await becomes(() => dialog(page).locator('mark').allTextContents(), ['theirs\n', 'mine\n'])
     assert.deepEqual(await payloads('contested'), ['theirs'])
     await press(page, choice)
     await dialog(page).waitFor({ state: 'detached' })
@@ -345,40 +397,4 @@ test('a copy above 20 MiB is offered as a file first', async () => {
   await becomes(count, 0)
   await node.ctl(`import --overwrite ${file}`)
   assert.equal(await count(), 36)
-})
-
-test('browse, edit, delete and undo by keyboard alone', async () => {
-  await write(node, [
-    { topic: 'a/fern', payload: 'dry' },
-    { topic: 'a/ivy', payload: 'dry' },
-  ])
-  const page = await open('topics')
-  const keys = async (...all) => {
-    for (const key of all) await page.keyboard.press(key)
-  }
-  await row(page, 'a/ivy').waitFor()
-  await keys('ArrowLeft')
-  await row(page, 'a/ivy').waitFor({ state: 'detached' })
-  await keys('ArrowRight')
-  await row(page, 'a/ivy').waitFor()
-  await keys('ArrowRight', 'ArrowDown', 'Enter', 'e')
-  await see(page, 'Edit a/ivy')
-  await keys('Control+a', ...'wet', 'Control+Enter')
-  await see(page, 'Saved a/ivy')
-  await keys('ArrowLeft', 'Delete')
-  await see(page, 'Delete 2 topics?')
-  await keys('Enter')
-  await see(page, 'Deleted 2 topics')
-  assert.deepEqual(await payloads('a/#'), [])
-  await eventually(async () => {
-    await keys('Tab')
-    assert.equal(await page.evaluate(() => document.activeElement.textContent), 'Undo')
-  })
-  await keys('Enter')
-  await becomes(() => payloads('a/#'), ['dry', 'wet'])
-
-  await keys('?')
-  await see(page, 'Use the single keys')
-  await keys('Shift+Tab', 'Space', 'Escape', '/')
-  assert.equal(await page.locator('#search input:focus').count(), 0)
 })

@@ -1,7 +1,6 @@
-// Makes the screenshot of the README.
+// Makes the screenshot of the README, in the folder SCREENSHOTS.
 
-import { fileURLToPath } from 'node:url'
-
+import { directory } from '../support/sandbox.mjs'
 import { closePages, openPage, row, see } from './support/browser.mjs'
 import { startDemo } from './support/data.mjs'
 
@@ -9,7 +8,7 @@ const { address } = await startDemo()
 const page = await openPage(address, { viewport: { width: 1280, height: 852 }, deviceScaleFactor: 1.5 })
 await row(page, 'sites/lisbon/pump-1/state').click()
 await page.getByRole('treegrid').blur()
-await see(page, /^[6-9] values seen/)
-await page.screenshot({ path: fileURLToPath(new URL('../../docs/console.png', import.meta.url)), caret: 'initial' })
+await see(page, /^([6-9]|\d\d+) values seen/)
+await page.screenshot({ path: `${process.env.SCREENSHOTS ?? directory}/console.png`, caret: 'initial' })
 await closePages()
 process.exit()

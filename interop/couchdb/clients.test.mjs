@@ -58,7 +58,7 @@ for (const [name, server] of Object.entries({ couchdb: couchDb, banyan })) {
       context.after(() => Promise.all([writer, reader].map(({ database }) => database.close())))
       async function allHave(expected) {
         await writer.replication.awaitInSync()
-        for (const read of [() => contents(server, 'rxdb'), reader.read, writer.read]) await becomes(read, expected, 20)
+        for (const read of [() => contents(server, 'rxdb'), reader.read, writer.read]) await becomes(read, expected)
       }
       await writer.lamps.bulkInsert([{ id: 'hall/lamp', n: 1 }, { id: 'fan', n: 1 }])
       await allHave({ 'hall/lamp': 1, fan: 1 })

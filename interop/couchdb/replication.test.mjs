@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 
-import { becomes, eventually } from '../support/check.mjs'
+import { becomes, eventually, PATIENCE_MS } from '../support/check.mjs'
 import { directory } from '../support/sandbox.mjs'
 import { PASSWORD, startBanyan, startCouchDb, startNginx } from './support/servers.mjs'
 
@@ -52,7 +52,7 @@ test('a job pushes every value to CouchDB, and follows it', async () => {
   await fill('pushed')
   writeFileSync(join(directory, 'password'), PASSWORD)
   await banyan.node.ctl(`sync job add couchdb --database pushed --remote ${couchDb.url}/pushed --remote-user admin --remote-password-file password`)
-  await eventually(async () => assert.deepEqual(await revisions(couchDb, 'pushed'), await revisions(banyan, 'pushed')), 20)
+  await eventually(async () => assert.deepEqual(await revisions(couchDb, 'pushed'), await revisions(banyan, 'pushed')))
   await couchDb.ok('PUT', 'pushed/lamp', { on: true })
   await becomes(async () => (await banyan.ok('GET', 'pushed/lamp')).on, true)
 })
@@ -81,12 +81,12 @@ test('feeds pass through nginx with a bare proxy_pass', async () => {
   for (const [path, headers] of [
     ['couch/proxied/_changes?feed=continuous&heartbeat=30000'],
     ['couch/proxied/_changes?feed=eventsource&heartbeat=30000'],
-    ['couch/proxied/_changes?feed=longpoll&since=now&heartbeat=100'],
+    ['couch/proxied/_changes?feed=longpoll&since=now&heartbeat=1000'],
     ['v1/changes?feed=eventsource&since=0&filter=proxied/%23', { Accept: 'text/event-stream' }],
     ['v1/changes?feed=continuous&since=0&filter=proxied/%23'],
   ]) {
     const read = async () => {
-      const response = await fetch(`${proxy}/${path}`, { headers, signal: AbortSignal.timeout(10_000) })
+      const response = await fetch(`${proxy}/${path}`, { headers, signal: AbortSignal.timeout(PATIENCE_MS) })
       const reader = response.body.getReader()
       const { value } = await reader.read()
       await reader.cancel()

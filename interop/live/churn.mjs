@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { setTimeout } from 'node:timers/promises'
 
-import { eventually, range, step } from '../support/check.mjs'
+import { eventually, PATIENCE_MS, range, step } from '../support/check.mjs'
 import { leaderOf } from '../support/cluster.mjs'
 import { call } from '../support/http.mjs'
 import { KINDS, startClient } from './support/clients.mjs'
@@ -18,20 +18,27 @@ const anyTopic = () => `${anyOf(['in', 'in', 'out'])}/${below(5)}/${below(10)}`
 const nodes = await startNodes('churn', 3)
 const clients = []
 for (const index of range(4)) clients.push(await startClient(KINDS[index % KINDS.length], nodes))
-for (const { call, urls } of clients) await call('connect', urls, { timeout: 60_000 })
+for (const { call, urls } of clients) await call('connect', urls, { timeout: PATIENCE_MS })
 
-/** Every other kill is that of the leader. */
+/**
+ * `work` reports its progress in rounds, which pace the faults: by the clock, a slow machine would get more of them, and become
+ * slower still. Every other kill is that of the leader.
+ */
 async function duringFaults(work) {
-  let isDone = false
-  async function repeat(pauseMs, fault) {
+  let [rounds, isDone] = [0, false]
+  async function repeat(pauseRounds, fault) {
     let count = 0
-    for (; !isDone; await setTimeout(below(2 * pauseMs))) await fault(count++)
+    while (!isDone) {
+      await fault(count++)
+      const due = rounds + 1 + below(2 * pauseRounds)
+      while (!isDone && rounds < due) await setTimeout(below(100))
+    }
     return count
   }
   const [, cuts, kills] = await Promise.all([
-    work().then(() => (isDone = true)),
-    repeat(200, () => anyOf(clients).relay.cut()),
-    repeat(4000, async (count) => {
+    work((part) => (rounds += part)).then(() => (isDone = true)),
+    repeat(2, () => anyOf(clients).relay.cut()),
+    repeat(30, async (count) => {
       const node = count % 2 ? anyOf(nodes) : await leaderOf(nodes)
       await node.kill()
       await node.start()
@@ -87,15 +94,22 @@ async function compare() {
 
 for (const { call } of clients) await call('live', 'copy', 'in/#')
 await step(`all copies and their changes equal the cluster in ${ROUNDS} pauses`, () =>
-  duringFaults(async () => {
+  duringFaults(async (advance) => {
     for (let round = 0; round < ROUNDS; round++) {
       await Promise.all(range(4).map(writeSome))
       await compare()
+      advance(1)
     }
   }),
 )
 await step(`four clients count to ${4 * ROUNDS}`, async () => {
-  const faults = await duringFaults(() => Promise.all(clients.map(({ call }) => call('increment', 'count', ROUNDS))))
+  async function count({ call }, advance) {
+    for (let round = 0; round < ROUNDS; round++) {
+      await call('increment', 'count', 1)
+      advance(1 / clients.length)
+    }
+  }
+  const faults = await duringFaults((advance) => Promise.all(clients.map((client) => count(client, advance))))
   assert.equal(await nodes[0].get('topics/count'), 4 * ROUNDS)
   return faults
 })

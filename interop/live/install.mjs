@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 
-import { becomes, eventually, range, step } from '../support/check.mjs'
+import { becomes, eventually, PATIENCE_MS, range, step } from '../support/check.mjs'
 import { call } from '../support/http.mjs'
 import { directory, kill, launch, run } from '../support/sandbox.mjs'
 import { newPage, root, serve } from './support/clients.mjs'
@@ -116,7 +116,7 @@ async function asAdmin(...request) {
 }
 
 async function see(text, screenshot) {
-  await page.getByText(text).waitFor({ timeout: 60_000 })
+  await page.getByText(text).waitFor()
   if (screenshot && process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${screenshot}.png` })
 }
 
@@ -199,7 +199,7 @@ await step('thermostats: a device applies settings, also those from its absence'
 })
 await step('thermostats: a worker answers, and after it is killed the other one', async () => {
   const workers = { A: start('worker.py', 'A'), B: start('worker.py', 'B') }
-  await Promise.all(Object.values(workers).map(({ stdout }) => once(stdout, 'data', { signal: AbortSignal.timeout(60_000) })))
+  await Promise.all(Object.values(workers).map(({ stdout }) => once(stdout, 'data', { signal: AbortSignal.timeout(PATIENCE_MS) })))
   const [, first] = /worker (A|B)/.exec(await estimate())
   await see('€18 in 30 days', 'estimate')
   await kill(workers[first])
@@ -237,7 +237,7 @@ await step('thermostats: a revoked token leads to the sign-in', async () => {
 await step('the manual shows the examples', async () => {
   assert(read(`${root}README.md`).includes(read(`${root}examples/quickstart/live.mjs`)))
   for (const file of ['live.mjs', 'live.py', 'live_blocking.py']) {
-    assert(read(`${root}docs/libraries.md`).includes(read(`${root}examples/quickstart/${file}`)), file)
+    assert(read(`${root}docs/develop/libraries.md`).includes(read(`${root}examples/quickstart/${file}`)), file)
   }
 })
 process.exit()

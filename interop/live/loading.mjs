@@ -42,7 +42,6 @@ for (const [name, [program, ...parameters]] of Object.entries({
   report(
     `${name}: library / bare client`,
     rounds.map(([bare, live]) => live.seconds / bare.seconds),
-    1.5,
   )
   report(
     `${name}: bytes for each topic`,

@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { readFileSync, statSync, writeFileSync } from 'node:fs'
 
 import { connect } from '../../clients/js/src/index.js'
-import { becomes, eventually, range, step, ticks } from '../support/check.mjs'
+import { becomes, eventually, PATIENCE_MS, range, step, ticks, withLifetime } from '../support/check.mjs'
 import { directory, freePort, launch, logTo, run } from '../support/sandbox.mjs'
 import { KINDS, python, startClient } from './support/clients.mjs'
 import { asAdmin, enforce, PASSWORD, startNodes, stockClient } from './support/nodes.mjs'
@@ -31,7 +31,7 @@ await check('a queued write outlasts full disks', async () => {
     await call('connect', urls, login)
     await becomes(async () => (await attempt('put', 'probe', 1)).error, 'Refused')
     await call('queue.put', `full/${kind}`, 1)
-    await eventually(async () => assert.match(String(await call('reports', 'warning')), /wait for room/), 20)
+    await eventually(async () => assert.match(String(await call('reports', 'warning')), /wait for room/))
   })
   await node.kill()
   node.flags = []
@@ -43,34 +43,37 @@ await check('a queued write outlasts full disks', async () => {
   })
 })
 
-await check('no event is missed over three expiries of a token', async () => {
-  const create = (expires_s) => asAdmin(node, 'POST', 'security/me/token', { expires_s })
-  const tokens = (await Promise.all([6, 9, 12, 3600].map(create))).map(({ token }) => token)
-  await inAll(async ({ call, urls }) => {
-    await call('connect', urls, { password: { $inTurn: tokens } })
-    await call('events', 'e', 'ticks')
-    await call('ready', 'e')
-  })
-  let [count, hasExpired] = [0, false]
-  const witness = await stockClient(node, { username: '', password: tokens[2] })
-  witness.on('close', () => (hasExpired = true))
-  for await (const tick of ticks(3000, 20)) {
-    await db.publish('ticks', tick)
-    count++
-    if (hasExpired) break
-  }
-  assert(hasExpired)
-  await inAll(async ({ call }) => {
-    await call('ready', 'e')
-    assert.deepEqual(
-      await call('read', 'e'),
-      range(count).map((tick) => ['ticks', tick]),
-    )
-    assert.deepEqual(await call('reports', 'disconnect'), [])
-    await call('close')
-  })
-  return `${count} events`
-})
+await check('no event is missed over three expiries of a token', () =>
+  withLifetime(async (seconds) => {
+    const create = (expires_s) => asAdmin(node, 'POST', 'security/me/token', { expires_s })
+    const firstExpiry = Date.now() + seconds * 1000
+    const tokens = (await Promise.all([seconds, 2 * seconds, 3 * seconds, 3600].map(create))).map(({ token }) => token)
+    await inAll(async ({ call, attempt, urls }) => {
+      await call('connect', urls, { password: { $inTurn: tokens } })
+      await attempt('events', 'e', 'ticks')
+      await attempt('ready', 'e')
+    })
+    if (Date.now() > firstExpiry - (seconds * 1000) / 2) return inAll(({ call }) => call('close')).then(() => false)
+    let [count, hasExpired] = [0, false]
+    const witness = await stockClient(node, { username: '', password: tokens[2] })
+    witness.on('close', () => (hasExpired = true))
+    for await (const tick of ticks((3000 * seconds + PATIENCE_MS) / 20, 20)) {
+      await db.publish('ticks', tick)
+      count++
+      if (hasExpired) break
+    }
+    assert(hasExpired)
+    await inAll(async ({ call }) => {
+      await call('ready', 'e')
+      assert.deepEqual(
+        await call('read', 'e'),
+        range(count).map((tick) => ['ticks', tick]),
+      )
+      assert.deepEqual(await call('reports', 'disconnect'), [])
+      await call('close')
+    })
+  }),
+)
 
 await check('stock clients ask and answer', async () => {
   const stock = await stockClient(node)
@@ -128,21 +131,18 @@ def app(request, respond):
   }
   await eventually(visit)
   await db.put('setting', 1)
-  await becomes(() => Promise.all(range(4).map(visit)).then(() => [...byWorker.values()]), [1, 1], 30)
+  await becomes(() => Promise.all(range(4).map(visit)).then(() => [...byWorker.values()]), [1, 1])
   await becomes(async () => (await db.list('visits/#')).length, visits)
   server.kill()
   await once(server, 'exit')
   assert.doesNotMatch(readFileSync(`${directory}/web.log`, 'utf8'), /Traceback/)
 })
 
-if (parseInt(process.versions.node) < 22) console.log('--  the locks of a store: not run, because a store needs Node.js 22')
-else {
-  await check('a second connection leaves the locks of a store', async () => {
-    const store = `${directory}/locks.db`
-    for (const index of range(2)) await connect(address, { ...login, store }).queue.put('locks', index)
-    // The last user of a file removes its log. It recognises other users by their locks.
-    await run('python3', ['-c', 'import sqlite3; db = sqlite3.connect("locks.db"); db.execute("PRAGMA table_list"); db.close()'])
-    assert(statSync(`${store}-wal`).size)
-  })
-}
+await check('a second connection leaves the locks of a store', async () => {
+  const store = `${directory}/locks.db`
+  for (const index of range(2)) await connect(address, { ...login, store }).queue.put('locks', index)
+  // The last user of a file removes its log. It recognises other users by their locks.
+  await run('python3', ['-c', 'import sqlite3; db = sqlite3.connect("locks.db"); db.execute("PRAGMA table_list"); db.close()'])
+  assert(statSync(`${store}-wal`).size)
+})
 process.exit()

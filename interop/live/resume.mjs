@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 
 import { numbered, write } from '../console/support/data.mjs'
-import { becomes, step } from '../support/check.mjs'
+import { becomes, PATIENCE_MS, step } from '../support/check.mjs'
 import { run } from '../support/sandbox.mjs'
 import { KINDS, startClient } from './support/clients.mjs'
 import { asAdmin, enforce, PASSWORD, setRules, startNodes } from './support/nodes.mjs'
@@ -19,10 +19,6 @@ const { token } = await asAdmin(node, 'POST', 'security/me/token')
 await run('env', [`BANYAN_TOKEN=${token}`, 'banyanctl', `--endpoint=${node.url}`, 'snapshot', 'save', 'backup'])
 const clients = []
 for (const kind of KINDS) clients.push(await startClient(kind, [node]))
-assert(
-  clients.every(({ hasStore }) => hasStore),
-  'a store needs Node.js 22.13: put it first in PATH',
-)
 const each = (action) => Promise.all(clients.map(action))
 const change = (payload) =>
   write(
@@ -31,7 +27,7 @@ const change = (payload) =>
   )
 
 async function open({ kind, call, urls }) {
-  await call('connect', urls, { username: 'reader', password: PASSWORD, store: kind, timeout: 60_000 })
+  await call('connect', urls, { username: 'reader', password: PASSWORD, store: kind, timeout: PATIENCE_MS })
   await call('live', 'copy', 'large/#')
   await call('ready', 'copy')
   assert.equal((await call('read', 'copy')).length, TOPICS)

@@ -3,12 +3,10 @@
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 
-import { eventually, range, step } from '../support/check.mjs'
+import { eventually, PATIENCE_MS, range, step } from '../support/check.mjs'
 import { directory, freePort, launch } from '../support/sandbox.mjs'
 import { KINDS, root, startClient } from './support/clients.mjs'
 import { asAdmin, enforce, PASSWORD, retainedAt, setRules, startNodes, stockClient } from './support/nodes.mjs'
-
-const STEP_MS = 60_000
 
 function fits(actual, expected) {
   if (typeof expected === 'string' && expected.startsWith('~')) return new RegExp(expected.slice(1)).test(actual)
@@ -37,7 +35,7 @@ function stepsAround({ kind: username, relay, urls, attempt }, name) {
   let started
   return {
     connect: (options, addresses = urls) =>
-      attempt('connect', addresses, { username, password: PASSWORD, timeout: 30_000, ...options }),
+      attempt('connect', addresses, { username, password: PASSWORD, timeout: PATIENCE_MS, ...options }),
     connectByToken: async () =>
       attempt('connect', urls, {
         password: (await admin('POST', 'security/tokens', { user: username, rules: ['allow read,write #'] })).token,
@@ -84,8 +82,8 @@ async function play(client, lines, name) {
       result = await perform(...JSON.parse(`[${given.replace('NEXT', JSON.stringify(result?.next))}]`))
       assert(arrow ? fits(result, JSON.parse(expected)) : !result?.error, `${line}\n  gave ${JSON.stringify(result)}`)
     }
-    const timer = setTimeout(assert.fail, STEP_MS, `${name} hangs at: ${line}`)
-    await eventually(check, arrow === '~>' ? 30 : -1).finally(() => clearTimeout(timer))
+    const timer = setTimeout(assert.fail, 2 * PATIENCE_MS, `${name} hangs at: ${line}`)
+    await eventually(check, arrow === '~>' ? undefined : -1).finally(() => clearTimeout(timer))
   }
 }
 
@@ -101,10 +99,6 @@ async function playAll(kind) {
   const client = await startClient(kind, nodes)
   await Promise.all([nodes, older].map(([node]) => setRules(node, kind, ['allow read,write #'], true)))
   for (const [index, [title, ...lines]] of scenarios.entries()) {
-    if (!client.hasStore && lines.some((line) => line.includes('"store"'))) {
-      console.log(`--  ${kind}: ${title}: not run, because a store needs Node.js 22`)
-      continue
-    }
     await step(`${kind}: ${title}`, () => play(client, lines, `${kind}-${index}`)).catch(({ message, cause }) => {
       console.error(`${message}\n  ${cause.message}`)
       process.exitCode = 1

@@ -4,21 +4,21 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 
 import { connect } from '../../clients/js/src/index.js'
-import { step } from '../support/check.mjs'
+import { eventually, PATIENCE_MS, step } from '../support/check.mjs'
 import { directory, freePort, run } from '../support/sandbox.mjs'
 import { python } from './support/clients.mjs'
 import { startNodes } from './support/nodes.mjs'
 
 const PYTHON = `import ssl, sys
 from banyan_live.blocking import connect
-with connect(sys.argv[1], tls=ssl.create_default_context(cafile=sys.argv[2]), timeout=3) as db:
+with connect(sys.argv[1], tls=ssl.create_default_context(cafile=sys.argv[2]), timeout=int(sys.argv[3]) / 1000) as db:
     db.put("python", sys.argv[1])
     print(db.live("python")["python"].value, end="")`
 
 const CLIENTS = {
-  python: (url, ca) => run(python[0], [...python.slice(1), '-c', PYTHON, url, ca]),
-  async node(url, ca) {
-    const db = connect(url, { mqtt: { ca: readFileSync(`${directory}/${ca}`) }, timeout: 3000 })
+  python: (url, ca, timeout) => run(python[0], [...python.slice(1), '-c', PYTHON, url, ca, timeout]),
+  async node(url, ca, timeout) {
+    const db = connect(url, { mqtt: { ca: readFileSync(`${directory}/${ca}`) }, timeout })
     return db
       .put('node', url)
       .then(async () => (await db.get('node')).value)
@@ -35,8 +35,10 @@ await startNodes('tls', 1, undefined, flags.split(' '))
 for (const [name, writeAndRead] of Object.entries(CLIENTS)) {
   for (const url of [`mqtts://localhost:${mqtts}`, `wss://localhost:${https}`]) {
     await step(`${name} at ${url}`, async () => {
-      assert.equal(await writeAndRead(url, 'own/ca.crt'), url)
-      await assert.rejects(writeAndRead(url, 'other/ca.crt'), /Unavailable.*certificate/)
+      assert.equal(await writeAndRead(url, 'own/ca.crt', PATIENCE_MS), url)
+      // The error comes with the timeout, and names the certificate only if a handshake has ended by then.
+      let timeout = 500
+      await eventually(() => assert.rejects(writeAndRead(url, 'other/ca.crt', (timeout *= 2)), /Unavailable.*certificate/))
     })
   }
 }

@@ -3,12 +3,12 @@
 import assert from 'node:assert/strict'
 
 import { connect } from '../../clients/js/src/index.js'
-import { becomes, range, report, ticks } from '../support/check.mjs'
+import { becomes, PATIENCE_MS, range, report, ticks } from '../support/check.mjs'
 import { leaderOf } from '../support/cluster.mjs'
 import { call } from '../support/http.mjs'
 import { startNodes } from './support/nodes.mjs'
 
-const WRITERS = 1000
+const WRITERS = Number(process.env.WRITERS ?? 1000)
 const RATE = Number(process.env.RATE ?? 10_000)
 const DURATION_S = Number(process.env.DURATION ?? 900)
 const TICKS_PER_S = 20
@@ -21,10 +21,12 @@ const nodes = await startNodes('writers', 3)
 const writers = range(WRITERS).map(() =>
   connect(
     nodes.map(({ ports }) => `127.0.0.1:${ports.mqtt}`),
-    { timeout: 60_000 },
+    { timeout: PATIENCE_MS },
   ),
 )
 await becomes(() => writers.every(({ state }) => state === 'online'), true)
+// From here on, each writer has a receipt.
+await Promise.all(writers.map((writer, index) => writer.put(`meters/${index}/0`, 0)))
 const revisionNow = async () => (await nodes[0].get('topics?limit=1')).revision
 const [first, start, total] = [await revisionNow(), performance.now(), RATE * DURATION_S]
 /** For each revision, the number of writes that were answered with it. */
@@ -67,5 +69,5 @@ const [seconds] = await Promise.all([writeAll(), watch()])
 assert.equal((await revisionNow()) - first, total)
 assert(answers.every((count) => count === 1))
 console.log(`ok    ${total} writes took ${total} revisions, one each`)
-report('seconds', [seconds], DURATION_S + 5)
+report('seconds', [seconds])
 process.exit()

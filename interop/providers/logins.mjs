@@ -187,7 +187,7 @@ await step('the next leader fetches keys', async () => {
 
 if (process.argv.includes('interval')) {
   await step('keys are renewed without any login', () =>
-    becomes(async () => (await json('issuer show entra')).keys.keys[0].kid, provider.keys[0].kid, 330),
+    becomes(async () => (await json('issuer show entra')).keys.keys[0].kid, provider.keys[0].kid, 420),
   )
 }
 process.exit()

@@ -10,7 +10,7 @@ import { text } from 'node:stream/consumers'
 import mqtt from 'mqtt'
 
 import { browser, closePages, dialog, enter, openPage, press, row, see } from '../console/support/browser.mjs'
-import { becomes, eventually, range, step } from '../support/check.mjs'
+import { becomes, eventually, PATIENCE_MS, range, step } from '../support/check.mjs'
 import { startCluster, untilUpgraded } from '../support/cluster.mjs'
 import { directory, freePort, run } from '../support/sandbox.mjs'
 import { startProxy } from './programs.mjs'
@@ -38,7 +38,7 @@ startProxy(process.argv[2], port, nodes)
 /** @type {(path: string, options?: Options) => Promise<IncomingMessage>} */
 async function open(path, { json, ...options } = {}) {
   const method = json === undefined ? 'GET' : 'PUT'
-  const sent = request(base + path, { ...tls, method, signal: AbortSignal.timeout(30_000), ...options })
+  const sent = request(base + path, { ...tls, method, signal: AbortSignal.timeout(PATIENCE_MS), ...options })
   return (await once(sent.end(JSON.stringify(json)), 'response'))[0]
 }
 
@@ -66,7 +66,7 @@ const connect = (options) =>
     wsOptions: { ...tls, localAddress: options.localAddress, headers: /** @type {Record<string, string>} */ (options.headers) },
   })
 
-await eventually(() => ok('health/ready'), 20)
+await eventually(() => ok('health/ready'))
 
 await step('topics and document ids arrive unchanged', async () => {
   await ctl('put /x//../y odd')

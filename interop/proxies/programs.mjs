@@ -1,4 +1,4 @@
-// Starts a proxy with the settings of docs/proxies.md. Only addresses and paths are replaced; the additions keep it within the sandbox.
+// Starts a proxy with the settings of docs/operate/proxies.md. Only addresses and paths are replaced; the additions keep it within the sandbox.
 
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -6,7 +6,7 @@ import { join } from 'node:path'
 
 import { directory, launch, logTo } from '../support/sandbox.mjs'
 
-const page = readFileSync(new URL('../../docs/proxies.md', import.meta.url), 'utf8')
+const page = readFileSync(new URL('../../docs/operate/proxies.md', import.meta.url), 'utf8')
 
 /** @type {(name: string, text: string) => string} */
 function write(name, text) {

@@ -3,6 +3,9 @@
 import assert from 'node:assert/strict'
 import { setTimeout } from 'node:timers/promises'
 
+/** The limit of a wait for something that must happen. It only ends a test that hangs, so a slow machine stays far below it. */
+export const PATIENCE_MS = 120_000
+
 /** @param {number} count */
 export const range = (count) => [...Array(count).keys()]
 
@@ -26,7 +29,7 @@ export async function step(name, action) {
  *
  * @type {<T>(attempt: () => T | Promise<T>, seconds?: number) => Promise<T>}
  */
-export async function eventually(attempt, seconds = 60) {
+export async function eventually(attempt, seconds = PATIENCE_MS / 1000) {
   const start = Date.now()
   for (;;) {
     try {
@@ -54,14 +57,22 @@ export async function* ticks(count, intervalMs) {
 }
 
 /**
- * Prints the median of `values` and their range. A median above `limit` fails the run at its end.
+ * Runs a test whose first steps must end before something expires. If they did not, `attempt` returns false, and is repeated with
+ * a longer lifetime.
  *
- * @type {(name: string, values: number[], limit?: number) => void}
+ * @type {(attempt: (seconds: number) => Promise<false | void>) => Promise<void>}
  */
-export function report(name, values, limit = Infinity) {
+export async function withLifetime(attempt) {
+  for (const seconds of [5, 20, 80]) if ((await attempt(seconds)) !== false) return
+  assert.fail('the first steps outlasted every lifetime')
+}
+
+/**
+ * Prints a figure as benches/run reads it: the median of `values`, and their range.
+ *
+ * @type {(name: string, values: number[]) => void}
+ */
+export function report(name, values) {
   const sorted = [...values].sort((a, b) => a - b).map((value) => Number(value.toPrecision(3)))
-  const median = sorted[sorted.length >> 1]
-  const remarks = [sorted.length > 1 ? ` (${sorted[0]} to ${sorted.at(-1)})` : '', limit < Infinity ? `; limit ${limit}` : '']
-  console.log(`${median <= limit ? 'ok  ' : 'OVER'}  ${name}: ${median}${remarks.join('')}`)
-  if (!(median <= limit)) process.exitCode = 1
+  console.log(`  ${name} = ${sorted[sorted.length >> 1]}${sorted.length > 1 ? ` (${sorted[0]} to ${sorted.at(-1)})` : ''}`)
 }

@@ -8,6 +8,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 
+import { PATIENCE_MS } from './check.mjs'
+
 /** @import { ChildProcess, StdioOptions } from 'node:child_process' */
 
 export const directory = mkdtempSync(join(tmpdir(), 'banyan-interop-'))
@@ -55,5 +57,5 @@ export async function kill(child) {
 
 /** @type {(program: string, parameters: string[]) => Promise<string>} */
 export async function run(program, parameters) {
-  return (await promisify(execFile)(program, parameters, { cwd: directory, env, timeout: 60_000 })).stdout
+  return (await promisify(execFile)(program, parameters, { cwd: directory, env, timeout: PATIENCE_MS })).stdout
 }

@@ -4,7 +4,7 @@
 
 import assert from 'node:assert/strict'
 
-import { eventually, step, ticks } from '../support/check.mjs'
+import { eventually, report, step, ticks } from '../support/check.mjs'
 import { leaderOf, startCluster } from '../support/cluster.mjs'
 import { openPouchPage } from './support/browser.mjs'
 import { Link } from './support/link.mjs'
@@ -14,7 +14,7 @@ import { LIVE, openLocal } from './support/pouch.mjs'
 /** @typedef {{phase: string, writer: string, n: number}} Sample */
 
 // Fewer than the 250 changes after which a topic is paced.
-const WRITES = 100
+const WRITES = Number(process.env.WRITES ?? 100)
 const INTERVAL_MS = 200
 const WRITERS = ['mqtt', 'chromium', 'node']
 const PATHS = [['mqtt', 'mqtt'], ['mqtt', 'chromium'], ['mqtt', 'node'], ['chromium', 'mqtt'], ['node', 'mqtt']]
@@ -63,11 +63,11 @@ function latencies(phase, writer, reader) {
   return written.map(({ n, time }) => arrival(n).time - time).sort((a, b) => a - b)
 }
 
-/** @type {(phase: string, writes: number, halfway?: () => Promise<void>) => Promise<string>} */
+/** @type {(phase: string, writes: number, halfway?: () => Promise<void>) => Promise<void>} */
 async function measure(phase, writes, halfway) {
   const publish = publisher(mqttNode, `home/${phase}/device`)
   for await (const n of ticks(writes * WRITERS.length, INTERVAL_MS)) {
-    if (n === (writes * WRITERS.length) / 2) await halfway?.()
+    if (n === (writes * WRITERS.length) >> 1) await halfway?.()
     const sample = { phase, writer: WRITERS[n % WRITERS.length], n }
     const doc = { _id: `${phase}/${n}`, ...sample }
     record('write', sample)
@@ -76,17 +76,14 @@ async function measure(phase, writes, halfway) {
     else inPage.evaluate((database, doc) => database.put(doc), doc)
   }
   const times = await eventually(() => PATHS.map(([writer, reader]) => latencies(phase, writer, reader)))
-  const lines = PATHS.map((path, index) => {
-    const cells = [50, 99, 100].map((percent) => {
-      const rank = Math.ceil((writes * percent) / 100) - 1
-      return `p${percent} ${times[index][rank].toFixed(1)} ms (${(times[index][rank] / times[0][rank]).toFixed(1)}x)`.padEnd(26)
-    })
-    return `\n    ${path.join(' to ').padEnd(18)}${cells.join('').trimEnd()}`
-  })
-  return lines.join('')
+  if (phase === 'warm-up') return
+  for (const [index, path] of PATHS.entries()) {
+    for (const percent of [50, 99, 100])
+      report(`${phase}, ${path.join(' to ')}: p${percent}, ms`, [times[index][Math.ceil((writes * percent) / 100) - 1]])
+  }
 }
 
-await measure('warm-up', 20)
+await measure('warm-up', Math.ceil(WRITES / 5))
 await step('all nodes run', () => measure('steady', WRITES))
 await step('the leader, which serves the page, is killed halfway', async () => {
   if ((await leaderOf(nodes)) !== pageNode) await pageNode.ctl(`leader transfer --to ${pageNode.id}`)

@@ -4,6 +4,8 @@ import assert from 'node:assert/strict'
 
 import { chromium } from 'playwright-core'
 
+import { PATIENCE_MS } from '../../support/check.mjs'
+
 /** @import { BrowserContextOptions, Locator, Page, Request } from 'playwright-core' */
 
 export const browser = await chromium.launch({ executablePath: process.env.CHROMIUM })
@@ -14,6 +16,7 @@ const errors = []
 /** @type {(url: string, options?: BrowserContextOptions) => Promise<Page>} */
 export async function openPage(url, options) {
   const context = await browser.newContext({ viewport: { width: 1440, height: 900 }, ...options })
+  context.setDefaultTimeout(PATIENCE_MS)
   context.on('weberror', (error) => errors.push(String(error.error().stack)))
   context.on('console', (message) => /Content Security Policy|Trusted/.test(message.text()) && errors.push(message.text()))
   const page = await context.newPage()

@@ -9,6 +9,7 @@ import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { chromium } from 'playwright-core'
 
+import { PATIENCE_MS } from '../../support/check.mjs'
 import { freePort, launch } from '../../support/sandbox.mjs'
 import { Relay } from './relay.mjs'
 
@@ -43,7 +44,9 @@ export async function serve(contentOf) {
 
 export async function newPage(options) {
   const browser = await chromium.launch({ executablePath: process.env.CHROMIUM })
-  return (await browser.newPage(options)).on('pageerror', assert.ifError)
+  const page = await browser.newPage(options)
+  page.setDefaultTimeout(PATIENCE_MS)
+  return page.on('pageerror', assert.ifError)
 }
 
 async function inChromium() {
@@ -76,6 +79,5 @@ export async function startClient(kind, nodes) {
     assert(!result?.error, `${kind}: ${step}: ${result?.error}: ${result?.message}`)
     return result
   }
-  const hasStore = kind !== 'node' || parseInt(process.versions.node) >= 22
-  return { kind, hasStore, relay, addressOf, urls: relay.ports.map(addressOf), attempt, call }
+  return { kind, relay, addressOf, urls: relay.ports.map(addressOf), attempt, call }
 }

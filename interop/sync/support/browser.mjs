@@ -6,6 +6,7 @@ import { createRequire } from 'node:module'
 
 import { chromium } from 'playwright-core'
 
+import { PATIENCE_MS } from '../../support/check.mjs'
 import { freePort } from '../../support/sandbox.mjs'
 
 /**
@@ -17,6 +18,7 @@ export async function openPage(port) {
   // IndexedDB is on disk only in a persistent context.
   const options = { executablePath: process.env.CHROMIUM, viewport: { width: 1040, height: 510 } }
   const [page] = (await chromium.launchPersistentContext('', options)).pages()
+  page.setDefaultTimeout(PATIENCE_MS)
   page.on('pageerror', (error) => {
     // See the handler of unhandled rejections in pouch.mjs.
     if (!error.stack?.includes('._info ')) throw error
