@@ -8,11 +8,11 @@ import mqtt from 'mqtt'
 
 import { signIn } from '../support/admin.mjs'
 import { becomes, eventually, range, step } from '../support/check.mjs'
-import { Node } from '../support/cluster.mjs'
+import { createCluster } from '../support/cluster.mjs'
 import { directory, env, freePort, kill, launch, logTo, run } from '../support/sandbox.mjs'
 import { dynamicSecurity, passwordAndAclFiles, pick, topicNear } from './support/files.mjs'
 
-const page = readFileSync(new URL('../../docs/moving.md', import.meta.url), 'utf8')
+const page = readFileSync(new URL('../../docs/move/moving.md', import.meta.url), 'utf8')
 const commands = /## From Mosquitto[^]*?```sh\n([^]*?)```/.exec(page)[1]
 const json = async (command) => JSON.parse(await run('banyanctl', ['-o', 'json', ...command.split(' ')]))
 const connect = (port, user) =>
@@ -82,7 +82,7 @@ for (const make of [passwordAndAclFiles, dynamicSecurity]) {
   await mover.endAsync()
 
   const { settings, roles, differences } = await json('import mosquitto mosquitto.conf --dry-run')
-  const node = new Node(make.name, 1, await Promise.all(range(3).map(freePort)))
+  const [node] = await createCluster(make.name, 1, ['--config=banyan.toml', '--admin-password-file=admin'])
   await step(`${make.name}: the commands of the manual`, async () => {
     writeFileSync(`${directory}/admin`, 'secret', { mode: 0o600 })
     writeFileSync(
@@ -91,10 +91,6 @@ for (const make of [passwordAndAclFiles, dynamicSecurity]) {
         .map(([name, value]) => `${name} = ${JSON.stringify(value)}\n`)
         .join(''),
     )
-    Object.assign(node, {
-      members: [`1@127.0.0.1:${node.ports.peer}`],
-      flags: ['--config=banyan.toml', '--admin-password-file=admin'],
-    })
     await node.start()
     await signIn(node.url, 'secret')
     Object.assign(env, { BANYAN_ENDPOINT: node.url, BANYAN_BROKER_PASSWORD: 'secret' })

@@ -61,17 +61,51 @@ export class Node {
   }
 }
 
-/** @type {(name: string, size: number, snapshot?: string, flags?: string[]) => Promise<Node[]>} */
-export async function startCluster(name, size, snapshot, flags = []) {
+/**
+ * Returns nodes that have not started yet.
+ *
+ * @type {(name: string, size: number, flags?: string[]) => Promise<Node[]>}
+ */
+export async function createCluster(name, size, flags = []) {
   const nodes = await Promise.all(range(size).map(async (index) => new Node(name, index + 1, await Promise.all(range(3).map(freePort)))))
+  const members = nodes.map(({ id, ports }) => `${id}@127.0.0.1:${ports.peer}`)
+  return nodes.map((node) => Object.assign(node, { flags, members }))
+}
+
+/** @type {(name: string, size: number, snapshot?: string, flags?: string[]) => Promise<Node[]>} */
+export async function startCluster(name, size, snapshot, flags) {
+  const nodes = await createCluster(name, size, flags)
   for (const node of nodes) {
-    node.flags = flags
-    node.members = nodes.map(({ id, ports }) => `${id}@127.0.0.1:${ports.peer}`)
     const members = node.members.map((member) => `--member=${member}`)
     if (snapshot) await node.ctl(['snapshot restore', snapshot, ...node.identity, ...members].join(' '))
   }
   await Promise.all(nodes.map((node) => node.start()))
   return nodes
+}
+
+/** Starts `banyan playground --demo`, and reads its output as a user would. */
+export async function startPlayground() {
+  const ports = await Promise.all(range(9).map(freePort))
+  const flags = ['http', 'mqtt', 'peer'].map((name, index) => `--${name}=${ports[3 * index]}`)
+  let output = ''
+  launch('banyan', ['playground', '--demo', ...flags], ['ignore', 'pipe', 'inherit']).stdout?.on(
+    'data',
+    (text) => (output += text),
+  )
+  /** @type {(pattern: RegExp) => Promise<string>} */
+  const printed = (pattern) => eventually(() => pattern.exec(output)?.[1] ?? assert.fail(`no ${pattern} in: ${output}`))
+  const address = await printed(/^Console: (\S+)/m)
+  const pids = new Map()
+  for (const index of range(3)) pids.set(index, Number(await printed(new RegExp(`^ +${index + 1} +(\\d+) `, 'm'))))
+  // The nodes would stop by themselves, but write to their directory while it is being removed.
+  process.prependListener('exit', () => pids.forEach((pid) => process.kill(pid, 'SIGKILL')))
+  const nodes = range(3).map((index) => ({
+    url: `http://127.0.0.1:${ports[0] + index}`,
+    kill: async () => process.kill(pids.get(index), 'SIGKILL') && pids.delete(index),
+    start: async () =>
+      launch('sh', ['-c', `exec ${await printed(new RegExp(`node ${index + 1} .*To restart.*\n\n(.*)\n`))}`], 'ignore'),
+  }))
+  return { address, nodes }
 }
 
 /** @type {(nodes: Node[]) => Promise<Node>} */

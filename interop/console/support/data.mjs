@@ -2,10 +2,9 @@
 
 import assert from 'node:assert/strict'
 
-import { becomes, eventually, range } from '../../support/check.mjs'
-import { startCluster, untilUpgraded } from '../../support/cluster.mjs'
+import { becomes, range } from '../../support/check.mjs'
+import { startCluster, startPlayground, untilUpgraded } from '../../support/cluster.mjs'
 import { call } from '../../support/http.mjs'
-import { freePort, launch } from '../../support/sandbox.mjs'
 
 /** @typedef {{ url: string }} Server */
 
@@ -23,28 +22,9 @@ export async function startNodes() {
   return nodes
 }
 
-/** Starts `banyan playground --demo`, and reads its output as a user would. */
+/** Starts the playground, and waits for the devices of its demo. */
 export async function startDemo() {
-  const ports = await Promise.all(range(9).map(freePort))
-  const flags = ['http', 'mqtt', 'peer'].map((name, index) => `--${name}=${ports[3 * index]}`)
-  let output = ''
-  launch('banyan', ['playground', '--demo', ...flags], ['ignore', 'pipe', 'inherit']).stdout?.on(
-    'data',
-    (text) => (output += text),
-  )
-  /** @type {(pattern: RegExp) => Promise<string>} */
-  const printed = (pattern) => eventually(() => pattern.exec(output)?.[1] ?? assert.fail(`no ${pattern} in: ${output}`))
-  const address = await printed(/^Console: (\S+)/m)
-  const pids = new Map()
-  for (const index of range(3)) pids.set(index, Number(await printed(new RegExp(`^ +${index + 1} +(\\d+) `, 'm'))))
-  // The nodes would stop by themselves, but write to their directory while it is being removed.
-  process.prependListener('exit', () => pids.forEach((pid) => process.kill(pid, 'SIGKILL')))
-  const nodes = range(3).map((index) => ({
-    url: `http://127.0.0.1:${ports[0] + index}`,
-    kill: async () => process.kill(pids.get(index), 'SIGKILL') && pids.delete(index),
-    start: async () =>
-      launch('sh', ['-c', `exec ${await printed(new RegExp(`node ${index + 1} .*To restart.*\n\n(.*)\n`))}`], 'ignore'),
-  }))
+  const { address, nodes } = await startPlayground()
   await untilAcquainted(nodes)
   await becomes(async () => (await call('GET', `${nodes[0].url}/v1/topics?prefix=sites&count=true`)).count, 36)
   return { address, nodes }
