@@ -1,61 +1,128 @@
 """Three nodes on loopback, for the scripts in this folder."""
 
 import json
-import secrets
-import statistics
+import os
+import signal
 import subprocess
 import sys
+import tempfile
 import time
 import urllib.request
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from script import program
+
 MQTT, HTTP, PEER = 21883, 28080, 27400
 URL = f"http://127.0.0.1:{HTTP}"
+NODES = range(3)
+# Added to all ports of a second cluster.
+OFFSET = 10
+# Gives each node a third of the cores, as the playground does.
+DIVIDED_CORES = {"TOKIO_WORKER_THREADS": str(max(1, (os.cpu_count() or 1) // len(NODES)))}
 
 
-def playground(programs: Path, directory: Path, offset: int = 0) -> list[object]:
-    """The command that runs them; a second cluster has an `offset` to all ports."""
-    ports = ["--mqtt", MQTT + offset, "--http", HTTP + offset, "--peer", PEER + offset]
-    return [programs / "banyan", "playground", "--data-dir", directory, *ports]
+@dataclass
+class Cluster:
+    directory: Path
+    variables: dict[str, str]
+    offset: int
+    cgroups: Sequence[Path]
+    nodes: dict[int, subprocess.Popen[bytes]] = field(default_factory=dict)
+
+    def start(self, *nodes: int) -> float:
+        """Returns the seconds until they are ready."""
+        members = ",".join(f"{member + 1}@127.0.0.1:{PEER + self.offset + member}" for member in NODES)
+        for node in nodes:
+            command = [program("banyan"), f"--data-dir={self.directory / str(node)}", f"--node-id={node + 1}"]
+            command += ["--bootstrap", f"--members={members}", "--disk-reserve-bytes=0"]
+            for listener, port in ("mqtt", MQTT), ("http", HTTP), ("peer", PEER):
+                command.append(f"--{listener}=127.0.0.1:{port + self.offset + node}")
+            if self.cgroups:
+                command = ["sh", "-c", 'echo $$ > "$0/cgroup.procs" && exec "$@"', str(self.cgroups[node]), *command]
+            with open(self.directory / "nodes.log", "ab") as log:
+                self.nodes[node] = subprocess.Popen(command, stdout=log, stderr=log, env=os.environ | self.variables)
+        return until(lambda: all(map(self.is_ready, nodes)))
+
+    def stop(self, *nodes: int, by: signal.Signals = signal.SIGKILL) -> None:
+        for node in nodes:
+            self.nodes[node].send_signal(by)
+        for node in nodes:
+            self.nodes[node].wait()
+
+    def restart(self, *nodes: int) -> float:
+        """Returns the seconds from their start until they are ready."""
+        self.stop(*nodes, by=signal.SIGTERM)
+        return self.start(*nodes)
+
+    @contextmanager
+    def paused(self) -> Iterator[None]:
+        for process in self.nodes.values():
+            process.send_signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            for process in self.nodes.values():
+                process.send_signal(signal.SIGCONT)
+
+    def is_ready(self, node: int) -> bool:
+        if self.nodes[node].poll() is not None:
+            sys.exit(f"node {node + 1} has ended with {self.nodes[node].returncode}")
+        try:
+            urllib.request.urlopen(f"http://127.0.0.1:{HTTP + self.offset + node}/health/ready", timeout=10).close()
+        except OSError:
+            return False
+        return True
+
+    def has_latest_level(self) -> bool:
+        # The log comes first: if the ports are in use, another cluster would answer.
+        if "feature level changed" not in (self.directory / "nodes.log").read_text():
+            return False
+        members = call("/v1/cluster", url=f"http://127.0.0.1:{HTTP + self.offset}")["members"]
+        return all(member["feature_level"] == member["feature_level_max"] for member in members)
+
+    def disk_bytes(self, node: int) -> int:
+        total = 0
+        for file in (self.directory / str(node)).rglob("*"):
+            with suppress(FileNotFoundError):
+                total += file.stat().st_blocks * 512
+        return total
 
 
 @contextmanager
-def nodes(commands: Sequence[Sequence[object]], port: int, directory: Path) -> Iterator[None]:
-    """Runs commands until the block ends; enters it when three nodes from `port` on are ready."""
-    with open(directory / "nodes.log", "ab") as log:
-        running = [subprocess.Popen(list(map(str, command)), stdout=log, stderr=log) for command in commands]
-    try:
-        deadline = time.monotonic() + 120
-        while not all(is_ready(port + index) for index in range(3)):
-            if time.monotonic() > deadline:
-                sys.exit((directory / "nodes.log").read_text()[-3000:])
-            time.sleep(0.1)
-        yield
-    finally:
-        for process in running:
-            process.terminate()
-        for process in running:
-            process.wait(30)
+def started(
+    variables: dict[str, str] | None = None, offset: int = 0, cgroups: Sequence[Path] = ()
+) -> Iterator[Cluster]:
+    """A new cluster, which ends with the block."""
+    with tempfile.TemporaryDirectory(prefix="banyan-bench-") as name:
+        cluster = Cluster(Path(name), variables or {}, offset, cgroups)
+        try:
+            cluster.start(*NODES)
+            until(cluster.has_latest_level)
+            yield cluster
+        except BaseException:
+            if cluster.nodes:
+                print((cluster.directory / "nodes.log").read_text()[-3000:], file=sys.stderr)
+            raise
+        finally:
+            cluster.stop(*cluster.nodes)
 
 
-def is_ready(port: int) -> bool:
-    try:
-        urllib.request.urlopen(f"http://127.0.0.1:{port}/health/ready", timeout=2).close()
-    except OSError:
-        return False
-    return True
+def until(condition: Callable[[], bool]) -> float:
+    """Returns the seconds that it has waited."""
+    began = time.monotonic()
+    while not condition():
+        if time.monotonic() > began + 120:
+            raise TimeoutError("no result within two minutes")
+        time.sleep(0.05)
+    return time.monotonic() - began
 
 
-def addresses(offset: int = 0) -> str:
-    return ",".join(f"127.0.0.1:{MQTT + offset + index}" for index in range(3))
-
-
-def write(programs: Path, arguments: str, offset: int = 0) -> Any:
-    command = [str(programs / "banyan-bench"), "write", "--json", "--addresses", addresses(offset), *arguments.split()]
-    return json.loads(subprocess.check_output(command))
+def addresses(nodes: Sequence[int] = NODES, offset: int = 0) -> str:
+    return ",".join(f"127.0.0.1:{MQTT + offset + node}" for node in nodes)
 
 
 def call(path: str, method: str = "GET", body: object = None, url: str = URL) -> Any:
@@ -64,24 +131,20 @@ def call(path: str, method: str = "GET", body: object = None, url: str = URL) ->
         return json.load(response)
 
 
-def size(directory: Path) -> int:
-    total = 0
-    for file in directory.rglob("*"):
-        with suppress(FileNotFoundError):
-            total += file.stat().st_blocks * 512
-    return total
+def metric(name: str, node: int = 0) -> float:
+    with urllib.request.urlopen(f"http://127.0.0.1:{HTTP + node}/metrics") as response:
+        return next(float(line.split()[1]) for line in response if line.startswith(f"{name} ".encode()))
 
 
-def memory() -> str:
-    with urllib.request.urlopen(f"{URL}/v1/cluster") as response:
-        members = json.load(response)["members"]
-    return "memory " + ", ".join(str((member["memory_bytes"] or 0) >> 20) for member in members) + " MiB"
+def cpu_s() -> float:
+    return sum(metric("process_cpu_seconds_total", node) for node in NODES)
 
 
-def value(length: int) -> str:
-    """A payload that is half random."""
-    return secrets.token_urlsafe(length)[: length // 2].rjust(length, ".")
+def memory_mib() -> list[int]:
+    return [int(metric("process_resident_memory_bytes", node)) >> 20 for node in NODES]
 
 
-def spread(values: list[float]) -> str:
-    return f"{statistics.median(values):.2f} ({min(values):.2f} to {max(values):.2f})"
+def rate(counter: Callable[[], float], seconds: float) -> float:
+    before = counter()
+    time.sleep(seconds)
+    return (counter() - before) / seconds

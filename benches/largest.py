@@ -1,14 +1,11 @@
 #!/usr/bin/env python3
-"""The largest form of each command, on three nodes that are limited to 512 MiB each.
-
-    pip install paho-mqtt
-    cargo build --release -p banyan-node -p banyan-bench && benches/largest.py --cgroup /sys/fs/cgroup/DELEGATED
+"""The largest form of each command, on three nodes that --cgroup limits to 512 MiB each.
 
 The folder must be a control group in which you may create others, with the memory controller. All topics have a history
 and a sleeping subscriber, so each replaced value is copied twice. Fails if a node ends. Takes about five minutes.
+Needs paho-mqtt.
 """
 
-import argparse
 import sys
 import time
 import urllib.error
@@ -16,28 +13,32 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from cluster import HTTP, MQTT, call, is_ready, value, write
+from cluster import MQTT, NODES, Cluster, call, metric, started, until
 from paho.mqtt.client import Client
 from paho.mqtt.enums import CallbackAPIVersion
-from scale import NODES, Cluster, describe, metric, say, started, until
+from script import heading, new_parser, report, sized
+
+from clients import report_writes, value, write, writing
 
 LIMIT_BYTES = 512 << 20
 # Together they exceed the limit, even if each is copied only once.
-LARGE_COUNT, LARGE_BYTES = 140, (4 << 20) - 1024
+LARGE_COUNT, LARGE_BYTES = sized((140, (4 << 20) - 1024), (12, 1024))
 LARGE_TOPICS = [f"t/large/{number}" for number in range(LARGE_COUNT)]
 
 
 def main() -> None:
     cases = {each.__name__: each for each in (delete, names, overwrite, revert, expiry, wills, database, subscribe)}
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--bin", type=Path, default="target/release", help="where the programs are")
-    parser.add_argument("--cgroup", type=Path, required=True)
+    parser = new_parser(__doc__)
+    parser.add_argument("--cgroup", type=Path, help="without it, memory is reported but not limited")
     parser.add_argument("--only", choices=cases, nargs="+", default=list(cases))
     options = parser.parse_args()
     for name in options.only:
-        print(f"{name}: {cases[name].__doc__}", flush=True)
+        heading(cases[name])
         # The nodes must outlive the whole work, however long the disk takes for it.
-        with limited(options.cgroup) as groups, started(options.bin, groups, BANYAN_WRITE_TIMEOUT_MS="60000") as cluster:
+        with (
+            limited(options.cgroup) as groups,
+            started({"BANYAN_WRITE_TIMEOUT_MS": "60000"}, cgroups=groups) as cluster,
+        ):
             call("/v1/histories/all?force=true", "PUT", {"filter": "t/#"})
             with connected("sleeper") as sleeper:
                 subscribe_all(sleeper, ["t/#"])
@@ -46,16 +47,18 @@ def main() -> None:
 
 def delete(cluster: Cluster) -> None:
     """10,000 values of 60 kB are deleted by filter"""
-    write(cluster.programs, "--prefix t --topics 10000 --count 10000 --payload 60000 --inflight 2 --warmup 0")
+    count = sized(10_000, 20)
+    write(f"--prefix t --topics {count} --count {count} --payload 60000 --inflight 2 --warmup 0")
     with watched(cluster):
-        delete_all(10_000)
+        delete_all(count)
 
 
 def names(cluster: Cluster) -> None:
     """5,000 topics with the longest and deepest names are created and deleted"""
+    count = sized(5_000, 20)
     with watched(cluster):
-        publish((f"t/{number:05}" + f"/{value(32)}" * 30, "v") for number in range(5_000))
-        delete_all(5_000)
+        publish((f"t/{number:05}" + f"/{value(32)}" * 30, "v") for number in range(count))
+        delete_all(count)
 
 
 def overwrite(cluster: Cluster) -> None:
@@ -66,7 +69,7 @@ def overwrite(cluster: Cluster) -> None:
         try:
             call("/v1/transactions", "POST", {"then": puts})
         except urllib.error.HTTPError as refusal:
-            say(f"a transaction of all gets {refusal.code}")
+            report("status of a transaction of all", refusal.code)
         call("/v1/transactions", "POST", {"then": [{"list": {"filter": "t/#"}}, *puts[:8]]})
         publish((topic, "small") for topic in LARGE_TOPICS)
 
@@ -83,14 +86,12 @@ def revert(cluster: Cluster) -> None:
 
 def expiry(cluster: Cluster) -> None:
     """the largest values expire while the cluster is down, and so at once"""
-    call("/v1/defaults/t", "PUT", {"expiry_s": 20})
+    expiry_s = sized(20, 2)
+    call("/v1/defaults/t", "PUT", {"expiry_s": expiry_s})
     fill_large()
-    for node in cluster.nodes:
-        node.kill()
-        node.wait()
-    time.sleep(20)
-    cluster.nodes = [cluster.start(node) for node in NODES]
-    until(lambda: all(is_ready(HTTP + node) for node in NODES))
+    cluster.stop(*NODES)
+    time.sleep(expiry_s)
+    cluster.start(*NODES)
     with watched(cluster):
         until(is_empty)
 
@@ -103,10 +104,8 @@ def wills(cluster: Cluster) -> None:
         client.will_set(topic, "", qos=1, retain=True)
         client.connect("127.0.0.1", MQTT + 2)
     until(lambda: metric("banyan_sessions") > LARGE_COUNT)
-    cluster.nodes[2].kill()
-    cluster.nodes[2].wait()
-    cluster.nodes[2] = cluster.start(2)
-    until(lambda: is_ready(HTTP + 2))
+    cluster.stop(2)
+    cluster.start(2)
     with watched(cluster):
         until(is_empty)
 
@@ -123,17 +122,17 @@ def database(cluster: Cluster) -> None:
 def subscribe(cluster: Cluster) -> None:
     """one SUBSCRIBE has 20,000 filters of 4 levels, another of 32; then their sessions end"""
     for levels in (4, 32):
-        with watched(cluster):
+        with watched(cluster, f"with {levels} levels"):
             with connected("many") as client:
-                subscribe_all(client, [f"s/{number}" + "/level" * (levels - 2) for number in range(20_000)])
+                subscribe_all(client, [f"s/{number}" + "/level" * (levels - 2) for number in range(sized(20_000, 20))])
             with connected("many", is_clean=True):
                 pass
 
 
 @contextmanager
-def limited(parent: Path) -> Iterator[list[Path]]:
+def limited(parent: Path | None) -> Iterator[list[Path]]:
     """A control group for each node."""
-    groups = [parent / f"banyan-{node}" for node in NODES]
+    groups = [parent / f"banyan-{node}" for node in NODES] if parent else []
     try:
         for group in groups:
             group.mkdir()
@@ -146,17 +145,18 @@ def limited(parent: Path) -> Iterator[list[Path]]:
 
 
 @contextmanager
-def watched(cluster: Cluster) -> Iterator[None]:
+def watched(cluster: Cluster, name: str = "meanwhile") -> Iterator[None]:
     """Writes a little during the block, and prints what the nodes have taken."""
     try:
-        with cluster.writing(100) as writes:
+        with writing(100) as writes:
             yield
     finally:
-        if any(node.poll() is not None for node in cluster.nodes):
-            sys.exit(f"a node has ended: {[node.poll() for node in cluster.nodes]}")
-    statuses = (Path(f"/proc/{node.pid}/status").read_text() for node in cluster.nodes)
+        if any(node.poll() is not None for node in cluster.nodes.values()):
+            sys.exit(f"a node has ended: {[node.poll() for node in cluster.nodes.values()]}")
+    statuses = (Path(f"/proc/{node.pid}/status").read_text() for node in cluster.nodes.values())
     peak = max(int(status.split("VmHWM:")[1].split()[0]) for status in statuses) >> 10
-    say(f"at most {peak} MiB; beside it, {describe(writes)}")
+    report(f"{name}: peak memory, MiB", peak)
+    report_writes(name, writes)
 
 
 @contextmanager
@@ -198,7 +198,7 @@ def delete_all(expected: int) -> None:
         answers.append(call("/v1/topics?filter=t/%23&limit=100000", "DELETE"))
     if sum(answer["deleted"] for answer in answers) != expected:
         sys.exit(f"not all were deleted: {answers}")
-    say(f"{len(answers)} requests")
+    report("requests", len(answers))
 
 
 def is_empty() -> bool:

@@ -1,63 +1,50 @@
 #!/usr/bin/env python3
 """What databases cost writers, what a subtree costs its readers, and how fast a job copies.
 
-    cargo build --release -p banyan-node -p banyan-bench && benches/sync.py
-
 Runs three nodes with documents of 200 bytes, and for the part copy three more.
 """
 
-import argparse
 import http.client
 import json
-import statistics
-import subprocess
-import tempfile
 import time
-import urllib.request
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager
-from pathlib import Path
+from contextlib import closing
 from typing import Any, NamedTuple
 
-from cluster import HTTP, URL, memory, nodes, playground, spread, write
+from cluster import DIVIDED_CORES, HTTP, OFFSET, Cluster, memory_mib, metric, started
+from script import new_parser, report, sized
 
-OFFSET = 10
+from clients import lasting, write
+
+# The values of a paced topic, and the documents of a subtree.
+FEW = sized(1_000, 10)
 PARTS = ("writers", "pace", "subtree", "copy")
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--bin", type=Path, default="target/release", help="where the programs are")
+    parser = new_parser(__doc__)
     parser.add_argument("--parts", nargs="+", choices=PARTS, default=PARTS)
-    parser.add_argument("--rounds", type=int, default=6)
-    parser.add_argument("--documents", type=int, default=1_000_000, help="for the parts subtree and copy")
+    parser.add_argument("--rounds", type=int, default=sized(6, 1))
+    parser.add_argument("--documents", type=int, default=sized(1_000_000, 300), help="for the parts subtree and copy")
     options = parser.parse_args()
-    with cluster(options.bin, 0):
+    with started(DIVIDED_CORES):
         if "writers" in options.parts:
-            measure_writers(options.bin, options.rounds)
+            measure_writers(options.rounds)
         if "pace" in options.parts:
             measure_pace()
         if {"subtree", "copy"} & set(options.parts):
-            written_s = load(options.bin, "home/b", options.documents)
+            written_s = load("home/b", options.documents)
             call("PUT", "/couch/home")
-            started = time.monotonic()
+            began = time.monotonic()
             call("GET", "/couch/home?digest=true")
-            print(f"written in {written_s:.0f} s, revised in {time.monotonic() - started:.0f} s; {memory()}")
+            report("writing the documents, s", written_s)
+            report("revising them, s", time.monotonic() - began)
+            report("memory with them, MiB", *memory_mib())
         if "subtree" in options.parts:
-            measure_subtree(options.bin, options.rounds)
+            measure_subtree(options.rounds)
         if "copy" in options.parts:
-            with cluster(options.bin, OFFSET) as directory:
-                measure_copy(options.bin, directory)
-
-
-@contextmanager
-def cluster(programs: Path, offset: int) -> Iterator[Path]:
-    with (
-        tempfile.TemporaryDirectory(prefix="banyan-sync-") as name,
-        nodes([playground(programs, Path(name) / "data", offset)], HTTP + offset, Path(name)),
-    ):
-        yield Path(name)
+            with started(DIVIDED_CORES, OFFSET) as target:
+                measure_copy(target)
 
 
 def call(method: str, path: str, body: object = None, port: int = HTTP) -> Any:
@@ -73,9 +60,9 @@ def call(method: str, path: str, body: object = None, port: int = HTTP) -> Any:
         time.sleep(0.1)
 
 
-def load(programs: Path, prefix: str, count: int) -> float:
+def load(prefix: str, count: int) -> float:
     arguments = f"--documents --payload 200 --topics {count} --count {count} --inflight 128 --warmup 0"
-    return float(write(programs, f"{arguments} --prefix {prefix}")["seconds"])
+    return float(write(f"{arguments} --prefix {prefix}")["seconds"])
 
 
 class Cost(NamedTuple):
@@ -98,12 +85,12 @@ class Reader:
         return len(docs)
 
     def cost_of(self, count: int) -> Cost:
-        rows, started = rows_read(), time.monotonic()
+        rows, began = rows_read(), time.monotonic()
         assert sum(iter(self.batch, 0)) == count
-        return Cost((time.monotonic() - started) * 1000, rows_read() - rows)
+        return Cost((time.monotonic() - began) * 1000, rows_read() - rows)
 
 
-def measure_writers(programs: Path, rounds: int) -> None:
+def measure_writers(rounds: int) -> None:
     cases = {"no database": "", "one elsewhere": "other", "in an unread one": "bench", "in one that is read": "bench"}
     rates: dict[str, list[float]] = {case: [] for case in cases}
     for index in range(rounds):
@@ -111,7 +98,7 @@ def measure_writers(programs: Path, rounds: int) -> None:
             if database:
                 call("PUT", f"/v1/sync/databases/{database}")
             with ThreadPoolExecutor() as threads:
-                writing = threads.submit(write, programs, "--documents --payload 200 --warmup 0.5 --seconds 2")
+                writing = threads.submit(write, f"--documents --payload 200 {lasting(2, 0.5)}")
                 reader = Reader(database)
                 while case == "in one that is read" and not writing.done():
                     reader.batch()
@@ -120,33 +107,32 @@ def measure_writers(programs: Path, rounds: int) -> None:
                 call("DELETE", f"/v1/sync/databases/{database}")
     for case, values in rates.items():
         ratios = [one / other for one, other in zip(values, rates["no database"])]
-        print(f"  {case}: {statistics.median(values):,.0f} writes/s, times {spread(ratios)}")
+        report(f"{case}: writes/s", *values)
+        report(f"{case} / no database", *ratios)
 
 
 def measure_pace() -> None:
     for pace in (120, 0):
         call("PUT", f"/v1/sync/databases/pace{pace}", {"pace": pace})
         reader = Reader(f"pace{pace}")
-        for thousand in ("first", "second"):
-            started, revisions, reader.bytes = time.monotonic(), 0, 0
-            for value in range(1_000):
+        for turn in ("first", "second"):
+            began, revisions, reader.bytes = time.monotonic(), 0, 0
+            for value in range(FEW):
                 call("PUT", f"/v1/topics/pace{pace}/sensor", value)
                 revisions += reader.batch()
-            took_s = time.monotonic() - started
-            print(f"  pace {pace}, {thousand} 1,000 values: {revisions} revisions, {reader.bytes:,} B, {took_s:.1f} s")
+            for unit, figure in ("s", time.monotonic() - began), ("revisions", revisions), ("bytes", reader.bytes):
+                report(f"pace {pace}, {turn} {FEW:,} values, {unit}", figure)
 
 
 def rows_read() -> int:
-    with urllib.request.urlopen(f"{URL}/metrics") as response:
-        line = next(line for line in response if line.startswith(b"banyan_state_rows_read_total "))
-    return int(float(line.split()[1]))
+    return int(metric("banyan_state_rows_read_total"))
 
 
-def measure_subtree(programs: Path, rounds: int) -> None:
+def measure_subtree(rounds: int) -> None:
     def sync(root: str) -> tuple[Cost, Cost]:
-        load(programs, root, 1_000)
+        load(root, FEW)
         reader = Reader(root.replace("/", "%2F"))
-        first = reader.cost_of(1_000)
+        first = reader.cost_of(FEW)
         for number in range(10):
             call("PUT", f"/v1/topics/{root}/{number:07}", "changed")
         return first, reader.cost_of(10)
@@ -155,20 +141,20 @@ def measure_subtree(programs: Path, rounds: int) -> None:
     for index in range(rounds):
         call("PUT", f"/couch/small{index}")
         pairs.append((sync(f"home/a{index}"), sync(f"small{index}")))
-    for at, name in enumerate(("first sync of 1,000 documents", "10 changes")):
+    for at, name in enumerate((f"first sync of {FEW:,} documents", "10 changes")):
         for measure, unit in enumerate(("ms", "rows read")):
-            median = statistics.median(large[at][measure] for large, _ in pairs)
+            report(f"{name} of a subtree, {unit}", *(large[at][measure] for large, _ in pairs))
             ratios = [large[at][measure] / small[at][measure] for large, small in pairs]
-            print(f"  {name} of a subtree: {median:,.0f} {unit}, times that of a small database {spread(ratios)}")
+            report(f"{name} of a subtree / of a small database, {unit}", *ratios)
 
 
-def p99_of_both_ms(programs: Path) -> list[float]:
+def p99_of_both_ms() -> list[float]:
     with ThreadPoolExecutor() as threads:
-        results = threads.map(lambda offset: write(programs, "--rate 500 --seconds 10", offset), (0, OFFSET))
+        results = threads.map(lambda offset: write(f"--rate 500 {lasting(10, 1)}", offset), (0, OFFSET))
         return [result["latency_us"]["p99"] / 1000 for result in results]
 
 
-def measure_copy(programs: Path, directory: Path) -> None:
+def measure_copy(target: Cluster) -> None:
     """The empty cluster pulls, and loses the node of its job halfway."""
     port, job, total = HTTP + OFFSET, "/v1/sync/jobs/copy", call("GET", "/couch/home")["doc_count"]
 
@@ -180,26 +166,29 @@ def measure_copy(programs: Path, directory: Path) -> None:
             time.sleep(0.1)
 
     call("PUT", "/couch/home", port=port)
-    idle, started = p99_of_both_ms(programs), time.monotonic()
+    idle, began = p99_of_both_ms(), time.monotonic()
     call("PUT", job, {"database": "home", "remote": f"http://127.0.0.1:{HTTP}/couch/home", "direction": "pull"}, port)
-    for side, before, during in zip(("source", "target"), idle, p99_of_both_ms(programs)):
-        print(f"  p99 of 500 writes/s at the {side}: {during:.0f} ms, {during / before:.1f} times that without the job")
+    for side, before, during in zip(("source", "target"), idle, p99_of_both_ms()):
+        report(f"copy: p99 of 500 writes/s at the {side}, ms", during)
+        report(f"copy: p99 at the {side} / without the job", during / before)
     wait_for(total // 2)
-    print(f"  first half: {count() / (time.monotonic() - started):,.0f} documents/s")
+    report("copy: first half, documents/s", count() / (time.monotonic() - began))
     node = call("GET", job, port=port)["node"]
-    subprocess.check_call(["pkill", "-KILL", "-f", f"{directory}/data/node-{node}"])
+    target.nodes[node - 1].kill()
     port, killed = port + node % 3, time.monotonic()
     while call("GET", job, port=port)["node"] == node:
         time.sleep(0.05)
-    moved_s = time.monotonic() - killed
+    report("copy: from the kill of its node to the move, s", time.monotonic() - killed)
     wait_for(min(count() + 1, total))
-    print(f"  its node killed: moved after {moved_s:.1f} s, new documents after {time.monotonic() - killed:.1f} s")
+    report("copy: from the kill to new documents, s", time.monotonic() - killed)
     wait_for(total)
-    took_s = time.monotonic() - started
+    took_s = time.monotonic() - began
     while (status := call("GET", job, port=port))["in_sync"] is None:
         time.sleep(0.5)
-    rate = f"{total / took_s:,.0f} documents/s, {status['pull']['bytes'] / took_s / 1e6:.1f} MB/s of JSON"
-    print(f"  {total:,} in {took_s:.0f} s: {rate}; equal digests: {status['in_sync']}; source: {memory()}")
+    assert status["in_sync"], status
+    report("copy: documents/s", total / took_s)
+    report("copy: JSON, MB/s", status["pull"]["bytes"] / took_s / 1e6)
+    report("copy: memory of the source, MiB", *memory_mib())
 
 
 if __name__ == "__main__":

@@ -1,29 +1,26 @@
 #!/usr/bin/env python3
 """Builds and queries of views, and their effect on writers.
 
-    cargo build --release -p banyan-node -p banyan-bench && benches/views.py
-
 Runs three nodes with documents of 200 bytes: first 10,000 of them (parts faults and few), then 1,000,000.
 Writers are compared with a second cluster without views; the two take turns, and the other one is stopped.
 """
 
-import argparse
 import http.client
 import json
 import statistics
-import subprocess
-import tempfile
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
-from pathlib import Path
 from typing import Any
 
-from cluster import HTTP, memory, nodes, playground, spread, write
+from cluster import DIVIDED_CORES, HTTP, OFFSET, Cluster, memory_mib, started, until
+from script import new_parser, report, sized
 
-OFFSET = 10
+from clients import lasting, write
+
+FEW, MANY = sized((10_000, 1_000_000), (20, 200))
 PARTS = ("faults", "few", "builds", "queries", "many")
 VIEWS: dict[str, dict[str, Any]] = {
     "declared": {"key": ["$.site", "$.name"], "value": "$.value"},
@@ -36,7 +33,7 @@ FAULTS = {
     "loop": "doc => { for (;;) doc.value++ }",
     "recursion": "function f(doc) { return 1 + f(doc) }",
     "memory": "doc => emit(new ArrayBuffer(2 ** 30).byteLength)",
-    "regex": "doc => emit(/^(.+)+x/.test(doc.note))",
+    "regex": "doc => emit(/^(.+)+!/.test(doc.note))",
     "rows": "doc => { for (let i = 0; i < 1e7; i++) emit(i) }",
     "exception": "doc => emit(doc.missing.name)",
 }
@@ -44,47 +41,39 @@ Load = Callable[[str], Any]
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--bin", type=Path, default="target/release", help="where the programs are")
+    parser = new_parser(__doc__)
     parser.add_argument("--parts", nargs="+", choices=PARTS, default=PARTS)
-    parser.add_argument("--pairs", type=int, default=6, help="of runs with and without views")
-    parser.add_argument("--rounds", type=int, default=3, help="of builds and of queries")
+    parser.add_argument("--pairs", type=int, default=sized(6, 1), help="of runs with and without views")
+    parser.add_argument("--rounds", type=int, default=sized(3, 1), help="of builds and of queries")
     options = parser.parse_args()
 
     def documents(count: int, offset: int = 0) -> Load:
         def load(arguments: str) -> Any:
-            return write(options.bin, f"--documents --payload 200 --topics {count} {arguments}", offset)
+            return write(f"--documents --payload 200 --topics {count} {arguments}", offset)
 
         loaded = load(f"--count {count} --inflight 128 --warmup 0")
-        print(f"{count:,} documents written in {loaded['seconds']:.1f} s")
+        if not offset:
+            report(f"writing {count:,} documents, s", loaded["seconds"])
         return load
 
-    @contextmanager
-    def cluster(offset: int) -> Iterator[Path]:
-        with (
-            tempfile.TemporaryDirectory(prefix="banyan-views-") as name,
-            nodes([playground(options.bin, Path(name) / "data", offset)], HTTP + offset, Path(name)),
-        ):
-            yield Path(name)
-
     def compare_writers(count: int) -> None:
-        with cluster(OFFSET) as other:
-            measure_writers((directory, load), (other, documents(count, OFFSET)), options.pairs)
+        with started(DIVIDED_CORES, OFFSET) as other:
+            measure_writers(f"{count:,} documents", (cluster, load), (other, documents(count, OFFSET)), options.pairs)
 
-    with cluster(0) as directory:
-        load = documents(10_000)
+    with started(DIVIDED_CORES) as cluster:
+        load = documents(FEW)
         if "faults" in options.parts:
             measure_faults(load, options.pairs)
         if "few" in options.parts:
-            compare_writers(10_000)
+            compare_writers(FEW)
         if {"builds", "queries", "many"} & set(options.parts):
-            load = documents(1_000_000)
+            load = documents(MANY)
         if "builds" in options.parts:
             measure_builds(options.rounds)
         if "queries" in options.parts:
             measure_queries(load, options.rounds)
         if "many" in options.parts:
-            compare_writers(1_000_000)
+            compare_writers(MANY)
 
 
 def call(method: str, path: str, body: object = None) -> Any:
@@ -102,10 +91,10 @@ def indexes() -> list[Any]:
 
 def settle() -> float:
     """Waits until all indexes of all nodes are built and current; returns the seconds that took."""
-    started = time.monotonic()
+    began = time.monotonic()
     while any(index["state"] != "active" or index["lag_s"] for index in indexes()):
         time.sleep(0.1)
-    return time.monotonic() - started
+    return time.monotonic() - began
 
 
 @contextmanager
@@ -120,15 +109,15 @@ def defined(views: Mapping[str, Mapping[str, Any]]) -> Iterator[None]:
 def latency_ms(path: str, seconds: float) -> tuple[float, float]:
     """p50 and p99 of one request after the other, 100 a second at most. SITE in the path varies."""
     times_ms: list[float] = []
-    end = time.monotonic() + seconds
+    end = time.monotonic() + sized(seconds, 0)
     with closing(http.client.HTTPConnection("127.0.0.1", HTTP + 1)) as connection:
-        while (started := time.monotonic()) < end or len(times_ms) < 2:
+        while (began := time.monotonic()) < end or len(times_ms) < 2:
             connection.request("GET", path.replace("SITE", str(len(times_ms) % 200)))
             response = connection.getresponse()
             body = response.read()
-            times_ms.append((time.monotonic() - started) * 1000)
+            times_ms.append((time.monotonic() - began) * 1000)
             assert response.status == 200, body
-            time.sleep(max(0, started + 0.01 - time.monotonic()))
+            time.sleep(max(0, began + 0.01 - time.monotonic()))
     percentiles = statistics.quantiles(times_ms, n=100, method="inclusive")
     return percentiles[49], percentiles[98]
 
@@ -136,7 +125,7 @@ def latency_ms(path: str, seconds: float) -> tuple[float, float]:
 def rows_beside_writes(load: Load, seconds: int) -> tuple[float, float, float]:
     """p50 and p99 of queries, and p99 of 1,000 writes a second."""
     with ThreadPoolExecutor() as threads:
-        writing = threads.submit(load, f"--rate 1000 --warmup 0 --seconds {seconds}")
+        writing = threads.submit(load, f"--rate 1000 {lasting(seconds, 0)}")
         p50, p99 = latency_ms("/v1/views/declared/rows?prefix=[SITE]&limit=20", seconds)
         return p50, p99, writing.result()["latency_us"]["p99"] / 1000
 
@@ -148,8 +137,11 @@ def measure_builds(count: int) -> None:
             with defined({name: VIEWS[name]}):
                 times_s.append(settle())
                 time.sleep(1.5)  # Sizes are updated every second.
-                index, used = indexes()[0], memory()
-        print(f"  {name}: built in {spread(times_s)} s; {index['bytes'] / index['rows']:.0f} bytes a row; {used}")
+                until(lambda: indexes()[0]["rows"] > 0)
+                index, used = indexes()[0], memory_mib()
+        report(f"{name}: build, s", *times_s)
+        report(f"{name}: bytes of a row", index["bytes"] / index["rows"])
+        report(f"{name}: memory, MiB", *used)
 
 
 def measure_queries(load: Load, rounds: int) -> None:
@@ -163,34 +155,27 @@ def measure_queries(load: Load, rounds: int) -> None:
                 times_ms[path].append(latency_ms(path, 4))
             times_ms["20 rows beside 1,000 writes/s"].append(rows_beside_writes(load, 25)[:2])
     for name, pairs in times_ms.items():
-        print(f"  {name}: p50 {spread([p50 for p50, _ in pairs])} ms, p99 {spread([p99 for _, p99 in pairs])} ms")
+        report(f"{name}: p50, ms", *(p50 for p50, _ in pairs))
+        report(f"{name}: p99, ms", *(p99 for _, p99 in pairs))
 
 
-@contextmanager
-def stopped(directory: Path) -> Iterator[None]:
-    subprocess.check_call(["pkill", "-STOP", "-f", directory])
-    try:
-        yield
-    finally:
-        subprocess.check_call(["pkill", "-CONT", "-f", directory])
-
-
-def measure_writers(indexed: tuple[Path, Load], plain: tuple[Path, Load], pairs: int) -> None:
+def measure_writers(name: str, indexed: tuple[Cluster, Load], plain: tuple[Cluster, Load], pairs: int) -> None:
     without, within, lags_s = [], [], []
     with defined(VIEWS):
         settle()
         for _ in range(pairs):
-            with stopped(plain[0]):
-                within.append(indexed[1]("--warmup 2 --seconds 5"))
+            with plain[0].paused():
+                within.append(indexed[1](lasting(5, 2)))
                 lags_s.append(max(index["lag_s"] for index in indexes()))
-            with stopped(indexed[0]):
-                without.append(plain[1]("--warmup 2 --seconds 5"))
+            with indexed[0].paused():
+                without.append(plain[1](lasting(5, 2)))
     rates = [one["acknowledged_per_s"] / other["acknowledged_per_s"] for one, other in zip(within, without)]
     p99s = [one["latency_us"]["p99"] / other["latency_us"]["p99"] for one, other in zip(within, without)]
-    print(f"  writes/s without views: {statistics.median(one['acknowledged_per_s'] for one in without):,.0f}")
-    print(f"  with five views: rate times {spread(rates)}, p99 times {spread(p99s)}")
+    report(f"{name}: writes/s without views", *(one["acknowledged_per_s"] for one in without))
+    report(f"{name}: writes/s with five views / without", *rates)
+    report(f"{name}: p99 with five views / without", *p99s)
     # Later lags include the time for which the cluster was stopped.
-    print(f"  after the first 7 s of writes, the slowest index is {lags_s[0]:.1f} s behind")
+    report(f"{name}: lag of the slowest index after the first writes, s", lags_s[0])
 
 
 def measure_faults(load: Load, pairs: int) -> None:
@@ -210,7 +195,8 @@ def measure_faults(load: Load, pairs: int) -> None:
             queries.append(within[1] / without[1])
             writes.append(within[2] / without[2])
             time.sleep(2)  # The last calls of the functions end.
-    print(f"  beside all of them: p99 of writes times {spread(writes)}, of another view times {spread(queries)}")
+    report("p99 of writes beside faulty functions / without", *writes)
+    report("p99 of another view beside faulty functions / without", *queries)
 
 
 if __name__ == "__main__":

@@ -1,0 +1,50 @@
+"""The arguments, sizes and output that the benchmarks in this folder share."""
+
+import argparse
+import os
+import statistics
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from typing import TypeVar
+
+T = TypeVar("T")
+
+ROOT = Path(__file__).resolve().parent.parent
+# Read before the other arguments, because constants and defaults depend on it.
+IS_SMALLEST = "--smallest" in sys.argv
+
+
+def sized(full: T, smallest: T) -> T:
+    return smallest if IS_SMALLEST else full
+
+
+TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"))
+PROGRAMS = Path(os.environ.get("BANYAN_BIN", TARGET / sized("release", "debug"))).resolve()
+
+
+def program(name: str) -> str:
+    if not (PROGRAMS / name).is_file():
+        sys.exit(
+            f"{PROGRAMS / name} is missing: build it as benches/README.md describes, or set BANYAN_BIN to its folder"
+        )
+    return str(PROGRAMS / name)
+
+
+def new_parser(description: str | None) -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(
+        description=description, formatter_class=argparse.RawDescriptionHelpFormatter, allow_abbrev=False
+    )
+    parser.add_argument("--smallest", action="store_true", help="only check that it works; the figures mean nothing")
+    return parser
+
+
+def heading(experiment: Callable[..., None]) -> None:
+    """benches/run puts the experiment's name before those of the following figures."""
+    print(f"# {experiment.__name__}: {experiment.__doc__}", flush=True)
+
+
+def report(name: str, *values: float) -> None:
+    """Prints a figure as benches/run reads it: the median of `values`, and their range."""
+    median, low, high = (f"{round(pick(values), 3):.10g}" for pick in (statistics.median, min, max))
+    print(f"  {name} = {median}" + (f" ({low} to {high})" if len(values) > 1 else ""), flush=True)
