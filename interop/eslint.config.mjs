@@ -4,7 +4,7 @@ import js from '@eslint/js'
 import globals from 'globals'
 
 export default [
-  { ignores: ['**/.venv', 'examples/thermostats/public/dist'] },
+  { ignores: ['**/.venv', '**/.conda', 'examples/thermostats/public/dist'] },
   js.configs.recommended,
   { files: ['{clients,examples,interop}/**'], ignores: ['examples/secured/web/**'], languageOptions: { globals: globals.node } },
   { files: ['examples/{lamps,live-view,secured/web}/**', 'interop/{console,live,sync}/**', 'clients/js/**', 'node/console/**'], languageOptions: { globals: globals.browser } },
