@@ -1,4 +1,4 @@
-# Scrapes three nodes; docs/operations.md says more. Give every node's HTTP address.
+# Scrapes three nodes; see docs/operate/monitor.md. Give every node's HTTP address.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
