@@ -1,12 +1,9 @@
 #!/usr/bin/env python3
 """Evaluates every query of the dashboard, and every alert rule, against a Prometheus that scrapes a loaded cluster of three nodes.
 
-    apt-get install --no-install-recommends prometheus     # or: apt-get download prometheus && dpkg-deb -x ...
-    cargo build --release -p banyan-node -p banyan-bench
-    ops/check-dashboard.py
+    interop/run dashboard
 
-Starts a playground in a temporary directory, load on it, and Prometheus; fails if a query has no answer. All of it is on
-loopback and gone afterwards. --banyan, --bench, --prometheus and --promtool say where the programs are.
+Fails if a query has no answer. BANYAN_BIN names the folder of banyan, banyanctl and banyan-bench.
 """
 
 import argparse
@@ -17,7 +14,6 @@ import shutil
 import signal
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 import urllib.error
@@ -25,7 +21,11 @@ import urllib.parse
 import urllib.request
 
 OPS = pathlib.Path(__file__).resolve().parent
-MQTT, HTTP, PEER, PROMETHEUS = 21883, 28080, 27400, 29090
+sys.path.insert(0, str(OPS.parent / "benches"))
+from cluster import DIVIDED_CORES, HTTP, MQTT, URL, started
+from script import program
+
+PROMETHEUS = 29090
 NODES = [f"127.0.0.1:{HTTP + i}" for i in range(3)]
 
 
@@ -93,9 +93,6 @@ def evaluate(base, expression):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    target = OPS.parent / "target/release"
-    parser.add_argument("--banyan", default=str(target / "banyan"))
-    parser.add_argument("--bench", default=str(target / "banyan-bench"))
     parser.add_argument("--prometheus", default=shutil.which("prometheus") or "prometheus")
     parser.add_argument("--promtool", default=shutil.which("promtool"))
     parser.add_argument("--seconds", type=int, default=75, help="time under load before the queries")
@@ -106,8 +103,8 @@ def main():
     running = []
     stop = threading.Event()
     requests = threading.Thread(target=http_load, args=(stop,), daemon=True)
-    with tempfile.TemporaryDirectory(prefix="banyan-dashboard-") as directory:
-        directory = pathlib.Path(directory)
+    with started(DIVIDED_CORES) as cluster:
+        directory = cluster.directory
         log = open(directory / "log", "w")
 
         def start(*command):
@@ -116,10 +113,9 @@ def main():
             return process
 
         try:
-            start(arguments.banyan, "playground", "--data-dir", directory / "data",
-                  "--mqtt", MQTT, "--http", HTTP, "--peer", PEER)
-            for node in NODES:
-                wait_for(node, f"http://{node}/health/ready")
+            # Two panels are empty without a backup and something that expires.
+            for command in "user add app --no-password", "token create --for app --allow monitor --expires 90d", "snapshot save backup":
+                subprocess.run([program("banyanctl"), "--endpoint", URL, *command.split()], cwd=directory, stdout=log, check=True)
             fetch(f"http://{NODES[0]}/couch/home", method="PUT")
             job = {"database": "home", "remote": f"http://{NODES[1]}/couch/home"}
             fetch(f"http://{NODES[0]}/v1/sync/jobs/link", json.dumps(job).encode(), "PUT")
@@ -134,9 +130,9 @@ def main():
             wait_for("Prometheus", f"{base}/-/ready")
             addresses = ",".join(f"127.0.0.1:{MQTT + i}" for i in range(3))
             load = arguments.seconds + 60
-            start(arguments.bench, "write", "--addresses", addresses, "--seconds", load,
+            start(program("banyan-bench"), "write", "--addresses", addresses, "--seconds", load,
                   "--connections", 6, "--inflight", 4)
-            start(arguments.bench, "fanout", "--addresses", addresses, "--filter", "bench/#",
+            start(program("banyan-bench"), "fanout", "--addresses", addresses, "--filter", "bench/#",
                   "--publishers", 1, "--subscribers", 3, "--inflight", 1, "--seconds", load)
             requests.start()
             time.sleep(arguments.seconds)
