@@ -16,6 +16,7 @@ fn run_seed(seed: u64, safety_s: u64) -> Outcome {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_same_seed_gives_the_same_trace() {
     trace::install(false);
     // A different seed in between must leave no state behind.

@@ -7,7 +7,7 @@
 //! The long form, with a summary line at the end of each test:
 //!
 //! ```text
-//! BANYAN_ROUNDS=20 BANYAN_WRITES=100000 cargo test --release -p banyan-node --test nodes durability:: -- --nocapture
+//! BANYAN_ROUNDS=20 BANYAN_WRITES=100000 cargo test --release -p banyan-node --test nodes durability:: -- --include-ignored --nocapture
 //! ```
 //!
 //! | variable | meaning | short form |
@@ -59,6 +59,7 @@ fn acknowledged_writes_survive_killed_leaders() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn acknowledged_writes_survive_killing_all_nodes() {
     run_rounds("all killed at once", |cluster, load, _| {
         cluster.kill_all();
@@ -69,6 +70,7 @@ fn acknowledged_writes_survive_killing_all_nodes() {
 
 /// A leader that is paused and then resumes must not acknowledge or serve anything that the others have not agreed to.
 #[test]
+#[ignore = "slow"]
 fn acknowledged_writes_survive_paused_leaders() {
     run_rounds("leader paused", |cluster, load, _| {
         let leader = cluster.wait_for_leader();

@@ -3,7 +3,7 @@
 //! The long form:
 //!
 //! ```text
-//! BANYAN_ROUNDS=20 cargo test --release -p banyan-node --test nodes failover:: -- --nocapture
+//! BANYAN_ROUNDS=20 cargo test --release -p banyan-node --test nodes failover:: -- --include-ignored --nocapture
 //! ```
 //!
 //! | variable | meaning | short form |
@@ -103,6 +103,7 @@ fn a_leader_whose_process_has_ended_is_replaced_at_once() {
 /// The leadership moves from node to node while clients poll the status of all nodes; no node may deadlock between a
 /// status request and a leader change.
 #[test]
+#[ignore = "slow"]
 fn status_polling_survives_leader_changes() {
     const CHANGES: usize = 20;
     let cluster = Cluster::start(3, &[]);

@@ -51,7 +51,8 @@ impl Node {
     pub fn with_clock() -> (Self, Arc<TestClock>) {
         let clock = Arc::new(TestClock::default());
         let [node] = Self::cluster_on(
-            |_| {},
+            // A command that is under way must outlast the skipped time.
+            |settings| settings.write_timeout_ms = 300_000,
             |_| Components {
                 clock: clock.clone(),
                 ..components()

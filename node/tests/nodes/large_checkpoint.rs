@@ -33,6 +33,7 @@ fn tables(data_dir: &Path) -> BTreeSet<PathBuf> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn acknowledged_writes_survive_kills_while_tables_are_written() {
     // Tables are written from 16 MiB on. With a short log, smaller checkpoints would come first.
     let cluster = Cluster::start(1, &[("checkpoint_bytes", "17 MiB"), ("log_keep_bytes", "1 GiB")]);

@@ -10,7 +10,7 @@ use banyan_testing::{banyanctl, wait};
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use serde_json::{Value, json};
 
-const DEMO_TIMEOUT: Duration = Duration::from_secs(60);
+const DEMO_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A running playground; it and its nodes are killed when a test fails.
 struct Playground {

@@ -7,7 +7,7 @@
 //! The long form, with the same summary at the end:
 //!
 //! ```text
-//! BANYAN_ROUNDS=10 cargo test --release -p banyan-node --test nodes rolling_restart:: -- --nocapture
+//! BANYAN_ROUNDS=10 cargo test --release -p banyan-node --test nodes rolling_restart:: -- --include-ignored --nocapture
 //! ```
 //!
 //! | variable | meaning | short form |
@@ -85,6 +85,7 @@ struct Run<'a> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn rolling_restart_is_invisible_to_clients() {
     let rounds = number_from_environment("BANYAN_ROUNDS", 1);
     let pace = Duration::from_millis(number_from_environment("BANYAN_PACE_MS", 20) as u64);
@@ -117,7 +118,7 @@ fn rolling_restart_is_invisible_to_clients() {
             run.is_over.store(true, Ordering::Relaxed);
             run.is_done.store(true, Ordering::Relaxed);
         });
-        let pacer = scope.spawn(move || run.pace_devices());
+        let pacer = scope.spawn(move || run.pace_devices(received));
 
         wait::until("traffic", READY_TIMEOUT, || {
             received
@@ -252,10 +253,18 @@ impl Run<'_> {
     }
 
     /// Raises the serial number of the devices at the given pace until the run is over.
-    fn pace_devices(&self) {
+    fn pace_devices(&self, received: &[AtomicU64]) {
+        /// On a slow machine, the devices would otherwise fall ever further behind.
+        const AHEAD_MAX: u64 = 200;
         while !self.is_over.load(Ordering::Relaxed) {
             wait::let_run(self.pace);
-            self.goal.fetch_add(1, Ordering::Relaxed);
+            let goal = self.goal.load(Ordering::Relaxed);
+            if received
+                .iter()
+                .all(|count| goal < count.load(Ordering::Relaxed) + AHEAD_MAX)
+            {
+                self.goal.fetch_add(1, Ordering::Relaxed);
+            }
         }
     }
 

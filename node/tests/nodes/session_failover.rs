@@ -6,7 +6,7 @@
 //! The long form, with a summary line at the end of each test:
 //!
 //! ```text
-//! BANYAN_ROUNDS=200 BANYAN_MESSAGES=1_000_000 cargo test --release -p banyan-node --test nodes session_failover:: -- --nocapture
+//! BANYAN_ROUNDS=200 BANYAN_MESSAGES=1_000_000 cargo test --release -p banyan-node --test nodes session_failover:: -- --include-ignored --nocapture
 //! ```
 //!
 //! | variable | meaning | short form |
@@ -33,6 +33,7 @@ const WINDOW: usize = 64;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 #[test]
+#[ignore = "slow"]
 fn qos_2_is_exactly_once_despite_killed_nodes() {
     let doubled = run_ring(QoS::ExactlyOnce);
     assert_eq!(doubled, 0, "duplicated at QoS 2");

@@ -3,7 +3,7 @@
 //! The long form:
 //!
 //! ```text
-//! BANYAN_WRITES=100000 cargo test --release -p banyan-node --test nodes snapshot_catch_up:: -- --nocapture
+//! BANYAN_WRITES=100000 cargo test --release -p banyan-node --test nodes snapshot_catch_up:: -- --include-ignored --nocapture
 //! ```
 //!
 //! | variable | meaning | short form |
@@ -43,6 +43,7 @@ const SHORT_LOG: &[(&str, &str)] = &[("log_keep_bytes", "0"), ("checkpoint_bytes
 const MIB: usize = 1024 * 1024;
 
 #[test]
+#[ignore = "slow"]
 fn node_behind_purged_log_catches_up_by_snapshot() {
     let writes = number_from_environment("BANYAN_WRITES", 10_000) as u64;
     let cluster = Cluster::start(3, SMALL_FILES);
@@ -112,6 +113,7 @@ fn node_behind_purged_log_catches_up_by_snapshot() {
 /// catching up, otherwise it would receive one snapshot after another. It waits for 256 MiB, which the writers must not reach
 /// meanwhile, however slow the disk is.
 #[test]
+#[ignore = "slow"]
 fn node_catches_up_under_load() {
     /// A new leader begins again.
     const SNAPSHOTS_MAX: usize = 2;
@@ -184,11 +186,14 @@ fn interrupted_snapshot_transfer_resumes() {
 
 /// More is written during the transfer of a snapshot than a leader holds for any other follower, and the transfer is interrupted too.
 #[test]
+#[ignore = "slow"]
 fn the_log_is_held_in_proportion_to_a_snapshot() {
     const SNAPSHOT_MIB: usize = 128;
     /// The log is held up to four times this size.
     const LOADED_MIB: usize = 80;
     const WRITTEN_MIB: usize = 280;
+    /// A transfer is given up after a minute without progress. On a slow machine, the writes take longer.
+    const PAUSE_MAX: Duration = Duration::from_secs(40);
     let cluster = Cluster::start(3, SHORT_LOG);
     // Cannot be compressed, so the files of node 3 show the progress.
     let value: Vec<u8> = rand::random_iter().take(MIB).collect();
@@ -199,8 +204,22 @@ fn the_log_is_held_in_proportion_to_a_snapshot() {
         (bytes_below(&cluster.data_dir(AWAY).join("state")) >= (LOADED_MIB * MIB) as u64).then_some(())
     });
     cluster.pause(AWAY);
+    let mut paused_at = Instant::now();
+    for _ in 0..WRITTEN_MIB {
+        write_large(&mut writer, 0, &value);
+        if paused_at.elapsed() > PAUSE_MAX {
+            let resumed = || [0, 1].map(|index| cluster.log(index).matches("resuming a snapshot transfer").count());
+            let loaded = || bytes_below(&cluster.data_dir(AWAY).join("state"));
+            let before = resumed();
+            cluster.resume(AWAY);
+            wait::until("resumed transfer", PATIENCE, || (resumed() != before).then_some(()));
+            let before = loaded();
+            wait::until("progress", PATIENCE, || (loaded() > before).then_some(()));
+            cluster.pause(AWAY);
+            paused_at = Instant::now();
+        }
+    }
     assert_eq!(cluster.log(AWAY).matches("snapshot installed").count(), 0);
-    (0..WRITTEN_MIB).for_each(|_| write_large(&mut writer, 0, &value));
     cluster.resume(AWAY);
     cluster.wait_until_equal();
     let log = cluster.log(AWAY);
@@ -211,6 +230,7 @@ fn the_log_is_held_in_proportion_to_a_snapshot() {
 
 /// A follower that keeps receiving the log, but more slowly than it grows, must not fill the disk of the leader.
 #[test]
+#[ignore = "slow"]
 fn the_log_is_purged_beyond_a_follower_that_is_too_slow() {
     /// Three times what a leader holds.
     const WRITTEN_MIB_MAX: usize = 768;

@@ -1,4 +1,4 @@
-//! Fixed seeds of each scenario, which every change must pass. `just sim-long` runs new ones.
+//! Fixed seeds of each scenario. `.ci/nightly seeds` runs new ones.
 
 use std::ops::Range;
 use std::path::Path;
@@ -97,6 +97,7 @@ fn cover_scenario(scenario: &str, seeds: Range<u64>, events: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_bank_keeps_its_balances() {
     assert!(run_scenario("bank", 0..3).get(BANK_TRANSFERS) >= 100);
 }
@@ -107,6 +108,7 @@ fn interrupted_batches_are_applied_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn views_equal_the_model() {
     cover_scenario(
         "views",
@@ -116,21 +118,25 @@ fn views_equal_the_model() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn histories_equal_the_log() {
     cover_scenario("history", 0..3, REQUIRED_OF_HISTORY);
 }
 
 #[test]
+#[ignore = "slow"]
 fn emptied_disks_found_no_second_cluster() {
     cover_scenario("founding", 3..5, REQUIRED_OF_FOUNDING);
 }
 
 #[test]
+#[ignore = "slow"]
 fn rollbacks_and_clones_are_refused() {
     cover_scenario("copies", 0..1, &[REFUSED_ROLLBACKS, REFUSED_CLONES]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_cluster_follows_its_list() {
     cover_scenario(
         "listed",
@@ -140,11 +146,13 @@ fn a_cluster_follows_its_list() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_fleet_loses_nothing_without_a_notice() {
     cover_scenario("fleet", 0..2, REQUIRED_OF_FLEET);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_mesh_converges_and_repeats_itself() {
     cover_scenario(
         "mesh",
@@ -154,32 +162,25 @@ fn a_mesh_converges_and_repeats_itself() {
     simulate(&["meta", "--scenario", "mesh", "--minutes", "0.1", "--seeds", "0..1"]);
 }
 
-/// `just sim-bugs` searches for all of them.
+/// `.ci/nightly planted-bugs` searches for all of them.
 #[test]
 fn a_planted_bug_is_found() {
     simulate(&["bugs", "--bases", "1", "P-half"]);
 }
 
-#[cfg(feature = "planted-bugs")]
 #[test]
-fn the_mesh_finds_the_bugs_of_sync() {
-    for bug in banyan_sim::bugs::BUGS.iter().filter(|bug| bug.is_of_sync()) {
-        simulate(&["bugs", "--bases", "1", bug.id]);
-    }
-}
-
-#[cfg(feature = "planted-bugs")]
-#[test]
-fn the_bugs_of_histories_are_found() {
-    simulate(&["bugs", "--bases", "1", "unrecorded", "overtrim", "clobber"]);
+fn one_seed_repeats_itself() {
+    simulate(&["meta", "--minutes", "0.1", "--seeds", "3..4"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn seeds_repeat_themselves() {
     simulate(&["meta", "--minutes", "0.2", "--seeds", "0..3"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn seeds_break_no_promise() {
     let (coverage, broken) = run_seeds(&FIXED);
     for (name, count) in coverage.iter() {

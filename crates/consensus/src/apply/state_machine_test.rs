@@ -203,6 +203,7 @@ async fn the_topics_of_an_entry_wait_for_the_disk_together_while_reads_go_on() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn reads_go_on_while_very_many_topics_are_deleted() {
     let (store, sequence) = filled(DELETE_FILTER_TOPICS_MAX);
     let shared = shared_state(&store);

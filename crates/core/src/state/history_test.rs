@@ -103,6 +103,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn the_past_survives_resets_of_the_time(
         steps in prop::collection::vec((0..10_u8, 0..16_usize, 0..40_u64), 150),
         keep_changes in 60..200_u64,

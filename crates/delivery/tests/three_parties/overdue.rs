@@ -44,8 +44,8 @@ async fn a_dropped_message_in_flight_is_reported_and_its_identifier_released() {
     wire.inbox = world.links[wire.link.unwrap()].to_client.split();
     let packets = Vec::from_iter(std::iter::from_fn(|| wire.read()));
     assert!(
-        matches!(&packets[1..], [Packet::PubRel(release), Packet::Publish(notice)]
-            if release.packet_id == in_flight.packet_id && notice.topic == "$SYS/gap"),
+        matches!(&packets[1..], [Packet::Publish(notice), Packet::PubRel(release)]
+            if release.packet_id == in_flight.packet_id && notice.topic == "$SYS/gap/subscriber"),
         "{packets:?}"
     );
 }

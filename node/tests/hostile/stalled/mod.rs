@@ -52,6 +52,7 @@ struct Served {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stalled_clients_of_all_kinds_stay_within_the_budgets() {
     let scene = Scene::start(1);
     let watch = memory::Watch::new(&scene.cluster, MEMORY_BYTES_MAX / 4 * 3);

@@ -3,7 +3,7 @@
 //! A setting limits it to the previous level; the long form runs the program of the previous version instead:
 //!
 //! ```text
-//! BANYAN_BEFORE=…/banyan cargo test -p banyan-node --test nodes compatibility::mixed -- --nocapture
+//! BANYAN_BEFORE=…/banyan cargo test -p banyan-node --test nodes compatibility::mixed -- --include-ignored --nocapture
 //! ```
 
 use std::ffi::OsString;
@@ -63,6 +63,7 @@ fn levels(cluster: &Cluster, asked: usize) -> Option<Vec<(u16, u16)>> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn mixed_versions_agree_until_feature_level_rises() {
     let cluster = Cluster::new(3, SETTINGS);
     cluster.indexes().for_each(|node| start(&cluster, node));

@@ -50,7 +50,12 @@ fn assert_refused(cluster: &Cluster, line: &str, reason: &str) {
 
 #[track_caller]
 fn get(cluster: &Cluster, node: usize, path: &str) -> Value {
-    let (status, text) = cluster.get(node, path).expect("an answer");
+    // Without a timeout: histories are read at a low priority, so other tests delay them.
+    let mut answer = banyan_testing::http_client(None)
+        .get(cluster.url(node, path))
+        .call()
+        .expect("an answer");
+    let (status, text) = (answer.status(), answer.body_mut().read_to_string().expect("a body"));
     assert_eq!(status, 200, "{path}: {text}");
     serde_json::from_str(&text).expect("JSON")
 }

@@ -85,6 +85,7 @@ fn no_patch_is_lost_among_others() {
 
 /// `BANYAN_PATCHES=10000` runs it for longer.
 #[test]
+#[ignore = "slow"]
 fn two_clients_count_in_different_members() {
     let count: u64 = std::env::var("BANYAN_PATCHES").map_or(200, |count| count.parse().expect("a number"));
     let nodes: [Node; 3] = Node::cluster();

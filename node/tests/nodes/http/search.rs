@@ -49,6 +49,7 @@ fn cursor_continues_the_search_at_any_node() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn page_ends_after_100_000_topics_and_a_stream_does_not() {
     let node = Node::start();
     for branch in 0..100 {

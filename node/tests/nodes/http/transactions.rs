@@ -170,6 +170,7 @@ fn filters_that_would_hold_up_all_nodes_are_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_bulk_delete_that_would_keep_too_many_topics_is_refused() {
     let node = Node::start();
     let since = node.put("t/old", "1");

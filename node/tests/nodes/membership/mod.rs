@@ -2,7 +2,7 @@
 //! `banyanctl`.
 //!
 //! ```text
-//! cargo test -p banyan-node --test nodes membership::session -- --nocapture
+//! cargo test -p banyan-node --test nodes membership::session -- --include-ignored --nocapture
 //! ```
 //!
 //! prints such a terminal session, while writers write through every node. `BANYAN_WRITES=100000` increases the number

@@ -10,6 +10,7 @@ use banyan_testing::{banyanctl, number_from_environment, wait};
 use super::*;
 
 #[test]
+#[ignore = "slow"]
 fn grow_to_five_nodes_and_shrink_to_three_under_load() {
     let writes = number_from_environment("BANYAN_WRITES", 300) as u64;
     let cluster = Cluster::growing(6, 1, SMALL_FILES);

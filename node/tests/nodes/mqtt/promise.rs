@@ -332,8 +332,11 @@ fn first_difference<'a>(found: &'a [(u64, &'a Change)], expected: &'a [(u64, &'a
 fn keep_the_promise(manners: &[Manner]) {
     let rounds = number_from_environment("BANYAN_ROUNDS", 12);
     let writes_max = WRITES_A_ROUND_MAX * rounds as u64;
-    // Large enough that slow subscribers may lag: exceeding the limit is tested elsewhere.
-    let nodes = Node::cluster_with::<3>(|settings| settings.outbound_bytes_max = 256 << 20);
+    // Large enough that slow subscribers may lag: exceeding the limits is tested elsewhere.
+    let nodes = Node::cluster_with::<3>(|settings| {
+        settings.outbound_bytes_max = 256 << 20;
+        settings.view_lease_s = 3_600;
+    });
     let (stop, acknowledged, settled) = (AtomicBool::new(false), AtomicU64::new(0), AtomicUsize::new(0));
     let mut history = History::new();
     let mut records = Vec::new();
@@ -458,6 +461,7 @@ fn overlapping_subscriptions() {
 
 /// Receive Maximum 1, and a reader that falls further and further behind the writers.
 #[test]
+#[ignore = "slow"]
 fn small_windows_and_slow_readers() {
     let one = Manner {
         receive_maximum: Some(1),

@@ -6,7 +6,7 @@
 //! the rights change, and sessions and cursors continue.
 //!
 //! ```text
-//! BANYAN_MINUTES=10 cargo test -p banyan-node --test nodes security::canary -- --nocapture
+//! BANYAN_MINUTES=10 cargo test -p banyan-node --test nodes security::canary -- --include-ignored --nocapture
 //! ```
 
 use std::sync::Arc;
@@ -151,6 +151,7 @@ fn random_rules(random: &mut StdRng) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nothing_is_sent_against_the_rules() {
     let started = Instant::now();
     let time = Duration::from_secs(60 * number_from_environment("BANYAN_MINUTES", 0) as u64);

@@ -122,6 +122,7 @@ fn write(cluster: &Cluster, user: &'static str, present: &AtomicUsize, written: 
 }
 
 #[test]
+#[ignore = "slow"]
 fn rules_hold_while_leaders_are_killed() {
     let kills = number_from_environment("BANYAN_ROUNDS", 2);
     let cluster = Cluster::start(3, &[]);

@@ -11,6 +11,7 @@ use super::{expect_silence, next_unacknowledged, resume, session};
 use crate::in_process::Node;
 
 #[test]
+#[ignore = "slow"]
 fn slow_session_misses_nothing_and_stays_connected() {
     const MESSAGES: usize = 3_000;
     let node = Node::start_with(|settings| settings.outbound_bytes_max = 64 * 1024);

@@ -29,6 +29,7 @@ fn every_event_reaches_a_worker_although_a_worker_and_a_node_are_killed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn events_of_qos_2_reach_one_worker_although_a_worker_and_a_node_are_killed() {
     assert_eq!(
         deliveries(QoS::ExactlyOnce).into_iter().find(|(_, count)| *count != 1),

@@ -142,6 +142,7 @@ fn backup_and_writes(cluster: &Cluster) -> (Vec<u8>, Positions) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn readers_from_before_a_restore_always_get_a_reset() {
     let old = Cluster::start(3, &[]);
     let (file, former) = backup_and_writes(&old);

@@ -112,6 +112,7 @@ fn home_assistant_sensors_have_values() {
 /// One more filter is refused, and the log names client, filter and setting. The session resumes on another node, which
 /// sends the missing messages.
 #[test]
+#[ignore = "slow"]
 fn persistent_session_with_20_000_subscriptions() {
     const SUBSCRIPTIONS: usize = 20_000;
     const SENSORS: usize = 300;

@@ -65,6 +65,7 @@ fn get(cluster: &Cluster, node: usize, topic: &str) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn large_messages_over_all_transports_and_nodes() {
     let cluster = Cluster::start(3, &[]);
     let leader = cluster.wait_for_leader();

@@ -187,6 +187,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(96))]
 
     #[test]
+    #[ignore = "slow"]
     fn every_message_is_in_one_place(steps in steps()) {
         let mut follower = Follower { w: World::new(), due: BTreeMap::new(), orphans: BTreeSet::new() };
         for step in steps {

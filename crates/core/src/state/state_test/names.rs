@@ -168,6 +168,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 300, rng_seed: RngSeed::Fixed(5), ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn every_read_returns_what_a_plain_scan_returns(
         writes in [any_writes(), any_writes(), any_writes()],
         checkpoints in any::<[bool; 3]>(),

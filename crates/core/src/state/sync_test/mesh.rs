@@ -105,6 +105,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn all_sides_end_alike_and_fall_silent(steps in steps(), skews in [0..5_u64, 0..5, 0..5]) {
         let mut mesh = Mesh { clusters: [cluster(), cluster(), cluster()], pages: Default::default() };
         mesh.clusters.iter_mut().zip(skews).for_each(|(cluster, skew)| cluster.pass(skew));

@@ -82,6 +82,7 @@ fn run(setup: Setup, steps: &[Step]) -> (Digest, Vec<(Bytes, Bytes)>) {
 
 proptest! {
     #[test]
+    #[ignore = "slow"]
     fn topics_have_the_same_rows_with_and_without_a_database(steps in steps()) {
         let expected = run(Setup::NoDatabase, &steps);
         for setup in [Setup::Elsewhere, Setup::Unread, Setup::Read] {

@@ -97,6 +97,7 @@ fn a_query_contains_the_whole_write_before_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_nodes_change_over_at_one_revision() {
     let (cluster, accounts) = bank();
     let (nodes, answers) = (
@@ -142,6 +143,7 @@ fn all_nodes_change_over_at_one_revision() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn killed_nodes_and_functions_never_answer_wrongly() {
     let (cluster, accounts) = bank();
     let query = |index| match cluster.get(index, "/v1/views/v/rows?group_level=1") {
@@ -217,6 +219,7 @@ fn an_index_survives_a_restart_and_is_built_again_after_damage() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_build_continues_from_its_checkpoint_after_a_kill() {
     let cluster = Cluster::start(1, &[]);
     let node = endpoint(&cluster, 0);

@@ -14,7 +14,8 @@ use serde_json::{Value, json};
 
 use super::support::{Answer, Endpoint, Node};
 
-const PATIENCE: Duration = Duration::from_secs(120);
+/// Indexes are built at a low priority, so other tests delay them.
+const PATIENCE: Duration = Duration::from_secs(600);
 
 /// The URL of `rest`, whose JSON is not encoded yet.
 fn path(rest: &str) -> String {
