@@ -61,7 +61,11 @@ async function check(kind) {
         if (kind === 'python' && verb.includes('update') && String(before).trim() === 'null') continue
         const name = `seed ${seed}: ${verb} of ${contentType} ${JSON.stringify(String(before))}`
         const userProperties = OWN[seed % OWN.length]
-        await stock.publishAsync(kind, before, { qos: 1, retain: true, properties: { userProperties, ...(contentType && { contentType }) } })
+        await stock.publishAsync(kind, before, {
+          qos: 1,
+          retain: true,
+          properties: { userProperties, ...(contentType && { contentType }) },
+        })
         const written = once(stock, 'message')
         assert.equal((await attempt(...verb, kind, changes)).message, undefined, name)
         const [, payload, { properties }] = await written

@@ -25,6 +25,25 @@ apt_install() { # PROGRAM_OR_FILE:PACKAGE...
     DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" > /dev/null
 }
 
+# Installs a package of conda-forge, and puts its program first in PATH. Its other programs come last.
+conda_install() { # PROGRAM PACKAGE
+    local prefix=$interop/.conda/$1
+    if [ ! -x "$prefix/bin/$1" ]; then
+        need micromamba "micromamba, or $2"
+        micromamba create --yes --quiet --prefix "$prefix" --override-channels --channel conda-forge "$2"
+    fi
+    mkdir -p "$prefix/path"
+    ln -sf "$prefix/bin/$1" "$prefix/path"
+    PATH=$prefix/path:$PATH:$prefix/bin
+}
+
+conda_install_missing() { # PROGRAM:PACKAGE...
+    local pair
+    for pair; do
+        command -v "${pair%:*}" > /dev/null || conda_install "${pair%:*}" "${pair#*:}"
+    done
+}
+
 has_node_sqlite() {
     node --eval 'require("node:sqlite")' 2> /dev/null
 }
