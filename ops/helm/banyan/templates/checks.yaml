@@ -4,7 +4,7 @@
 {{- $listed := .Values.members | default $replicas | int -}}
 
 {{- if not (or .Values.tls.certManager.enabled (and .Values.tls.peerSecret .Values.tls.serverSecret)) -}}
-  {{- fail "the nodes need certificates: set tls.certManager.enabled, or tls.peerSecret and tls.serverSecret (docs/operate/kubernetes.md)" -}}
+  {{- fail "the nodes need certificates: set tls.certManager.enabled, or tls.peerSecret and tls.serverSecret" -}}
 {{- end -}}
 {{- with .Values.tls -}}
   {{- if and .publicCa (or .serverCaSecret (not .serverName) (not (or .serverSecret .certManager.issuerRef))) -}}
