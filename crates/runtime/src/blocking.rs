@@ -13,6 +13,7 @@ use crate::simulation;
 
 /// Niceness of background work (see `nice(1)`): on a busy processor it gets about a tenth of the time of a thread that
 /// serves clients.
+#[cfg(target_os = "linux")]
 const BACKGROUND_NICE: i32 = 10;
 
 type AnyResult = Box<dyn Any + Send>;
