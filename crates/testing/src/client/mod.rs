@@ -21,6 +21,8 @@ use super::wait;
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 /// Time for a node to accept clients again. Generous: debug builds on busy machines.
 const TAKES_CLIENTS_TIMEOUT: Duration = Duration::from_secs(60);
+/// Time for the check of a password. It has a low priority, so other tests delay it.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(120);
 /// Timeout of the last read from the socket after the deadline.
 const LAST_LOOK: Duration = Duration::from_millis(1);
 
@@ -206,7 +208,12 @@ impl Client {
         let mut client = Self::open(address, options.connect.version)?;
         client.queue(&Packet::Connect(Box::new(options.connect.clone())));
         client.flush()?;
-        let connack = client.await_packet(|packet| match packet {
+        let timeout = options
+            .connect
+            .password
+            .as_ref()
+            .map_or(ANSWER_TIMEOUT, |_| LOGIN_TIMEOUT);
+        let connack = client.await_packet_within(timeout, |packet| match packet {
             Packet::ConnAck(connack) => Some((**connack).clone()),
             _ => None,
         })?;
@@ -354,8 +361,16 @@ impl Client {
     ///
     /// # Errors
     /// As [`receive`](Self::receive), and [`ClientError::Disconnected`].
-    pub fn await_packet<T>(&mut self, mut pick: impl FnMut(&Packet) -> Option<T>) -> Result<T, ClientError> {
-        let end = Instant::now() + ANSWER_TIMEOUT;
+    pub fn await_packet<T>(&mut self, pick: impl FnMut(&Packet) -> Option<T>) -> Result<T, ClientError> {
+        self.await_packet_within(ANSWER_TIMEOUT, pick)
+    }
+
+    fn await_packet_within<T>(
+        &mut self,
+        timeout: Duration,
+        mut pick: impl FnMut(&Packet) -> Option<T>,
+    ) -> Result<T, ClientError> {
+        let end = Instant::now() + timeout;
         loop {
             let packet = self.receive_new(end.saturating_duration_since(Instant::now()))?;
             match (pick(&packet), packet) {
