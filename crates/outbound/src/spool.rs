@@ -75,7 +75,7 @@ impl Folder {
 pub enum Patience {
     /// It may pause for so long, any number of times.
     Pause(Duration),
-    /// It may pause for so long, and fall so far behind [`REQUEST_RATE_MIN`].
+    /// It may pause for so long, and fall so far behind `REQUEST_RATE_MIN`.
     Request(Duration),
 }
 
