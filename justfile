@@ -28,6 +28,19 @@ sim SEEDS="0..100":
     cargo run --profile sim -p banyan-sim -- meta --seeds 0..3
     cargo run --profile sim -p banyan-sim -- run --seeds {{SEEDS}} --jobs 2
 
+# Seeds that nobody has run yet, as many as an hour allows or so.
+sim-long COUNT="1000":
+    cargo run --profile sim -p banyan-sim -- meta
+    from=$(date +%s); cargo run --profile sim -p banyan-sim -- run --seeds $from..$((from + {{COUNT}})) --jobs 2 --keep-going
+
+# Planted bugs: is each found, by the promise that it breaks?
+sim-bugs:
+    cargo run --profile sim -p banyan-sim --features planted-bugs -- bugs --jobs 2
+
+# The public compliance suite of JSONPath; CTS is the path of its cts.json.
+jsonpath CTS:
+    JSONPATH_CTS="$(realpath {{CTS}})" cargo test -p banyan-document --test documents -- --ignored --nocapture
+
 # Licences, advisories, sources (needs cargo-deny).
 deny:
     cargo deny check
