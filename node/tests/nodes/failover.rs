@@ -62,22 +62,18 @@ fn a_leader_that_stood_still_beyond_its_lease_stays_while_the_followers_wait() {
         3,
         &[("election_timeout_min_ms", "1700"), ("election_timeout_max_ms", "1800")],
     );
-    // A busy machine can lengthen a pause. Without the renewal of the lease, each pause ends the term.
-    let has_stayed = (0..5).any(|_| {
-        let leader = cluster.wait_for_leader();
-        cluster.wait_until_equal();
-        let term = || cluster.status(leader).expect("a status").term;
-        let before = term();
-        cluster.pause(leader);
-        // The fault itself.
-        thread::sleep(Duration::from_millis(1_900));
-        cluster.resume(leader);
-        Load::run(&cluster, LoadOptions::default(), |load| {
-            load.wait_until_acknowledged(1, FAILOVER_TIMEOUT);
-        });
-        term() == before
+    let leader = cluster.wait_for_leader();
+    cluster.wait_until_equal();
+    let term = || cluster.status(leader).expect("a status").term;
+    let before = term();
+    cluster.pause(leader);
+    // The fault itself.
+    thread::sleep(Duration::from_millis(1_900));
+    cluster.resume(leader);
+    Load::run(&cluster, LoadOptions::default(), |load| {
+        load.wait_until_acknowledged(1, FAILOVER_TIMEOUT);
     });
-    assert!(has_stayed);
+    assert_eq!(term(), before);
 }
 
 /// Another leader is elected before the lease of the former one and a timeout have passed, which takes 12 s here.
