@@ -26,11 +26,11 @@ apt_install() { # PROGRAM_OR_FILE:PACKAGE...
 }
 
 # Installs a package of conda-forge, and puts its program first in PATH. Its other programs come last.
-conda_install() { # PROGRAM PACKAGE
+conda_install() { # PROGRAM PACKAGE...
     local prefix=$interop/.conda/$1
     if [ ! -x "$prefix/bin/$1" ]; then
         need micromamba "micromamba, or $2"
-        micromamba create --yes --quiet --prefix "$prefix" --override-channels --channel conda-forge "$2"
+        micromamba create --yes --quiet --prefix "$prefix" --override-channels --channel conda-forge "${@:2}"
     fi
     mkdir -p "$prefix/path"
     ln -sf "$prefix/bin/$1" "$prefix/path"
