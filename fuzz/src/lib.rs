@@ -4,17 +4,14 @@
 //! past findings. See `README.md`.
 
 pub mod apply;
-#[cfg(feature = "node")]
 pub mod backup;
 pub mod choices;
 pub mod command_decode;
 pub mod condition;
 pub mod connection;
 pub mod couch;
-#[cfg(feature = "node")]
 pub mod credentials;
 pub mod json;
-#[cfg(feature = "node")]
 pub mod log_record;
 pub mod naive;
 pub mod packet_decode;
@@ -37,13 +34,13 @@ pub struct Target {
 
 /// Defines [`TARGETS`], and a test for each target.
 macro_rules! targets {
-    ($($(#[$condition:meta])* $name:ident)*) => {
+    ($($name:ident)*) => {
         /// All targets.
         pub const TARGETS: &[Target] = &[
-            $($(#[$condition])* Target { name: stringify!($name), run: $name::run, seeds: seeds::$name },)*
+            $(Target { name: stringify!($name), run: $name::run, seeds: seeds::$name },)*
         ];
 
-        $($(#[$condition])* #[test] fn $name() {
+        $(#[test] fn $name() {
             replay(stringify!($name), $name::run, &seeds::$name());
         })*
     };
@@ -51,16 +48,13 @@ macro_rules! targets {
 
 targets! {
     apply
-    #[cfg(feature = "node")]
     backup
     command_decode
     condition
     connection
     couch
-    #[cfg(feature = "node")]
     credentials
     json
-    #[cfg(feature = "node")]
     log_record
     packet_decode
     record_decode
