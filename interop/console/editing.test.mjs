@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { afterEach, test } from 'node:test'
 
-import { becomes, eventually, PATIENCE_MS, range, withLifetime } from '../support/check.mjs'
+import { becomes, eventually, range, withLifetime } from '../support/check.mjs'
 import { call } from '../support/http.mjs'
 import { before, closePages, dialog, download, enter, go, openPage, press, row, see } from './support/browser.mjs'
 import { numbered, startNodes, stored, write } from './support/data.mjs'
@@ -15,8 +15,11 @@ const payloads = async (filter) => (await stored(node, filter)).map(({ payload }
 const isDeletion = (request) => request.method() === 'DELETE'
 afterEach(closePages)
 
-/** A write moves the expiry by the time that it takes. A wrong clock or a default would move it by hours. */
-const EXPIRY_DRIFT_US = PATIENCE_MS * 1000
+/** A write moves the expiry by at most the time since `began`, and by rounding to seconds. */
+function assertSameExpiry(record, former, began) {
+  const driftMs = Math.abs(record.expires_at - former.expires_at) / 1000
+  assert(driftMs < performance.now() - began + 2000, `the expiry has moved by ${driftMs} ms`)
+}
 
 const PROPERTIES = {
   content_type: 'text/csv',
@@ -83,10 +86,11 @@ test('an edit keeps properties, QoS, expiry and line ends', async () => {
   await call('PUT', `${node.url}/v1/defaults/kept`, { expiry_s: 600 })
   for (const former of await stored(node, 'kept/#')) {
     const page = await startEdit(former.topic, 'a\nc')
+    const began = performance.now()
     await press(page, 'Save')
     await see(page, 'Saved kept/')
     const [edited] = await stored(node, former.topic)
-    assert(Math.abs(edited.expires_at - former.expires_at) < EXPIRY_DRIFT_US)
+    assertSameExpiry(edited, former, began)
     assert.deepEqual(edited, { ...former, ...PROPERTIES, payload: 'a\r\nc', expires_at: edited.expires_at })
   }
 })
@@ -200,11 +204,12 @@ for (const [state, offset] of [
     })
     await see(page, 'Deleted 2 topics')
     await becomes(() => payloads('timer'), [])
+    const began = performance.now()
     await press(page, 'Undo')
     await see(page, 'Restored 1 topic. Left 1 that expired meanwhile.')
     const [restored] = await stored(node, topic)
     assert.equal(restored.payload, 'b')
-    assert(Math.abs(restored.expires_at - former.expires_at) < EXPIRY_DRIFT_US)
+    assertSameExpiry(restored, former, began)
   })
 }
 

@@ -62,18 +62,24 @@ fn a_leader_that_stood_still_beyond_its_lease_stays_while_the_followers_wait() {
         3,
         &[("election_timeout_min_ms", "1700"), ("election_timeout_max_ms", "1800")],
     );
-    let leader = cluster.wait_for_leader();
-    cluster.wait_until_equal();
-    let term = || cluster.status(leader).expect("a status").term;
-    let before = term();
-    cluster.pause(leader);
-    // The fault itself.
-    thread::sleep(Duration::from_millis(1_900));
-    cluster.resume(leader);
+    let term = |node| cluster.status(node).expect("a status").term;
+    // A busy machine can lengthen the pause until the followers are right to elect. Such a pause proves nothing.
+    let (leader, before) = wait::until("a pause of the intended length", 10 * FAILOVER_TIMEOUT, || {
+        cluster.wait_until_equal();
+        let leader = cluster.wait_for_leader();
+        let began = Instant::now();
+        let before = term(leader);
+        cluster.pause(leader);
+        // The fault itself.
+        thread::sleep(Duration::from_millis(1_900));
+        cluster.resume(leader);
+        cluster.status(leader)?;
+        (began.elapsed() < Duration::from_millis(2_400)).then_some((leader, before))
+    });
     Load::run(&cluster, LoadOptions::default(), |load| {
         load.wait_until_acknowledged(1, FAILOVER_TIMEOUT);
     });
-    assert_eq!(term(), before);
+    assert_eq!(term(leader), before);
 }
 
 /// Another leader is elected before the lease of the former one and a timeout have passed, which takes 12 s here.

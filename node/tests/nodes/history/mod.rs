@@ -50,8 +50,8 @@ fn assert_refused(cluster: &Cluster, line: &str, reason: &str) {
 
 #[track_caller]
 fn get(cluster: &Cluster, node: usize, path: &str) -> Value {
-    // Without a timeout: histories are read at a low priority, so other tests delay them.
-    let mut answer = banyan_testing::http_client(None)
+    // Histories are read at a low priority, so other tests delay them.
+    let mut answer = banyan_testing::http_client(Some(5 * TIMEOUT))
         .get(cluster.url(node, path))
         .call()
         .expect("an answer");
