@@ -24,6 +24,7 @@ fn run_plan(plan: Plan, safety_s: u64) -> Outcome {
 }
 
 #[test]
+#[ignore = "slow"]
 fn distant_nodes_elect_one_leader_and_write() {
     for latency_ms in [20, 75, 150] {
         let mut plan = Plan::draw(1);

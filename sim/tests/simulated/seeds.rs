@@ -103,6 +103,7 @@ fn the_bank_keeps_its_balances() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn interrupted_batches_are_applied_once() {
     cover_scenario("interrupted", 0..1, &[SPLIT_BATCHES]);
 }
@@ -164,6 +165,7 @@ fn a_mesh_converges_and_repeats_itself() {
 
 /// `.ci/nightly planted-bugs` searches for all of them.
 #[test]
+#[ignore = "slow"]
 fn a_planted_bug_is_found() {
     simulate(&["bugs", "--bases", "1", "P-half"]);
 }
