@@ -11,8 +11,13 @@ from typing import TypeVar
 T = TypeVar("T")
 
 ROOT = Path(__file__).resolve().parent.parent
-# Read before the other arguments, because constants and defaults depend on it.
-IS_SMALLEST = "--smallest" in sys.argv
+
+# Read before the other arguments, because constants and defaults depend on them.
+common = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
+common.add_argument("--smallest", action="store_true", help="only check that it works; the figures mean nothing")
+common.add_argument("--bin", default=os.environ.get("BANYAN_BIN"), help="the folder of the programs")
+COMMON = common.parse_known_args()[0]
+IS_SMALLEST: bool = COMMON.smallest
 
 
 def sized(full: T, smallest: T) -> T:
@@ -20,7 +25,7 @@ def sized(full: T, smallest: T) -> T:
 
 
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"))
-PROGRAMS = Path(os.environ.get("BANYAN_BIN", TARGET / sized("release", "debug"))).resolve()
+PROGRAMS = Path(COMMON.bin or TARGET / sized("release", "debug")).resolve()
 
 
 def program(name: str) -> str:
@@ -32,11 +37,12 @@ def program(name: str) -> str:
 
 
 def new_parser(description: str | None) -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(
-        description=description, formatter_class=argparse.RawDescriptionHelpFormatter, allow_abbrev=False
+    return argparse.ArgumentParser(
+        description=description,
+        parents=[common],
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+        allow_abbrev=False,
     )
-    parser.add_argument("--smallest", action="store_true", help="only check that it works; the figures mean nothing")
-    return parser
 
 
 def heading(experiment: Callable[..., None]) -> None:
