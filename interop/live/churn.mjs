@@ -88,8 +88,13 @@ async function compare() {
   const states = await Promise.all(clients.map(stateOf))
   // A value has expired meanwhile, or a write at a killed node has arrived late.
   if ((await list()).revision !== revision) return compare()
-  const records = items.map(({ topic, json, payload, revision }) => [topic, json ?? JSON.parse(payload), revision])
-  for (const state of states) assert.deepEqual(state, { kind: state.kind, fromChanges: new Map(records), records })
+  for (const state of states) {
+    // A copy may lose an expired value before the cluster deletes it, but must not show the value before it.
+    const records = items
+      .filter(({ topic, expires_at }) => state.fromChanges.has(topic) || !expires_at || expires_at > Date.now() * 1000)
+      .map(({ topic, json, payload, revision }) => [topic, json ?? JSON.parse(payload), revision])
+    assert.deepEqual(state, { kind: state.kind, fromChanges: new Map(records), records })
+  }
 }
 
 for (const { call } of clients) await call('live', 'copy', 'in/#')

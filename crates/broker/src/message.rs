@@ -288,6 +288,28 @@ impl Message {
         })
     }
 
+    /// Sends an empty message in place of an expired value, if the client keeps a copy. The deletion has a later revision,
+    /// so at a marker before it the copy would show the value that this one has replaced.
+    pub fn send_expired(
+        &self,
+        retain: bool,
+        subscription_ids: &[u32],
+        connection: &mut Connection,
+        out: &mut BytesMut,
+    ) {
+        if !self.is_state() || !connection.keeps_copy() {
+            return;
+        }
+        let empty = OutgoingMessage {
+            payload: &Bytes::new(),
+            metadata: &Metadata::default(),
+            user_properties: &[("banyan-expired", "on")],
+            // With a higher QoS, a resumed session would repeat the value itself.
+            ..self.encoded_with(QoS::AtMostOnce, retain, subscription_ids, None)
+        };
+        let _ = connection.deliver(&empty, out);
+    }
+
     /// Encodes the message again for a subscriber to which it was sent before. Its delivery has begun, so it is
     /// completed even if the message has expired since [MQTT-4.4.0-1].
     #[must_use]

@@ -88,7 +88,9 @@ impl Outgoing {
             ..
         } = &delivery;
         let Some(outgoing) = message.outgoing(*qos, *retain, subscription_ids, log_time_us) else {
-            // The message has expired meanwhile.
+            if !delivery.shared && retained.flatten().is_none() {
+                message.send_expired(*retain, subscription_ids, connection, out);
+            }
             packet_id.into_iter().for_each(|packet_id| connection.cancel(packet_id));
             return packet_id;
         };
@@ -129,6 +131,16 @@ impl Batch {
     /// Advances the cursor of the session.
     pub(crate) fn pass(&mut self, position: MessagePosition) {
         self.progress.cursor = self.progress.cursor.max(Some(position));
+    }
+
+    /// Keeps the place of an expired message, for [`Message::send_expired`](banyan_broker::Message::send_expired).
+    pub(crate) fn push_expired(&mut self, connection: &Connection, delivery: Delivery) {
+        if delivery.message.is_state() && connection.keeps_copy() {
+            self.grow(delivery.message.bytes());
+            let qos = QoS::AtMostOnce;
+            self.messages
+                .push(Outgoing::Message(Delivery { qos, ..delivery }, None));
+        }
     }
 
     /// Reserves a packet identifier for a message of QoS 1 or 2 that went through the log, and records it as in flight.

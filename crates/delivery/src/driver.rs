@@ -538,9 +538,11 @@ impl Driver {
         }
         let log_time_us = || self.context.state.log_time_us();
         let Some(outgoing) = message.outgoing(*qos, *retain, subscription_ids, log_time_us) else {
-            // The message has expired.
-            if let Some(position) = assigned {
-                self.settle(position);
+            match assigned {
+                Some(position) => self.settle(position),
+                None if *shared => {}
+                None if self.recording == Recording::All => self.next.push_expired(connection, delivery),
+                None => message.send_expired(*retain, subscription_ids, connection, out),
             }
             return;
         };

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use banyan_broker::{Delivery, send_retained};
+use banyan_core::command::ReplayFrom;
 use banyan_core::store::StoreError;
 use banyan_core::topic::SubscriptionFilter;
 use banyan_mqtt::connection::Connection;
@@ -73,6 +74,8 @@ impl Driver {
                     // An expired message is not sent [MQTT-3.3.2-5].
                     if let Some(outgoing) = outgoing {
                         let _ = send_retained(outgoing, reset, |message| connection.deliver(message, out));
+                    } else if matches!(filter.from, ReplayFrom::Changes { .. }) {
+                        message.send_expired(true, filter.subscription_id.as_slice(), connection, out);
                     }
                     replay.advance();
                     self.replays.sent(out.len() - before);
@@ -91,15 +94,8 @@ impl Driver {
         let Some((message, filter, from)) = replay.take() else {
             return;
         };
+        let is_change = matches!(from, ReplayFrom::Changes { .. });
         replayed.insert(filter, Some(from));
-        if message
-            .outgoing(qos, true, &[], || self.context.state.log_time_us())
-            .is_none()
-        {
-            return;
-        }
-        self.next.grow(message.bytes());
-        self.replays.sent(message.bytes());
         let delivery = Delivery {
             message: Arc::new(message),
             qos,
@@ -108,6 +104,15 @@ impl Driver {
             shared: false,
             latest: false,
         };
+        let log_time_us = || self.context.state.log_time_us();
+        if delivery.message.outgoing(qos, true, &[], log_time_us).is_none() {
+            if is_change {
+                self.next.push_expired(connection, delivery);
+            }
+            return;
+        }
+        self.next.grow(delivery.message.bytes());
+        self.replays.sent(delivery.message.bytes());
         let packet_id = self.next.reserve(connection, &delivery);
         self.next.messages.push(Outgoing::Retained {
             delivery,

@@ -140,6 +140,8 @@ impl SubscriberClient {
                             };
                             self.context.recorder.granted(id, (self.context.now)(), revision);
                         }
+                        // It stands for a change that may be left out (I-28), and is not in the log itself.
+                        Incoming::Message(publish) if publish.metadata.user_property("banyan-expired").is_some() => {}
                         Incoming::Message(publish) => {
                             self.take(&publish, id, &mut following);
                             if let Some(packet_id) = publish.packet_id {

@@ -29,7 +29,7 @@ pub(super) struct ClientTerms {
     /// `banyan-own-properties=on`
     pub(super) own_properties: bool,
     /// The client has subscribed with `since` or `marker=on`, so it takes `reset` for a property of the node.
-    pub(super) reads_resets: bool,
+    pub(super) keeps_copy: bool,
     /// Request Problem Information.
     pub(super) problem_information: bool,
     /// Maximum Packet Size of the client, bytes.
@@ -46,7 +46,7 @@ impl ClientTerms {
             authentication: Authentication::Plain,
             annotate: false,
             own_properties: false,
-            reads_resets: false,
+            keeps_copy: false,
             problem_information: true,
             packet_bytes_max: u32::MAX,
         }
@@ -95,7 +95,7 @@ impl Connection {
             authentication: Authentication::Plain,
             annotate: is_on(Control::Annotate),
             own_properties: is_on(Control::OwnProperties),
-            reads_resets: false,
+            keeps_copy: false,
             problem_information: connect.request_problem_information,
             packet_bytes_max: connect.maximum_packet_size.unwrap_or(u32::MAX),
         };

@@ -122,6 +122,12 @@ impl Connection {
         self.is_connected() && (qos == QoS::AtMostOnce || self.inflight.has_room())
     }
 
+    /// Whether the client has subscribed with `since` or `marker=on`.
+    #[must_use]
+    pub const fn keeps_copy(&self) -> bool {
+        self.client.keeps_copy
+    }
+
     /// Permits `count` messages in flight from now on, as far as the client's Receive Maximum does.
     pub fn widen_window(&mut self, count: u16) {
         self.inflight.widen(count);
@@ -213,10 +219,10 @@ impl Connection {
         out: &mut BytesMut,
     ) -> DeliverResult {
         let annotations = message.annotations.filter(|_| self.client.annotate);
-        let (names, annotate, reads_resets) = (
+        let (names, annotate, keeps_copy) = (
             self.settings.control_names,
             self.client.annotate,
-            self.client.reads_resets,
+            self.client.keeps_copy,
         );
         let renamed = match self.client.own_properties && annotations.is_some() {
             true => properties::own_of(message.metadata, names),
@@ -227,7 +233,7 @@ impl Connection {
             !names.is_delivered(name)
                 || (annotate && name == properties::REVISION)
                 || (!renamed.is_empty() && name.starts_with(properties::OWN_PREFIX))
-                || ((annotate || reads_resets) && properties::RESET.contains(&name))
+                || ((annotate || keeps_copy) && properties::RESET.contains(&name))
         };
         let has = |is_meant: &dyn Fn(&str) -> bool| message.metadata.user_properties().any(|(name, _)| is_meant(name));
         let variant = Variant {
@@ -250,7 +256,7 @@ impl Connection {
         };
         let differs_from_variant = !message.user_properties.is_empty()
             || !renamed.is_empty()
-            || (reads_resets && !annotate && has(&|name| properties::RESET.contains(&name)));
+            || (keeps_copy && !annotate && has(&|name| properties::RESET.contains(&name)));
         let shared = message.templates.filter(|_| !differs_from_variant);
         let shared = shared.and_then(|templates| templates.get_or_make(variant, make));
         let own;

@@ -120,7 +120,7 @@ impl Connection {
         }
         match properties::of_subscribe(&subscribe.user_properties, self.settings.control_names) {
             Ok(properties) => {
-                self.client.reads_resets |= properties.marker || properties.since.is_some();
+                self.client.keeps_copy |= properties.marker || properties.since.is_some();
                 self.subscribe(&subscribe, filters, properties, out);
             }
             Err(error) => {

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use banyan_mqtt::packet::{Packet, Publish};
-use banyan_testing::client::{ANSWER_TIMEOUT, Client, ConnectOptions};
+use banyan_testing::client::{ANSWER_TIMEOUT, Client, ConnectOptions, SubscribeOptions};
 use banyan_testing::packets::{self, event, puback, state, topic_of};
 use banyan_testing::wait;
 
@@ -73,6 +73,56 @@ fn time_queued_for_slow_client_counts_towards_expiry() {
         "{long:?}"
     );
     slow.expect("w/last", "");
+}
+
+/// The value expires while the clients' windows are full: in the outbox of two, and in the replay of two others.
+#[test]
+fn copy_shows_no_replaced_value_at_a_marker() {
+    let node = Node::start();
+    let mut writer = node.client("writer");
+    let marked = |filter: &str| SubscribeOptions::new(filter).property("marker", "on");
+    let pair = |name: &str| {
+        [0, 600].map(|expiry_s| {
+            let mut options = ConnectOptions::v5(&format!("{name}-{expiry_s}")).receive_maximum(1);
+            options.connect.session_expiry_s = Some(expiry_s);
+            node.connect(&options)
+        })
+    };
+    let mut expiry_s = 1;
+    // On a busy machine, the value may expire before all have subscribed.
+    let clients = wait::until("subscriptions before the expiry", 10 * ANSWER_TIMEOUT, || {
+        expiry_s *= 2;
+        let (mut live, mut resuming) = (pair("live"), pair("resuming"));
+        writer.write("c/first", "");
+        writer.write("c/value", "old");
+        for client in &mut live {
+            client.subscribed(&marked("c/#"));
+            client.expect("c/value", "old");
+            client.expect("$SYS/marker", "");
+        }
+        writer.write("c/first", "fills the window");
+        writer.put(expiring(state("c/value", "new"), expiry_s));
+        for client in &mut live {
+            client.subscribed(&marked("none"));
+        }
+        for client in &mut resuming {
+            client.subscribed(&marked("c/#").property("since", "1"));
+        }
+        (node.topic_status("c/value") == 200).then_some([live, resuming])
+    });
+    wait::until("the expiry", 10 * ANSWER_TIMEOUT, || {
+        (node.topic_status("c/value") == 404).then_some(())
+    });
+    for mut client in clients.into_iter().flatten() {
+        client.expect("c/first", "fills the window");
+        let empty = client.expect("c/value", "");
+        assert_eq!(empty.metadata.user_property("banyan-expired"), Some("on"));
+        client.expect("$SYS/marker", "");
+        assert_eq!(
+            client.expect("c/value", "").metadata.user_property("banyan-expired"),
+            None
+        );
+    }
 }
 
 /// An expired value is deleted: subscribers of every node receive the deletion, later subscribers receive nothing, and
