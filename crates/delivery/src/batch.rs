@@ -88,7 +88,9 @@ impl Outgoing {
             ..
         } = &delivery;
         let Some(outgoing) = message.outgoing(*qos, *retain, subscription_ids, log_time_us) else {
-            if !delivery.shared && retained.flatten().is_none() {
+            // The message has expired. A reset removes its topic from the copy without a message.
+            let is_of_reset = retained.flatten().is_some();
+            if !delivery.shared && !is_of_reset {
                 message.send_expired(*retain, subscription_ids, connection, out);
             }
             packet_id.into_iter().for_each(|packet_id| connection.cancel(packet_id));

@@ -538,6 +538,7 @@ impl Driver {
         }
         let log_time_us = || self.context.state.log_time_us();
         let Some(outgoing) = message.outgoing(*qos, *retain, subscription_ids, log_time_us) else {
+            // The message has expired.
             match assigned {
                 Some(position) => self.settle(position),
                 None if *shared => {}
