@@ -13,8 +13,9 @@ trap report EXIT
 step() { # NAME COMMAND...
     echo "== $1"
     (
-        name=$1 SECONDS=0
-        trap 'record "$name" $?' EXIT
+        # After a failure, the trap sees the local variables of COMMAND.
+        step_name=$1 SECONDS=0
+        trap 'record "$step_name" $?' EXIT
         "${@:2}"
     )
 }
