@@ -9,11 +9,13 @@
 //! | 2 | operations, each after its length u8, in a batch of an entry with the right counts and lengths |
 //!
 //! Invariants: no panic; decoded data encodes to the same bytes; and a state accepts an entry if all its parts decode,
-//! and reports every other entry that it reads as corrupt.
+//! and reports every other entry that it reads as corrupt. It also stops at an item that raises the feature level too
+//! far.
 
 use std::sync::Arc;
 
 use banyan_core::command::{Batch, BatchBuilder, BatchId, Command, Entry, EntryBuilder, Item};
+use banyan_core::feature::FeatureLevel;
 use banyan_core::limits::BATCH_COMMANDS_MAX;
 use banyan_core::state::{AppliedId, ApplyError, State};
 use banyan_core::store::MemoryStore;
@@ -107,6 +109,12 @@ fn check_batch(bytes: &Bytes) -> bool {
     true
 }
 
+/// Considers the items before the first one that does not decode.
+fn has_unknown_level(entry: &Bytes) -> bool {
+    let is_unknown = |item| matches!(item, Item::RaiseLevel(level) if level > FeatureLevel::KNOWN);
+    Entry::parse(entry.clone()).is_ok_and(|entry| entry.items().map_while(Result::ok).any(is_unknown))
+}
+
 fn check_apply(entry: &Bytes, whole: Whole) {
     let mut state = State::open(Arc::new(MemoryStore::new())).expect("an empty store");
     let id = AppliedId {
@@ -115,6 +123,11 @@ fn check_apply(entry: &Bytes, whole: Whole) {
         index: 0,
     };
     match (state.apply(id, entry), whole) {
+        (result, _) if has_unknown_level(entry) => {
+            // A broken batch may precede the level.
+            let is_corrupt = whole != Whole::All && matches!(result, Err(ApplyError::Corrupt(_)));
+            assert!(is_corrupt || matches!(result, Err(ApplyError::Level(_))), "{result:?}");
+        }
         (Ok(_), Whole::All) => {
             let digest = state.snapshot().full_digest().expect("memory");
             assert_eq!(state.digest(), digest);

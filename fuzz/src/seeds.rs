@@ -7,6 +7,7 @@ use std::{env, fs};
 use banyan_core::command::{
     BatchBuilder, BatchId, Condition, Delete, DeleteFilter, EntryBuilder, Event, Item, Operation, Put,
 };
+use banyan_core::feature::FeatureLevel;
 use banyan_core::keyspace::meta::Position;
 use banyan_core::keyspace::{OriginRow, RecordFields, Tombstone};
 use banyan_core::metadata::{Metadata, MetadataBuilder};
@@ -459,6 +460,9 @@ pub fn command_decode() -> Vec<Vec<u8>> {
     entry.push_item(&Item::Compact { limit: 4 });
     seeds.push([&[1], &batch[..]].concat());
     seeds.push([&[0], &entry.finish(1_000_000)[..]].concat());
+    let mut too_new = EntryBuilder::new();
+    too_new.push_item(&Item::RaiseLevel(FeatureLevel::new(u16::MAX).expect("above 0")));
+    seeds.push([&[0], &too_new.finish(1_000_000)[..]].concat());
     seeds
 }
 
