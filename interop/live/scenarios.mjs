@@ -63,6 +63,7 @@ function stepsAround({ kind: username, relay, urls, attempt }, name) {
     rules: (...rules) => setRules(relay.nodes[0], username, rules),
     use: (target) => void (relay.nodes = TARGETS[target]),
     offlineAt: (text) => void (relay.offlineAt = text),
+    delayConnack: (ms) => void (relay.connackDelay = ms),
     isOffline: () => relay.isOffline,
     messages: () => relay.count(`${name}/`),
     ...Object.fromEntries(['offline', 'online', 'mute', 'cut'].map((name) => [name, () => relay[name]()])),

@@ -157,6 +157,8 @@ export class Copy extends Emitter {
     const [revision, reset] = [Number(annotation(packet, 'revision')), annotation(packet, 'reset-revision')]
     // The user's rights have changed. A node of 0.2 does not report that, and forwards such a property of a writer.
     if (reset && this.#link.session?.prefix) this.#load ??= { updates: [], isFull: true, isUnrequested: true, isNarrowed: true }
+    const timestamp = Number(annotation(packet, 'timestamp'))
+    if (this.hasRecords && revision && timestamp) this.#link.seen.add(topic, timestamp * 1000)
     if (topic === MARKER) this.#mark(revision, reset)
     else if (!this.hasRecords) return
     else if (this.#load) this.#load.updates.push([topic, recordOf(packet), reset])

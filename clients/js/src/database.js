@@ -85,7 +85,7 @@ export class Database extends Emitter {
       // A Date has no microseconds.
       latest: (topic) =>
         Math.max(
-          this.#writer.writtenUntil.get(topic) ?? 0,
+          link.seen.latest(topic),
           ...this.#copiesOf(topic).map(({ records }) => +(records.get(topic)?.timestamp ?? 0) + 1),
         ),
       write: (draft, timestamp) => this.#write(draft, { timeout: Infinity }, { timestamp }),

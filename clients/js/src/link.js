@@ -4,6 +4,7 @@ import { Addresses } from './addresses.js'
 import { CONNECT_TIMEOUT_MS, Connection, FOREIGN } from './connection.js'
 import { within } from './deadline.js'
 import { check, NotAllowed, Refused, Unavailable } from './errors.js'
+import { SeenTimes } from './seen.js'
 import { Emitter } from './signals.js'
 
 /** @import { IPublishPacket } from 'mqtt' */
@@ -29,6 +30,7 @@ export class Link extends Emitter {
   session
   /** @type {Session | undefined} its clocks run on while the link is offline */
   lastSession
+  seen = new SeenTimes(() => this.lastSession?.now() ?? 0)
   /** @type {Error | undefined} present once it is refused or closed */
   error
   /** The size of the writes in flight, bytes. */

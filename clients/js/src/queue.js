@@ -141,6 +141,7 @@ export class Queue extends Emitter {
     const bound = () => (link.lastSession ? link.lastSession.now() + link.lastSession.lag : 0)
     const time = written.then(bound, (error) => (error instanceof OutcomeUnknown ? bound() : 0))
     for (const topic of topics) {
+      time.then((time) => link.seen.add(topic, time))
       const all = Promise.all([time, this.#direct.get(topic) ?? 0]).then((times) => Math.max(...times))
       this.#direct.set(topic, all)
       all.then(() => this.#direct.get(topic) === all && this.#direct.delete(topic))
@@ -201,6 +202,7 @@ export class Queue extends Emitter {
       await this.#save(queued.id, queued)
       const error = await this.#attempt(queued, last)
       if (link.error) return
+      if (!error) link.seen.add(topic, last)
       const isLatest = () => this.entries.get(topic) === entry
       if (error && isLatest()) {
         if (error instanceof OutcomeUnknown) continue

@@ -41,8 +41,6 @@ export function controlsOf(options) {
 }
 
 export class Writer {
-  /** @type {Map<string, number>} the latest time that a write of each topic can have got, until the session's clock passes it */
-  writtenUntil = new Map()
   #link
   #name = randomName()
   #number = 0
@@ -125,13 +123,6 @@ export class Writer {
     const { code, annotations } = answer
     this.#writes.delete(write)
     this.#link.uploading -= write.draft.bytes.length
-    const now = session.now()
-    for (const [topic, time] of this.writtenUntil) {
-      if (time > now) break
-      this.writtenUntil.delete(topic)
-    }
-    this.writtenUntil.delete(write.draft.topic)
-    this.writtenUntil.set(write.draft.topic, now + session.lag)
     if (code < 0x80) write.resolve({ revision: Number(annotations.revision ?? 0), applied: !annotations.superseded })
     else {
       // A node checks rights and room before it finds the answer to an earlier attempt.

@@ -168,6 +168,8 @@ class Copy:
         # The user's rights have changed. A node of 0.2 does not report that, and forwards such a property of a writer.
         if reset and session.prefix and not self._load:
             self._load = Load(is_full=True, is_unrequested=True, is_narrowed=True)
+        if self.has_records and revision and "timestamp" in annotations:
+            self._link.seen.add(message.topic, float(annotations["timestamp"]))
         if message.topic == MARKER:
             self._mark(session.cluster, revision, reset)
         elif self.has_records and self._load:

@@ -370,9 +370,7 @@ class Database:
     def _latest(self, topic: str) -> float:
         """The newest time that the program may have seen for a topic."""
         records = (copy.records.get(topic) for copy in self._copies.values())
-        return max(
-            [self._writer.written_until.get(topic, 0), *(record.timestamp.timestamp() for record in records if record)]
-        )
+        return max([self._link.seen.latest(topic), *(record.timestamp.timestamp() for record in records if record)])
 
     def _acquire(self, filter: str, *, needs_records: bool = True) -> Copy:
         check_topic(filter, is_filter=True)

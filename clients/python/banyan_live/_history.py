@@ -128,6 +128,8 @@ async def read_past(
             raise Refused("the options exceed 64 KiB: shorten them")
         page = await Exchange(link, "$db/history", body, reply_to).answer(timeout)
         items.extend(items_of(page))
+        for item in page.get("items", []):
+            link.seen.add(item["topic"], item["timestamp"] / 1e6)
         if not page["next"] or len(items) >= (limit or math.inf):
             horizon = Horizon(page["horizon"]["revision"], _time_of(page["horizon"]["time"]))
             return Past(items, page["revision"], horizon, page.get("partial", False), page["next"])

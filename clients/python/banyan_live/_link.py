@@ -17,6 +17,7 @@ from ._connection import DEFAULT_PORTS, Answer, Connection, Received, Worker
 from ._errors import BanyanError, NotAllowed, Refused, Unavailable
 from ._options import ConnectOptions
 from ._process import in_child, steady
+from ._seen import SeenTimes
 from ._signals import Signal
 
 T = TypeVar("T")
@@ -94,6 +95,7 @@ class Link:
         self.session: Session | None = None
         self.last_session: Session | None = None
         """Its clock runs on while the link is offline."""
+        self.seen = SeenTimes(lambda: self.last_session.now() if self.last_session else 0)
         self.timeout = options.get("timeout") or 10
         self.error: BanyanError | None = None
         """Present once it is refused or closed."""

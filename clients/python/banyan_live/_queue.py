@@ -153,6 +153,7 @@ class Queue:
             session = link.last_session
             ended.set_result(session.now() + session.lag if session and may_have_written else 0)
             for topic in set(topics):
+                link.seen.add(topic, ended.result())
                 self._direct[topic].discard(ended)
                 if not self._direct[topic]:
                     del self._direct[topic]
@@ -276,6 +277,8 @@ class Queue:
                     await self._pause(RETRY_S_MAX if link.session is session else 0)
                     continue
                 self._report("refused", queued.refused(error))
+            if not error:
+                link.seen.add(topic, last)
             await self._save(queued.id, None)
             if self.entries[topic] is queued:
                 del self.entries[topic]

@@ -58,8 +58,6 @@ def _controls_of(options: WriteOptions) -> dict[str, str]:
 
 class Writer:
     def __init__(self, link: Link) -> None:
-        self.written_until: OrderedDict[str, float] = OrderedDict()
-        """The latest time that a write of each topic can have got, until the session's clock passes it."""
         self._link = link
         self._name = secrets.token_hex(16)
         self._numbers = itertools.count(1)
@@ -128,10 +126,6 @@ class Writer:
             return
         self._in_flight.remove(write)
         session.uploading -= len(write.draft.payload)
-        while next(iter(self.written_until.values()), math.inf) < session.now():
-            self.written_until.popitem(last=False)
-        self.written_until[write.draft.topic] = session.now() + session.lag
-        self.written_until.move_to_end(write.draft.topic)
         if answer.code >= FAILURE_MIN:
             # A node checks rights and room before it finds the answer to an earlier attempt.
             if write.first is session or answer.code == IMPLEMENTATION_SPECIFIC:

@@ -11,6 +11,8 @@ export class Relay {
   isOffline = false
   /** It goes offline just before this text would reach the client. */
   offlineAt
+  /** CONNACK is delayed by so many ms, and with it the client's estimate of the cluster's clock. */
+  connackDelay = 0
   #links = new Set()
 
   constructor(nodes, listener) {
@@ -38,6 +40,7 @@ export class Relay {
     node.on('error', () => {}).on('close', () => this.#links.delete(link) && client.destroySoon())
     node.on('data', (bytes) => {
       if (link.isMuted) return
+      if (this.connackDelay && bytes.includes('sequence-window')) return setTimeout(() => client.write(bytes), this.connackDelay)
       const at = this.offlineAt ? bytes.indexOf(this.offlineAt) : -1
       if (this.received !== undefined) this.received += bytes.toString('latin1')
       client.write(at < 0 ? bytes : bytes.subarray(0, at))
@@ -61,7 +64,7 @@ export class Relay {
 
   /** Also starts the counting again. */
   online() {
-    Object.assign(this, { isOffline: false, offlineAt: undefined, received: '' })
+    Object.assign(this, { isOffline: false, offlineAt: undefined, connackDelay: 0, received: '' })
   }
 
   /** How often the client has received `text` since `online`. */
