@@ -11,20 +11,21 @@ use banyan_testing::wait;
 const PATIENCE: Duration = Duration::from_secs(30);
 const TOPICS: u64 = 100;
 
+fn rows_read(cluster: &Cluster) -> u64 {
+    let (_, metrics) = cluster.get(0, "/metrics").expect("an answer");
+    let mut lines = metrics.lines();
+    let count = lines.find_map(|line| line.strip_prefix("banyan_state_rows_read_total "));
+    count.expect("the metric").parse::<f64>().expect("a count") as u64
+}
+
 /// Writes all topics; returns the number of rows that the node has read meanwhile.
 fn write_all(cluster: &Cluster) -> u64 {
-    let rows_read = || {
-        let (_, metrics) = cluster.get(0, "/metrics").expect("an answer");
-        let mut lines = metrics.lines();
-        let count = lines.find_map(|line| line.strip_prefix("banyan_state_rows_read_total "));
-        count.expect("the metric").parse::<f64>().expect("a count") as u64
-    };
     let mut writer = Client::connect_soon(cluster.mqtt(0), &ConnectOptions::v5("writer"));
-    let before = rows_read();
+    let before = rows_read(cluster);
     for number in 0..TOPICS {
         writer.put(state(&format!("t/{number}"), "1"));
     }
-    rows_read() - before
+    rows_read(cluster) - before
 }
 
 /// Restarts the node with `settings`; returns the line of its log that contains `text`.
@@ -32,6 +33,10 @@ fn restart(cluster: &Cluster, settings: &[(&str, &str)], text: &str) -> String {
     assert!(cluster.stop(0).success());
     cluster.spawn_with(0, settings);
     cluster.wait_until_ready(0);
+    // A starting node verifies its digest on a thread of low priority, which reads all topics once.
+    wait::until("the verification of the digest", PATIENCE, || {
+        (rows_read(cluster) >= TOPICS).then_some(())
+    });
     wait::until(text, PATIENCE, || {
         let log = cluster.log(0);
         log.lines().find(|line| line.contains(text)).map(str::to_owned)
