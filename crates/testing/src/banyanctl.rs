@@ -141,7 +141,7 @@ fn build_in(folder: &Path) {
     // cargo has set these for the test. The build script of ring depends on them, and would rebuild all that uses it.
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
-        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") || text == "OUT_DIR" {
             build.env_remove(name);
         }
     }
