@@ -23,6 +23,7 @@
 //! | [`history`] | the recent load of the members |
 //! | [`drain`] | the drain of a node before it stops |
 //! | [`session`] | MQTT sessions |
+//! | [`disconnect`] | MQTT connections that have ended |
 //! | [`group`] | groups of shared subscriptions |
 //! | [`backlog`] | messages that wait for sessions and groups |
 //! | [`security`] | users, roles and tokens |
@@ -36,6 +37,7 @@ pub mod changes;
 pub mod children;
 pub mod cluster;
 pub mod defaults;
+pub mod disconnect;
 pub mod drain;
 pub mod group;
 pub mod history;

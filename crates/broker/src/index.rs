@@ -277,6 +277,11 @@ impl Index {
         self.options_of(id, |_| true)
     }
 
+    pub(crate) fn subscription_count_of(&self, id: ConnectionId) -> usize {
+        let subscriber = self.subscribers.get(&id);
+        subscriber.map_or(0, |subscriber| subscriber.filters.len())
+    }
+
     /// Whether `id` is subscribed to `filter`.
     pub(crate) fn is_subscribed(&self, id: ConnectionId, filter: &TopicFilter) -> bool {
         let subscriber = self.subscribers.get(&id);

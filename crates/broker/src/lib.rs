@@ -20,8 +20,10 @@
 //! | `watches` | positions of recent changes by filter, for change feeds |
 //! | `taps` | samples of messages, for observers without a session |
 //! | `status`, `traffic` | the node's `$SYS` topics, and the counters behind them |
+//! | `activity` | the client and the counters of one connection |
 //! | this one | connections, subscriptions, dispatch |
 
+mod activity;
 #[cfg(test)]
 mod broker_test;
 mod index;
@@ -51,6 +53,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+pub use self::activity::{Activity, ClientInfo};
 pub use self::index::DeliveryOptions;
 use self::index::Index;
 pub use self::lagging::Turns;
@@ -266,6 +269,12 @@ impl Broker {
     #[must_use]
     pub fn subscriptions_of(&self, outbox: &Outbox) -> Vec<(TopicFilter, DeliveryOptions)> {
         self.index.lock().subscriptions_of(outbox.id())
+    }
+
+    /// The number of filters to which `outbox` is subscribed.
+    #[must_use]
+    pub fn subscription_count_of(&self, outbox: &Outbox) -> usize {
+        self.index.lock().subscription_count_of(outbox.id())
     }
 
     /// Whether `outbox` is subscribed to `filter`.

@@ -28,10 +28,10 @@ use banyan_mqtt::packet::QoS;
 use banyan_mqtt::reason::ReasonCode;
 use banyan_security::Access;
 use bytes::Bytes;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
-use crate::{ConnectionId, Message, qos_of};
+use crate::{Activity, ConnectionId, Message, qos_of};
 
 /// Limit of the latest values that wait for a lagging client, bytes. The shorter the queue, the newer the values.
 const LATEST_BYTES_MAX: usize = 128 * 1024;
@@ -103,6 +103,7 @@ pub struct Outbox {
     backlog: Arc<Notify>,
     queue: Mutex<Queue>,
     wake: Notify,
+    activity: Mutex<Activity>,
 }
 
 /// Results of adding messages to an outbox. Messages for a closing outbox are not counted.
@@ -136,6 +137,8 @@ struct Queue {
     /// Counts the messages of all outboxes.
     budget: Option<Budget>,
     close: Option<ReasonCode>,
+    /// The connection closes because its client has not proved who it is.
+    is_unproven: bool,
     /// The client is to be redirected once its requests are answered.
     handed_over: bool,
     /// The outbox accepts no messages from the dispatcher that can be read from storage.
@@ -328,6 +331,7 @@ impl Outbox {
             backlog,
             queue: Mutex::new(queue),
             wake: Notify::new(),
+            activity: Mutex::default(),
         })
     }
 
@@ -352,6 +356,11 @@ impl Outbox {
     #[must_use]
     pub fn id(&self) -> ConnectionId {
         self.id
+    }
+
+    /// The client and the counters of the connection. No other lock may be taken while it is held.
+    pub fn activity(&self) -> MutexGuard<'_, Activity> {
+        self.activity.lock()
     }
 
     /// The client identifier.
@@ -722,6 +731,21 @@ impl Outbox {
     pub fn close(&self, reason: ReasonCode) {
         self.queue.lock().close.get_or_insert(reason);
         self.wake.notify_one();
+    }
+
+    /// As [`close`](Self::close), for a client that must log in. It gets the reason code of a session that an operator has ended.
+    pub fn close_unproven(&self) {
+        let mut queue = self.queue.lock();
+        queue.is_unproven |= queue.close.is_none();
+        queue.close.get_or_insert(ReasonCode::AdministrativeAction);
+        drop(queue);
+        self.wake.notify_one();
+    }
+
+    /// Whether [`close_unproven`](Self::close_unproven) has closed the connection.
+    #[must_use]
+    pub fn is_unproven(&self) -> bool {
+        self.queue.lock().is_unproven
     }
 
     /// Requests that the connection redirects its client to another node once its requests are answered.

@@ -53,16 +53,6 @@ pub struct TrafficCounts {
 }
 
 impl Traffic {
-    /// Adds received bytes.
-    pub fn received(&self, bytes: usize) {
-        self.bytes_received.fetch_add(bytes as u64, Ordering::Relaxed);
-    }
-
-    /// Adds sent bytes.
-    pub fn sent(&self, bytes: usize) {
-        self.bytes_sent.fetch_add(bytes as u64, Ordering::Relaxed);
-    }
-
     /// Counts an accepted client.
     pub fn connected(&self) {
         self.connections.fetch_add(1, Ordering::Relaxed);
@@ -77,14 +67,13 @@ impl Traffic {
     /// Adds the counters of one connection since its last call.
     pub fn add(&self, counters: &Counters) {
         for (total, count) in [
+            (&self.bytes_received, counters.bytes_received),
+            (&self.bytes_sent, counters.bytes_sent),
             (&self.packets_received, counters.packets_received),
             (&self.packets_sent, counters.packets_sent + counters.deliveries),
             (&self.publishes_received, counters.publishes_received),
             (&self.publishes_sent, counters.deliveries),
-            (
-                &self.publishes_refused,
-                counters.publishes_refused + counters.qos0_refused + counters.qos0_failed,
-            ),
+            (&self.publishes_refused, counters.refused_publishes()),
             (&self.publishes_superseded, counters.publishes_superseded),
             (&self.publishes_repeated, counters.publishes_repeated),
             (&self.deliveries_too_large, counters.deliveries_too_large),

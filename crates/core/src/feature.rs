@@ -41,7 +41,7 @@ pub const LEVELS: [LevelInfo; 5] = [
     LevelInfo {
         level: FeatureLevel(5),
         version: "0.4",
-        what: "the index of names; the work of each log entry is bounded, and filters are searched before the log; log time can be set back",
+        what: "the index of names; the work of each log entry is bounded, and filters are searched before the log; log time can be set back; presence names the cause of a disconnect",
     },
 ];
 
@@ -126,6 +126,9 @@ pub const BOUNDS_WORK: FeatureLevel = FeatureLevel(5);
 
 /// Log time can be [set back](crate::command::Item::ResetTime), so stored times may be in the future.
 pub const RESETS_TIME: FeatureLevel = FeatureLevel(5);
+
+/// A `Disconnect` may contain its [cause](crate::cause), and presence shows causes and takeovers.
+pub const HAS_CAUSES: FeatureLevel = FeatureLevel(5);
 
 /// The changes of a level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -24,10 +24,12 @@
 //! | [`timestamp`] | timestamps as decimal numbers |
 //! | [`position`] | the place of a message in the order of all changes |
 //! | [`gap`] | revisions whose messages a session has missed |
+//! | [`cause`] | the causes for which a connection ends |
 //! | [`wire`] | the fields of commands and rows as bytes |
 //! | [`authorize`] | whether the rights of a client permit an operation |
 
 pub mod authorize;
+pub mod cause;
 pub mod command;
 pub mod control;
 pub mod feature;

@@ -362,6 +362,7 @@ fn nothing_of_a_connection_overtakes_what_was_given_up() {
     let end = Operation::Disconnect(Disconnect {
         expiry_s: None,
         publishes_will: false,
+        cause: None,
     });
     for is_sealed in [false, true] {
         let mut stream = open_stream();

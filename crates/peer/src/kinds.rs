@@ -53,6 +53,10 @@ kinds! {
     ISSUER_KEYS = 0x56,
     /// Requests whether the checkpoints or compactions of a node are behind.
     STORAGE_BEHIND = 0x57,
+    /// Requests the MQTT connections that have ended at a node.
+    DISCONNECTS = 0x58,
+    /// Requests the open MQTT connections of a node.
+    CONNECTIONS = 0x59,
     /// Requests the status of a node, for alarms.
     VITALS = 0x60,
     /// A node announces that it stops, because its state differs from that of the others.

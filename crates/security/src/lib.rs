@@ -9,6 +9,7 @@
 //! | `access` | what one client may do |
 //! | `credentials` | the credentials that clients present |
 //! | `login` | from credentials to an access |
+//! | `diagnosis` | the true reason of a refused login |
 //! | `proof` | the result of a login, and whether it still holds |
 //! | `password` | hashes of passwords, a few at a time |
 //! | `imported_hash`, `rehash` | the hashes of Mosquitto, and their replacement |
@@ -32,6 +33,7 @@ mod authorities;
 pub mod certificates;
 mod client_validities;
 mod credentials;
+mod diagnosis;
 mod imported_hash;
 mod jwt;
 mod keyed_semaphore;
@@ -51,6 +53,7 @@ mod uses;
 pub use access::{Access, Ended, Permissions, Readable, Refused};
 pub use authorities::usable_authorities;
 pub use credentials::{Credentials, JOB_USER_PREFIX, is_reserved_name};
+pub use diagnosis::Diagnosis;
 pub use imported_hash::is_usable_hash;
 pub use jwt::{is_jwt, usable_keys, verify as verify_jwt};
 pub use login::{Authenticator, AuthenticatorSettings, Cluster, Login, LoginError};

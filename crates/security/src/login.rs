@@ -6,9 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use banyan_api::security::CheckedJwt;
 use banyan_core::command::Rehash;
-use banyan_core::security::{
-    Credential, Directory, EVERYONE, Mode, Token, USER_NAME_BYTES_MAX, is_imported_hash, is_name,
-};
+use banyan_core::security::{Credential, Directory, EVERYONE, Mode, Token, USER_NAME_BYTES_MAX, is_imported_hash};
 use banyan_runtime::log_limit::LogLimit;
 use banyan_runtime::net::tls::certificate::ClientCertificate;
 use banyan_runtime::net::tls::validity::Validity;
@@ -21,13 +19,14 @@ use tokio::time::Instant;
 use crate::access::{Access, Principal};
 use crate::attempts::Attempts;
 use crate::client_validities::ClientValidities;
+use crate::diagnosis::{Diagnosis, claimed_user};
 use crate::jwt::{Cause, Verdict};
 use crate::keyed_semaphore::KeyedSemaphore;
 use crate::password::{Passwords, Presented};
 use crate::proof::{Means, Proved};
 use crate::rehash::RehashQueue;
 use crate::uses::Uses;
-use crate::{Credentials, PasswordCacheCursor, Refusal, Rules, TokenText, authorities, is_jwt};
+use crate::{Credentials, PasswordCacheCursor, Refusal, Rules, TokenText, authorities};
 
 /// A client that connects, or sends a request.
 #[derive(Debug, Clone)]
@@ -217,20 +216,22 @@ impl Authenticator {
         {
             self.unknown_keys.fetch_add(1, Ordering::Relaxed);
         }
-        // Only what can be a name: others may be secrets in the wrong place.
-        let is_plain = |user: &&String| {
-            directory.user(user).is_some() || is_name(user) && !TokenText::is_meant(user) && !is_jwt(user)
-        };
         self.rules.refuse(Refusal {
             address: login.address.to_string(),
             client: login.client_id.clone(),
-            user: login.credentials.user.as_ref().filter(is_plain).cloned(),
+            user: claimed_user(login, directory),
             action: "connect".to_owned(),
             topic: None,
             reason: verdict
                 .and_then(|verdict| verdict.refusal())
                 .unwrap_or_else(|| error.to_string()),
         });
+    }
+
+    /// Explains to operators why `login` was refused with `error`.
+    #[must_use]
+    pub fn diagnose(&self, login: &Login, error: LoginError) -> Diagnosis {
+        Diagnosis::of(login, error, &self.rules.directory(), self.rules.log_time_us())
     }
 
     /// Number of logins with wrong credentials since the start.

@@ -99,7 +99,7 @@ impl Enforcer {
             for outbox in stale.drain(..now) {
                 if mode == Mode::Observe && outbox.access().has_invalid_credentials() {
                     unproven_left -= 1.0;
-                    outbox.close(ReasonCode::AdministrativeAction);
+                    outbox.close_unproven();
                 }
             }
             let count_max = match is_changed || changed_at.elapsed() < AFTER_CHANGE {
@@ -112,7 +112,7 @@ impl Enforcer {
                     Permissions::Ended(Ended::Expired) => outbox.close(ReasonCode::MaximumConnectTime),
                     Permissions::Ended(Ended::Unproven) if unproven_left >= 1.0 => {
                         unproven_left -= 1.0;
-                        outbox.close(ReasonCode::AdministrativeAction);
+                        outbox.close_unproven();
                     }
                     _ if is_changed => outbox.wake(),
                     _ => {}

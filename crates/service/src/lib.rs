@@ -14,6 +14,8 @@
 //! | [`record`] | records as the items of all these |
 //! | [`documents`], [`jobs`] | revising the documents that clients read; the choice of a node for each job |
 //! | [`clients`], [`sessions`] | MQTT clients; the messages that wait for sessions and groups |
+//! | [`connections`], [`disconnects`], [`selector`] | open and ended connections at all members; the clients that an operator selects |
+//! | `survey` | one request to several members |
 //! | [`logins`], `enforcer` | refusals and password checks of all members; changed rules for open connections |
 //! | [`issuer_keys`] | fetching the keys of identity providers |
 //! | [`readiness`], [`status`], [`history`] | the condition of this node and its cluster, now and in the last minutes |
@@ -27,7 +29,9 @@
 pub mod changes;
 pub mod clients;
 pub mod components;
+pub mod connections;
 pub mod deletes;
+pub mod disconnects;
 pub mod documents;
 pub mod drain;
 pub mod drainer;
@@ -51,8 +55,10 @@ pub mod peer_requests;
 pub mod reader;
 pub mod readiness;
 pub mod record;
+pub mod selector;
 pub mod sessions;
 pub mod status;
+mod survey;
 pub mod sys_topics;
 #[cfg(test)]
 mod testing;
@@ -76,6 +82,8 @@ use banyan_views::{ViewParts, Views};
 
 use self::clients::Clients;
 pub use self::clients::Connecting;
+use self::connections::Connections;
+use self::disconnects::{Disconnects, Recorder};
 use self::documents::Documents;
 use self::drain::Drain;
 use self::drainer::Drainer;
@@ -118,6 +126,8 @@ pub struct ServiceSettings {
     pub data_dir: PathBuf,
     /// Counts client connections.
     pub connections: ConnectionGauges,
+    /// Records the ends of MQTT connections.
+    pub disconnects: Arc<Recorder>,
     /// Which requests are served until this node has copied the state for the first time.
     pub while_copying: WhileCopying,
     /// How clients are let in.
@@ -168,6 +178,10 @@ parts! {
     scheduler: Arc<Scheduler>,
     /// MQTT clients.
     clients: Clients,
+    /// The open MQTT connections at all members.
+    connections: Connections,
+    /// The MQTT connections that have ended.
+    disconnects: Disconnects,
     /// Requests that examine all sessions or groups.
     inspector: Inspector,
     /// Checks credentials.
@@ -232,6 +246,8 @@ impl Service {
             documents: Arc::new(Documents::new(layers)),
             scheduler: Arc::new(Scheduler::new(layers, &drain)),
             clients: Clients::new(layers, &views, settings.write_timeout),
+            connections: Connections::new(layers),
+            disconnects: Disconnects::new(layers, &settings.disconnects),
             inspector: Inspector::new(),
             logins: Arc::new(Logins::new(layers, &authenticator)),
             history: Arc::new(History::new(layers, &status)),
@@ -269,6 +285,7 @@ impl Service {
         tasks.spawn("password cache", Arc::clone(&parts.logins).follow_password_checks());
         tasks.spawn("imported hashes", Arc::clone(&parts.logins).replace_imported_hashes());
         tasks.spawn("ended groups", Arc::clone(&parts.events).remove_ended_groups());
+        tasks.spawn("log of disconnects", Arc::clone(&settings.disconnects).keep_logging());
         tasks.spawn("load history", Arc::clone(&parts.history).keep_recording());
         tasks.spawn("documents", Arc::clone(&parts.documents).wake_readers());
         tasks.spawn("job placement", Arc::clone(&parts.scheduler).spread());

@@ -14,9 +14,9 @@ use bytes::Bytes;
 use tokio::time::MissedTickBehavior;
 
 use crate::layers::Layers;
+use crate::survey::survey;
 use crate::writer::Writer;
 
-const REFUSALS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval and time limit of the requests for password checks.
 const PASSWORDS_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -56,29 +56,15 @@ impl Logins {
 
     /// The refusals of all members in the last hour, and the members that do not answer.
     pub async fn refusals(&self) -> (BTreeMap<Refusal, Occurrence>, Vec<u64>) {
-        let members = self.replica.members();
-        let ask = |node_id| async move { (node_id, self.refusals_of(node_id).await) };
-        let answers = futures_util::future::join_all(members.iter().map(|member| ask(member.node_id))).await;
-        let (mut all, mut silent) = (BTreeMap::new(), Vec::new());
-        for (node_id, refusals) in answers {
-            let Some(refusals) = refusals else {
-                silent.push(node_id);
-                continue;
-            };
-            for (refusal, occurrence) in refusals {
-                let sum: &mut Occurrence = all.entry(refusal).or_default();
-                sum.count += occurrence.count;
-                sum.last = sum.last.max(occurrence.last);
-            }
+        let here = || std::future::ready(self.authenticator.rules().refusals().recent());
+        let survey = survey(&self.replica, &self.peers, || REFUSALS, &(), |_| true, here).await;
+        let mut all = BTreeMap::new();
+        for (refusal, occurrence) in survey.answers.into_iter().flatten() {
+            let sum: &mut Occurrence = all.entry(refusal).or_default();
+            sum.count += occurrence.count;
+            sum.last = sum.last.max(occurrence.last);
         }
-        (all, silent)
-    }
-
-    async fn refusals_of(&self, node_id: u64) -> Option<Refusals> {
-        if node_id == self.replica.node_id() {
-            return Some(self.authenticator.rules().refusals().recent());
-        }
-        REFUSALS.send(&self.peers, node_id, &(), REFUSALS_TIMEOUT).await.ok()
+        (all, survey.silent)
     }
 
     /// Replaces the imported hashes of the users who log in at this node; never returns.

@@ -48,6 +48,7 @@ impl Service {
         self.gather_histories(families);
         self.gather_sessions(families);
         self.gather_mqtt(families);
+        self.disconnects().recorder().gather(families);
         self.expiry().gather(families);
         self.views().gather(families);
         self.scheduler().gather(families);

@@ -1,7 +1,7 @@
 //! Search for a text, ignoring case.
 
 /// A text to search for. The empty one is found everywhere.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Needle(String);
 
 impl Needle {

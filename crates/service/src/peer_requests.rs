@@ -9,7 +9,9 @@ use banyan_peer::{Response, kinds};
 use bytes::Bytes;
 
 use crate::Service;
+use crate::connections::CONNECTIONS;
 use crate::deletes::STORAGE_BEHIND;
+use crate::disconnects::DISCONNECTS;
 use crate::drainer::DRAIN;
 use crate::issuer_keys::ISSUER_KEYS;
 use crate::lists::PAGE;
@@ -60,6 +62,16 @@ impl ServiceRequests {
             kinds::REFUSALS => self.ask(|service| {
                 REFUSALS.answer(body, async move |()| {
                     Ok(service.authenticator().rules().refusals().recent())
+                })
+            }),
+            kinds::DISCONNECTS => self.ask(|service| {
+                DISCONNECTS.answer(body, async move |search| {
+                    Ok(service.disconnects().recorder().find(&search))
+                })
+            }),
+            kinds::CONNECTIONS => self.ask(|service| {
+                CONNECTIONS.answer(body, async move |search| {
+                    Ok(service.connections().find_here(search).await)
                 })
             }),
             kinds::PASSWORD_CHECKS => self.ask(|service| {

@@ -248,5 +248,6 @@ fn disconnect(choices: &mut Choices<'_>) -> Disconnect {
     Disconnect {
         expiry_s: (form & 2 != 0).then(|| EXPIRIES_S[usize::from(form >> 6)]),
         publishes_will: form & 1 != 0,
+        cause: None,
     }
 }

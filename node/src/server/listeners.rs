@@ -3,9 +3,10 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use banyan_core::cause::Cause;
 use banyan_runtime::files::pem;
 use banyan_runtime::net::counted::CountedListener;
-use banyan_runtime::net::entrance::{Entrance, PickConfig};
+use banyan_runtime::net::entrance::{Entrance, PickConfig, ReportFailure, Step};
 use banyan_runtime::net::open_files::ClientFiles;
 use banyan_runtime::net::throttle::Throttle;
 use banyan_runtime::net::tls::TlsError;
@@ -19,6 +20,7 @@ use banyan_runtime::net::{Listener, Net};
 use banyan_runtime::simulation;
 use banyan_runtime::tasks::Tasks;
 use banyan_service::components::Components;
+use banyan_service::disconnects::Recorder;
 use banyan_service::metrics::ConnectionGauges;
 use banyan_settings::{Address, ClientListener, Settings};
 use tokio::sync::watch;
@@ -46,6 +48,8 @@ pub(super) struct ClientListeners {
     pub(super) https: Vec<Box<dyn Listener>>,
     /// Counts incoming connections.
     pub(super) connections: ConnectionGauges,
+    /// Records the ends of MQTT connections.
+    pub(super) disconnects: Arc<Recorder>,
 }
 
 impl Listeners {
@@ -60,10 +64,14 @@ impl Listeners {
         let peer_net = certificates.secured(&components.net);
         let peer = listen(&*peer_net, "peers", &settings.peer).await?;
         let connections = ConnectionGauges::default();
+        let disconnects = Arc::new(Recorder::new(settings.node_id, Arc::clone(&components.clock)));
         let opening = |kind: ClientListener| {
+            let is_http = matches!(kind, ClientListener::Http | ClientListener::Https);
             let entrance = Entrance {
                 proxy_protocol: settings.proxy_protocol.contains(&kind),
                 tls: certificates.of(kind),
+                // Also for HTTP, which may be a client of MQTT over WebSocket.
+                report: Some(report_to(Arc::clone(&disconnects))),
             };
             let (service, addresses, open) = match kind {
                 ClientListener::Mqtt => ("MQTT", &settings.mqtt, &connections.mqtt),
@@ -71,7 +79,7 @@ impl Listeners {
                 ClientListener::Http => ("HTTP", &settings.http, &connections.http),
                 ClientListener::Https => ("HTTPS", &settings.https, &connections.https),
             };
-            let (guards, is_http) = (&guards, matches!(kind, ClientListener::Http | ClientListener::Https));
+            let guards = &guards;
             listen_all(&*components.net, service, addresses, move |listener| {
                 // Beneath the entrance, so that unfinished handshakes count too.
                 let listener = match guards {
@@ -87,6 +95,7 @@ impl Listeners {
             http: opening(ClientListener::Http).await?,
             https: opening(ClientListener::Https).await?,
             connections: connections.clone(),
+            disconnects: Arc::clone(&disconnects),
         };
         Ok(Self {
             peer,
@@ -231,6 +240,16 @@ pub fn due_certificates(settings: &Settings, now_us: u64) -> Vec<String> {
 pub(super) fn sync_validities(sync_ca: Option<&str>) -> Vec<Validity> {
     let file = sync_ca.and_then(|path| pem::read(path.as_ref()).ok());
     file.map_or_else(Vec::new, |file| Validity::of_file(SYNC_CA, &file))
+}
+
+fn report_to(disconnects: Arc<Recorder>) -> ReportFailure {
+    Arc::new(move |peer, step, detail| {
+        let cause = match step {
+            Step::ProxyHeader => Cause::Refused,
+            Step::ClientHello | Step::Handshake => Cause::Tls,
+        };
+        disconnects.record_attempt(peer, cause, detail);
+    })
 }
 
 async fn listen(net: &dyn Net, service: &'static str, address: &Address) -> Result<Box<dyn Listener>, RunError> {

@@ -1,6 +1,7 @@
 //! The settings of each part of a node, derived from the settings of the node.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_alarms::AlarmSettings;
@@ -38,6 +39,7 @@ pub(super) fn service_settings(
         identity: identity(settings, &listeners.addresses()),
         data_dir: settings.data_dir.clone(),
         connections: listeners.connections.clone(),
+        disconnects: Arc::clone(&listeners.disconnects),
         control_names: settings.control_names,
         while_copying: match settings.entry {
             Entry::Bootstrap(_) => WhileCopying::All,

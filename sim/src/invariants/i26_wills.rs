@@ -98,6 +98,7 @@ mod tests {
         let leave = Disconnect {
             expiry_s: None,
             publishes_will,
+            cause: None,
         };
         Command::of(2, leave)
     }

@@ -274,6 +274,7 @@ fn random_command(log: &mut LogBuilder, rng: &mut StdRng) -> Command {
             Disconnect {
                 expiry_s: rng.random_bool(0.5).then(|| rng.random_range(0..3)),
                 publishes_will: rng.random_bool(0.5),
+                cause: None,
             },
         ),
         5 => Command::of(

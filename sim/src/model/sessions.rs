@@ -262,6 +262,7 @@ impl Replay {
             Operation::Disconnect(Disconnect {
                 expiry_s,
                 publishes_will,
+                ..
             }) => {
                 if session.expiry_s > 0 {
                     session.expiry_s = expiry_s.unwrap_or(session.expiry_s);

@@ -1,14 +1,19 @@
 //! `banyanctl session`: shows and ends MQTT sessions.
 
+mod ends;
+mod kick;
+mod selection;
+
 use banyan_api::backlog::Backlogs;
-use banyan_api::session::{self, Kicked, Sessions};
+use banyan_api::session::{self, Sessions};
 use clap::Subcommand;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use ureq::http::Method;
 
+use self::selection::Selection;
 use crate::client::{Call, Client};
+use crate::complain;
 use crate::error::CliError;
-use crate::output::{Output, bytes_text, or_dash, printable};
+use crate::output::{Output, bytes_text, counted, or_dash, printable};
 
 /// Number of sessions per request.
 const PAGE: usize = 1_000;
@@ -16,42 +21,44 @@ const PAGE: usize = 1_000;
 /// Subcommands of `session`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Session {
-    /// List sessions by client identifier, with their nodes and waiting messages
+    /// List sessions, with their nodes, waiting messages, users and addresses
     List {
+        #[command(flatten)]
+        selection: Selection,
+        /// Print the first 1,000 by their waiting messages, or by the rate at which they publish
+        #[arg(long, value_parser = ["lag", "rate"])]
+        order: Option<String>,
         /// Print at most this many sessions
         #[arg(long, value_name = "COUNT")]
         limit: Option<usize>,
     },
-    /// Show one session with its subscriptions
+    /// Show one session with its traffic and subscriptions, and the causes of its last disconnects
     Show {
         /// The client identifier
         client_id: String,
     },
+    /// List the connections that have ended, and failed attempts to connect, with their causes
+    Ends(ends::Ends),
     /// List the topic filters with the most stored messages; when storage is full, the first loses its oldest
     Backlog {
         /// Print at most this many filters [default: 20]
         #[arg(long, value_name = "COUNT")]
         limit: Option<usize>,
     },
-    /// End a session and close its connection
-    Kick {
-        /// The client identifier
-        client_id: String,
-    },
+    /// End a session and close its connection, or do so for a selection of sessions
+    Kick(kick::Kick),
 }
 
 impl Session {
     /// Executes the command.
     pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
         match self {
-            Self::List { limit } => print_list(&fetch_all(client, *limit)?, output),
-            Self::Show { client_id } => {
-                let session = client.fetch(&Call {
-                    path: &path(client_id),
-                    ..Call::default()
-                })?;
-                print_one(&session, output)
-            }
+            Self::List {
+                selection,
+                order,
+                limit,
+            } => print_list(&fetch_all(client, selection, order.as_deref(), *limit)?, output),
+            Self::Show { client_id } => show(client, client_id, output),
             Self::Backlog { limit } => {
                 let backlogs = client.fetch(&Call {
                     path: "/v1/backlogs",
@@ -60,17 +67,8 @@ impl Session {
                 })?;
                 print_backlogs(&backlogs, output)
             }
-            Self::Kick { client_id } => {
-                let kicked: Kicked = client.fetch(&Call {
-                    method: Method::DELETE,
-                    path: &path(client_id),
-                    ..Call::default()
-                })?;
-                if output.is_json() {
-                    return output.json(&kicked);
-                }
-                output.line("session ended")
-            }
+            Self::Ends(ends) => ends.run(client, output),
+            Self::Kick(kick) => kick.run(client, output),
         }
     }
 }
@@ -79,21 +77,65 @@ fn path(client_id: &str) -> String {
     format!("/v1/sessions/{}", utf8_percent_encode(client_id, NON_ALPHANUMERIC))
 }
 
+/// The ends are printed also if there is no session: a clean one has ended with its connection.
+fn show(client: &Client, client_id: &str, output: &mut Output<'_>) -> Result<(), CliError> {
+    let session = client.fetch(&Call::get(&path(client_id)));
+    if let Ok(session) = &session {
+        print_one(session, output)?;
+    }
+    if !output.is_json() && matches!(session, Ok(_) | Err(CliError::NotFound(_))) {
+        match ends::fetch(client, vec![("client_id", Some(client_id.to_owned()))]) {
+            Ok(ends) if ends.items.is_empty() => warn_of_silence(&ends.silent),
+            Ok(ends) => {
+                if session.is_ok() {
+                    output.line("")?;
+                }
+                ends::print(&ends, output)?;
+            }
+            // Nodes before 0.4 have none.
+            Err(error) => complain(&format_args!("warning: cannot read its disconnects: {error}")),
+        }
+    }
+    session.map(drop)
+}
+
+fn warn_of_silence(nodes: &[u64]) {
+    for node in nodes {
+        complain(&format_args!(
+            "warning: node {node} has not answered; the details of its clients are missing"
+        ));
+    }
+}
+
 /// Fetches all pages.
-fn fetch_all(client: &Client, limit: Option<usize>) -> Result<Sessions, CliError> {
+fn fetch_all(
+    client: &Client,
+    selection: &Selection,
+    order: Option<&str>,
+    limit: Option<usize>,
+) -> Result<Sessions, CliError> {
     let mut all = Sessions::default();
     loop {
         let wanted = limit.map_or(PAGE, |limit| limit.saturating_sub(all.items.len()).min(PAGE));
         if wanted == 0 {
             return Ok(all);
         }
+        let mut query = selection.parameters();
+        query.extend([
+            ("order", order.map(str::to_owned)),
+            ("limit", Some(wanted.to_string())),
+            ("cursor", all.next.take()),
+        ]);
         let page: Sessions = client.fetch(&Call {
             path: "/v1/sessions",
-            query: vec![("limit", Some(wanted.to_string())), ("cursor", all.next.take())],
+            query,
             ..Call::default()
         })?;
         all.revision = page.revision;
         all.items.extend(page.items);
+        all.silent.extend(page.silent);
+        all.silent.sort_unstable();
+        all.silent.dedup();
         all.next = page.next;
         if all.next.is_none() {
             return Ok(all);
@@ -113,7 +155,11 @@ fn print_list(sessions: &Sessions, output: &mut Output<'_>) -> Result<(), CliErr
         "SECONDS",
         "IN FLIGHT",
         "EXPIRY",
+        "USER",
+        "ADDRESS",
+        "MESSAGES/S",
     ];
+    warn_of_silence(&sessions.silent);
     output.table(header, sessions.items.iter().map(row).collect())
 }
 
@@ -132,7 +178,8 @@ fn print_backlogs(backlogs: &Backlogs, output: &mut Output<'_>) -> Result<(), Cl
     output.table(["FILTER", "MESSAGES", "SIZE"], rows.collect())
 }
 
-fn row(session: &session::Session) -> [String; 7] {
+fn row(session: &session::Session) -> [String; 10] {
+    let connection = session.connection.as_ref();
     [
         session.client_id.clone(),
         or_dash(session.node),
@@ -141,6 +188,9 @@ fn row(session: &session::Session) -> [String; 7] {
         session.lag_s.to_string(),
         session.in_flight.to_string(),
         expiry(session),
+        or_dash(session.user.as_deref()),
+        or_dash(connection.map(|connection| &connection.address)),
+        or_dash(connection.map(|connection| connection.rate)),
     ]
 }
 
@@ -165,6 +215,14 @@ fn print_one(session: &session::Session, output: &mut Output<'_>) -> Result<(), 
         Some(node) => format!("{client_id}  connected to node {node} since {since}"),
         None => format!("{client_id}  not connected since {since}"),
     })?;
+    if let Some(user) = &session.user {
+        output.line(&format!("user {}", printable(user)))?;
+    }
+    match &session.connection {
+        Some(connection) => print_connection(connection, output)?,
+        None if session.connected => output.line("its node has sent no details")?,
+        None => {}
+    }
     output.line(&format!(
         "waiting {} messages, the oldest for {} s  in flight {}  expiry {}  will {}",
         waiting(session),
@@ -194,6 +252,26 @@ fn print_one(session: &session::Session, output: &mut Output<'_>) -> Result<(), 
         ]
     });
     output.table(header, rows.collect())
+}
+
+fn print_connection(connection: &session::Connection, output: &mut Output<'_>) -> Result<(), CliError> {
+    let keep_alive = match connection.keep_alive_s {
+        0 => "none".to_owned(),
+        seconds => format!("{seconds} s"),
+    };
+    output.line(&format!(
+        "from {}  MQTT {}  keep alive {keep_alive}",
+        connection.address, connection.protocol
+    ))?;
+    output.line(&format!(
+        "published {} ({}, now {} a second)  delivered {} ({})  refusals {}",
+        counted(connection.messages_received, "message"),
+        bytes_text(connection.bytes_received),
+        connection.rate,
+        counted(connection.messages_sent, "message"),
+        bytes_text(connection.bytes_sent),
+        connection.refusals,
+    ))
 }
 
 #[cfg(test)]
@@ -231,17 +309,17 @@ mod tests {
         let sessions = Sessions {
             revision: 7,
             items: vec![session(), connected],
-            next: None,
+            ..Sessions::default()
         };
         let text = printed(Format::Table, |output| print_list(&sessions, output));
         let lines: Vec<_> = text.lines().collect();
         assert_eq!(
             lines[1],
-            "sensor-7  -     1              ≥ 12     3        2          60 s"
+            "sensor-7  -     1              ≥ 12     3        2          60 s    -     -        -"
         );
         assert_eq!(
             lines[2],
-            "b         2     1              0        3        2          never"
+            "b         2     1              0        3        2          never   -     -        -"
         );
         let json = printed(Format::Json, |output| print_list(&sessions, output));
         assert_eq!(serde_json::from_str::<Sessions>(&json).unwrap(), sessions);

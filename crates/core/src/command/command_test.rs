@@ -401,10 +401,12 @@ fn session_operations() -> Vec<Operation> {
         Operation::Disconnect(Disconnect {
             expiry_s: None,
             publishes_will: true,
+            cause: None,
         }),
         Operation::Disconnect(Disconnect {
             expiry_s: Some(u32::MAX),
             publishes_will: false,
+            cause: Some(crate::cause::Cause::KeepAlive),
         }),
         Operation::Subscribe(Subscribe {
             subscriptions: vec![

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::Will;
+use crate::cause::Cause;
 use crate::security::Credential;
 use crate::wire::{DecodeError, FieldReader, put_field};
 
@@ -79,6 +80,7 @@ impl Connect {
 
 const PUBLISHES_WILL: u8 = 0b01;
 const EXPIRY: u8 = 0b10;
+const CAUSE: u8 = 0b100;
 
 /// The sender's connection has ended, with or without DISCONNECT.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -88,25 +90,32 @@ pub struct Disconnect {
     pub expiry_s: Option<u32>,
     /// Whether the will is published: always, except after a DISCONNECT with reason 0x00 [MQTT-3.14.4-3].
     pub publishes_will: bool,
+    /// The cause, for presence; `None` if it is unknown.
+    pub cause: Option<Cause>,
 }
 
 impl Disconnect {
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         let will = if self.publishes_will { PUBLISHES_WILL } else { 0 };
         let expiry = if self.expiry_s.is_some() { EXPIRY } else { 0 };
-        out.push(will | expiry);
+        let cause = if self.cause.is_some() { CAUSE } else { 0 };
+        out.push(will | expiry | cause);
         if let Some(expiry_s) = self.expiry_s {
             out.extend_from_slice(&expiry_s.to_be_bytes());
         }
+        out.extend(self.cause.map(|cause| cause as u8));
     }
 
     pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        let flags = reader.flags(PUBLISHES_WILL | EXPIRY)?;
+        let flags = reader.flags(PUBLISHES_WILL | EXPIRY | CAUSE)?;
         let expiry_s = if flags & EXPIRY != 0 { Some(reader.u32()?) } else { None };
+        let number = if flags & CAUSE != 0 { Some(reader.u8()?) } else { None };
+        let cause = number.map(|number| Cause::of_number(number).ok_or(DecodeError::Kind(number)));
         reader.finish()?;
         Ok(Self {
             expiry_s,
             publishes_will: flags & PUBLISHES_WILL != 0,
+            cause: cause.transpose()?,
         })
     }
 }

@@ -7,7 +7,7 @@ use super::{
     Unsubscribe,
 };
 use crate::feature::{
-    BOUNDS_WORK, DELAYS_WILLS, DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_GROUP_WINDOWS, HAS_HISTORY,
+    BOUNDS_WORK, DELAYS_WILLS, DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_CAUSES, HAS_GROUP_WINDOWS, HAS_HISTORY,
     HAS_NEVER_EXPIRES, HAS_SECURITY, HAS_TRANSACTIONS, HAS_VIEWS, STORES_GAPS,
 };
 use crate::wire::{DecodeError, FieldReader};
@@ -122,6 +122,7 @@ impl Operation {
             Self::DeleteFilter(delete) if delete.unchanged_since.is_some() => HAS_TRANSACTIONS,
             Self::Progress(progress) if progress.window.is_some() => HAS_GROUP_WINDOWS,
             Self::Progress(progress) if progress.gap.or(progress.noticed).is_some() => STORES_GAPS,
+            Self::Disconnect(disconnect) if disconnect.cause.is_some() => HAS_CAUSES,
             Self::DeleteFilter(_)
             | Self::Disconnect(_)
             | Self::Subscribe(_)
@@ -167,8 +168,8 @@ impl Operation {
                 progress.noticed.take_if(|_| level < STORES_GAPS);
             }
             Self::DeleteFilter(delete) => drop(delete.found.take_if(|_| level < BOUNDS_WORK)),
-            Self::Disconnect(_)
-            | Self::Subscribe(_)
+            Self::Disconnect(disconnect) => drop(disconnect.cause.take_if(|_| level < HAS_CAUSES)),
+            Self::Subscribe(_)
             | Self::Unsubscribe(_)
             | Self::Release(_)
             | Self::CaughtUp(_)

@@ -6,10 +6,11 @@
 //! is known.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use banyan_broker::{Broker, Delivery, Message, Outbox};
+use banyan_core::cause::Cause;
 use banyan_core::command::{Command, Disconnect, Operation, Sender};
 use banyan_core::state::{Assigned, CloseReason, Closed, StateSnapshot};
 use banyan_mqtt::reason::ReasonCode;
@@ -24,14 +25,18 @@ const UNDER_WAY_MAX: usize = 2_048;
 /// Delay before a disconnect with unknown outcome is proposed again.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// For a connection that ended without a DISCONNECT.
+/// For a connection that the node could not serve.
 pub const LOST: Disconnect = Disconnect {
     expiry_s: None,
     publishes_will: true,
+    cause: Some(Cause::Unavailable),
 };
 
 /// Returns a snapshot of the state that this node has applied.
 pub type TakeSnapshot = Arc<dyn Fn() -> StateSnapshot + Send + Sync>;
+
+/// Receives a connection that an entry has ended because its node is lost.
+pub type ReportLost = Box<dyn Fn(&Closed) + Send + Sync>;
 
 /// The connections of this node; cheap to clone.
 #[derive(Clone)]
@@ -44,6 +49,7 @@ struct Inner {
     arrived: Notify,
     /// Number of ended connections that are not yet recorded in the state.
     owed: watch::Sender<usize>,
+    report_lost: OnceLock<ReportLost>,
 }
 
 /// Connections that ended here, including those that may never have been registered.
@@ -106,6 +112,7 @@ impl Registry {
             departures: Mutex::default(),
             arrived: Notify::new(),
             owed: watch::Sender::new(0),
+            report_lost: OnceLock::new(),
         }))
     }
 
@@ -160,12 +167,19 @@ impl Registry {
         *self.0.owed.borrow() == 0
     }
 
+    /// From now on passes the connections of lost nodes to `report`, unless they are open here. Only the first call has an effect.
+    pub fn report_lost(&self, report: ReportLost) {
+        let _ = self.0.report_lost.set(report);
+    }
+
     /// Closes the connection that an entry has ended.
     pub fn on_closed(&self, closed: &Closed) {
         if closed.node_id == self.0.node_id
             && let Some(outbox) = self.0.broker.connection(closed.fence)
         {
             outbox.close(code_of(closed.reason));
+        } else if let (CloseReason::NodeLost, Some(report)) = (closed.reason, self.0.report_lost.get()) {
+            report(closed);
         }
     }
 

@@ -18,6 +18,7 @@ mod reader;
 mod subscription;
 mod topics;
 
+use banyan_broker::DeliveryOptions;
 use banyan_core::command::ReplayFrom;
 use banyan_core::state::Session;
 use banyan_core::topic::{SubscriptionFilter, TopicFilter};
@@ -71,10 +72,13 @@ impl Driver {
         let mut view = ViewSubscription::start(&self.context, &self.outbox, topics, new.subscription, start);
         view.in_flight = former.map(|former| former.in_flight).unwrap_or_default();
         self.views.push_back(view);
+        let shown = DeliveryOptions::of_plain(new).map(|(filter, options)| (filter.clone(), options));
+        self.outbox.activity().views.extend(shown);
     }
 
     pub(crate) fn unsubscribe_view(&mut self, filter: &TopicFilter) -> Option<ViewSubscription> {
         let at = self.views.iter().position(|view| view.topics.filter == *filter)?;
+        self.outbox.activity().views.retain(|(shown, _)| shown != filter);
         self.views.remove(at)
     }
 

@@ -8,7 +8,29 @@ use crate::codec::encoded_len;
 use crate::packet::{ConnAck, Disconnect, Packet, ProtocolVersion};
 use crate::reason::ReasonCode;
 
+/// The reason for which a connection was closed, also if the client got no packet with it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Ending {
+    /// The code that a client of 5.0 would get; [`ReasonCode::Success`] if the client has sent DISCONNECT.
+    pub reason: ReasonCode,
+    /// The reason string that it would get; may be empty.
+    pub detail: String,
+}
+
 impl Connection {
+    /// The reason for which the connection was closed. Returned once.
+    pub fn take_ending(&mut self) -> Option<Box<Ending>> {
+        self.ending.take()
+    }
+
+    /// Records the reason for the end that follows, unless there is one already.
+    pub(super) fn note_ending(&mut self, reason: ReasonCode, detail: &str) {
+        if self.ending.is_none() && !self.is_closed() {
+            let detail = detail.to_owned();
+            self.ending = Some(Box::new(Ending { reason, detail }));
+        }
+    }
+
     /// The reason code; for 3.1.1, whose packets have no reason code here, success.
     pub(super) fn for_version_5(&self, reason: ReasonCode) -> ReasonCode {
         match self.client.version {
@@ -33,7 +55,8 @@ impl Connection {
         if bytes_max < u32::MAX as usize && encoded_len(&packet, self.client.version) > bytes_max {
             leave_out_explanation(&mut packet);
             if encoded_len(&packet, self.client.version) > bytes_max {
-                return self.close(out);
+                let detail = "an answer exceeds the maximum packet size of the client";
+                return self.close(ReasonCode::PacketTooLarge, detail, out);
             }
         }
         self.counters.packets_sent += 1;
@@ -54,9 +77,10 @@ impl Connection {
 
     /// As [`disconnect`](Self::disconnect), with a Server Reference if the reason code allows one (§4.11).
     pub(super) fn disconnect_to(&mut self, hand_over: HandOver, out: &mut Vec<Effect>) {
+        let server_reference = self.server_reference(&hand_over);
+        let HandOver { reason, detail, .. } = hand_over;
+        self.note_ending(reason, &detail);
         if self.is_connected() && self.client.version == ProtocolVersion::V5 {
-            let server_reference = self.server_reference(&hand_over);
-            let HandOver { reason, detail, .. } = hand_over;
             let disconnect = Disconnect {
                 reason,
                 reason_string: Some(detail).filter(|detail| !detail.is_empty()),
@@ -65,7 +89,7 @@ impl Connection {
             };
             self.send(Packet::Disconnect(disconnect), out);
         }
-        self.close(out);
+        self.close(reason, "", out);
     }
 
     /// Server Reference of a packet that redirects the client (§3.2.2.3.16, §3.14.2.2.5).
@@ -78,6 +102,7 @@ impl Connection {
 
     /// Sends CONNACK with this code and text, and closes [MQTT-3.2.2-7].
     pub(super) fn refuse_connect(&mut self, reason: ReasonCode, reason_string: &str, out: &mut Vec<Effect>) {
+        self.note_ending(reason, reason_string);
         let is_5 = self.client.version == ProtocolVersion::V5;
         let connack = ConnAck {
             reason,
@@ -85,15 +110,17 @@ impl Connection {
             ..ConnAck::default()
         };
         self.send(Packet::ConnAck(Box::new(connack)), out);
-        self.close(out);
+        self.close(reason, reason_string, out);
     }
 
     /// Ends the connection without a DISCONNECT from the client: the will is published [MQTT-3.1.2-8].
-    pub(super) fn close(&mut self, out: &mut Vec<Effect>) {
+    pub(super) fn close(&mut self, reason: ReasonCode, detail: &str, out: &mut Vec<Effect>) {
+        self.note_ending(reason, detail);
         self.end(
             command::Disconnect {
                 expiry_s: None,
                 publishes_will: true,
+                cause: None,
             },
             out,
         );

@@ -172,7 +172,7 @@ impl Connection {
                 self.timers.connected(pending.keep_alive_s, now_ms);
                 self.begin_session(pending.connack, registered, out);
             }
-            RegisterResult::Unavailable => self.close(out),
+            RegisterResult::Unavailable => self.close(ReasonCode::ServerBusy, "", out),
             RegisterResult::Refused(reason, detail) => self.refuse_connect(reason, &detail, out),
         }
     }

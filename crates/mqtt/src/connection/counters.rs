@@ -3,6 +3,10 @@
 /// Events of one connection since its start, or since [`Connection::take_counters`](super::Connection::take_counters).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counters {
+    /// Bytes received.
+    pub bytes_received: u64,
+    /// Bytes sent.
+    pub bytes_sent: u64,
     /// Control packets received, of every kind.
     pub packets_received: u64,
     /// Control packets sent, except messages to the client.
@@ -30,4 +34,12 @@ pub struct Counters {
     pub deliveries_too_large: u64,
     /// Filters refused in SUBACK.
     pub filters_refused: u64,
+}
+
+impl Counters {
+    /// PUBLISH packets refused, with or without an answer to the client.
+    #[must_use]
+    pub const fn refused_publishes(&self) -> u64 {
+        self.publishes_refused + self.qos0_refused + self.qos0_failed
+    }
 }

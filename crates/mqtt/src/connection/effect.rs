@@ -72,7 +72,8 @@ pub enum Effect {
         kind: AckKind,
     },
     /// Flush sent packets, then close the network connection. Always the last effect of a connection. If the session
-    /// was assigned to this connection, the driver ends the connection in the cluster with this command. A connection
+    /// was assigned to this connection, the driver ends the connection in the cluster with this command, and adds
+    /// the cause from [`Connection::take_ending`](super::Connection::take_ending). A connection
     /// whose socket fails has no such effect, and ends without a DISCONNECT: the expiry does not change, and the will
     /// is published.
     Close(Disconnect),

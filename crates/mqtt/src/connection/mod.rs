@@ -77,6 +77,7 @@ use bytes::BytesMut;
 
 use self::acks::AckQueue;
 use self::aliases::{InboundAliases, OutboundAliases};
+pub use self::answer::Ending;
 use self::connect::{ClientTerms, Pending, SessionTerms};
 pub use self::counters::Counters;
 pub use self::deliver::{Annotations, DeliverResult, MessageTemplates, OutgoingMessage};
@@ -137,6 +138,7 @@ pub struct Connection {
     rights: Option<Arc<Rights>>,
     refused_filters: Option<Box<RefusedFilters>>,
     refused_packet: Option<usize>,
+    ending: Option<Box<Ending>>,
     counters: Counters,
 }
 
@@ -166,6 +168,7 @@ impl Connection {
             rights: None,
             refused_filters: None,
             refused_packet: None,
+            ending: None,
             counters: Counters::default(),
             settings,
         }
@@ -181,6 +184,12 @@ impl Connection {
     #[must_use]
     pub fn client_id(&self) -> &bytes::Bytes {
         &self.client.client_id
+    }
+
+    /// The Keep Alive in effect, seconds; 0 before CONNACK, and if there is none.
+    #[must_use]
+    pub fn keep_alive_s(&self) -> u16 {
+        self.timers.keep_alive_s()
     }
 
     /// The largest packet that the client accepts, bytes.
@@ -211,6 +220,12 @@ impl Connection {
     #[must_use]
     pub fn counters(&self) -> &Counters {
         &self.counters
+    }
+
+    /// Counts bytes that the driver has read from the socket, and written to it.
+    pub fn count_bytes(&mut self, received: usize, sent: usize) {
+        self.counters.bytes_received += received as u64;
+        self.counters.bytes_sent += sent as u64;
     }
 
     /// Returns the counters and resets them.
@@ -301,7 +316,8 @@ impl Connection {
         match (&self.phase, packet) {
             (Phase::AwaitConnect, Packet::Connect(connect)) => self.on_connect(&connect, out),
             // DISCONNECT must not be sent before CONNACK [MQTT-3.14.0-1].
-            (Phase::AwaitConnect, _) => self.close(out), // [MQTT-3.1.0-1]
+            // [MQTT-3.1.0-1]
+            (Phase::AwaitConnect, _) => self.close(ReasonCode::ProtocolError, "the first packet is not CONNECT", out),
             (_, packet) => self.dispatch(packet, out),
         }
     }
@@ -351,7 +367,9 @@ impl Connection {
         self.pace.tick(now_ms);
         match self.timers.elapsed(now_ms, self.wants_read()) {
             None => {}
-            Some(Elapsed::Connect) => self.close(out),
+            Some(Elapsed::Connect) => {
+                self.close(ReasonCode::ProtocolError, "no CONNECT within connect_timeout_ms", out);
+            }
             Some(Elapsed::KeepAlive) => {
                 self.disconnect(
                     ReasonCode::KeepAliveTimeout,
@@ -373,7 +391,7 @@ impl Connection {
     /// that refuses them ([`RegisterResult::Unavailable`]).
     pub fn on_shutdown(&mut self, reason: ReasonCode, reason_string: &str, out: &mut Vec<Effect>) {
         match self.phase {
-            Phase::AwaitConnect | Phase::Registering(_) => self.close(out),
+            Phase::AwaitConnect | Phase::Registering(_) => self.close(reason, reason_string, out),
             Phase::Connected => self.disconnect(reason, reason_string, out),
             Phase::Closed => {}
         }
@@ -382,7 +400,7 @@ impl Connection {
     /// Redirects the client to another server (§4.11): as [`on_shutdown`](Self::on_shutdown), with a Server Reference.
     pub fn on_hand_over(&mut self, hand_over: HandOver, out: &mut Vec<Effect>) {
         match self.phase {
-            Phase::AwaitConnect | Phase::Registering(_) => self.close(out),
+            Phase::AwaitConnect | Phase::Registering(_) => self.close(hand_over.reason, &hand_over.detail, out),
             Phase::Connected => self.disconnect_to(hand_over, out),
             Phase::Closed => {}
         }
@@ -399,7 +417,13 @@ impl Connection {
         let end = command::Disconnect {
             expiry_s: disconnect.session_expiry_s.map(|seconds| seconds.min(expiry_max_s)),
             publishes_will: disconnect.reason != ReasonCode::Success, // [MQTT-3.14.4-3]
+            cause: None,
         };
+        let detail = match disconnect.reason {
+            ReasonCode::Success => String::new(),
+            reason => format!("with reason code {:#04X}", reason as u8),
+        };
+        self.note_ending(ReasonCode::Success, &detail);
         self.end(end, out);
     }
 
@@ -416,10 +440,13 @@ impl Connection {
                 if version == ProtocolVersion::V5 || has_return_code {
                     self.refuse_connect(error.reason, error.detail, out);
                 } else {
-                    self.close(out);
+                    self.close(error.reason, error.detail, out);
                 }
             }
-            (Phase::AwaitConnect, None) => self.close(out),
+            (Phase::AwaitConnect, None) => {
+                let detail = format!("no CONNECT of MQTT; check port and TLS: {}", error.detail);
+                self.close(error.reason, &detail, out);
+            }
             _ => self.disconnect(error.reason, error.detail, out),
         }
     }

@@ -67,6 +67,11 @@ impl Timers {
         self.keep_alive_ms = (keep_alive_s > 0).then(|| u64::from(keep_alive_s) * 1_500);
     }
 
+    /// The Keep Alive that [`Self::connected`] was given.
+    pub(super) fn keep_alive_s(&self) -> u16 {
+        self.keep_alive_ms.map_or(0, |ms| (ms / 1_500) as u16)
+    }
+
     /// Pauses the keep alive while the connection does not read; it restarts when reading resumes.
     pub(super) fn stall(&mut self) {
         self.stalled = true;

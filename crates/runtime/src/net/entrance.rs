@@ -11,8 +11,9 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use rustls::ServerConfig;
+use rustls::server::Acceptor;
 use tokio::task::JoinSet;
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::LazyConfigAcceptor;
 
 use super::settled::Settled;
 use super::tls::certificate::ClientCertificate;
@@ -27,6 +28,20 @@ const ENTERING_MAX: usize = 1000;
 /// Returns the TLS configuration for the next connection, since certificates may be replaced.
 pub type PickConfig = Arc<dyn Fn() -> Arc<ServerConfig> + Send + Sync>;
 
+/// Receives a client that has failed, with the step and an explanation.
+pub type ReportFailure = Arc<dyn Fn(&Peer, Step, String) + Send + Sync>;
+
+/// The progress of a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Step {
+    /// The PROXY header is awaited.
+    ProxyHeader,
+    /// The first message of TLS is awaited.
+    ClientHello,
+    /// The rest of the TLS handshake is awaited.
+    Handshake,
+}
+
 /// Requirements of a listener. None by default.
 #[derive(Clone, Default)]
 pub struct Entrance {
@@ -34,6 +49,8 @@ pub struct Entrance {
     pub proxy_protocol: bool,
     /// TLS configuration; `None` for plain TCP.
     pub tls: Option<PickConfig>,
+    /// Takes the place of the log.
+    pub report: Option<ReportFailure>,
 }
 
 impl Entrance {
@@ -52,8 +69,8 @@ impl Entrance {
     }
 
     /// Reads the PROXY header and does the TLS handshake. `client` is the peer's address, and is replaced by the one in
-    /// the PROXY header.
-    async fn pass(&self, mut stream: BoxStream, client: &mut Peer) -> io::Result<BoxStream> {
+    /// the PROXY header. `step` follows the progress.
+    async fn pass(&self, mut stream: BoxStream, client: &mut Peer, step: &mut Step) -> io::Result<BoxStream> {
         if self.proxy_protocol {
             match proxy::read(&mut stream).await {
                 Ok(named) => client.address = named.unwrap_or(client.address),
@@ -64,7 +81,10 @@ impl Entrance {
         match &self.tls {
             None => Ok(stream),
             Some(pick) => {
-                let encrypted = TlsAcceptor::from(pick()).accept(stream).await?;
+                *step = Step::ClientHello;
+                let hello = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
+                *step = Step::Handshake;
+                let encrypted = hello.into_stream(pick()).await?;
                 let certificates = encrypted.get_ref().1.peer_certificates();
                 client.is_exposed = false;
                 client.certificate = certificates.and_then(ClientCertificate::of);
@@ -74,7 +94,7 @@ impl Entrance {
     }
 }
 
-type Entered = (Peer, io::Result<BoxStream>);
+type Entered = (Peer, Step, io::Result<BoxStream>);
 
 struct Guarded {
     listener: Box<dyn Listener>,
@@ -87,18 +107,34 @@ impl Guarded {
     fn begin(&mut self, stream: BoxStream, peer: Peer) {
         let entrance = Arc::clone(&self.entrance);
         self.entering.spawn(async move {
-            let mut client = peer;
-            let passed = tokio::time::timeout(ENTRANCE_TIMEOUT, entrance.pass(stream, &mut client)).await;
-            (client, passed.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())))
+            let (mut client, mut step) = (peer, Step::ProxyHeader);
+            let passed = tokio::time::timeout(ENTRANCE_TIMEOUT, entrance.pass(stream, &mut client, &mut step)).await;
+            (
+                client,
+                step,
+                passed.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())),
+            )
         });
     }
 
-    fn refused(&self, client: &Peer, error: &io::Error) {
-        match error.kind() {
-            // Port checks disconnect like this.
-            io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => {
-                tracing::debug!(%client, %error, "connection ended before it was served");
+    fn refused(&self, client: &Peer, step: Step, error: &io::Error) {
+        use io::ErrorKind::{BrokenPipe, ConnectionReset, TimedOut, UnexpectedEof};
+        let has_left = matches!(error.kind(), UnexpectedEof | ConnectionReset | BrokenPipe);
+        match &self.entrance.report {
+            Some(report) if step == Step::Handshake || !has_left => {
+                let detail = match step {
+                    _ if has_left => {
+                        "the client has ended the handshake; it may not trust the node's certificate".into()
+                    }
+                    Step::ProxyHeader if error.kind() == TimedOut => "no PROXY header in time".into(),
+                    _ if error.kind() == TimedOut => "the handshake was not complete in time".into(),
+                    Step::ClientHello => format!("no usable ClientHello; check that the client uses TLS: {error}"),
+                    Step::ProxyHeader | Step::Handshake => error.to_string(),
+                };
+                report(client, step, detail);
             }
+            // Port checks disconnect like this.
+            _ if has_left => tracing::debug!(%client, %error, "connection ended before it was served"),
             _ => {
                 if let Some(more) = self.log.pass() {
                     tracing::warn!(%client, %error, more, "connection closed before it was served");
@@ -119,8 +155,8 @@ impl Listener for Guarded {
                 tokio::select! {
                     biased;
                     Some(entered) = self.entering.join_next() => match entered {
-                        Ok((client, Ok(stream))) => return Ok((stream, client)),
-                        Ok((client, Err(error))) => self.refused(&client, &error),
+                        Ok((client, _, Ok(stream))) => return Ok((stream, client)),
+                        Ok((client, step, Err(error))) => self.refused(&client, step, &error),
                         Err(error) => tracing::error!(%error, "panic while accepting a connection"),
                     },
                     accepted = self.listener.accept(), if self.entering.len() < ENTERING_MAX => {
@@ -171,7 +207,7 @@ mod tests {
         let (give, given) = mpsc::unbounded_channel();
         let entrance = Entrance {
             proxy_protocol: true,
-            tls: None,
+            ..Entrance::default()
         };
         let mut listener = entrance.guard(Box::new(TestListener(given)));
         let [mut silent, mut quick] = std::array::from_fn(|_| {

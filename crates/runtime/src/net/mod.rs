@@ -47,6 +47,14 @@ pub struct Peer {
     pub is_exposed: bool,
 }
 
+impl Peer {
+    /// Its address; an IPv4 address also if a listener of IPv6 has accepted it.
+    #[must_use]
+    pub fn canonical_address(&self) -> SocketAddr {
+        SocketAddr::new(self.address.ip().to_canonical(), self.address.port())
+    }
+}
+
 impl From<SocketAddr> for Peer {
     fn from(address: SocketAddr) -> Self {
         Self {

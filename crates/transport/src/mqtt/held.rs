@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use banyan_mqtt::connection::effect::Authenticated;
 use banyan_runtime::log_limit::LogLimit;
-use banyan_security::{Access, Login, LoginError};
+use banyan_security::{Access, Diagnosis, Login, LoginError};
 use banyan_service::Service;
 use futures_util::future::BoxFuture;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -32,11 +32,17 @@ pub(super) type Held = BoxFuture<'static, Decided>;
 pub(super) enum Decided {
     /// The client is let in, and its CONNECT may be proposed.
     Admitted(Box<Authenticated>, Arc<Access>, Turn),
-    Refused(LoginError),
+    Refused(LoginError, Box<Diagnosis>),
     /// The node cannot register the client at the moment, for this reason.
     Unavailable(String),
     /// The result of checking a newer token of a connected client.
     Renewed(Admitted),
+}
+
+impl Decided {
+    pub(super) fn refused(service: &Service, login: &Login, error: LoginError) -> Self {
+        Self::Refused(error, Box::new(service.authenticator().diagnose(login, error)))
+    }
 }
 
 /// Whether a client is let in.
@@ -87,7 +93,7 @@ impl HeldConnects {
             let left = HOLD_MAX.saturating_sub(began.elapsed());
             let access = match service.authenticator().admit_later(&login).await {
                 Ok(access) => access,
-                Err(error) => return Decided::Refused(error),
+                Err(error) => return Decided::refused(&service, &login, error),
             };
             match timeout(left, turns.take()).await {
                 Ok(turn) => Decided::Admitted(authenticated, access, turn),

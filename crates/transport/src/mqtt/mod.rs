@@ -6,6 +6,7 @@
 //! | `admission` | limits for the number and rate of connections |
 //! | `task` | one connection: socket, timers, events |
 //! | `requests` | its requests to the cluster, from CONNECT to its end |
+//! | `ending` | the cause of its end |
 //! | `held` | CONNECTs that wait for a leader |
 //! | `turns` | bounds on the commands of sessions that are under way |
 //! | `subscribe` | SUBSCRIBE and UNSUBSCRIBE |
@@ -17,6 +18,7 @@
 
 mod admission;
 mod buffers;
+mod ending;
 mod held;
 mod large_packets;
 mod refusals;

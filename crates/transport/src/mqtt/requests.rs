@@ -2,7 +2,8 @@
 
 use std::io;
 
-use banyan_core::command::{Command, Connect, Disconnect, Event, Operation, Redirect, Sender};
+use banyan_core::cause::Cause;
+use banyan_core::command::{Command, Connect, Event, Operation, Redirect, Sender};
 use banyan_core::feature::DELAYS_WILLS;
 use banyan_core::state::Outcome;
 use banyan_mqtt::codec;
@@ -11,6 +12,7 @@ use banyan_mqtt::connection::effect::{
 };
 use banyan_mqtt::reason::ReasonCode;
 use banyan_security::{Credentials, Ended, Login, LoginError, Refused};
+use banyan_service::clients::ClientInfo;
 use banyan_service::{Completion, Connecting, ProposeError, Reply, RequestId};
 use bytes::Bytes;
 use tokio::time::Instant;
@@ -58,7 +60,7 @@ impl Task {
                     }
                 }
                 Effect::Close(disconnect) => {
-                    self.leave(disconnect);
+                    self.leave(disconnect, None);
                     self.close();
                 }
             }
@@ -88,14 +90,18 @@ impl Task {
     fn publish_event(&self, mut event: Event) {
         self.service.control_names().take_write_id(&mut event.metadata);
         // One that the rules do not permit is dropped, and recorded.
-        let _ = self.service.events().publish(&self.access, event);
+        if self.service.events().publish(&self.access, event).is_err()
+            && let Some(driver) = &self.driver
+        {
+            driver.outbox().activity().refusals += 1;
+        }
     }
 
     /// Handles the outcome of a message that the client has published.
     pub(super) fn on_outcome(&mut self, token: Token, reply: Reply) {
         let result = match reply {
             Err(ProposeError::Refused(Refused::Denied(denied))) => ProposeResult::Denied(denied.to_string()),
-            Err(ProposeError::Refused(Refused::Ended(ended))) => return self.end(code_of(ended), &ended.to_string()),
+            Err(ProposeError::Refused(Refused::Ended(ended))) => return self.end_access(ended),
             Ok(outcome) => ProposeResult::Outcome(outcome),
             Err(ProposeError::Unavailable(reason)) => ProposeResult::Unavailable(reason),
             Err(ProposeError::Full(reason)) => ProposeResult::Full(reason.to_string()),
@@ -166,7 +172,7 @@ impl Task {
                 let read = self.driver.as_ref().map_or(Ok(()), |driver| driver.read_assigned());
                 read.map_err(|error| io::Error::other(error.to_string()))?;
             }
-            (_, Err(ProposeError::Refused(Refused::Ended(ended)))) => self.end(code_of(ended), &ended.to_string()),
+            (_, Err(ProposeError::Refused(Refused::Ended(ended)))) => self.end_access(ended),
             // It is unknown whether the state has changed, and it may lack acknowledgements.
             (_, Err(error)) => self.end(ReasonCode::ServerBusy, &error.to_string()),
         }
@@ -178,6 +184,11 @@ impl Task {
         self.carry_out();
     }
 
+    fn end_access(&mut self, ended: Ended) {
+        self.insight().cause.get_or_insert(Cause::AccessEnded);
+        self.end(code_of(ended), &ended.to_string());
+    }
+
     /// Checks the credentials and registers the client identifier.
     fn connect(&mut self, mut authenticated: Box<Authenticated>) {
         let login = self.login(&mut authenticated);
@@ -186,9 +197,10 @@ impl Task {
             && let Some(turn) = self.settings.connect_turns.try_take()
             && let Some(admitted) = self.service.authenticator().admit_now(&login)
         {
-            return self.decided(admitted.map_or_else(Decided::Refused, |access| {
-                Decided::Admitted(authenticated, access, turn)
-            }));
+            return self.decided(match admitted {
+                Ok(access) => Decided::Admitted(authenticated, access, turn),
+                Err(error) => Decided::refused(&self.service, &login, error),
+            });
         }
         self.held = self
             .settings
@@ -225,7 +237,9 @@ impl Task {
             }
             Decided::Unavailable(reason) => self.close_without_connack(&reason),
             Decided::Renewed(admitted) => self.renewed(admitted),
-            Decided::Refused(error) => {
+            Decided::Refused(error, diagnosis) => {
+                let insight = self.insight();
+                (insight.user, insight.detail) = (diagnosis.user, Some(diagnosis.reason));
                 let reason = match error {
                     LoginError::Invalid => ReasonCode::BadUserNameOrPassword,
                     LoginError::Required => ReasonCode::NotAuthorized,
@@ -291,6 +305,9 @@ impl Task {
     /// Closes without a CONNACK, so that the client reconnects.
     fn close_without_connack(&mut self, reason: &str) {
         self.settings.held.log_closed(reason);
+        let insight = self.insight();
+        insight.cause.get_or_insert(Cause::Unavailable);
+        insight.detail = Some(reason.to_owned());
         let now_ms = self.now_ms();
         self.connection
             .on_registered(RegisterResult::Unavailable, now_ms, &mut self.effects);
@@ -298,9 +315,12 @@ impl Task {
 
     fn connected(&mut self, connecting: Connecting, authenticated: &Authenticated, reply: Reply) -> io::Result<()> {
         let registered = match reply {
-            Ok(Outcome::Connected { fence, session_present }) => self
-                .attach(fence, session_present, authenticated)?
-                .ok_or_else(|| "the client has connected again".to_owned()),
+            Ok(Outcome::Connected { fence, session_present }) => {
+                self.attach(fence, session_present, authenticated)?.ok_or_else(|| {
+                    self.insight().cause = Some(Cause::TakenOver);
+                    "the client has connected again".to_owned()
+                })
+            }
             Ok(Outcome::NotOwner) => {
                 connecting.resolve();
                 let detail = "the session of this client identifier belongs to another user";
@@ -320,6 +340,13 @@ impl Task {
             Ok(registered) => {
                 let (result, now_ms) = (RegisterResult::Registered(registered), self.now_ms());
                 self.connection.on_registered(result, now_ms, &mut self.effects);
+                if let Some(driver) = &self.driver {
+                    driver.outbox().activity().client = Some(ClientInfo {
+                        address: self.peer.canonical_address(),
+                        version: self.connection.version(),
+                        keep_alive_s: self.connection.keep_alive_s(),
+                    });
+                }
             }
             Err(reason) => self.close_without_connack(&reason),
         }
@@ -350,18 +377,6 @@ impl Task {
                 ..registered
             }
         }))
-    }
-
-    /// Ends the connection with `disconnect`, which the state records after the last acknowledgements. Only the first
-    /// call has an effect.
-    pub(super) fn leave(&mut self, disconnect: Disconnect) {
-        self.release_progress(None);
-        if let Some(progress) = self.driver.as_mut().and_then(|driver| driver.final_progress()) {
-            self.request(Operation::Progress(progress), SessionRequest::Progress(None));
-        }
-        if let Some(driver) = self.driver.take() {
-            self.service.clients().depart(driver.outbox().id(), disconnect);
-        }
     }
 }
 

@@ -10,10 +10,11 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use banyan_core::cause::Cause;
 use banyan_core::command::{Operation, Unsubscribe};
 use banyan_mqtt::codec;
 use banyan_mqtt::connection::effect::Effect;
-use banyan_mqtt::connection::{Connection, FilterLimit};
+use banyan_mqtt::connection::{Connection, Counters, FilterLimit};
 use banyan_mqtt::packet::QoS;
 use banyan_mqtt::reason::ReasonCode;
 use banyan_runtime::net::rarely::Rarely;
@@ -31,6 +32,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::admission::AdmissionPermit;
+use super::ending::Insight;
 use super::held::Held;
 use super::large_packets::LargePacket;
 use super::requests::SessionRequest;
@@ -91,15 +93,12 @@ pub(super) fn run(
         subscribing: None,
         yielded: false,
         closing: false,
+        insight: None,
     };
     async move {
         let result = task.serve(&stop).await;
-        task.count();
         // If no reason was recorded before, the connection was lost.
-        task.leave(LOST);
-        if let Err(error) = result {
-            tracing::debug!(address = %task.peer.address, %error, "connection ended");
-        }
+        task.leave(LOST, result.err().as_ref());
         drop((task, permit));
     }
 }
@@ -138,7 +137,8 @@ pub(super) struct Task {
     pub(super) subscribing: Option<FuturesUnordered<Subscribing>>,
     /// A replay has more to read after other tasks have run.
     yielded: bool,
-    closing: bool,
+    pub(super) closing: bool,
+    pub(super) insight: Option<Box<Insight>>,
 }
 
 impl Task {
@@ -166,7 +166,8 @@ impl Task {
                     self.take_bytes();
                 }
                 // A client being redirected gets no new messages.
-                self.pump(if settling.is_some() { 0 } else { WRITE_BYTES_TARGET })?;
+                self.pump(if settling.is_some() { 0 } else { WRITE_BYTES_TARGET })
+                    .inspect_err(|_| self.insight().cause = Some(Cause::Unavailable))?;
             }
             if self.closing {
                 return Box::pin(self.finish()).await;
@@ -175,6 +176,7 @@ impl Task {
             // then.
             let is_watched = self.held.is_some() && self.read.is_empty();
             let wants_read = (self.wants_read() || is_watched) && draining.is_none();
+            self.count();
             self.rest();
             let deadline = self.deadline(draining.or(settling));
             if let Some(deadline) = deadline.filter(|deadline| *deadline != timer.deadline()) {
@@ -205,7 +207,7 @@ impl Task {
                         if count == 0 {
                             return Ok(());
                         }
-                        self.service.clients().traffic().received(count);
+                        self.connection.count_bytes(count, 0);
                         self.large_packet.received(count);
                     }
                 }
@@ -220,7 +222,8 @@ impl Task {
                             RequestId::Session(number) => {
                                 // Flush pending packets first to preserve their order.
                                 self.carry_out();
-                                self.on_answer(number, reply)?;
+                                self.on_answer(number, reply)
+                                    .inspect_err(|_| self.insight().cause = Some(Cause::Unavailable))?;
                             }
                         }
                     }
@@ -268,11 +271,10 @@ impl Task {
         if written == 0 {
             return Err(io::ErrorKind::WriteZero.into());
         }
-        self.service.clients().traffic().sent(written);
+        self.connection.count_bytes(0, written);
         if let Some(driver) = &mut self.driver {
             driver.count_sent(written);
         }
-        self.count();
         Ok(())
     }
 
@@ -292,6 +294,7 @@ impl Task {
         };
         // A DISCONNECT would wait behind the unsent bytes, and keep their memory.
         if !self.write.is_empty() {
+            self.insight().cause = Some(Cause::Limit);
             return Err(io::Error::other(text));
         }
         self.connection
@@ -379,7 +382,19 @@ impl Task {
         let is_waiting = self.connection.has_pending_writes() || self.has_session_requests();
         let drained = draining.is_some_and(|until| !is_waiting || Instant::now() >= until);
         let (reason, text) = match asked {
-            Some(reason) => (reason, explanation(reason)),
+            Some(reason) if self.driver.as_ref().is_some_and(|driver| driver.outbox().is_unproven()) => {
+                self.insight().cause = Some(Cause::AccessEnded);
+                (
+                    reason,
+                    "the cluster has begun to check credentials; connect again with valid ones",
+                )
+            }
+            Some(reason) => {
+                if reason == ReasonCode::UseAnotherServer {
+                    self.insight().cause = Some(Cause::NodeLost);
+                }
+                (reason, explanation(reason))
+            }
             None if self.replay_count() >= REPLAYS_WAITING_MAX => (
                 ReasonCode::QuotaExceeded,
                 "too many subscriptions wait for acknowledgements of their retained messages",
@@ -401,10 +416,16 @@ impl Task {
         self.carry_out();
     }
 
-    /// Adds the counters of the connection to those of the node.
+    /// Adds the new counts of the connection to its totals, and to those of the node.
     pub(super) fn count(&mut self) {
+        if *self.connection.counters() == Counters::default() {
+            return;
+        }
         let counters = self.connection.take_counters();
         self.service.clients().traffic().add(&counters);
+        if let Some(driver) = &self.driver {
+            driver.outbox().activity().add(&counters);
+        }
     }
 
     /// Passes received bytes to the connection, as far as it accepts them.
@@ -476,12 +497,13 @@ impl Task {
     }
 
     /// Logs `error` if it reports a message of the underlying protocol that exceeds the largest packet.
-    fn report_too_large(&self, error: &io::Error) {
+    fn report_too_large(&mut self, error: &io::Error) {
         let source = error.get_ref();
         if let Some(MessageTooLarge { bytes }) = source.and_then(|source| source.downcast_ref()) {
             let bytes_max = self.settings.connection.packet_bytes_max;
             let client_id = self.connection.client_id();
             self.settings.refusals.packet(client_id, *bytes, bytes_max);
+            self.insight().cause = Some(Cause::Limit);
         }
     }
 
@@ -540,7 +562,7 @@ fn explanation(reason: ReasonCode) -> &'static str {
         ReasonCode::UseAnotherServer => "the cluster has lost contact with this node; connect to another",
         ReasonCode::NotAuthorized => "the user or token was deleted or disabled",
         ReasonCode::MaximumConnectTime => "the credentials have expired",
-        ReasonCode::AdministrativeAction => "the session was ended, or the cluster began to enforce its rules",
+        ReasonCode::AdministrativeAction => "an operator has ended the session",
         _ => "",
     }
 }

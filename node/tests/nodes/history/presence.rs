@@ -48,19 +48,23 @@ fn presence_equals_the_sessions_after_kills_takeovers_and_a_restore() {
     cluster.kill(2);
     assert_online(&cluster, &["a/early", "moved"]);
 
-    let (online, [closed, lost]) = (
-        json!({ "online": true }),
-        ["closed", "lost"].map(|reason| json!({ "online": false, "reason": reason })),
-    );
+    let (online, moved) = (json!({ "online": true }), json!({ "online": true, "took_over": true }));
+    let [closed, cut, kicked, stranded] = [
+        ("closed", "closed"),
+        ("lost", "network"),
+        ("closed", "kicked"),
+        ("lost", "node-lost"),
+    ]
+    .map(|(reason, cause)| json!({ "online": false, "reason": reason, "cause": cause }));
     let list = run(&cluster, "list --values");
     assert_eq!(
         column(&list, "json"),
-        json!([online, closed, lost, closed, online, lost])
+        json!([online, closed, cut, kicked, moved, stranded])
     );
     assert!(list["items"][0]["expires_at"].is_null() && list["items"][1]["expires_at"].is_u64());
     assert_eq!(
         column(&run(&cluster, "history show presence/moved"), "json"),
-        json!([online, online])
+        json!([online, moved])
     );
 
     let (new, _) = restored(&cluster, "", "");
@@ -69,7 +73,23 @@ fn presence_equals_the_sessions_after_kills_takeovers_and_a_restore() {
     run(&cluster, "presence off");
     assert_eq!(
         column(&run(&cluster, "list --values"), "json"),
-        json!([closed, lost, closed, lost])
+        json!([closed, cut, kicked, stranded])
+    );
+}
+
+/// Members of version 0.3 must write the same bytes.
+#[test]
+fn presence_has_no_causes_below_level_5() {
+    let cluster = start(1, &[("feature_level_max", "4")]);
+    run(&cluster, "presence on");
+    let connect = |id| Client::connect_soon(cluster.mqtt(0), &ConnectOptions::v5(id));
+    let [cut, _kicked, _moved, _again] = ["cut", "kicked", "moved", "moved"].map(connect);
+    cut.cut();
+    run(&cluster, "session kick kicked");
+    assert_online(&cluster, &["moved"]);
+    assert_eq!(
+        column(&run(&cluster, "list --values"), "json"),
+        json!([{ "online": false, "reason": "lost" }, { "online": false, "reason": "closed" }, { "online": true }])
     );
 }
 

@@ -180,6 +180,7 @@ fn partial_socket_writes_complete_without_flush() {
     let entrance = Entrance {
         proxy_protocol: false,
         tls: Some(Arc::new(move || Arc::clone(&configs.current().mqtt))),
+        report: None,
     };
     let (near, far) = tokio::io::duplex(1024);
     let mut listener = entrance.guard(Box::new(One(Some(Box::new(far)))));
@@ -237,6 +238,36 @@ fn client_trusting_another_ca_cannot_connect() {
     let config = foreign.client(None, &[&TLS13], &[]);
     let error = tunnel::run(tunnel::tls(secure.mqtts(), config)).unwrap_err();
     assert!(error.to_string().contains("UnknownIssuer"), "{error}");
+}
+
+#[test]
+fn failed_handshakes_are_found_by_their_address() {
+    let secure = Secure::start_with(ClientCertificates::Required, Some(&Authority::new("clients")));
+    let connect = |config| {
+        tunnel::run(async {
+            // With TLS 1.3 the node refuses a certificate after the client's last message.
+            tunnel::say(&mut tunnel::tls(secure.mqtts(), config).await?, CONNECT).await
+        })
+    };
+    drop(std::net::TcpStream::connect(secure.mqtts()).unwrap());
+    assert!(connect(Authority::new("foreign").client(None, &[&TLS13], &[])).is_err());
+    assert!(connect(secure.authority.client(None, &[&TLS13], &[])).is_err());
+    let _plain = Client::connect(secure.mqtts(), &ConnectOptions::v5("plain"));
+    let mut details = wait::until("three failures", wait_timeout(), || {
+        let (_, body) = secure.node.get("/v1/disconnects?address=127.0.0.0/8&cause=tls");
+        let ends = serde_json::from_str::<banyan_api::disconnect::Disconnects>(&body)
+            .unwrap()
+            .items;
+        (ends.len() >= 3).then(|| Vec::from_iter(ends.into_iter().map(|end| end.detail)))
+    });
+    for expected in ["UnknownCA", "no certificates", "check that the client uses TLS"] {
+        assert_eq!(
+            details.extract_if(.., |detail| detail.contains(expected)).count(),
+            1,
+            "{expected}: {details:?}"
+        );
+    }
+    assert_eq!(details, [""; 0]);
 }
 
 #[test]

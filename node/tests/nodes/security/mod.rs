@@ -22,6 +22,7 @@
 //! | [`requests`] | HTTP requests within their rules |
 //! | [`resets`] | copies of subscribers whose rights change |
 //! | [`revocation`] | rights that end while they are used |
+//! | [`ends`] | the true reason of a refused login |
 //! | [`sessions`] | sessions belong to their users |
 //! | [`sign_in`] | tokens in exchange for credentials |
 //! | [`streams`] | searches, feeds with several filters, and message streams |
@@ -36,6 +37,7 @@ mod canary;
 mod clients;
 mod cookies;
 mod documents;
+mod ends;
 mod escapes;
 mod failover;
 mod first_administrator;

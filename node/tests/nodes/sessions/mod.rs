@@ -4,6 +4,8 @@
 //! |---|---|
 //! | [`lifecycle`] | takeover, clean start, expiry, disconnection by an operator |
 //! | [`lists`] | sessions and groups as an operator lists them |
+//! | [`selection`] | the details of a session, and selections of sessions |
+//! | [`ends`] | the cause of each ended connection |
 //! | [`offline`] | messages for offline clients: order, options, `deliver=latest`, expiry, gaps |
 //! | [`failover`] | nodes killed and restarted |
 //! | [`retained`] | retained messages of a session |
@@ -12,11 +14,13 @@
 //! | [`wills`] | when a will is published, and when not |
 
 mod crowds;
+mod ends;
 mod failover;
 mod lifecycle;
 mod lists;
 mod offline;
 mod retained;
+mod selection;
 mod shared;
 mod slow;
 mod wills;

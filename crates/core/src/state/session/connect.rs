@@ -30,6 +30,7 @@ impl State {
         }
         self.position.fence += 1;
         let fence = self.position.fence;
+        let took_over = former.as_ref().is_some_and(|former| former.connection.is_some());
         if let Some(former) = &former {
             applied.closed.extend(closed(former, CloseReason::TakenOver));
         }
@@ -86,9 +87,10 @@ impl State {
         if let Some(will) = due_will {
             self.publish_will(client_id, credential.as_ref(), will, applied)?;
         }
+        let credential = connect.credential.as_ref();
         self.announce(
             &connect.client_id,
-            Attendance::Online(connect.credential.as_ref()),
+            Attendance::Online { credential, took_over },
             applied,
         )?;
         Ok(Outcome::Connected { fence, session_present })

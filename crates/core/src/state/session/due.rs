@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::keyspace::Session;
 use crate::limits::SESSION_CHUNK_MAX;
-use crate::state::{Applied, ApplyError, CloseReason, State};
+use crate::state::{Applied, ApplyError, State};
 
 impl State {
     /// Time of the next work for an [`EndDue`](crate::command::Item::EndDue), microseconds of log time; it may already
@@ -73,7 +73,7 @@ impl State {
                 break;
             };
             left = left.saturating_sub(cost(&session.1));
-            self.close_connection(&session.1, CloseReason::NodeLost, applied)?;
+            self.lose_connection(&session.1, applied)?;
         }
         Ok(())
     }
@@ -92,7 +92,7 @@ impl State {
                 break;
             };
             left = left.saturating_sub(cost(&session));
-            self.close_connection(&session, CloseReason::NodeLost, applied)?;
+            self.lose_connection(&session, applied)?;
         }
         Ok(left)
     }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::connect::closed;
 use super::presence::Attendance;
+use crate::cause::Cause;
 use crate::command::{Disconnect, Kick};
 use crate::keyspace::Session;
 use crate::keyspace::session::seconds_after;
@@ -37,9 +38,9 @@ impl State {
         self.announce(
             client_id,
             if disconnect.publishes_will {
-                Attendance::Lost
+                Attendance::Lost(disconnect.cause)
             } else {
-                Attendance::Closed
+                Attendance::Closed(disconnect.cause)
             },
             applied,
         )?;
@@ -54,7 +55,7 @@ impl State {
         applied.closed.extend(closed(&session, CloseReason::Kicked));
         self.end_session(&session, applied)?;
         if session.connection.is_some() {
-            self.announce(&session.client_id, Attendance::Closed, applied)?;
+            self.announce(&session.client_id, Attendance::Closed(Some(Cause::Kicked)), applied)?;
         }
         Ok(Outcome::SessionChanged)
     }
@@ -77,16 +78,11 @@ impl State {
         Ok(())
     }
 
-    /// Ends a connection without a request of its node.
-    pub(super) fn close_connection(
-        &mut self,
-        session: &Session,
-        reason: CloseReason,
-        applied: &mut Applied,
-    ) -> Result<(), ApplyError> {
-        applied.closed.extend(closed(session, reason));
+    /// Ends a connection whose node is lost.
+    pub(super) fn lose_connection(&mut self, session: &Session, applied: &mut Applied) -> Result<(), ApplyError> {
+        applied.closed.extend(closed(session, CloseReason::NodeLost));
         self.end_connection(session, session.clone(), applied)?;
-        self.announce(&session.client_id, Attendance::Lost, applied)
+        self.announce(&session.client_id, Attendance::Lost(Some(Cause::NodeLost)), applied)
     }
 
     /// Ends the connection of `session`; `old` is the session before the change. The session ends too, or starts to

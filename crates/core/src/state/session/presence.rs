@@ -8,7 +8,9 @@ use std::sync::LazyLock;
 
 use bytes::Bytes;
 
+use crate::cause::Cause;
 use crate::command::{Condition, Delete, Presence, Put, SetPresence};
+use crate::feature::{FeatureLevel, HAS_CAUSES};
 use crate::keyspace::presence::{PRESENCE_KEY, PresenceRow};
 use crate::limits::SESSION_CHUNK_MAX;
 use crate::metadata::{Metadata, MetadataBuilder};
@@ -24,25 +26,38 @@ static JSON: LazyLock<Metadata> = LazyLock::new(|| {
 /// The state of a client's connection.
 #[derive(Clone, Copy)]
 pub(super) enum Attendance<'a> {
-    Online(Option<&'a Credential>),
+    Online {
+        credential: Option<&'a Credential>,
+        /// Whether it has ended another connection of its client identifier.
+        took_over: bool,
+    },
     /// Ended on purpose, by the client or by an operator.
-    Closed,
-    Lost,
+    Closed(Option<Cause>),
+    Lost(Option<Cause>),
 }
 
 impl Attendance<'_> {
-    fn payload(self) -> Bytes {
-        match self {
-            // Names contain no control characters.
-            Self::Online(Some(credential)) => format!(
-                r#"{{"online":true,"user":"{}"}}"#,
-                credential.user.replace('\\', r"\\").replace('"', r#"\""#)
-            )
-            .into(),
-            Self::Online(None) => r#"{"online":true}"#.into(),
-            Self::Closed => r#"{"online":false,"reason":"closed"}"#.into(),
-            Self::Lost => r#"{"online":false,"reason":"lost"}"#.into(),
-        }
+    fn payload(self, level: FeatureLevel) -> Bytes {
+        let has_causes = level >= HAS_CAUSES;
+        let (reason, cause) = match self {
+            Self::Online { credential, took_over } => {
+                // Names contain no control characters.
+                let name = credential.map(|credential| credential.user.replace('\\', r"\\").replace('"', r#"\""#));
+                let user = name.map(|name| format!(r#","user":"{name}""#)).unwrap_or_default();
+                let took_over = if took_over && has_causes {
+                    r#","took_over":true"#
+                } else {
+                    ""
+                };
+                return format!(r#"{{"online":true{user}{took_over}}}"#).into();
+            }
+            Self::Closed(cause) => ("closed", cause),
+            Self::Lost(cause) => ("lost", cause),
+        };
+        let cause = cause
+            .filter(|_| has_causes)
+            .map(|cause| format!(r#","cause":"{}""#, cause.name()));
+        format!(r#"{{"online":false,"reason":"{reason}"{}}}"#, cause.unwrap_or_default()).into()
     }
 }
 
@@ -83,7 +98,8 @@ impl State {
         for (count, (client_id, kept)) in (1..=SESSION_CHUNK_MAX).zip(next) {
             let session = kept.session(client_id);
             if session.connection.is_some() {
-                self.announce(client_id, Attendance::Online(session.credential.as_ref()), applied)?;
+                let (credential, took_over) = (session.credential.as_ref(), false);
+                self.announce(client_id, Attendance::Online { credential, took_over }, applied)?;
             }
             if count == SESSION_CHUNK_MAX || self.is_item_full() {
                 row.swept_through = Some(String::from_utf8_lossy(client_id).into_owned());
@@ -128,10 +144,10 @@ impl State {
         if let Some(setting) = &self.presence.setting
             && let Some(topic) = setting.topic_of(client_id)
         {
-            let is_online = matches!(attendance, Attendance::Online(_));
+            let is_online = matches!(attendance, Attendance::Online { .. });
             let put = Put {
                 topic,
-                payload: attendance.payload(),
+                payload: attendance.payload(self.position.feature_level),
                 metadata: JSON.clone(),
                 publisher: client_id.clone(),
                 timestamp_us,

@@ -95,6 +95,7 @@ fn sent() -> impl Strategy<Value = Operation> {
         Operation::Disconnect(Disconnect {
             expiry_s,
             publishes_will,
+            cause: None,
         })
     });
     let subscribe = (prop::collection::vec((filter(), 0_u8..3, any::<bool>()), 1..3)).prop_map(|all| {

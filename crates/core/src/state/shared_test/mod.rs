@@ -150,6 +150,7 @@ impl World {
         let disconnect = Disconnect {
             expiry_s: None,
             publishes_will: true,
+            cause: None,
         };
         self.send_command(client, disconnect);
     }

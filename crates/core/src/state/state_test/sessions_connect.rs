@@ -45,6 +45,7 @@ fn a_session_without_expiry_ends_with_its_connection() {
         Disconnect {
             expiry_s: Some(5),
             publishes_will: false,
+            cause: None,
         },
     );
     assert_eq!(node.session("a"), None);
@@ -59,6 +60,7 @@ fn disconnect_may_change_the_expiry() {
         Disconnect {
             expiry_s: Some(0),
             publishes_will: false,
+            cause: None,
         },
     );
     assert_eq!(node.session("a"), None);
@@ -87,6 +89,7 @@ fn an_older_connection_is_taken_over_and_changes_nothing_more() {
         Disconnect {
             expiry_s: Some(0),
             publishes_will: true,
+            cause: None,
         }
         .into(),
     ];
@@ -186,6 +189,7 @@ fn a_short_session_between_checkpoints_writes_no_rows() {
         Disconnect {
             expiry_s: Some(0),
             publishes_will: false,
+            cause: None,
         },
     );
     let batch = node.state.freeze().to_batch();

@@ -6,6 +6,7 @@ fn leave(publishes_will: bool) -> Disconnect {
     Disconnect {
         expiry_s: None,
         publishes_will,
+        cause: None,
     }
 }
 

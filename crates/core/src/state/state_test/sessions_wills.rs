@@ -31,6 +31,7 @@ fn lost(node: &mut Harness, connection: Connection, publishes_will: bool) -> usi
     let disconnect = Disconnect {
         expiry_s: None,
         publishes_will,
+        cause: None,
     };
     published(&node.commands(&[Command::of(connection.fence, disconnect)]).1)
 }

@@ -301,6 +301,7 @@ impl Harness {
         let disconnect = Disconnect {
             expiry_s: None,
             publishes_will: true,
+            cause: None,
         };
         assert_eq!(self.send(connection, disconnect), Outcome::SessionChanged);
     }

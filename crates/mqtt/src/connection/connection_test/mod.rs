@@ -326,6 +326,7 @@ fn lost() -> Effect {
     Effect::Close(command::Disconnect {
         expiry_s: None,
         publishes_will: true,
+        cause: None,
     })
 }
 
@@ -334,6 +335,7 @@ fn left() -> Effect {
     Effect::Close(command::Disconnect {
         expiry_s: None,
         publishes_will: false,
+        cause: None,
     })
 }
 

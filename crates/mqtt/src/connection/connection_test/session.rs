@@ -134,6 +134,7 @@ fn session_expiry_in_disconnect() {
         let end = command::Disconnect {
             expiry_s: Some(expiry_s),
             publishes_will: false,
+            cause: None,
         };
         assert_eq!(
             Harness::replicated(V5).packet(disconnect(seconds)),

@@ -104,6 +104,7 @@ fn a_will_is_published_unless_the_client_disconnects_normally() {
         let end = command::Disconnect {
             expiry_s: None,
             publishes_will,
+            cause: None,
         };
         assert_eq!(Harness::connected(V5).packet(disconnect), [Effect::Close(end)]);
     }

@@ -91,6 +91,7 @@ impl Net for SecuredNet {
             let entrance = Entrance {
                 proxy_protocol: false,
                 tls: Some(Arc::new(move || Arc::clone(&configs.current().server))),
+                report: None,
             };
             Ok(entrance.guard(listener))
         })

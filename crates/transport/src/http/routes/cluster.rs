@@ -3,11 +3,13 @@
 use crate::http::console;
 use banyan_api::backlog::Backlogs;
 use banyan_api::cluster::{ClusterStatus, Health, Members, MembershipChange, TimeReset};
+use banyan_api::disconnect::Disconnects;
 use banyan_api::drain::Drain;
 use banyan_api::group::Groups;
 use banyan_api::history::ClusterHistory;
 use banyan_api::problem::ProblemKind::*;
-use banyan_api::session::{Kicked, Session, Sessions};
+use banyan_api::session::{EndedSessions, Kicked, Session, Sessions};
+use banyan_core::cause::Cause;
 
 use super::parameters::{CONSISTENCY, CURSOR, DRY_RUN, REVISION, limit};
 use super::{ADMIN, DELETE, GET, MONITOR, OPERATE, OPTIONS, POST, Route, route};
@@ -16,31 +18,61 @@ use crate::http::cluster::{drain, health, members, metrics, snapshot, status, ti
 use crate::http::connection::websocket;
 use crate::http::openapi::Values::{Between, Flag, Number, OneOf, Text};
 use crate::http::openapi::{self, Description, Parameter, anything, bytes, call, path, query, schema};
-use crate::http::sessions::{backlogs, clients, groups};
+use crate::http::sessions::{backlogs, clients, disconnects, groups};
 
 const CLIENT_ID: Parameter = path("client_id", Text, "The MQTT client identifier.");
 const ID: Parameter = path("id", Number, "The id of the member.");
+const CONTAINS: Parameter = query("contains", Text, "Only names with this text, ignoring case.");
+const CONNECTED: Parameter = query(
+    "connected",
+    Flag,
+    "Only sessions with a connection; `false`: without one.",
+);
+const CLIENTS: &[Parameter] = &[
+    query("prefix", Text, "Only client identifiers with this beginning."),
+    query("user", Text, "Only clients of this user."),
+    query(
+        "address",
+        Text,
+        "Only clients with this address, or in a network such as `10.0.4.0/24`.",
+    ),
+];
 
 pub(super) fn sessions() -> Vec<Route> {
     let paged = |id, summary, limit_max| {
-        let contains = query("contains", Text, "Only names with this text, ignoring case.");
         call(id, summary)
-            .with(&[contains, limit(limit_max), CURSOR])
+            .with(&[CONTAINS, limit(limit_max), CURSOR])
             .with(CONSISTENCY)
             .fails(&[InvalidCursor])
     };
     let one = |id, summary| call(id, summary).with(&[CLIENT_ID]).fails(&[SessionNotFound]);
     let list = paged("list_sessions", "List MQTT sessions", 1_000)
-        .with(&[query(
+        .with(CLIENTS)
+        .with(&[CONNECTED, query(
             "order",
-            OneOf(&["client_id", "lag"]),
-            "`lag`: furthest behind first, one page only.",
+            OneOf(&["client_id", "lag", "rate"]),
+            "`lag`: furthest behind first. `rate`: connected clients, those that send most first. Both have one page only.",
         )])
         .returns::<Sessions>();
     let show = one("get_session", "Read a session")
         .with(CONSISTENCY)
         .returns::<Session>();
     let kick = one("end_session", "End a session").returns::<Kicked>();
+    let kick_selected = call("end_sessions", "End the selected sessions")
+        .explained("Needs at least one condition. Repeat the request with `cursor` until `next` is `null`.")
+        .with(CLIENTS)
+        .with(&[CONTAINS, CONNECTED, limit(1_000), CURSOR, DRY_RUN])
+        .returns::<EndedSessions>()
+        .fails(&[InvalidCursor]);
+    let ends = call("list_disconnects", "List ended connections and failed attempts")
+        .with(CLIENTS)
+        .with(&[
+            CONTAINS,
+            query("client_id", Text, "Only this client identifier."),
+            query("cause", OneOf(&Cause::NAMES), "Only this cause."),
+            query("limit", Between(1, 1_000), "Number of items; 100 by default."),
+        ])
+        .returns::<Disconnects>();
     let groups = paged("list_groups", "List shared subscriptions", 200).returns::<Groups>();
     let backlogs = call("list_backlogs", "List the filters with the most stored messages")
         .with(&[query(
@@ -52,8 +84,10 @@ pub(super) fn sessions() -> Vec<Route> {
         .returns::<Backlogs>();
     vec![
         route(GET, "/v1/sessions", OPERATE, clients::list).is(list),
+        route(DELETE, "/v1/sessions", OPERATE, clients::kick_selected).is(kick_selected),
         route(GET, "/v1/sessions/{*client_id}", OPERATE, clients::show).is(show),
         route(DELETE, "/v1/sessions/{*client_id}", OPERATE, clients::kick).is(kick),
+        route(GET, "/v1/disconnects", OPERATE, disconnects::list).is(ends),
         route(GET, "/v1/groups", OPERATE, groups::list).is(groups),
         route(GET, "/v1/backlogs", OPERATE, backlogs::list).is(backlogs),
     ]

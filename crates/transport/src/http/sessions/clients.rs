@@ -6,15 +6,17 @@ use std::sync::Arc;
 use axum::Json;
 use axum::http::{HeaderMap, Uri};
 use axum::response::IntoResponse;
-use banyan_api::problem::ProblemKind;
-use banyan_api::record::{decode_base64url, encode_base64url};
-use banyan_api::session::{Kicked, Session, Sessions, Subscription};
+use banyan_api::session::{EndedSessions, Kicked, Session, Sessions, Subscription};
 use banyan_core::command::Kick;
-use banyan_core::state::{self, Outcome, StateSnapshot};
+use banyan_core::state::{self, Outcome};
 use banyan_core::topic::ViewFilter;
+use banyan_service::connections::{Found, Order};
+use banyan_service::selector::Selector;
 use banyan_service::sessions::{Lag, lags};
 use bytes::Bytes;
+use futures_util::future::try_join_all;
 
+use super::selection::{PAGING, Page, SELECTOR, Selection};
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
 use crate::http::respond::problem::{Answer, Failure};
@@ -24,67 +26,115 @@ use crate::request::query::Query;
 
 /// Path before the client identifier.
 const PATH_PREFIX: &str = "/v1/sessions/";
-/// Default and maximum number of sessions per page.
-const LIMIT: usize = 1_000;
+/// Number of sessions that are ended at a time, so that the writes of other clients get their turns.
+const KICKS_MAX: usize = 100;
 
-/// A page of sessions: by client identifier, or those that are furthest behind.
+/// A page of sessions: by client identifier, or those that are furthest behind, or those that send most.
 pub(crate) async fn list(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
-    let query = Query::parse(
-        uri.query(),
-        &["contains", "order", "limit", "cursor", "consistency", "at_least"],
-    )?;
-    let limit = query.number_up_to("limit", LIMIT)?.unwrap_or(LIMIT);
-    let needle = query.needle("contains")?;
-    let after = query.get("cursor").map(cursor).transpose()?;
-    let is_by_lag = match query.get("order") {
-        None | Some("client_id") => false,
-        Some("lag") if after.is_none() => true,
-        Some("lag") => return Err(Failure::parameter("cursor", "cannot be combined with order=lag.")),
-        Some(_) => return Err(Failure::parameter("order", "write client_id or lag.")),
+    let allowed = [&SELECTOR[..], &PAGING, &["order", "consistency", "at_least"]].concat();
+    let query = Query::parse(uri.query(), &allowed)?;
+    let selection = Selection::of(&query)?;
+    let order = query.get("order").unwrap_or("client_id");
+    // Lags and rates change all the time, so their orders have no further pages.
+    let conflict = match order {
+        "client_id" => None,
+        "lag" | "rate" if selection.after.is_some() => Some("cursor"),
+        "lag" => selection.selector.network.map(|_| "address"),
+        "rate" => (selection.is_connected == Some(false)).then_some("connected"),
+        _ => return Err(Failure::parameter("order", "write client_id, lag or rate.")),
     };
-    let read = consistency::read(&http, &query).await?;
-    let page = http.service.inspector().run(&read.snapshot, move |snapshot| {
-        let sessions = sessions_after(snapshot, after.as_deref()).filter(|session| needle.is_in(&session.client_id));
-        page(snapshot, sessions, limit, is_by_lag).map(|page| Json(page).into_response())
+    if let Some(name) = conflict {
+        return Err(Failure::parameter(
+            name,
+            format_args!("cannot be combined with order={order}."),
+        ));
+    }
+    let (service, read) = (&http.service, consistency::read(&http, &query).await?);
+    let page = match order {
+        "lag" => Page::default(),
+        "rate" => selection.of_members(service, &read.snapshot, Order::Rate).await,
+        _ => selection.page(service, &read.snapshot).await,
+    };
+    let (is_by_lag, sessions) = (order == "lag", page.sessions);
+    let rows = service.inspector().run(&read.snapshot, move |snapshot| {
+        let sessions = if is_by_lag {
+            selection.in_state(snapshot).collect()
+        } else {
+            sessions
+        };
+        let lags = lags(snapshot, &sessions)?;
+        let mut rows: Vec<_> = sessions.into_iter().zip(lags).collect();
+        if is_by_lag {
+            rows.sort_by_key(|(_, lag)| Reverse((lag.messages, lag.oldest_us)));
+            rows.truncate(selection.limit);
+        }
+        Ok::<_, Failure>(rows)
     });
-    let mut answer = page.await?;
+    let rows = rows.await?;
+    let (mut found, silent) = match page.connections {
+        Some(connections) => connections,
+        None => {
+            let connections: Vec<_> = rows.iter().filter_map(|(session, _)| session.connection).collect();
+            service.connections().some(&connections).await
+        }
+    };
+    let items = rows.into_iter().map(|(session, lag)| {
+        let found = session
+            .connection
+            .and_then(|connection| found.remove(&connection.fence));
+        render(&session, lag, found)
+    });
+    let sessions = Sessions {
+        revision: read.snapshot.revision,
+        items: items.collect(),
+        next: page.next,
+        silent,
+    };
+    let mut answer = Json(sessions).into_response();
     read.annotate(answer.headers_mut());
     Ok(gzip::if_accepted(&headers, answer))
 }
 
-fn sessions_after(snapshot: &StateSnapshot, after: Option<&[u8]>) -> impl Iterator<Item = Arc<state::Session>> {
-    let first = snapshot.sessions_after(after, LIMIT);
-    std::iter::successors(Some(first), |chunk| {
-        Some(snapshot.sessions_after(Some(&chunk.last()?.client_id), LIMIT))
-    })
-    .flatten()
-}
-
-/// The first `limit` of `sessions`. Lags change all the time, so their order has no further pages.
-fn page(
-    snapshot: &StateSnapshot,
-    mut sessions: impl Iterator<Item = Arc<state::Session>>,
-    limit: usize,
-    is_by_lag: bool,
-) -> Result<Sessions, Failure> {
-    let count = if is_by_lag { usize::MAX } else { limit };
-    let examined: Vec<_> = sessions.by_ref().take(count).collect();
-    let last = examined.last().filter(|_| sessions.next().is_some());
-    let mut rows: Vec<_> = examined.iter().zip(lags(snapshot, &examined)?).collect();
-    if is_by_lag {
-        rows.sort_by_key(|(_, lag)| Reverse((lag.messages, lag.oldest_us)));
-        rows.truncate(limit);
+/// Ends a page of the selected sessions.
+pub(crate) async fn kick_selected(http: Caller, uri: Uri) -> Answer {
+    let query = Query::parse(uri.query(), &[&SELECTOR[..], &PAGING, &["dry_run"]].concat())?;
+    // A script whose variable is not set must not end all sessions.
+    if let Some(name) = SELECTOR.iter().find(|name| query.get(name) == Some("")) {
+        return Err(Failure::parameter(name, "is empty; write a text, or leave it out."));
     }
-    Ok(Sessions {
-        revision: snapshot.revision,
-        items: rows.into_iter().map(|(session, lag)| render(session, lag)).collect(),
-        next: last.map(|last| encode_base64url(&last.client_id)),
-    })
-}
-
-/// The key after which a list of sessions or groups continues.
-pub(crate) fn cursor(text: &str) -> Result<Vec<u8>, Failure> {
-    decode_base64url(text).ok_or_else(|| Failure::new(ProblemKind::InvalidCursor, "Start again without a cursor."))
+    let selection = Selection::of(&query)?;
+    if selection.selector == Selector::default() && selection.is_connected.is_none() {
+        let advice = "missing. Select the sessions with prefix, contains, user, address or connected.";
+        return Err(Failure::parameter("prefix", advice));
+    }
+    let is_dry_run = query.flag("dry_run", false)?;
+    let read = consistency::read(&http, &query).await?;
+    let mut page = selection.page(&http.service, &read.snapshot).await;
+    if !is_dry_run {
+        let mut ended = Vec::new();
+        for sessions in page.sessions.chunks(KICKS_MAX) {
+            let kick = |session: &Arc<state::Session>| Kick {
+                client_id: session.client_id.clone(),
+            };
+            let kicks: Vec<_> = sessions.iter().map(kick).collect();
+            let outcomes = try_join_all(kicks.into_iter().map(|kick| http.write(kick))).await?;
+            for (session, outcome) in sessions.iter().zip(outcomes) {
+                match outcome {
+                    Outcome::SessionChanged => ended.push(Arc::clone(session)),
+                    Outcome::NotFound => {}
+                    other => return Err(Failure::of_outcome(&other)),
+                }
+            }
+        }
+        page.sessions = ended;
+    }
+    let text = |session: &Arc<state::Session>| String::from_utf8_lossy(&session.client_id).into_owned();
+    let ended = EndedSessions {
+        client_ids: page.sessions.iter().map(text).collect(),
+        next: page.next,
+        silent: page.connections.map(|(_, silent)| silent).unwrap_or_default(),
+    };
+    Ok(Json(ended).into_response())
 }
 
 /// One session with its subscriptions.
@@ -102,8 +152,15 @@ pub(crate) async fn show(http: Caller, uri: Uri) -> Answer {
         .inspector()
         .run(&read.snapshot, move |snapshot| lags(snapshot, &sessions));
     let lag = lags.await?.pop();
-    let mut rendered = render(&session, lag.unwrap_or_default());
-    rendered.subscriptions = subscriptions(&session);
+    let found = match session.connection {
+        Some(connection) => http.service.connections().one(connection).await,
+        None => None,
+    };
+    let mut rendered = render(&session, lag.unwrap_or_default(), found);
+    rendered.subscriptions.extend(subscriptions(&session));
+    rendered
+        .subscriptions
+        .sort_by(|one, other| one.filter.cmp(&other.filter));
     let mut answer = Json(rendered).into_response();
     read.annotate(answer.headers_mut());
     Ok(answer)
@@ -133,7 +190,10 @@ fn client_id_of_path(uri: &Uri) -> Result<Bytes, Failure> {
     }
 }
 
-fn render(session: &state::Session, lag: Lag) -> Session {
+fn render(session: &state::Session, lag: Lag, found: Option<Found>) -> Session {
+    let (connection, unstored_count, unstored) = found.map_or_else(Default::default, |found| {
+        (Some(found.connection), found.unstored_count, found.unstored)
+    });
     let never_expires = session.expiry_s == u32::MAX;
     let expires_at = session
         .disconnected_at_us
@@ -141,6 +201,11 @@ fn render(session: &state::Session, lag: Lag) -> Session {
         .map(|at| at.saturating_add(u64::from(session.expiry_s) * 1_000_000));
     Session {
         client_id: String::from_utf8_lossy(&session.client_id).into_owned(),
+        user: session
+            .credential
+            .as_ref()
+            .map(|credential| credential.user.to_string()),
+        connection,
         connected: session.connection.is_some(),
         node: session.connection.map(|connection| connection.node_id),
         since: session
@@ -150,12 +215,12 @@ fn render(session: &state::Session, lag: Lag) -> Session {
         expiry_s: (!never_expires).then_some(session.expiry_s),
         expires_at,
         has_will: session.has_will,
-        subscription_count: session.subscriptions.len(),
+        subscription_count: session.subscriptions.len() + unstored_count,
         lag_messages: lag.messages,
         lag_is_partial: lag.is_partial,
         lag_s: lag.oldest_us / 1_000_000,
         in_flight: session.in_flight.len(),
-        subscriptions: Vec::new(),
+        subscriptions: unstored,
     }
 }
 

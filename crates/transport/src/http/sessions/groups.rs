@@ -8,7 +8,7 @@ use banyan_api::record::encode_base64url;
 use banyan_core::state::{self, StateSnapshot};
 use banyan_service::sessions::{Lag, group_lags};
 
-use super::clients;
+use super::selection;
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
 use crate::http::respond::gzip;
@@ -23,7 +23,7 @@ pub(crate) async fn list(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
     let query = Query::parse(uri.query(), &["contains", "limit", "cursor", "consistency", "at_least"])?;
     let limit = query.number_up_to("limit", LIMIT)?.unwrap_or(LIMIT);
     let needle = query.needle("contains")?;
-    let after = query.get("cursor").map(clients::cursor).transpose()?;
+    let after = query.get("cursor").map(selection::cursor).transpose()?;
     let read = consistency::read(&http, &query).await?;
     let page = http.service.inspector().run(&read.snapshot, move |snapshot| -> Answer {
         let mut groups = snapshot.groups_after(after.as_deref()).filter(|group| {

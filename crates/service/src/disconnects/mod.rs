@@ -1,0 +1,220 @@
+//! The cause of each MQTT connection that has ended, and of each failed attempt: in the log, as metrics, and for operators at any
+//! member.
+
+mod journal;
+
+use std::cmp::Reverse;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use banyan_api::disconnect::{self, Disconnect};
+use banyan_consensus::Replica;
+use banyan_core::cause::Cause;
+use banyan_core::state::Closed;
+use banyan_peer::{Codec, Peers, Request, kinds};
+use banyan_runtime::clock::Clock;
+use banyan_runtime::metrics::Families;
+use banyan_runtime::metrics::families::Unit;
+use banyan_runtime::net::Peer;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, MissedTickBehavior};
+
+pub use self::journal::End;
+use self::journal::{Entry, Journal, Line};
+use crate::layers::Layers;
+use crate::selector::Selector;
+use crate::survey::survey;
+
+pub(crate) const DISCONNECTS: Request<Search, Vec<Disconnect>> =
+    Request::new(kinds::DISCONNECTS, Codec::JSON, Codec::JSON);
+
+/// The disconnects that an operator wants to see.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Search {
+    /// Their clients.
+    pub selector: Selector,
+    /// Only those of this client.
+    pub client_id: Option<String>,
+    /// Only those whose cause has this name.
+    pub cause: Option<String>,
+    /// Only so many of the latest.
+    pub limit: usize,
+}
+
+impl Search {
+    fn matches(&self, end: &End) -> bool {
+        let client_id = end.client_id.as_deref().unwrap_or_default();
+        self.cause.as_ref().is_none_or(|cause| cause == end.cause.name())
+            && self.client_id.as_ref().is_none_or(|wanted| wanted == client_id)
+            && self.selector.locates(end.ip())
+            && self.selector.names(client_id.as_bytes(), end.user.as_deref())
+    }
+}
+
+/// Records the ends of this node's connections. It exists before the service, because the listeners do.
+pub struct Recorder {
+    node_id: u64,
+    clock: Arc<dyn Clock>,
+    journal: Mutex<Journal>,
+    counts: [AtomicU64; Cause::ALL.len()],
+}
+
+impl std::fmt::Debug for Recorder {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Recorder").finish_non_exhaustive()
+    }
+}
+
+impl Recorder {
+    /// Creates the empty record of the node `node_id`.
+    #[must_use]
+    pub fn new(node_id: u64, clock: Arc<dyn Clock>) -> Self {
+        Self {
+            node_id,
+            clock,
+            journal: Mutex::default(),
+            counts: Default::default(),
+        }
+    }
+
+    /// Counts, keeps and logs `end`.
+    pub fn record(&self, end: End) {
+        self.counts[end.cause as usize].fetch_add(1, Ordering::Relaxed);
+        let line = self.journal.lock().add(end, self.clock.now_us(), Instant::now());
+        line.iter().for_each(log);
+    }
+
+    /// Records an attempt that has failed before the client could send CONNECT.
+    pub fn record_attempt(&self, peer: &Peer, cause: Cause, detail: String) {
+        self.record(End {
+            client_id: None,
+            user: None,
+            address: Some(peer.canonical_address()),
+            node_id: self.node_id,
+            cause,
+            detail,
+            was_accepted: false,
+        });
+    }
+
+    /// Writes the log lines that had to wait; never returns.
+    pub(crate) async fn keep_logging(self: Arc<Self>) {
+        let mut tick = tokio::time::interval(Duration::from_secs(1));
+        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            let now = tick.tick().await;
+            let lines = self.journal.lock().take_lines(now);
+            lines.iter().for_each(log);
+        }
+    }
+
+    /// Up to one more than the limit of `search`, the latest first.
+    pub(crate) fn find(&self, search: &Search) -> Vec<Disconnect> {
+        let journal = self.journal.lock();
+        let found = journal.entries().filter(|entry| search.matches(&entry.end));
+        found.take(search.limit.saturating_add(1)).map(render).collect()
+    }
+
+    pub(crate) fn gather(&self, families: &mut Families) {
+        for (name, count) in Cause::NAMES.iter().zip(&self.counts) {
+            families.counter_of(
+                "banyan_mqtt_disconnects",
+                Unit::None,
+                "MQTT connections that have ended, and failed attempts to connect.",
+                &[("cause", name)],
+                count.load(Ordering::Relaxed) as f64,
+            );
+        }
+    }
+}
+
+/// The disconnects at all members.
+pub struct Disconnects {
+    replica: Arc<Replica>,
+    peers: Peers,
+    recorder: Arc<Recorder>,
+}
+
+impl Disconnects {
+    pub(crate) fn new(layers: &Layers, recorder: &Arc<Recorder>) -> Self {
+        let (replica, of_lost) = (Arc::downgrade(&layers.replica), Arc::clone(recorder));
+        layers
+            .registry
+            .report_lost(Box::new(move |closed| record_lost(&replica, &of_lost, closed)));
+        Self {
+            replica: Arc::clone(&layers.replica),
+            peers: layers.peers.clone(),
+            recorder: Arc::clone(recorder),
+        }
+    }
+
+    /// The record of this node.
+    #[must_use]
+    pub const fn recorder(&self) -> &Arc<Recorder> {
+        &self.recorder
+    }
+
+    /// Searches at all members.
+    pub async fn find(&self, search: &Search) -> disconnect::Disconnects {
+        let here = || std::future::ready(self.recorder.find(search));
+        let survey = survey(&self.replica, &self.peers, || DISCONNECTS, search, |_| true, here).await;
+        let mut items = survey.answers.concat();
+        items.sort_by_key(|item| Reverse(item.last));
+        let more = items.len() > search.limit;
+        items.truncate(search.limit);
+        disconnect::Disconnects {
+            items,
+            more,
+            silent: survey.silent,
+        }
+    }
+}
+
+/// A lost node may never record the ends of its connections, so the leader does.
+fn record_lost(replica: &Weak<Replica>, recorder: &Recorder, closed: &Closed) {
+    if replica.upgrade().is_some_and(|replica| replica.is_leader()) {
+        recorder.record(End {
+            client_id: Some(String::from_utf8_lossy(&closed.client_id).into_owned()),
+            user: None,
+            address: None,
+            node_id: closed.node_id,
+            cause: Cause::NodeLost,
+            detail: "its node has failed, or the cluster has lost contact with it".to_owned(),
+            was_accepted: true,
+        });
+    }
+}
+
+fn render(entry: &Entry) -> Disconnect {
+    let end = &entry.end;
+    Disconnect {
+        client_id: end.client_id.clone(),
+        user: end.user.clone(),
+        address: end.address.map(|address| address.to_string()),
+        node: end.node_id,
+        cause: end.cause.name().to_owned(),
+        detail: end.detail.clone(),
+        accepted: end.was_accepted,
+        count: entry.count,
+        first: entry.first_us,
+        last: entry.last_us,
+    }
+}
+
+fn log(Line { end, count }: &Line) {
+    let message = match end.was_accepted {
+        true => "client disconnected",
+        false => "client not connected",
+    };
+    tracing::info!(
+        client = end.client_id,
+        user = end.user,
+        address = end.address.map(tracing::field::display),
+        cause = end.cause.name(),
+        detail = end.detail,
+        count,
+        "{message}"
+    );
+}

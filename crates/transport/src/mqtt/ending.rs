@@ -1,0 +1,97 @@
+//! The end of a connection: finds its one cause, and reports it to the cluster and to operators.
+
+use std::io;
+
+use banyan_core::cause::Cause;
+use banyan_core::command::{Disconnect, Operation};
+use banyan_mqtt::connection::Ending;
+use banyan_mqtt::reason::ReasonCode;
+use banyan_service::disconnects::End;
+
+use super::requests::SessionRequest;
+use super::task::Task;
+
+/// Facts about the end of a connection that its reason code and reason string lack.
+#[derive(Debug, Default)]
+pub(super) struct Insight {
+    pub(super) cause: Option<Cause>,
+    pub(super) detail: Option<String>,
+    /// The user that a refused client has claimed to be.
+    pub(super) user: Option<String>,
+}
+
+impl Task {
+    /// The insight into the end that follows.
+    pub(super) fn insight(&mut self) -> &mut Insight {
+        self.insight.get_or_insert_default()
+    }
+
+    /// Ends the connection with `disconnect`, which the state records after the last acknowledgements. `error` is that of
+    /// the socket or the node, if any. Only the first call records a cause.
+    pub(super) fn leave(&mut self, disconnect: Disconnect, error: Option<&io::Error>) {
+        self.count();
+        let end = if self.closing { None } else { self.take_end(error) };
+        let cause = end.as_ref().map(|end| end.cause);
+        if let Some(end) = end {
+            self.service.disconnects().recorder().record(end);
+        }
+        self.release_progress(None);
+        if let Some(progress) = self.driver.as_mut().and_then(|driver| driver.final_progress()) {
+            self.request(Operation::Progress(progress), SessionRequest::Progress(None));
+        }
+        if let Some(driver) = self.driver.take() {
+            let disconnect = Disconnect { cause, ..disconnect };
+            self.service.clients().depart(driver.outbox().id(), disconnect);
+        }
+    }
+
+    /// `None` if the peer has left without a CONNECT, as checks of the port do.
+    fn take_end(&mut self, error: Option<&io::Error>) -> Option<End> {
+        let insight = self.insight.take().unwrap_or_default();
+        let was_accepted = self.driver.is_some();
+        let client_id = String::from_utf8_lossy(self.connection.client_id()).into_owned();
+        let (cause, detail) = match (self.connection.take_ending(), error) {
+            (Some(ending), _) => explain(*ending, was_accepted),
+            (None, _) if client_id.is_empty() && insight.cause.is_none() => return None,
+            (None, Some(error)) if error.kind() != io::ErrorKind::UnexpectedEof => (Cause::Network, error.to_string()),
+            (None, _) if was_accepted => (Cause::Network, "closed without DISCONNECT".to_owned()),
+            (None, _) => (Cause::Network, "closed before CONNACK".to_owned()),
+        };
+        if client_id.is_empty() && cause == Cause::Drained {
+            return None;
+        }
+        Some(End {
+            client_id: Some(client_id).filter(|client_id| !client_id.is_empty()),
+            user: self.access.user().as_deref().map(str::to_owned).or(insight.user),
+            address: Some(self.peer.canonical_address()),
+            node_id: self.service.node_id(),
+            cause: insight.cause.unwrap_or(cause),
+            detail: insight.detail.unwrap_or(detail),
+            was_accepted,
+        })
+    }
+}
+
+fn explain(Ending { reason, detail }: Ending, was_accepted: bool) -> (Cause, String) {
+    let cause = match reason {
+        ReasonCode::Success => Cause::Closed,
+        ReasonCode::ServerShuttingDown | ReasonCode::UseAnotherServer | ReasonCode::ServerMoved => Cause::Drained,
+        _ if !was_accepted => Cause::Refused,
+        ReasonCode::KeepAliveTimeout => Cause::KeepAlive,
+        ReasonCode::SessionTakenOver => Cause::TakenOver,
+        ReasonCode::QuotaExceeded | ReasonCode::PacketTooLarge => Cause::Limit,
+        ReasonCode::NotAuthorized | ReasonCode::MaximumConnectTime => Cause::AccessEnded,
+        ReasonCode::AdministrativeAction => Cause::Kicked,
+        ReasonCode::ServerBusy | ReasonCode::UnspecifiedError => Cause::Unavailable,
+        _ => Cause::ProtocolError,
+    };
+    // The client gets no reason string for these.
+    let detail = match cause {
+        _ if !detail.is_empty() => return (cause, detail),
+        Cause::TakenOver => "another connection has used this client identifier",
+        Cause::Drained => "the node is shutting down",
+        Cause::Unavailable => "the node could not carry out a request",
+        _ => "",
+    };
+    (cause, detail.to_owned())
+}
