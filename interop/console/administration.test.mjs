@@ -72,7 +72,19 @@ test('the session that is furthest behind is first, and can be ended', async () 
   await see(page, 'commands/sleeps/7')
   await press(page, 'End session…')
   await press(dialog(page), 'End session')
-  await becomes(() => page.locator('tbody a').allTextContents(), ['awake'])
+  await becomes(() => page.locator('table').first().locator('a').allTextContents(), ['awake'])
+})
+
+test('the page of a device shows its client, and keeps the cause of its end', async () => {
+  const options = { clientId: 'twin', protocolVersion: 4, keepalive: 600, reconnectPeriod: 0 }
+  const connect = () => mqtt.connectAsync(`mqtt://127.0.0.1:${node.ports.mqtt}`, options)
+  await connect()
+  const second = await connect()
+  await second.subscribeAsync('commands/twin')
+  const page = await open('sessions/twin')
+  for (const text of ['from 127.0.0.1:', '3.1.1', 'commands/twin', 'taken-over']) await see(page, text)
+  second.stream.destroy()
+  for (const text of ['network', 'No session']) await see(page, text)
 })
 
 test('conflicts are resolved by keeping a version, or by merging', async () => {

@@ -1,11 +1,12 @@
 // Sessions: the MQTT clients, furthest behind first.
 
-import { get, send } from '../net/api.js'
+import { get, hasStatus, send } from '../net/api.js'
 import { confirm } from '../ui/dialog.js'
 import { h } from '../ui/dom.js'
 import * as format from '../ui/format.js'
 import { finder, heading, linkTo, live, PAGE_ROWS, section, table, tiles } from '../ui/page.js'
 import { badge, button, empty, WRITES } from '../ui/widgets.js'
+import { disconnects, silence } from './disconnects.js'
 
 /** @type {(node: number | null) => HTMLElement} */
 export const connection = (node) => (node === null ? badge('plain', 'offline') : badge('good', `at node ${node}`))
@@ -15,12 +16,14 @@ export function open(root, { path, query }, signal) {
   if (path) return openSession(root, path, signal)
   const contains = query.get('contains') || undefined
   const list = live(signal, async () => {
-    const { items } = await get('/v1/sessions', { contains, order: 'lag', limit: PAGE_ROWS }, signal)
+    const { items, silent } = await get('/v1/sessions', { contains, order: 'lag', limit: PAGE_ROWS }, signal)
     const rows = table(
       items,
       [
         ['Client', (session) => linkTo('sessions', session.client_id), 'mono'],
         ['Connection', (session) => connection(session.node)],
+        ['User', (session) => session.user, 'mono'],
+        ['Messages/s', (session) => format.number(session.connection?.rate), 'number'],
         ['Since', (session) => format.relative(session.since), 'number'],
         ['Waiting', (session) => format.atLeast(session.lag_messages, session.lag_is_partial), 'number'],
         ['Behind by', (session) => (session.lag_messages ? format.seconds(session.lag_s) : null), 'number'],
@@ -35,12 +38,14 @@ export function open(root, { path, query }, signal) {
     return [
       rows,
       items.length === PAGE_ROWS && h('p', 'muted', `These are the first ${PAGE_ROWS}. Find others by their identifier.`),
+      silence(silent),
     ]
   })
   root.append(
     heading('Sessions', 'MQTT clients and the messages that wait for them, furthest behind first.'),
     finder('sessions', 'Client identifier contains', contains),
     list,
+    disconnects({ contains }, signal),
   )
 }
 
@@ -56,8 +61,18 @@ function openSession(root, client_id, signal) {
     () => confirm(`End the session of ${client_id}?`, effect, 'End session', end, `Ended the session of ${client_id}.`),
     { ...WRITES, 'data-needs': 'operate' },
   )
-  const details = live(signal, async () => describe(await get('/v1/sessions/{client_id}', { client_id }, signal)))
-  root.append(heading(client_id, h('a', { href: '#/sessions' }, '← All sessions'), action), details)
+  const details = live(signal, async () => {
+    const session = await get('/v1/sessions/{client_id}', { client_id }, signal).catch((error) => {
+      if (!hasStatus(error, 404)) throw error
+    })
+    action.hidden = !session
+    return session ? describe(session) : h('div', 'card', empty('No session', 'It has ended, or the client has never connected.'))
+  })
+  root.append(
+    heading(client_id, h('a', { href: '#/sessions' }, '← All sessions'), action),
+    details,
+    disconnects({ client_id }, signal),
+  )
 }
 
 /** @type {(session: Api['Session']) => [string, string?]} */
@@ -78,8 +93,25 @@ const optionsOf = ({ latest, no_local, retain_as_published, replaying }) =>
     .filter(Boolean)
     .join(', ')
 
+/** @type {(session: Api['Session']) => Content} */
+const clientOf = ({ user, connection: shown }) =>
+  shown
+    ? tiles([
+        ['User', user ?? 'Anonymous', `from ${shown.address}`],
+        ['MQTT', shown.protocol, shown.keep_alive_s ? `keep alive ${format.seconds(shown.keep_alive_s)}` : 'no keep alive'],
+        [
+          'Published',
+          format.number(shown.messages_received),
+          `${format.bytes(shown.bytes_received)}, now ${shown.rate} a second`,
+        ],
+        ['Delivered', format.number(shown.messages_sent), format.bytes(shown.bytes_sent)],
+        ['Refusals', format.number(shown.refusals), 'messages and topic filters'],
+      ])
+    : user && h('p', 'muted', `The session belongs to ${user}.`)
+
 /** @param {Api['Session']} session */
 function describe(session) {
+  const silent = session.node && !session.connection ? [session.node] : []
   const figures = tiles([
     ['Connection', session.connected ? `Node ${session.node}` : 'Offline', session.since && `for ${format.age(session.since)}`],
     [
@@ -99,7 +131,7 @@ function describe(session) {
       ['QoS', ({ qos }) => qos, 'number'],
       ['Identifier', ({ subscription_id }) => subscription_id, 'number'],
     ],
-    empty('No stored subscriptions', 'A session that ends with its connection stores only its shared subscriptions.'),
+    empty('No subscriptions'),
   )
-  return [figures, section('Subscriptions', subscriptions)]
+  return [figures, clientOf(session), silence(silent), section('Subscriptions', subscriptions)]
 }
