@@ -104,8 +104,16 @@ fn check_batch(bytes: &Bytes) -> bool {
     assert_eq!(commands.len(), batch.count());
     let mut builder = BatchBuilder::new();
     commands.iter().for_each(|command| builder.push(command));
-    assert_eq!((builder.len(), builder.bytes()), (commands.len(), bytes.len()));
-    assert_eq!(&builder.finish(batch.id(), batch.deadline_us()), bytes);
+    // The revision of the rules follows the commands.
+    let rules_bytes = if batch.rules() == 0 { 0 } else { size_of::<u64>() };
+    assert_eq!(
+        (builder.len(), builder.bytes() + rules_bytes),
+        (commands.len(), bytes.len())
+    );
+    assert_eq!(
+        &builder.finish_authorized(batch.id(), batch.deadline_us(), batch.rules()),
+        bytes
+    );
     true
 }
 

@@ -452,6 +452,7 @@ pub fn command_decode() -> Vec<Vec<u8>> {
         let bytes = one.finish(id, u64::MAX).slice(41..);
         seeds.push([&[2, bytes.len() as u8], &bytes[..]].concat());
     }
+    seeds.push([&[1], &all.clone().finish_authorized(id, u64::MAX, 7)[..]].concat());
     let batch = all.finish(id, u64::MAX);
     let mut entry = EntryBuilder::new();
     entry.push_item(&Item::OpenOrigin { node_id: 1, nonce: 2 });
