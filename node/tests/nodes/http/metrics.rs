@@ -19,6 +19,7 @@ const OPEN_METRICS: &str = "application/openmetrics-text;version=1.0.0;q=0.5,tex
 const LABELS: &[&str] = &[
     "about",
     "alarm",
+    "cause",
     "cluster",
     "consistency",
     "direction",

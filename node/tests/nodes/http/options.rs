@@ -51,7 +51,7 @@ fn options_returns_allowed_methods() {
         ("/v1/cluster/history", "GET,HEAD,OPTIONS"),
         ("/v1/children/a", "GET,HEAD,OPTIONS"),
         ("/v1/transactions", "POST,OPTIONS"),
-        ("/v1/sessions", "GET,HEAD,OPTIONS"),
+        ("/v1/sessions", "GET,HEAD,DELETE,OPTIONS"),
         ("/v1/sessions/c", "GET,HEAD,DELETE,OPTIONS"),
         ("/metrics", "GET,HEAD,OPTIONS"),
         ("/openapi.json", "GET,HEAD,OPTIONS"),
