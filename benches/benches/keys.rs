@@ -34,6 +34,7 @@ fn tree(sites: u32) -> MemoryStore {
                     expires_at_us: None,
                     qos: 1,
                     publisher: b"bench",
+                    user: None,
                     metadata: &metadata,
                     payload: &[b'x'; 100],
                 };

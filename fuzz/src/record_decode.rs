@@ -54,6 +54,7 @@ fn check_record(stored: &Bytes) {
         expires_at_us: record.expires_at_us(),
         qos: record.qos(),
         publisher: record.publisher().as_bytes(),
+        user: record.user(),
         metadata: &metadata,
         payload: &payload,
     };

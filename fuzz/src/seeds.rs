@@ -345,6 +345,7 @@ pub fn record_decode() -> Vec<Vec<u8>> {
         expires_at_us: Some(10),
         qos: 1,
         publisher: b"p",
+        user: None,
         metadata: &metadata,
         payload: b"21.5",
     };

@@ -12,6 +12,8 @@ use crate::error::CliError;
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Pause before a request is repeated.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
+/// Longest pause for the rate of the user, whose limit may be raised meanwhile.
+const RATE_PAUSE_MAX: Duration = Duration::from_secs(10);
 
 /// The body of a successful answer, or a problem that a repetition would not change.
 type Reply = Result<Vec<u8>, Problem>;
@@ -23,6 +25,7 @@ pub(crate) struct Retrying<'a> {
     failures: usize,
     /// Whether any node was reached. Until then each endpoint is tried only once: the addresses may be wrong.
     has_connected: bool,
+    was_slowed: bool,
     /// Whether a failed attempt may have taken effect.
     pub(crate) is_outcome_unknown: bool,
 }
@@ -34,6 +37,7 @@ impl<'a> Retrying<'a> {
             client,
             failures: 0,
             has_connected: false,
+            was_slowed: false,
             is_outcome_unknown: false,
         }
     }
@@ -81,8 +85,22 @@ impl<'a> Retrying<'a> {
         }
     }
 
-    /// Sends `call` to the current node. Every transient failure is [`CliError::Unavailable`].
+    /// Sends `call` to the current node, as soon as the rate of the user permits. Every transient failure is [`CliError::Unavailable`].
     pub(crate) fn send_once(&mut self, call: &Call<'_>) -> Result<Reply, CliError> {
+        loop {
+            let reply = self.attempt(call)?;
+            // Another node would permit more than the roles are meant to.
+            let Some(wait_s) = reply.as_ref().err().and_then(|problem| problem.retry_after_s) else {
+                return Ok(reply);
+            };
+            if !std::mem::replace(&mut self.was_slowed, true) {
+                complain(&"the roles of this user limit its rate of writes; going on at that rate");
+            }
+            std::thread::sleep(Duration::from_secs(wait_s).min(RATE_PAUSE_MAX));
+        }
+    }
+
+    fn attempt(&mut self, call: &Call<'_>) -> Result<Reply, CliError> {
         let response = match self.client.request(&self.client.agent, self.endpoint(), call)? {
             Ok(response) => response,
             Err(error) => {
@@ -99,7 +117,7 @@ impl<'a> Retrying<'a> {
                 .into_bytes()
                 .map(Ok)
                 .map_err(|error| self.outcome_unknown(error.to_string())),
-            Ok(Err(problem)) if Self::is_transient(&problem) => {
+            Ok(Err(problem)) if Self::is_transient(&problem) && problem.retry_after_s.is_none() => {
                 self.is_outcome_unknown |= problem.kind() == Some(ProblemKind::OutcomeUnknown);
                 Err(CliError::Unavailable(CliError::from(problem).to_string()))
             }

@@ -2,7 +2,7 @@
 
 use self::AlarmKind::{
     ClockSkew, DiskSlow, DiskSpace, Divergence, Expiring, InsecurePeers, Lagging, NetworkSlow, NoQuorum, OtherCluster,
-    TimeAhead, Unreachable, ViewBehind, WritesRefused,
+    Takeovers, TimeAhead, Unreachable, ViewBehind, WritesRefused,
 };
 
 /// A kind of alarm, ordered by severity, the most severe first.
@@ -36,11 +36,13 @@ pub enum AlarmKind {
     Expiring,
     /// The index of a view does not follow the writes.
     ViewBehind,
+    /// Clients with the same identifier keep displacing each other.
+    Takeovers,
 }
 
 impl AlarmKind {
     /// Every kind.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         OtherCluster,
         NoQuorum,
         WritesRefused,
@@ -55,6 +57,7 @@ impl AlarmKind {
         InsecurePeers,
         Expiring,
         ViewBehind,
+        Takeovers,
     ];
 
     /// Its stable name.
@@ -75,6 +78,7 @@ impl AlarmKind {
             InsecurePeers => "insecure-peers",
             Expiring => "expiring",
             ViewBehind => "view-behind",
+            Takeovers => "takeovers",
         }
     }
 
@@ -141,6 +145,10 @@ impl AlarmKind {
                 "The node's index of a view is more than 10 s behind the writes, is paused, or was stopped: queries \
                  wait, go to other members, or fail. Writes are not affected."
             }
+            Takeovers => {
+                "Several MQTT clients use the same client identifier. Each connection ends the one before it, so these \
+                 clients keep reconnecting, and miss messages. Other clients are not affected."
+            }
         }
     }
 
@@ -204,6 +212,10 @@ impl AlarmKind {
             ViewBehind => {
                 "See banyanctl view show NAME. Narrow the filter, simplify the function, or give the node more CPU \
                  or disk space; the alarm then clears by itself."
+            }
+            Takeovers => {
+                "Find their addresses with banyanctl session ends --cause taken-over, and give each its own identifier. The \
+                 alarm clears by itself a minute after the last takeover."
             }
         }
     }

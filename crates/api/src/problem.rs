@@ -203,6 +203,9 @@ pub struct Problem {
     /// With `view-building`: an estimate from the rate so far.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seconds_left: Option<u64>,
+    /// With `too-many-requests`, if the user is over the rate of its roles: seconds until it may write again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retry_after_s: Option<u64>,
 }
 
 impl Problem {
@@ -223,6 +226,7 @@ impl Problem {
             done: None,
             total: None,
             seconds_left: None,
+            retry_after_s: None,
         }
     }
 

@@ -41,7 +41,7 @@ pub const LEVELS: [LevelInfo; 5] = [
     LevelInfo {
         level: FeatureLevel(5),
         version: "0.4",
-        what: "the index of names; the work of each log entry is bounded, and filters are searched before the log; log time can be set back; presence names the cause of a disconnect",
+        what: "the index of names; the work of each log entry is bounded, and filters are searched before the log; log time can be set back; presence names the cause of a disconnect; histories name the user of a change; limits of roles; a kick can spare a client that has reconnected",
     },
 ];
 
@@ -129,6 +129,15 @@ pub const RESETS_TIME: FeatureLevel = FeatureLevel(5);
 
 /// A `Disconnect` may contain its [cause](crate::cause), and presence shows causes and takeovers.
 pub const HAS_CAUSES: FeatureLevel = FeatureLevel(5);
+
+/// Changes of topics with a history contain their user.
+pub const STORES_USERS: FeatureLevel = FeatureLevel(5);
+
+/// A role may have [limits](crate::security::Limits).
+pub const HAS_ROLE_LIMITS: FeatureLevel = FeatureLevel(5);
+
+/// A [`Kick`](crate::command::Kick) may name the connection that it expects.
+pub const HAS_CONDITIONAL_KICKS: FeatureLevel = FeatureLevel(5);
 
 /// The changes of a level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

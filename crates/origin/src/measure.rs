@@ -111,6 +111,7 @@ impl CommandResult {
                 | Outcome::NotFound
                 | Outcome::SecurityRefused(_)
                 | Outcome::NotOwner
+                | Outcome::TooManySessions { .. }
                 | Outcome::Aborted { .. }
                 | Outcome::TooCostly
                 | Outcome::Deferred

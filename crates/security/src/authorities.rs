@@ -14,7 +14,10 @@ use x509_parser::parse_x509_certificate;
 use crate::jwt::is_subject;
 
 /// The name of the issuer whose CA has signed `certificate`; the first, if there are several.
-pub(crate) fn issuer_of<'a>(certificate: &ClientCertificate, directory: &'a Directory) -> Option<&'a str> {
+pub(crate) fn issuer_of<'a>(certificate: &'a ClientCertificate, directory: &'a Directory) -> Option<&'a str> {
+    if let Some(name) = &certificate.issuer {
+        return Some(name);
+    }
     let mut issuers = directory.issuers().iter();
     let issuer = issuers.find(|(_, issuer)| issuer.ca.as_ref().is_some_and(|ca| certificate.is_issued_by(ca)));
     issuer.map(|(name, _)| &**name)

@@ -29,6 +29,16 @@ impl Credentials {
         }
     }
 
+    /// The user name or the password, if one is meant as a token.
+    pub(crate) fn token(&self) -> Option<&str> {
+        let password = self
+            .password
+            .as_ref()
+            .and_then(|password| str::from_utf8(password).ok());
+        let mut texts = self.user.as_deref().into_iter().chain(password);
+        texts.find(|text| TokenText::is_meant(text))
+    }
+
     /// The password, if it is meant as a JSON Web Token.
     pub(crate) fn jwt(&self) -> Option<&str> {
         str::from_utf8(self.password.as_ref()?).ok().filter(|text| is_jwt(text))

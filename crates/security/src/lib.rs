@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `rules` | the rules that this node has applied, compiled |
 //! | `access` | what one client may do |
+//! | `rates` | the rates that roles permit |
 //! | `credentials` | the credentials that clients present |
 //! | `login` | from credentials to an access |
 //! | `diagnosis` | the true reason of a refused login |
@@ -41,6 +42,7 @@ mod login;
 mod password;
 mod password_cache;
 mod proof;
+mod rates;
 mod rebinding;
 pub mod recovery;
 mod refusals;
@@ -56,7 +58,7 @@ pub use credentials::{Credentials, JOB_USER_PREFIX, is_reserved_name};
 pub use diagnosis::Diagnosis;
 pub use imported_hash::is_usable_hash;
 pub use jwt::{is_jwt, usable_keys, verify as verify_jwt};
-pub use login::{Authenticator, AuthenticatorSettings, Cluster, Login, LoginError};
+pub use login::{Admitted, Authenticator, AuthenticatorSettings, Cluster, Login, LoginError};
 pub use password::{hash_now, hash_successor, hash_with_salt};
 pub use rebinding::OwnNames;
 pub use refusals::{Occurrence, Refusal, Refusals};

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use banyan_api::security::CheckedJwt;
 use banyan_core::command::Rehash;
-use banyan_core::security::{Credential, Directory, EVERYONE, Mode, Token, USER_NAME_BYTES_MAX, is_imported_hash};
+use banyan_core::security::{Credential, Directory, EVERYONE, Mode, USER_NAME_BYTES_MAX, is_imported_hash};
 use banyan_runtime::log_limit::LogLimit;
 use banyan_runtime::net::tls::certificate::ClientCertificate;
 use banyan_runtime::net::tls::validity::Validity;
@@ -19,14 +19,15 @@ use tokio::time::Instant;
 use crate::access::{Access, Principal};
 use crate::attempts::Attempts;
 use crate::client_validities::ClientValidities;
-use crate::diagnosis::{Diagnosis, claimed_user};
+use crate::diagnosis::Diagnosis;
 use crate::jwt::{Cause, Verdict};
 use crate::keyed_semaphore::KeyedSemaphore;
 use crate::password::{Passwords, Presented};
 use crate::proof::{Means, Proved};
 use crate::rehash::RehashQueue;
+use crate::token::check_token;
 use crate::uses::Uses;
-use crate::{Credentials, PasswordCacheCursor, Refusal, Rules, TokenText, authorities};
+use crate::{Credentials, PasswordCacheCursor, Refusal, Rules, authorities};
 
 /// A client that connects, or sends a request.
 #[derive(Debug, Clone)]
@@ -62,11 +63,16 @@ pub enum LoginError {
     TooManyAttempts,
 }
 
+/// The access of a client that is let in, or the reason why it is not.
+pub type Admitted = Result<Arc<Access>, Box<Diagnosis>>;
+
 /// Settings of a [`Authenticator`].
 #[derive(Debug, Clone, Copy)]
 pub struct AuthenticatorSettings {
     /// Whether only valid credentials are accepted, even while no rules apply.
     pub requires_credentials: bool,
+    /// Whether an MQTT client with a wrong user name or password counts as one that has sent neither.
+    pub ignores_wrong_logins: bool,
     /// Whether this is a new cluster in which the rules apply from the beginning.
     pub awaits_administrator: bool,
     /// Number of passwords that are checked at a time.
@@ -130,7 +136,7 @@ impl Authenticator {
 
     /// Decides at once, if neither a password has to be checked nor anything to be waited for.
     #[must_use]
-    pub fn admit_now(&self, login: &Login) -> Option<Result<Arc<Access>, LoginError>> {
+    pub fn admit_now(&self, login: &Login) -> Option<Admitted> {
         let directory = self.rules.directory();
         let proved = match self.proof(login, &directory) {
             Proof::None => Err(LoginError::Required),
@@ -148,7 +154,7 @@ impl Authenticator {
     ///
     /// # Errors
     /// It is not.
-    pub async fn admit_later(&self, login: &Login) -> Result<Arc<Access>, LoginError> {
+    pub async fn admit_later(&self, login: &Login) -> Admitted {
         let mut proved = self.prove(login, Attempt::First).await;
         if self.may_be_new(&proved, login, &self.rules.directory()) {
             self.cluster.catch_up().await;
@@ -202,36 +208,21 @@ impl Authenticator {
         is_unknown && self.must_catch_up(login, directory)
     }
 
-    fn record(&self, login: &Login, error: LoginError, directory: &Directory) {
-        if error != LoginError::Required {
-            self.failures.fetch_add(1, Ordering::Relaxed);
-        }
-        let verdict = login
-            .credentials
-            .jwt()
-            .map(|text| Verdict::of(text, directory, self.rules.log_time_us()));
-        if verdict
-            .as_ref()
-            .is_some_and(|verdict| verdict.result == Err(Cause::UnknownKey))
-        {
-            self.unknown_keys.fetch_add(1, Ordering::Relaxed);
-        }
+    fn refuse(&self, login: &Login, error: LoginError, directory: &Directory) -> Box<Diagnosis> {
+        let diagnosis = Diagnosis::of(login, error, directory, self.rules.log_time_us());
+        self.failures
+            .fetch_add(u64::from(error != LoginError::Required), Ordering::Relaxed);
+        self.unknown_keys
+            .fetch_add(diagnosis.has_unknown_key.into(), Ordering::Relaxed);
         self.rules.refuse(Refusal {
             address: login.address.to_string(),
             client: login.client_id.clone(),
-            user: claimed_user(login, directory),
+            user: diagnosis.user.clone(),
             action: "connect".to_owned(),
             topic: None,
-            reason: verdict
-                .and_then(|verdict| verdict.refusal())
-                .unwrap_or_else(|| error.to_string()),
+            reason: diagnosis.reason.clone(),
         });
-    }
-
-    /// Explains to operators why `login` was refused with `error`.
-    #[must_use]
-    pub fn diagnose(&self, login: &Login, error: LoginError) -> Diagnosis {
-        Diagnosis::of(login, error, &self.rules.directory(), self.rules.log_time_us())
+        Box::new(diagnosis)
     }
 
     /// Number of logins with wrong credentials since the start.
@@ -285,11 +276,7 @@ impl Authenticator {
     /// whether it lasts when the rules are switched on. Clients of a cluster without accounts need not wait, but a token suggests that
     /// this node has missed the first ones.
     fn must_catch_up(&self, login: &Login, directory: &Directory) -> bool {
-        let Credentials { user, password } = &login.credentials;
-        let password = password
-            .as_deref()
-            .and_then(|password| std::str::from_utf8(password).ok());
-        let has_token = user.as_deref().into_iter().chain(password).any(TokenText::is_meant);
+        let has_token = login.credentials.token().is_some();
         self.is_strict(directory) || login.client_id.is_some() && (has_token || directory.revision() > 0)
     }
 
@@ -309,16 +296,13 @@ impl Authenticator {
         self.settings.awaits_administrator && !directory.was_enforced()
     }
 
-    fn admit(
-        &self,
-        proved: Result<Proved, LoginError>,
-        login: &Login,
-        directory: &Directory,
-    ) -> Result<Arc<Access>, LoginError> {
-        if let (Ok(_), Some(certificate)) = (&proved, &login.certificate) {
+    fn admit(&self, proved: Result<Proved, LoginError>, login: &Login, directory: &Directory) -> Admitted {
+        let proved = proved.or_else(|error| self.without_password(login, error, directory));
+        if let (Ok(_), Some(certificate)) = (&proved, &login.certificate)
+            && !certificate.is_of_proxy()
+        {
             self.client_validities.lock().record(certificate);
         }
-        let has_rights = || directory.role(EVERYONE).is_some_and(|role| !role.rules.is_empty());
         let principal = match proved {
             Ok(proved) => {
                 if login.is_exposed
@@ -338,22 +322,41 @@ impl Authenticator {
             }
             Err(LoginError::Required) if !self.is_strict(directory) => Principal::Unproven,
             Err(_) if !self.is_strict(directory) => Principal::InvalidCredentials,
-            // An HTTP request without credentials is checked like any other: its answer says what is missing.
-            Err(LoginError::Required)
-                if !self.settings.requires_credentials
-                    && !self.is_waiting_for(directory)
-                    && (login.client_id.is_none() || has_rights()) =>
-            {
-                Principal::Anonymous
-            }
-            Err(error) => {
-                self.record(login, error, directory);
-                return Err(error);
-            }
+            Err(LoginError::Required) if self.admits_anonymous(login, directory) => Principal::Anonymous,
+            Err(error) => return Err(self.refuse(login, error, directory)),
         };
         let access = Access::new(principal, login, &self.rules, self.settings.requires_credentials);
         access.observe_login();
         Ok(access)
+    }
+
+    /// An HTTP request without credentials is checked like any other: its answer says what is missing.
+    fn admits_anonymous(&self, login: &Login, directory: &Directory) -> bool {
+        let has_rights = || directory.role(EVERYONE).is_some_and(|role| !role.rules.is_empty());
+        !self.settings.requires_credentials
+            && !self.is_waiting_for(directory)
+            && (login.client_id.is_none() || has_rights())
+    }
+
+    /// The proof of `login` without its user name and password, if the settings ignore them and the client is let in that way. Otherwise
+    /// `error`. A refused token stays refused, so that its client gets a new one.
+    fn without_password(&self, login: &Login, error: LoginError, directory: &Directory) -> Result<Proved, LoginError> {
+        let is_ignored = self.settings.ignores_wrong_logins
+            && matches!(error, LoginError::Invalid | LoginError::TooManyAttempts)
+            && login.client_id.is_some()
+            && login.credentials.token().or(login.credentials.jwt()).is_none();
+        if !is_ignored {
+            return Err(error);
+        }
+        match login
+            .certificate
+            .as_ref()
+            .map_or(Proof::None, |certificate| self.proof_of(certificate, directory))
+        {
+            Proof::Settled(Some(proved)) => within_bounds(proved, login, directory),
+            Proof::None if self.admits_anonymous(login, directory) => Err(LoginError::Required),
+            _ => Err(error),
+        }
     }
 
     async fn prove(&self, login: &Login, attempt: Attempt) -> Result<Proved, LoginError> {
@@ -400,12 +403,7 @@ impl Authenticator {
         let credentials = &login.credentials;
         let user = credentials.user.as_deref().filter(|user| !user.is_empty());
         let password = credentials.password.as_deref().filter(|password| !password.is_empty());
-        let as_text = password.and_then(|password| std::str::from_utf8(password).ok());
-        if let Some(text) = [user, as_text]
-            .into_iter()
-            .flatten()
-            .find(|text| TokenText::is_meant(text))
-        {
+        if let Some(text) = credentials.token() {
             return Proof::Settled(self.user_of_token(text, directory).map(Proved::by_token));
         }
         if let Some(text) = credentials.jwt() {
@@ -452,21 +450,11 @@ impl Authenticator {
     }
 
     fn user_of_token(&self, text: &str, directory: &Directory) -> Option<Credential> {
-        let presented = TokenText::parse(text)?;
-        let (id, token) = directory.tokens().get_key_value(&*presented.id)?;
-        let credential = directory
-            .credential(&token.user, Some(id))
-            .filter(|_| token.hash == presented.hash())?;
         let now_us = self.rules.log_time_us();
-        // It ends with the one that has made it.
-        let is_current = |token: &Arc<Token>| token.ends_at_us().is_none_or(|ends_at_us| ends_at_us > now_us);
-        let is_valid = directory.with_parent(Some(token)).all(is_current);
-        let is_enabled = directory.user(&token.user).is_some_and(|user| !user.disabled);
-        if !is_valid || !is_enabled {
-            return None;
-        }
+        let (token, checked) = check_token(text, directory, now_us);
+        let id = checked.ok()?;
         self.note_use(id, directory, now_us);
-        Some(credential)
+        directory.credential(&token?.user, Some(id))
     }
 
     /// Notes that a token is in use, and with it the one that has made it.

@@ -8,6 +8,7 @@ use banyan_core::security::{Credential, Directory, Mode, Rights};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use crate::rates::Debts;
 use crate::{Refusal, Refusals};
 
 /// Largest number of clients whose rights are kept. Beyond it all are compiled again when they are needed.
@@ -22,6 +23,7 @@ struct Inner {
     revision: Arc<AtomicU64>,
     log_time_us: Box<dyn Fn() -> u64 + Send + Sync>,
     refusals: Refusals,
+    debts: Debts,
     compiled: Mutex<Compiled>,
 }
 
@@ -47,6 +49,7 @@ impl Rules {
             revision,
             log_time_us: Box::new(log_time_us),
             refusals: Refusals::default(),
+            debts: Debts::default(),
             compiled: Mutex::default(),
         }))
     }
@@ -73,6 +76,16 @@ impl Rules {
     #[must_use]
     pub fn refusals(&self) -> &Refusals {
         &self.0.refusals
+    }
+
+    /// Whether limits of roles apply or are observed.
+    pub(crate) fn have_limits(&self) -> bool {
+        let directory = self.0.directory.borrow();
+        directory.has_limits() && directory.mode() != Mode::Open
+    }
+
+    pub(crate) fn debts(&self) -> &Debts {
+        &self.0.debts
     }
 
     /// Counts a refusal.

@@ -1,5 +1,8 @@
 //! Tokens as text: `bnyn_ID_SECRET`.
 
+use std::sync::Arc;
+
+use banyan_core::security::{Directory, Token};
 use banyan_runtime::random::Random;
 
 const PREFIX: &str = "bnyn_";
@@ -75,6 +78,36 @@ impl std::fmt::Debug for TokenText {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{PREFIX}{}_…", self.id)
     }
+}
+
+/// Checks the token in `text` at the log time `now_us`. Returns the stored token that it names, and its identifier or the reason of the
+/// refusal.
+pub(crate) fn check_token<'a>(
+    text: &str,
+    directory: &'a Directory,
+    now_us: u64,
+) -> (Option<&'a Arc<Token>>, Result<&'a Arc<str>, &'static str>) {
+    let Some(presented) = TokenText::parse(text) else {
+        return (None, Err("the token is malformed; it may be truncated"));
+    };
+    let Some((id, token)) = directory.tokens().get_key_value(&*presented.id) else {
+        return (
+            None,
+            Err("the token is unknown: it was deleted, or is of another cluster"),
+        );
+    };
+    // It ends with the one that has made it.
+    let mut with_parent = directory.with_parent(Some(token));
+    let checked = if token.hash != presented.hash() {
+        Err("the secret of the token is wrong")
+    } else if with_parent.any(|token| token.ends_at_us().is_some_and(|end_us| end_us <= now_us)) {
+        Err("the token has expired")
+    } else if directory.user(&token.user).is_none_or(|user| user.disabled) {
+        Err("the user is disabled")
+    } else {
+        Ok(id)
+    };
+    (Some(token), checked)
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ use crate::layers::Layers;
 use crate::selector::Selector;
 use crate::survey::survey;
 
-/// Limits the response about one connection, whose filters can have 32 KiB each. Bytes.
+/// Limits the response about one connection, which can have thousands of long filters. Bytes.
 const FILTER_BYTES_MAX: usize = 512 * 1024;
 
 pub(crate) const CONNECTIONS: Request<Search, Vec<Found>> = Request::new(kinds::CONNECTIONS, Codec::JSON, Codec::JSON);

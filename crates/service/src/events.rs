@@ -52,10 +52,11 @@ impl Events {
     /// Sends an event of QoS 0 of a client with `access` to the subscribers on all nodes, best effort.
     ///
     /// # Errors
-    /// The client may not publish it.
+    /// The client may not publish it, or not yet.
     pub fn publish(&self, access: &Access, event: Event) -> Result<(), Refused> {
         let rules = enforced_rules(&self.replica.directory());
         let operation = Operation::Event(event);
+        access.charge(&operation)?;
         access.authorize(&operation)?;
         if let Operation::Event(event) = operation {
             self.send(event, rules);

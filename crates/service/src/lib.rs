@@ -285,7 +285,10 @@ impl Service {
         tasks.spawn("password cache", Arc::clone(&parts.logins).follow_password_checks());
         tasks.spawn("imported hashes", Arc::clone(&parts.logins).replace_imported_hashes());
         tasks.spawn("ended groups", Arc::clone(&parts.events).remove_ended_groups());
-        tasks.spawn("log of disconnects", Arc::clone(&settings.disconnects).keep_logging());
+        tasks.spawn(
+            "disconnects",
+            Arc::clone(&settings.disconnects).keep_reporting(layers.alarms.clone()),
+        );
         tasks.spawn("load history", Arc::clone(&parts.history).keep_recording());
         tasks.spawn("documents", Arc::clone(&parts.documents).wake_readers());
         tasks.spawn("job placement", Arc::clone(&parts.scheduler).spread());

@@ -37,14 +37,14 @@ impl Writer {
     /// Proposes `command` for a client with `access`. `completion` gets the outcome within the write timeout, when this node
     /// applies the command. Never blocks.
     ///
-    /// While disk space is low, commands that add to the state are refused; those that delete or end something are not.
+    /// While disk space is low, commands that add to the state are refused; those that delete or end something are not. Writes count
+    /// against the rates of their user.
     pub fn propose(&self, access: &Arc<Access>, command: impl Into<Command>, completion: Completion) {
         let command = command.into();
         let adds = command.adds_data();
-        match self.alarms.refusal().filter(|_| adds) {
-            Some(reason) => self
-                .origin
-                .refuse(&command.operation, completion, ProposeError::Full(reason)),
+        let full = self.alarms.refusal().filter(|_| adds).map(ProposeError::Full);
+        match full.or_else(|| access.charge(&command.operation).err().map(ProposeError::Refused)) {
+            Some(error) => self.origin.refuse(&command.operation, completion, error),
             None => self.origin.propose_as(Some(access), command, completion),
         }
     }

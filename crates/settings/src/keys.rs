@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use banyan_core::control::ControlNames;
 use banyan_core::feature::FeatureLevel;
 use banyan_core::limits;
+use banyan_runtime::net::entrance::ProxyCertificates;
 use banyan_runtime::net::network::Network;
 use banyan_runtime::net::tls::TlsFiles;
 
@@ -113,6 +114,9 @@ settings! {
         TRUSTED_PROXIES = trusted_proxies, list(&[]), example ["10.0.0.0/24"],
             "Addresses or networks of reverse proxies whose `X-Forwarded-For` or `Forwarded` names the client, on `http` and \
              `https`";
+        PROXY_CERTIFICATES = proxy_certificates, text(None), example "users",
+            "Accepts the names of client certificates in the PROXY headers of `trusted_proxies`: `users` as stored users, \
+             `issuer:NAME` as users of this issuer";
         MQTT_ADVERTISE = mqtt_advertise, text(None), example "node1.example.org:1883",
             "Address of this node for MQTT clients that another node redirects here while it drains; if not set, the \
              first of `mqtt`";
@@ -139,6 +143,11 @@ settings! {
         ALLOW_ANONYMOUS = allow_anonymous: bool, switch(), example true,
             "Clients without credentials: true accepts them, false accepts valid credentials only; required for listeners \
              that other machines can reach";
+        IGNORE_WRONG_LOGINS = ignore_wrong_logins: bool, switch(), example true,
+            "An MQTT client with a wrong user name or password counts as one that has sent neither: it is the user of its \
+             certificate, or anonymous";
+        IGNORE_FORBIDDEN_WILLS = ignore_forbidden_wills: bool, switch(), example true,
+            "An MQTT client that may not publish its will connects without the will, and is not refused";
         ADMIN_PASSWORD_FILE = admin_password_file, text(None), example "/run/secrets/banyan-admin",
             "First start only, with `bootstrap` or `nodes`: file with the password of the user `admin`; the rules then apply from the \
              beginning: reads and writes require credentials";
@@ -222,7 +231,7 @@ settings! {
         KEEP_ALIVE_MAX_S = keep_alive_max_s: u16, number(65_535, 5..=65_535), example 300,
             "Longest Keep Alive granted to clients, seconds";
         CONNECT_TIMEOUT_MS = connect_timeout_ms: u64, number(limits::CONNECT_TIMEOUT_MS, 100..=600_000), example 5000,
-            "Time that a client has to complete CONNECT, milliseconds";
+            "Time that a client has to complete CONNECT, milliseconds. Its TLS handshake has the same time, at least 5 s";
         CONNECTIONS_MAX = connections_max: usize, number(0, 0..=10_000_000), example 100000,
             "Largest number of open MQTT connections on this node; 0: limited only by file descriptors";
         CONNECTS_PENDING_MAX = connects_pending_max: usize, number(1024, 1..=1_000_000), example 256,
@@ -360,6 +369,8 @@ settings! {
         admin_password_file: Option<PathBuf>,
         /// Kinds of listeners whose connections begin with a PROXY protocol header.
         proxy_protocol: Vec<ClientListener>,
+        /// Accepts the client certificates that such headers name.
+        proxy_certificates: Option<ProxyCertificates>,
         /// Reverse proxies whose headers name the client.
         trusted_proxies: Vec<Network>,
         /// Origins whose pages may connect over WebSocket. Empty: any.

@@ -308,6 +308,17 @@ fn trusted_proxies_are_networks() {
 }
 
 #[test]
+fn certificates_are_accepted_only_from_named_proxies() {
+    let with = |value: &str| {
+        format!("proxy_protocol = [\"mqtt\"]\ntrusted_proxies = [\"::1\"]\nproxy_certificates = \"{value}\"")
+    };
+    let issuer = |value| settings(&with(value)).proxy_certificates.unwrap().issuer;
+    assert_eq!([issuer("users"), issuer("issuer:fleet")], [None, Some("fleet".into())]);
+    assert_says(&refused(&with("fleet")), &["write `users`, or `issuer:`"]);
+    assert_says(&refused(&with("users").replace("\"::1\"", "")), &["`trusted_proxies`"]);
+}
+
+#[test]
 fn the_proxy_protocol_is_asked_for_by_kind() {
     let settings = settings("proxy_protocol = [\"mqtt\", \"https\"]");
     assert_eq!(settings.proxy_protocol, [ClientListener::Mqtt, ClientListener::Https]);

@@ -84,7 +84,7 @@ impl Run {
         let client_id = Bytes::from(CLIENTS[client]);
         match kind & 0xF {
             0..4 => Operation::from(connect(client_id, choices)).into(),
-            4 => Operation::from(Kick { client_id }).into(),
+            4 => Operation::from(Kick::of(client_id)).into(),
             5 => {
                 let cursor = self.position(choices);
                 let fences = self.fences.iter().map(|fences| fences[0]).filter(|fence| *fence > 0);

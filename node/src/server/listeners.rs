@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use banyan_core::cause::Cause;
 use banyan_runtime::files::pem;
@@ -69,6 +70,8 @@ impl Listeners {
             let is_http = matches!(kind, ClientListener::Http | ClientListener::Https);
             let entrance = Entrance {
                 proxy_protocol: settings.proxy_protocol.contains(&kind),
+                proxy_certificates: settings.proxy_certificates.clone(),
+                patience: Duration::from_millis(settings.connect_timeout_ms),
                 tls: certificates.of(kind),
                 // Also for HTTP, which may be a client of MQTT over WebSocket.
                 report: Some(report_to(Arc::clone(&disconnects))),

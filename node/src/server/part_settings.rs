@@ -48,6 +48,7 @@ pub(super) fn service_settings(
         },
         authenticator: AuthenticatorSettings {
             requires_credentials: settings.requires_credentials,
+            ignores_wrong_logins: settings.ignore_wrong_logins,
             awaits_administrator,
             are_peers_private: !settings.insecure_peers,
             password_checks_max: match settings.password_checks_max {

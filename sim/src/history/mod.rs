@@ -36,7 +36,7 @@ pub use observation::{
 };
 pub use operation::{Answer, BLIND, Call, Condition, Consistency, KILLED, ObservedValue, Operation, Transport};
 pub use past::{CHART, ChartStep, Moment, PastAnswer, PastContent, PastItem, READINGS};
-pub use recorder::{Connection, History, Now, OpId, ProtocolError, Receipt, Recorder, SubId};
+pub use recorder::{Connection, Departure, History, Now, OpId, ProtocolError, Receipt, Recorder, SubId};
 pub use serial::Serial;
 pub use subscription::{Delivery, Subscription};
 pub use views::{ViewContents, ViewHistory, ViewItem, ViewQuery, ViewSelection};

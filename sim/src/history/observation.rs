@@ -272,6 +272,8 @@ pub struct RunSettings {
     pub disks_healed_at: Option<Time>,
     /// Retention bounds of tombstones.
     pub tombstone_bounds: TombstoneBounds,
+    /// Whether no fault is injected into nodes or network.
+    pub is_calm: bool,
     /// Whether the cluster began with a restored state without topics.
     pub begins_restored: bool,
     /// Longest election timeout, microseconds.

@@ -32,6 +32,8 @@ pub struct History {
     pub drained: Vec<u32>,
     /// Accepted connections that requested a session or had a will.
     pub connections: Vec<Connection>,
+    /// How devices have ended their connections, by the will of each.
+    pub departures: BTreeMap<Serial, Departure>,
     /// The wills of connections: topic and payload.
     pub wills: Vec<(String, Serial)>,
     /// Connections that a node closed because of a newer one with the same client identifier.
@@ -65,6 +67,15 @@ impl History {
             superseded_by: None,
         }
     }
+}
+
+/// The way in which a client has ended its connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Departure {
+    /// It has sent DISCONNECT.
+    Disconnect,
+    /// It has closed the socket without one.
+    Cut,
 }
 
 /// A connection as recorded by its client. Its will identifies it, here and in the log.
@@ -309,6 +320,11 @@ impl Recorder {
     /// Records CONNACK.
     pub fn connected(&self, connection: Connection) {
         self.lock().connections.push(connection);
+    }
+
+    /// Records that a device is about to end the connection with this will.
+    pub fn departs(&self, will: Serial, departure: Departure) {
+        self.lock().departures.insert(will, departure);
     }
 
     /// Records that a client with a session has received everything.

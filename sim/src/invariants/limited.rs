@@ -141,6 +141,7 @@ pub(super) mod testing {
     /// The rules of the user `ann`.
     pub(in crate::invariants) fn role(rules: &[&str]) -> Command {
         change(SecurityChange::PutRole {
+            limits: None,
             name: "ann".into(),
             rules: rules.iter().map(|rule| rule.parse().unwrap()).collect(),
         })

@@ -33,6 +33,7 @@
 //! | I-26 | a will that is due is published once | history, the end |
 //! | I-27 | a message of a shared subscription is delivered to one member | history |
 //! | I-28 | a subscriber receives the state at one revision, then later changes in order, of each topic the newest | history, every moment |
+//! | I-29 | the cause of a disconnect is what has happened to the connection | history, the log |
 //! | I-30 | an acknowledged message reaches its session or group, or lies in a gap of which that was notified | the scenario [`fleet`](crate::fleet) |
 //! | I-31 | the traffic of others causes no gap | the same |
 //! | I-32 | also around gaps, messages arrive in order, and those of QoS 2 once | the same |
@@ -108,6 +109,7 @@ mod i25_one_connection;
 mod i26_wills;
 mod i27_shared;
 mod i28_subscriptions;
+mod i29_causes;
 mod i42_vote_before_entries;
 mod i45_nothing_shorter;
 mod i46_errors_end;
@@ -181,6 +183,7 @@ impl Checker {
             Box::<i56_readable_arrives::ReadableArrives>::default(),
             Box::<i14_at_most_once::AtMostOnce>::default(),
             Box::new(i26_wills::Wills),
+            Box::new(i29_causes::Causes),
             Box::new(i21_exactly_once::ExactlyOnce),
             Box::new(i25_one_connection::OneConnection),
             Box::new(i19_deleted_stays::DeletedStays),

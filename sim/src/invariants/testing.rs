@@ -124,6 +124,7 @@ impl Run {
                 disks_healed_at: None,
                 tombstone_bounds: TombstoneBounds::default(),
                 begins_restored: false,
+                is_calm: false,
                 election_timeout_us: 1_000_000,
                 client_timeout_us: 5_000_000,
                 black_box: false,

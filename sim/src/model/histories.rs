@@ -4,10 +4,13 @@
 
 use std::collections::BTreeMap;
 
-use banyan_core::command::{ChangeHistory, Condition, Delete, HistoryDefinition, Put, Revert};
+use banyan_core::command::{ChangeHistory, Condition, Delete, HistoryDefinition, Operation, Put, Revert};
+use banyan_core::feature::STORES_USERS;
 use banyan_core::metadata::Metadata;
 use banyan_core::topic::TopicName;
 
+use super::replay::ANONYMOUS;
+use super::rules::Principal;
 use super::topic::TopicState;
 use super::{Outcome, Replay, filter};
 use crate::history::{Moment, PastItem};
@@ -22,6 +25,8 @@ pub(super) struct Histories {
     journal: Vec<(u64, PastItem)>,
     /// Number of topics that have changed between the comparison of a revert and its commit.
     overtaken: u64,
+    /// While a write of a session is applied: its user, if it has one.
+    session_user: Option<Option<String>>,
 }
 
 impl Replay {
@@ -29,6 +34,28 @@ impl Replay {
         let definition = *change.definition.expect("no client deletes a history");
         let former = self.histories.definitions.insert(change.name, definition.clone());
         self.revision += u64::from(former != Some(definition));
+    }
+
+    /// Applies a write or will of a session that belongs to `who`.
+    pub(super) fn operation_of(
+        &mut self,
+        index: u64,
+        who: Option<&Principal>,
+        operation: Operation,
+    ) -> (Outcome, Option<u64>) {
+        self.histories.session_user = Some(who.map(|who| who.user.clone()));
+        let applied = self.operation(index, operation);
+        self.histories.session_user = None;
+        applied
+    }
+
+    /// The user that a value of `topic` contains.
+    pub(super) fn user_for(&self, topic: &TopicName, publisher: &[u8]) -> Option<String> {
+        let mut definitions = self.histories.definitions.values();
+        let is_stored = self.feature_level >= STORES_USERS && definitions.any(|definition| definition.covers(topic));
+        let of_request = || Some(String::from_utf8_lossy(publisher).into_owned()).filter(|user| user != ANONYMOUS);
+        let user = self.histories.session_user.clone().unwrap_or_else(of_request);
+        user.filter(|_| is_stored)
     }
 
     /// Records that `topic` gets `state`. An expiry is a deletion at `expires_at`.

@@ -27,7 +27,7 @@ use super::{Change, Decision, Forbidden, Outcome, RefusedWill, Request, What, Wr
 use crate::history::{CommittedLog, Condition, RunSettings, Serial};
 
 /// Publisher of HTTP requests without credentials.
-const ANONYMOUS: &str = "anonymous";
+pub(super) const ANONYMOUS: &str = "anonymous";
 
 /// The log cannot be replayed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -446,6 +446,7 @@ impl Replay {
             expires_at_us,
             qos: put.qos,
             publisher: text(&put.publisher),
+            user: self.user_for(&put.topic, &put.publisher),
             metadata: put.metadata,
             payload: put.payload,
         };
@@ -649,6 +650,7 @@ fn record(value: &Value) -> Bytes {
         expires_at_us: value.expires_at_us,
         qos: value.qos,
         publisher: value.publisher.as_bytes(),
+        user: value.user.as_deref(),
         metadata: &value.metadata,
         payload: &value.payload,
     };

@@ -300,7 +300,7 @@ fn random_command(log: &mut LogBuilder, rng: &mut StdRng) -> Command {
                 packet_id: rng.random_range(1..3),
             },
         ),
-        8 if rng.random_bool(0.2) => Command::from(Operation::from(Kick { client_id })),
+        8 if rng.random_bool(0.2) => Command::from(Operation::from(Kick::of(client_id))),
         8..14 => {
             let operation = random_operation(now_us, rng);
             let has_packet_id = !matches!(operation, Operation::DeleteFilter(_)) && rng.random_bool(0.5);

@@ -274,7 +274,7 @@ impl Rules {
                 self.tokens.retain(|_, token| token.user != **name);
                 Some(true)
             }
-            SecurityChange::PutRole { name, rules } => {
+            SecurityChange::PutRole { name, rules, .. } => {
                 let rules = texts(rules);
                 let denies = |rule: &&String| rule.starts_with("deny");
                 let cluster = |rule: &&String| ["operate", "mint", "admin"].iter().any(|right| names(rule, right));

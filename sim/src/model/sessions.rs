@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use banyan_core::cause::Cause;
 use banyan_core::command::{BatchId, Condition, Connect, Delete, Disconnect, Event, Operation, Put, Sender, Will};
 use banyan_core::feature::DELIVERS_EMPTY_RETAINED;
 use banyan_core::limits;
@@ -55,6 +56,13 @@ pub enum SessionWhat {
         fence: u64,
         /// The revision of the message.
         revision: u64,
+    },
+    /// The node of a connection has reported its end. Presence shows this cause.
+    Left {
+        /// The connection.
+        fence: u64,
+        /// `None` below the feature level of causes.
+        cause: Option<Cause>,
     },
     /// The connection ended.
     Disconnected {
@@ -210,13 +218,14 @@ impl Replay {
         if self.sessions.is_late(&client) {
             return (Outcome::TooLate, None);
         }
+        let who = self.sessions.by_client[&client].who.clone();
         let Some(packet_id) = sender.packet_id else {
-            return self.operation(index, operation);
+            return self.operation_of(index, who.as_ref(), operation);
         };
         if self.sessions.by_client[&client].received.contains(&packet_id) {
             return (Outcome::Duplicate, None);
         }
-        let (outcome, timestamp_us) = self.operation(index, operation);
+        let (outcome, timestamp_us) = self.operation_of(index, who.as_ref(), operation);
         // A refused message leaves the identifier free.
         if !matches!(outcome, Outcome::ConditionFailed { .. } | Outcome::TimestampAhead)
             && let Some(session) = self.sessions.by_client.get_mut(&client)
@@ -262,7 +271,7 @@ impl Replay {
             Operation::Disconnect(Disconnect {
                 expiry_s,
                 publishes_will,
-                ..
+                cause,
             }) => {
                 if session.expiry_s > 0 {
                     session.expiry_s = expiry_s.unwrap_or(session.expiry_s);
@@ -270,6 +279,7 @@ impl Replay {
                 if !publishes_will {
                     session.will = None;
                 }
+                self.step(index, client, SessionWhat::Left { fence, cause });
                 self.end_connection(index, client);
             }
             Operation::Release(release) => drop(session.received.remove(&release.packet_id)),
@@ -479,7 +489,7 @@ impl Replay {
                 qos: will.qos,
             })
         };
-        self.operation(index, operation);
+        self.operation_of(index, who, operation);
     }
 
     /// Ends connections of a node's former incarnations, oldest first; returns how many more rows may be changed.

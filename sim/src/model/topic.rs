@@ -27,6 +27,7 @@ pub(super) struct Value {
     pub(super) expires_at_us: Option<u64>,
     pub(super) qos: u8,
     pub(super) publisher: String,
+    pub(super) user: Option<String>,
     pub(super) metadata: banyan_core::metadata::Metadata,
     pub(super) payload: Bytes,
 }

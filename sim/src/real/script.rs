@@ -361,6 +361,7 @@ fn judge_run(
             disks_healed_at: None,
             tombstone_bounds: TombstoneBounds::default(),
             begins_restored: false,
+            is_calm: false,
             election_timeout_us: ELECTION_TIMEOUT.as_micros() as Time,
             client_timeout_us: CLIENT_TIMEOUT.as_micros() as Time,
             black_box: false, // on a sample only

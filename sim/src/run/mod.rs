@@ -260,6 +260,7 @@ impl<'a> Run<'a> {
             election_timeout_us: plan.election_timeout().as_micros() as u64,
             client_timeout_us: clients.timeout().as_micros() as u64,
             black_box: true,
+            is_calm: plan.classes.is_empty(),
             ..RunSettings::default()
         };
         Self {

@@ -19,7 +19,7 @@ use super::session::{Connector, DEVICE_FILTER, JOB_FILTER, ack, acknowledgement,
 use super::subscriber::SILENCE_MAX;
 use super::{Context, NodeAddresses, witness};
 use crate::client::mqtt::{Incoming, KEEP_ALIVE_S, MqttClient, MqttError, answer_of, number_property};
-use crate::history::{Answer, Call, Connection, KILLED, OpId, Operation, ProtocolError, Serial, Transport};
+use crate::history::{Answer, Call, Connection, Departure, KILLED, OpId, Operation, ProtocolError, Serial, Transport};
 
 /// Session Expiry Interval: longer than any run, though clocks jump by days.
 const SESSION_EXPIRY_S: u32 = 100 * 24 * 3600;
@@ -156,19 +156,26 @@ impl DeviceClient {
         self.has_session = true;
         match self.serve(&node, connection, &mut mqtt).await {
             Ok(Why::Drained) => {
+                self.context().recorder.departs(connection.will, Departure::Disconnect);
                 mqtt.disconnect().await;
                 Ended::Drained
             }
             Ok(Why::TakeOver) => Ended::TakeOver(mqtt, connection),
             Ok(Why::Kill) => {
-                match self.rng.random_range(0..4) {
+                let way = self.rng.random_range(0..4);
+                let departure = if way < 2 { Departure::Disconnect } else { Departure::Cut };
+                self.context().recorder.departs(connection.will, departure);
+                match way {
                     0 => mqtt.leave(ReasonCode::Success).await,
                     1 => mqtt.leave(ReasonCode::DisconnectWithWill).await,
                     _ => drop(mqtt),
                 }
                 Ended::Gone
             }
-            Ok(Why::Over) => Ended::Gone,
+            Ok(Why::Over) => {
+                self.context().recorder.departs(connection.will, Departure::Cut);
+                Ended::Gone
+            }
             Err(error) => {
                 self.connector.note(node.node, &error);
                 Ended::Gone

@@ -76,7 +76,7 @@ impl Show {
                 steps.iter().map(step_row).collect(),
             ),
             None => output.table(
-                ["TOPIC", "TIMESTAMP", "REVISION", "WRITER", "VALUE"],
+                ["TOPIC", "TIMESTAMP", "REVISION", "WRITER", "USER", "VALUE"],
                 whole.items.iter().map(value_row).collect(),
             ),
         }
@@ -106,13 +106,14 @@ impl Show {
     }
 }
 
-fn value_row(item: &ChangeItem) -> [String; 5] {
+fn value_row(item: &ChangeItem) -> [String; 6] {
     let record = &item.record;
     [
         record.topic.clone(),
         format_utc(record.timestamp),
         record.revision.to_string(),
         or_dash(record.publisher.as_ref().filter(|name| !name.is_empty())),
+        or_dash(item.user.as_ref()),
         shorten(&change_text(item), VALUE_CHARACTERS),
     ]
 }

@@ -4,6 +4,7 @@ use banyan_api::security::{Check, Checked};
 use clap::{Args, Subcommand};
 use ureq::http::Method;
 
+use super::user::attributes;
 use crate::client::{Call, Client};
 use crate::error::CliError;
 use crate::output::Output;
@@ -21,7 +22,7 @@ pub(crate) enum Acl {
 /// Arguments of `acl check`.
 #[derive(Debug, Args)]
 pub(crate) struct Question {
-    /// The user
+    /// The user; ISSUER:SUBJECT for one of an issuer
     user: String,
     /// read, put, delete or event
     action: String,
@@ -33,6 +34,12 @@ pub(crate) struct Question {
     /// With this MQTT client identifier
     #[arg(long, value_name = "ID")]
     client_id: Option<String>,
+    /// With a JSON Web Token that claims this role; repeat for several
+    #[arg(long = "role", value_name = "ROLE")]
+    roles: Vec<String>,
+    /// With a JSON Web Token that claims this attribute; repeat for several
+    #[arg(long = "attribute", value_name = "NAME=VALUE")]
+    attributes: Vec<String>,
 }
 
 impl Acl {
@@ -41,6 +48,8 @@ impl Acl {
         let Self::Check(question) = self;
         let check = Check {
             user: Some(question.user.clone()),
+            roles: question.roles.clone(),
+            attributes: attributes(&question.attributes)?,
             token: question.token_id.clone(),
             client_id: question.client_id.clone(),
             action: question.action.clone(),
@@ -75,7 +84,12 @@ fn answer(checked: &Checked, has_token: bool) -> String {
         (None, true) => ", and no rule of the token is about it".to_owned(),
         (None, false) => String::new(),
     };
-    format!("{yes}: {by_role}{by_token}")
+    let note = checked
+        .note
+        .as_ref()
+        .map(|note| format!("; {note}"))
+        .unwrap_or_default();
+    format!("{yes}: {by_role}{by_token}{note}")
 }
 
 #[cfg(test)]
@@ -89,6 +103,7 @@ mod tests {
             role: Some("plant".into()),
             rule: Some("allow read,write plant/#".into()),
             token_rule: Some("allow read plant/7/#".into()),
+            note: None,
         };
         assert_eq!(
             answer(&checked, true),

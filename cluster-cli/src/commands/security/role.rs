@@ -1,13 +1,16 @@
-//! `banyanctl role`: named lists of rules.
+//! `banyanctl role`: named lists of rules, and the limits of their users.
 
-use banyan_api::security::{Role, RoleSettings};
-use clap::Subcommand;
+use std::num::NonZeroU64;
+
+use banyan_api::security::{Role, RoleLimits, RoleSettings};
+use banyan_settings::parse_bytes;
+use clap::{Args, Subcommand};
 use ureq::http::Method;
 
 use super::{change, fetch_all, path, remove, report, warn};
 use crate::client::{Call, Client};
 use crate::error::CliError;
-use crate::output::Output;
+use crate::output::{Output, bytes_text, counted};
 
 /// Subcommands of `role`.
 #[derive(Debug, Subcommand)]
@@ -18,6 +21,13 @@ pub(crate) enum Commands {
         name: String,
         /// Rules such as 'allow read plant/#' or 'deny put,delete plant/+/limits'; without any, the role permits nothing
         rules: Vec<String>,
+    },
+    /// Limit the sessions and rates of each user of a role; its other limits stay
+    Limit {
+        /// Its name; `everyone` for all users
+        name: String,
+        #[command(flatten)]
+        changes: LimitChanges,
     },
     /// Delete a role that no user has
     Delete {
@@ -33,15 +43,93 @@ pub(crate) enum Commands {
     },
 }
 
+/// The options of `role limit`.
+#[derive(Debug, Args)]
+#[group(required = true)]
+pub(crate) struct LimitChanges {
+    /// MQTT sessions in the whole cluster, with or without a connection; or `none`
+    #[arg(long, value_name = "NUMBER", value_parser = sessions)]
+    sessions: Option<Limit>,
+    /// Writes and events at each node, such as 10/s; or `none`
+    #[arg(long, value_name = "RATE", value_parser = writes)]
+    writes: Option<Limit>,
+    /// Their bytes at each node, such as 64K/s; or `none`
+    #[arg(long, value_name = "RATE", value_parser = bytes)]
+    bytes: Option<Limit>,
+}
+
+/// `None` removes a limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Limit(Option<NonZeroU64>);
+
+impl Limit {
+    fn parse(text: &str, number: Option<u64>, example: &str) -> Result<Self, String> {
+        match number.and_then(NonZeroU64::new) {
+            None if text != "none" => Err(format!("write {example}, at least 1; or none")),
+            limit => Ok(Self(limit)),
+        }
+    }
+}
+
+fn sessions(text: &str) -> Result<Limit, String> {
+    Limit::parse(text, text.parse().ok(), "a whole number")
+}
+
+fn writes(text: &str) -> Result<Limit, String> {
+    Limit::parse(
+        text,
+        text.trim_end_matches("/s").parse().ok(),
+        "a whole number a second such as 10/s",
+    )
+}
+
+fn bytes(text: &str) -> Result<Limit, String> {
+    Limit::parse(
+        text,
+        parse_bytes(text.trim_end_matches("/s")),
+        "a size a second such as 64K/s",
+    )
+}
+
+impl LimitChanges {
+    fn applied_to(&self, former: RoleLimits) -> RoleLimits {
+        RoleLimits {
+            sessions: self.sessions.map_or(former.sessions, |limit| limit.0),
+            writes_per_s: self.writes.map_or(former.writes_per_s, |limit| limit.0),
+            bytes_per_s: self.bytes.map_or(former.bytes_per_s, |limit| limit.0),
+        }
+    }
+}
+
 impl Commands {
     /// Executes the command.
     pub(in crate::commands) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
         match self {
             Self::Set { name, rules } => {
-                let settings = RoleSettings { rules: rules.clone() };
+                let settings = RoleSettings {
+                    rules: rules.clone(),
+                    limits: None,
+                };
                 let changed = change(client, Method::PUT, &path("roles", name), Some(&settings), None)?;
                 let plural = if rules.len() == 1 { "" } else { "s" };
                 report(&format!("role {name}: {} rule{plural}", rules.len()), &changed, output)
+            }
+            Self::Limit { name, changes } => {
+                let path = path("roles", name);
+                let role: Role = client.fetch(&Call::get(&path))?;
+                let limits = changes.applied_to(role.limits.unwrap_or_default());
+                let settings = RoleSettings {
+                    rules: role.rules,
+                    limits: Some(limits),
+                };
+                let changed = change(
+                    client,
+                    Method::PUT,
+                    &path,
+                    Some(&settings),
+                    Some(role.revision).filter(|revision| *revision > 0),
+                )?;
+                report(&format!("role {name}: {}", limits_text(&limits)), &changed, output)
             }
             Self::Delete { name } => remove(client, "roles", name, output),
             Self::List => {
@@ -63,15 +151,35 @@ impl Commands {
                     return output.json(&role);
                 }
                 warn("", &role.warnings);
-                role.rules.iter().try_for_each(|rule| output.line(rule))
+                lines(&role).try_for_each(|line| output.line(&line))
             }
         }
     }
 }
 
-/// One row for each rule, the first with the role's name.
+fn limits_text(limits: &RoleLimits) -> String {
+    let parts = [
+        limits.sessions.map(|count| counted(count.get(), "session")),
+        limits
+            .writes_per_s
+            .map(|count| format!("{}/s", counted(count.get(), "write"))),
+        limits.bytes_per_s.map(|bytes| format!("{}/s", bytes_text(bytes.get()))),
+    ];
+    match Vec::from_iter(parts.into_iter().flatten()) {
+        parts if parts.is_empty() => "no limits".to_owned(),
+        parts => format!("each user is limited to {}", parts.join(", ")),
+    }
+}
+
+/// The rules, and then the limits.
+fn lines(role: &Role) -> impl Iterator<Item = String> {
+    let limits = role.limits.iter().map(|limits| format!("({})", limits_text(limits)));
+    role.rules.iter().cloned().chain(limits)
+}
+
+/// One row for each line, the first with the role's name.
 fn rows(role: &Role) -> Vec<[String; 2]> {
-    let mut rules = role.rules.iter().cloned();
+    let mut rules = lines(role);
     let first = rules.next().unwrap_or_else(|| "-".to_owned());
     let first = [role.name.clone(), first];
     std::iter::once(first)

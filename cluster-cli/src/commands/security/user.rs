@@ -112,7 +112,7 @@ impl Settings {
     }
 }
 
-fn attributes(given: &[String]) -> Result<BTreeMap<String, String>, CliError> {
+pub(super) fn attributes(given: &[String]) -> Result<BTreeMap<String, String>, CliError> {
     let pair = |text: &String| match text.split_once('=') {
         Some((name, value)) => Ok((name.to_owned(), value.to_owned())),
         None => Err(CliError::Usage(format!("--attribute {text}: write NAME=VALUE"))),

@@ -251,7 +251,11 @@ fn print_one(session: &session::Session, output: &mut Output<'_>) -> Result<(), 
             or_dash(subscription.subscription_id),
         ]
     });
-    output.table(header, rows.collect())
+    output.table(header, rows.collect())?;
+    match session.subscription_count.saturating_sub(session.subscriptions.len()) {
+        0 => Ok(()),
+        more => output.line(&format!("and {more} more, whose filters are too long to list")),
+    }
 }
 
 fn print_connection(connection: &session::Connection, output: &mut Output<'_>) -> Result<(), CliError> {

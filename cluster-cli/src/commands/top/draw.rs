@@ -9,7 +9,7 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::{Cell, Paragraph, Row as TableRow, Sparkline, Table};
 
 use super::sample::{Row, Sampler};
-use super::{Column, Screen};
+use super::{Column, Screen, busiest};
 use crate::commands::concern::{self, Concern};
 use crate::commands::plural::plural;
 use crate::commands::status;
@@ -22,10 +22,12 @@ const CURVE_ROWS: u16 = 3;
 pub(super) fn draw(screen: &Screen, now: Instant, frame: &mut Frame<'_>) {
     let sampler = &screen.sampler;
     let concerns = concerns(screen, now);
-    let [head, curve, nodes, alarms, keys] = Layout::vertical([
+    let node_count = sampler.status().map_or(0, |status| status.members.len());
+    let [head, curve, nodes, clients, alarms, keys] = Layout::vertical([
         Constraint::Length(2),
         Constraint::Length(CURVE_ROWS),
-        Constraint::Min(4),
+        Constraint::Length(node_count as u16 + 2),
+        Constraint::Fill(1),
         Constraint::Length(concerns.len().clamp(1, 8) as u16 + 1),
         Constraint::Length(1),
     ])
@@ -41,6 +43,13 @@ pub(super) fn draw(screen: &Screen, now: Instant, frame: &mut Frame<'_>) {
         curve,
     );
     frame.render_widget(table(screen), nodes);
+    match &screen.busiest {
+        Ok(sessions) => frame.render_widget(busiest::table(sessions), clients),
+        Err(reason) => frame.render_widget(
+            Paragraph::new(format!("busiest clients: {}", printable(reason))),
+            clients,
+        ),
+    }
     let lines: Vec<_> = concerns.iter().map(concern_line).collect();
     frame.render_widget(Paragraph::new(lines), alarms);
     frame.render_widget(Paragraph::new(key_line(screen)), keys);
@@ -182,6 +191,7 @@ mod tests {
     use std::time::Duration;
 
     use banyan_api::cluster::{ClusterStatus, Member};
+    use banyan_api::session::{Connection, Session};
     use ratatui::Terminal;
     use ratatui::backend::TestBackend;
 
@@ -254,6 +264,28 @@ mod tests {
         screen.on_key(ratatui::crossterm::event::KeyCode::Char('s'));
         let lines = drawn(&screen, start + Duration::from_secs(2));
         assert!(lines[6].starts_with("3 "), "{}", lines.join("\n"));
+    }
+
+    #[test]
+    fn clients_that_publish_follow_the_nodes() {
+        let (mut screen, start) = (Screen::new(), Instant::now());
+        screen.take(Ok((cluster(0), start)));
+        let client = |client_id: &str, rate| Session {
+            client_id: client_id.to_owned(),
+            node: Some(2),
+            connection: Some(Connection {
+                address: "10.0.4.9:50112".to_owned(),
+                rate,
+                ..Connection::default()
+            }),
+            ..Session::default()
+        };
+        screen.busiest = Ok(vec![client("loud\u{1b}[2J", 812.5), client("quiet", 0.0)]);
+        let lines = drawn(&screen, start);
+        assert!(lines[10].starts_with("BUSIEST CLIENT"), "{lines:#?}");
+        let words = Vec::from_iter(lines[11].split_whitespace());
+        assert_eq!(words[1..5], ["-", "10.0.4.9:50112", "2", "812.5"]);
+        assert!(words[0].starts_with("loud\\") && lines[12].is_empty(), "{lines:#?}");
     }
 
     #[test]

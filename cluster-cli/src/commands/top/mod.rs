@@ -1,11 +1,13 @@
-//! `banyanctl top`: live activity of the nodes in the terminal.
+//! `banyanctl top`: live activity of the nodes and the busiest clients in the terminal.
 //!
 //! | module | responsibility |
 //! |---|---|
 //! | `sample` | the nodes' values and their rates |
+//! | `busiest` | the clients that publish most |
 //! | `draw` | the screen |
 //! | this one | requests, keys, the terminal |
 
+mod busiest;
 mod draw;
 mod sample;
 
@@ -17,6 +19,7 @@ use banyan_api::cluster::ClusterStatus;
 use clap::Args;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyEventKind, KeyModifiers};
 
+use self::busiest::Busiest;
 use self::sample::Sampler;
 use crate::client::{Call, Client};
 use crate::error::CliError;
@@ -81,6 +84,7 @@ impl Column {
 /// The state of the screen.
 struct Screen {
     sampler: Sampler,
+    busiest: Busiest,
     sort: Column,
     reverse: bool,
     /// The last error, and the time since when there is no answer.
@@ -89,6 +93,12 @@ struct Screen {
 
 /// The result of a request to the cluster.
 type StatusAnswer = Result<(ClusterStatus, Instant), String>;
+
+/// The result of either request.
+enum Answer {
+    Status(StatusAnswer),
+    Busiest(Busiest),
+}
 
 impl Top {
     /// Shows the cluster until a key ends it.
@@ -102,12 +112,16 @@ impl Top {
         let first = request_status(client)?;
         let (answers, answered) = mpsc::channel();
         let (stop, stopped) = mpsc::channel();
+        let (stop_busiest, busiest_stopped) = mpsc::channel();
+        let (of_busiest, busiest_answers) = (client.or_else(addresses(&first.0)), answers.clone());
         std::thread::scope(|scope| {
+            // On its own thread, because it waits for members that do not answer.
+            scope.spawn(move || busiest::poll(&of_busiest, interval, &busiest_answers, &busiest_stopped));
             scope.spawn(move || poll_status(client, first, interval, &answers, &stopped));
             let mut terminal = ratatui::try_init()?;
             let shown = show(&mut terminal, &answered);
             ratatui::restore();
-            drop(stop);
+            drop((stop, stop_busiest));
             shown
         })
     }
@@ -132,11 +146,11 @@ fn poll_status(
     given: &Client,
     first: (ClusterStatus, Instant),
     interval: Duration,
-    answers: &Sender<StatusAnswer>,
+    answers: &Sender<Answer>,
     stopped: &Receiver<()>,
 ) {
     let mut client = given.or_else(addresses(&first.0));
-    if answers.send(Ok(first)).is_err() {
+    if answers.send(Answer::Status(Ok(first))).is_err() {
         return;
     }
     while let Err(RecvTimeoutError::Timeout) = stopped.recv_timeout(interval) {
@@ -144,7 +158,7 @@ fn poll_status(
         if let Ok((status, _)) = &answer {
             client = given.or_else(addresses(status));
         }
-        if answers.send(answer).is_err() {
+        if answers.send(Answer::Status(answer)).is_err() {
             return;
         }
     }
@@ -162,11 +176,14 @@ fn addresses(status: &ClusterStatus) -> impl Iterator<Item = String> {
 }
 
 /// Draws each answer, until a key ends it.
-fn show(terminal: &mut ratatui::DefaultTerminal, answered: &Receiver<StatusAnswer>) -> Result<(), CliError> {
+fn show(terminal: &mut ratatui::DefaultTerminal, answered: &Receiver<Answer>) -> Result<(), CliError> {
     let mut screen = Screen::new();
     loop {
         while let Ok(answer) = answered.try_recv() {
-            screen.take(answer);
+            match answer {
+                Answer::Status(status) => screen.take(status),
+                Answer::Busiest(busiest) => screen.busiest = busiest,
+            }
         }
         terminal.draw(|frame| draw::draw(&screen, now(), frame))?;
         if event::poll(KEY_INTERVAL)?
@@ -185,6 +202,7 @@ impl Screen {
     fn new() -> Self {
         Self {
             sampler: Sampler::default(),
+            busiest: Ok(Vec::new()),
             sort: Column::Node,
             reverse: false,
             trouble: None,

@@ -3,6 +3,7 @@
 mod issuer;
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -101,6 +102,24 @@ pub struct User {
 pub struct RoleSettings {
     /// Rules such as `allow read plant/#`.
     pub rules: Vec<String>,
+    /// Replaces all its limits. Without this member they stay.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limits: Option<RoleLimits>,
+}
+
+/// The limits of each user of a role. Of several roles that set a limit, the highest counts.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RoleLimits {
+    /// MQTT sessions in the whole cluster, with or without a connection.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sessions: Option<NonZeroU64>,
+    /// Writes and events a second, at each node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub writes_per_s: Option<NonZeroU64>,
+    /// Bytes of their topics, payloads and properties a second, at each node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bytes_per_s: Option<NonZeroU64>,
 }
 
 /// A role.
@@ -110,6 +129,9 @@ pub struct Role {
     pub name: String,
     /// Its rules.
     pub rules: Vec<String>,
+    /// Its limits, if it has any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limits: Option<RoleLimits>,
     /// Revision of its last change; 0 before the first.
     pub revision: u64,
     /// Rules that are valid but probably do not mean what is intended, each with the right spelling.
@@ -257,9 +279,15 @@ pub struct ChangePassword {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Check {
-    /// The user.
+    /// The user; `ISSUER:SUBJECT` for one of an issuer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
+    /// For a user with a JSON Web Token: the roles that the token claims.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub roles: Vec<String>,
+    /// For a user with a JSON Web Token: the attributes that the token claims.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub attributes: BTreeMap<String, String>,
     /// Or the identifier of a token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<String>,
@@ -285,6 +313,9 @@ pub struct Checked {
     /// The rule of the token that decides.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token_rule: Option<String>,
+    /// A fact about the user that the answer depends on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
 }
 
 /// Answer to `GET /v1/security/refusals`: those of the last hour, the latest first.

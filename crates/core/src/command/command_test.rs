@@ -185,7 +185,7 @@ fn operations() -> Vec<Operation> {
         cursor: MessagePosition::end_of(7),
         fences: vec![1, u64::MAX],
     }));
-    operations.push(Operation::Kick(Kick { client_id }));
+    operations.push(Operation::Kick(Kick::of(client_id)));
     operations.push(Operation::Blind(Box::new(Operation::Put(put()))));
     operations.push(Operation::Blind(Box::new(transaction().into())));
     operations.push(Operation::DeleteFilter(DeleteFilter {
@@ -330,6 +330,7 @@ fn security_changes() -> [SecurityChange; 13] {
         },
         SecurityChange::DeleteUser("ann".into()),
         SecurityChange::PutRole {
+            limits: None,
             name: "plant".into(),
             rules: vec!["deny put a/#".parse().unwrap()],
         },

@@ -146,16 +146,26 @@ impl Redirect {
 pub struct Kick {
     /// Client identifier of the session.
     pub client_id: Bytes,
+    /// The session stays unless its connection has this fence; 0: unless it has no connection.
+    pub fence: Option<u64>,
 }
 
 impl Kick {
+    /// Ends the session of `client_id`, connected or not.
+    #[must_use]
+    pub const fn of(client_id: Bytes) -> Self {
+        Self { client_id, fence: None }
+    }
+
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         put_field(out, &self.client_id);
+        out.extend(self.fence.into_iter().flat_map(u64::to_be_bytes));
     }
 
     pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let client_id = reader.client_id()?;
+        let fence = (!reader.is_at_end()).then(|| reader.u64()).transpose()?;
         reader.finish()?;
-        Ok(Self { client_id })
+        Ok(Self { client_id, fence })
     }
 }

@@ -3,12 +3,12 @@
 use super::header::{DELETE_FLAGS, Header, PUT_FLAGS};
 use super::{
     CaughtUp, ChangeHistory, ChangeSecurity, ChangeSync, ChangeView, Connect, Delete, DeleteFilter, Disconnect, Event,
-    Kick, Progress, Put, Redirect, Release, Revert, SetDefaults, SetPresence, Step, Subscribe, Transaction,
+    Kick, Progress, Put, Redirect, Release, Revert, SetDefaults, SetPresence, Step, Subscribe, SyncChange, Transaction,
     Unsubscribe,
 };
 use crate::feature::{
-    BOUNDS_WORK, DELAYS_WILLS, DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_CAUSES, HAS_GROUP_WINDOWS, HAS_HISTORY,
-    HAS_NEVER_EXPIRES, HAS_SECURITY, HAS_TRANSACTIONS, HAS_VIEWS, STORES_GAPS,
+    BOUNDS_WORK, DELAYS_WILLS, DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_CAUSES, HAS_CONDITIONAL_KICKS,
+    HAS_GROUP_WINDOWS, HAS_HISTORY, HAS_NEVER_EXPIRES, HAS_SECURITY, HAS_TRANSACTIONS, HAS_VIEWS, STORES_GAPS,
 };
 use crate::wire::{DecodeError, FieldReader};
 
@@ -123,6 +123,7 @@ impl Operation {
             Self::Progress(progress) if progress.window.is_some() => HAS_GROUP_WINDOWS,
             Self::Progress(progress) if progress.gap.or(progress.noticed).is_some() => STORES_GAPS,
             Self::Disconnect(disconnect) if disconnect.cause.is_some() => HAS_CAUSES,
+            Self::Kick(kick) if kick.fence.is_some() => HAS_CONDITIONAL_KICKS,
             Self::DeleteFilter(_)
             | Self::Disconnect(_)
             | Self::Subscribe(_)
@@ -199,6 +200,30 @@ impl Operation {
             Self::Revert(revert) => revert.content_bytes(),
             _ => 0,
         }
+    }
+
+    /// The writes and their bytes that count against the [limits](crate::security::Limits) of a user. A will counts at CONNECT, and a
+    /// delete by filter as one write.
+    #[must_use]
+    pub fn usage(&self) -> (usize, usize) {
+        let of_branch = |steps: &[Step]| steps.iter().filter(|step| !step.is_read()).count();
+        let writes = match self {
+            Self::Put(_) | Self::Delete(_) | Self::DeleteFilter(_) | Self::Event(_) => 1,
+            Self::Blind(operation) => return operation.usage(),
+            Self::Connect(Connect { will: Some(will), .. }) => return (1, will.content_bytes()),
+            Self::Transaction(transaction) => match of_branch(&transaction.then).max(of_branch(&transaction.otherwise))
+            {
+                0 => return (0, 0),
+                writes => writes,
+            },
+            Self::Revert(revert) => revert.topics.len(),
+            Self::Sync(sync) => usize::from(matches!(
+                sync.change,
+                SyncChange::Write { .. } | SyncChange::PutLocal { .. }
+            )),
+            _ => 0,
+        };
+        (writes, self.written_bytes())
     }
 
     /// Whether the encoded operation of `kind` is a delete by filter, a transaction, a revert, about documents, or has many filters.

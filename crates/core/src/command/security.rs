@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use super::{Condition, Operation};
-use crate::feature::{FeatureLevel, HAS_CA_ISSUERS, HAS_IMPORTED_USERS, HAS_PROVIDERS, HAS_SECURITY};
+use crate::feature::{FeatureLevel, HAS_CA_ISSUERS, HAS_IMPORTED_USERS, HAS_PROVIDERS, HAS_ROLE_LIMITS, HAS_SECURITY};
 use crate::limits::{
     FETCHED_KEYS_BYTES_MAX, ISSUER_DENIED_MAX, ISSUER_KEYS_BYTES_MAX, SECURITY_LIST_MAX, SECURITY_TEXT_BYTES_MAX,
 };
-use crate::security::{Bounds, Issuer, Mode, Rule, Token, User, is_imported_hash, is_name};
+use crate::security::{Bounds, Issuer, Limits, Mode, Rule, Token, User, is_imported_hash, is_name};
 use crate::wire::{DecodeError, FieldReader, put_count, put_field};
 
 const SET_MODE: u8 = 1;
@@ -63,6 +63,8 @@ pub enum SecurityChange {
         name: Arc<str>,
         /// Its rules.
         rules: Vec<Rule>,
+        /// Its limits; `None`: an existing role keeps them.
+        limits: Option<Limits>,
     },
     /// Deletes a role that no user has.
     DeleteRole(Arc<str>),
@@ -128,6 +130,7 @@ impl SecurityChange {
                 HAS_IMPORTED_USERS
             }
             Self::Rehash(_) => HAS_IMPORTED_USERS,
+            Self::PutRole { limits: Some(_), .. } => HAS_ROLE_LIMITS,
             _ => HAS_SECURITY,
         }
     }
@@ -151,7 +154,7 @@ impl SecurityChange {
                     && bounds_fit(&user.bounds)
             }
             Self::SetPassword { name, password } => is_short(name) && is_short(password),
-            Self::PutRole { name, rules } => is_short(name) && rules.len() <= SECURITY_LIST_MAX,
+            Self::PutRole { name, rules, .. } => is_short(name) && rules.len() <= SECURITY_LIST_MAX,
             Self::AddToken { id, token } => {
                 [&**id, &token.user, &token.note].into_iter().all(is_short)
                     && token.rules.len() <= SECURITY_LIST_MAX
@@ -221,12 +224,13 @@ impl ChangeSecurity {
                 put_field(out, password.as_bytes());
             }
             SecurityChange::DeleteUser(name) => put_name(DELETE_USER, name, out),
-            SecurityChange::PutRole { name, rules } => {
+            SecurityChange::PutRole { name, rules, limits } => {
                 put_name(PUT_ROLE, name, out);
                 put_count(out, rules.len());
                 rules
                     .iter()
                     .for_each(|rule| put_field(out, rule.to_string().as_bytes()));
+                limits.iter().for_each(|limits| limits.encode(out));
             }
             SecurityChange::DeleteRole(name) => put_name(DELETE_ROLE, name, out),
             SecurityChange::AddToken { id, token } => {
@@ -290,6 +294,7 @@ impl ChangeSecurity {
             PUT_ROLE => SecurityChange::PutRole {
                 name: reader.text()?.into(),
                 rules: reader.list(FieldReader::rule)?,
+                limits: Limits::decode_rest(reader)?,
             },
             DELETE_ROLE => SecurityChange::DeleteRole(reader.text()?.into()),
             ADD_TOKEN => SecurityChange::AddToken {

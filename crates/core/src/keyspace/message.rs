@@ -342,6 +342,7 @@ mod tests {
             expires_at_us: Some(6),
             qos: 1,
             publisher: b"probe",
+            user: None,
             metadata: &metadata(),
             payload: b"21.5",
         };

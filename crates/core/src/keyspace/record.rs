@@ -3,7 +3,7 @@
 //! | offset | bytes | field |
 //! |---|---|---|
 //! | 0 | 1 | format version, 1 |
-//! | 1 | 1 | flags: bit 0 expires, bits 1-2 QoS of the PUBLISH, the rest 0 |
+//! | 1 | 1 | flags: bit 0 expires, bits 1-2 QoS of the PUBLISH, bit 3 user, the rest 0 |
 //! | 2 | 8 | revision of the write |
 //! | 10 | 4 | ordinal of the topic within its revision |
 //! | 14 | 8 | revision of the write that created the topic after its last deletion |
@@ -13,6 +13,7 @@
 //! | 40 | 2 | length of the metadata |
 //! | 42 | | publisher, UTF-8 |
 //! | | | metadata in its [canonical encoding](crate::metadata) |
+//! | | | with bit 3: length u16 and name of the user who has written it, UTF-8 |
 //! | | | payload, to the end, at least one byte |
 
 use bytes::{BufMut, Bytes};
@@ -36,6 +37,8 @@ const HEADER_BYTES: usize = 42;
 
 const EXPIRES: u8 = 0b001;
 const QOS_SHIFT: u8 = 1;
+const USER: u8 = 0b1000;
+const USER_LENGTH_BYTES: usize = 2;
 
 const _: () = assert!(METADATA_BYTES_MAX <= u16::MAX as usize);
 
@@ -103,11 +106,12 @@ impl TopicRecord {
             return Err(FormatError::new("topic record", "has an unknown version"));
         }
         let flags = bytes[FLAGS_AT];
-        if flags >> QOS_SHIFT > 2 {
+        if (flags & !USER) >> QOS_SHIFT > 2 {
             return Err(FormatError::new("topic record", "has unknown flags"));
         }
         let record = Self(bytes);
-        if record.payload_at() >= record.0.len() {
+        let has_length = flags & USER == 0 || record.metadata_end() + USER_LENGTH_BYTES <= record.0.len();
+        if !has_length || record.payload_at() >= record.0.len() {
             return Err(FormatError::new("topic record", "ends before its payload"));
         }
         if flags & EXPIRES == 0 && record.u64_at(EXPIRES_AT) != 0 {
@@ -115,6 +119,9 @@ impl TopicRecord {
         }
         if std::str::from_utf8(&record.0[HEADER_BYTES..record.metadata_at()]).is_err() {
             return Err(FormatError::new("topic record", "has a publisher that is not UTF-8"));
+        }
+        if flags & USER != 0 && record.user().is_none() {
+            return Err(FormatError::new("topic record", "has a user that is not UTF-8"));
         }
         Ok(record)
     }
@@ -165,7 +172,7 @@ impl TopicRecord {
     /// QoS of the PUBLISH, 0 to 2: the maximum for deliveries of the value [MQTT-3.3.1-5].
     #[must_use]
     pub fn qos(&self) -> u8 {
-        self.0[FLAGS_AT] >> QOS_SHIFT
+        (self.0[FLAGS_AT] & !USER) >> QOS_SHIFT
     }
 
     /// Client identifier or principal of the writer.
@@ -181,16 +188,23 @@ impl TopicRecord {
         self.slice(HEADER_BYTES..self.metadata_at())
     }
 
+    /// The user who has written it, if the topic had a history then.
+    #[must_use]
+    pub fn user(&self) -> Option<&str> {
+        let name = self.0.get(self.metadata_end() + USER_LENGTH_BYTES..self.payload_at())?;
+        std::str::from_utf8(name).ok()
+    }
+
     /// The publisher's metadata; a slice of the record.
     #[must_use]
     pub fn metadata(&self) -> Metadata {
-        Metadata::from_stored(self.slice(self.metadata_at()..self.payload_at()))
+        Metadata::from_stored(self.slice(self.metadata_at()..self.metadata_end()))
     }
 
     /// The encoding of [`metadata`](Self::metadata).
     #[must_use]
     pub fn metadata_bytes(&self) -> &[u8] {
-        &self.0[self.metadata_at()..self.payload_at()]
+        &self.0[self.metadata_at()..self.metadata_end()]
     }
 
     /// The value; a slice of the record, never empty.
@@ -215,8 +229,16 @@ impl TopicRecord {
         HEADER_BYTES + usize::from(u16::from_be_bytes(self.array_at(PUBLISHER_LENGTH_AT)))
     }
 
-    fn payload_at(&self) -> usize {
+    fn metadata_end(&self) -> usize {
         self.metadata_at() + usize::from(u16::from_be_bytes(self.array_at(METADATA_LENGTH_AT)))
+    }
+
+    fn payload_at(&self) -> usize {
+        let end = self.metadata_end();
+        match self.0[FLAGS_AT] & USER {
+            0 => end,
+            _ => end + USER_LENGTH_BYTES + usize::from(u16::from_be_bytes(self.array_at(end))),
+        }
     }
 
     fn slice(&self, range: std::ops::Range<usize>) -> Bytes {
@@ -231,7 +253,7 @@ impl TopicRecord {
         u64::from_be_bytes(self.array_at(at))
     }
 
-    /// A field of the header, whose length `parse` has checked.
+    /// A field of fixed size, whose presence `parse` has checked.
     fn array_at<const N: usize>(&self, at: usize) -> [u8; N] {
         let mut array = [0; N];
         array.copy_from_slice(&self.0[at..at + N]);
@@ -272,6 +294,8 @@ pub struct RecordFields<'a> {
     pub qos: u8,
     /// Client identifier or principal of the writer, UTF-8, at most 65,535 bytes.
     pub publisher: &'a [u8],
+    /// The user who writes, at most 65,535 bytes.
+    pub user: Option<&'a str>,
     /// The publisher's metadata.
     pub metadata: &'a Metadata,
     /// The value, not empty.
@@ -282,7 +306,7 @@ impl RecordFields<'_> {
     /// Creates the record, in its own buffer.
     ///
     /// # Panics
-    /// If the payload is empty, the QoS above 2, or the publisher too long; in debug builds, if it is not UTF-8.
+    /// If the payload is empty, the QoS above 2, or a name too long; in debug builds, if the publisher is not UTF-8.
     #[must_use]
     pub fn encode(&self) -> TopicRecord {
         assert!(!self.payload.is_empty(), "a record has a payload");
@@ -291,10 +315,11 @@ impl RecordFields<'_> {
         let metadata = self.metadata.as_bytes();
         let publisher_length = u16::try_from(self.publisher.len()).expect("a publisher is limited to 65,535 bytes");
         let metadata_length = u16::try_from(metadata.len()).expect("metadata is limited to 16 KiB");
-        let length = HEADER_BYTES + self.publisher.len() + metadata.len() + self.payload.len();
+        let (user_flag, user_bytes) = self.user.map_or((0, 0), |user| (USER, USER_LENGTH_BYTES + user.len()));
+        let length = HEADER_BYTES + self.publisher.len() + metadata.len() + user_bytes + self.payload.len();
         let bytes = shared_buffer(length, |mut bytes: &mut [u8]| {
             bytes.put_u8(VERSION);
-            bytes.put_u8(u8::from(self.expires_at_us.is_some()) | self.qos << QOS_SHIFT);
+            bytes.put_u8(u8::from(self.expires_at_us.is_some()) | self.qos << QOS_SHIFT | user_flag);
             bytes.put_u64(self.revision);
             bytes.put_u32(self.ordinal);
             bytes.put_u64(self.created_revision);
@@ -304,6 +329,10 @@ impl RecordFields<'_> {
             bytes.put_u16(metadata_length);
             bytes.put_slice(self.publisher);
             bytes.put_slice(metadata);
+            if let Some(user) = self.user {
+                bytes.put_u16(u16::try_from(user.len()).expect("a name is limited to 65,535 bytes"));
+                bytes.put_slice(user.as_bytes());
+            }
             bytes.put_slice(self.payload);
             debug_assert!(bytes.is_empty());
         });
@@ -328,6 +357,7 @@ mod tests {
             expires_at_us,
             qos: 1,
             publisher: b"probe",
+            user: None,
             metadata: &metadata,
             payload: b"21.5",
         };
@@ -353,6 +383,33 @@ mod tests {
     }
 
     #[test]
+    fn a_user_lies_between_metadata_and_payload() {
+        let plain = record(None);
+        let metadata = plain.metadata();
+        let fields = RecordFields {
+            revision: 9,
+            ordinal: 3,
+            created_revision: 4,
+            timestamp_us: 5,
+            expires_at_us: None,
+            qos: 2,
+            publisher: b"admin",
+            user: Some("fitter"),
+            metadata: &metadata,
+            payload: b"7",
+        };
+        let bytes = fields.encode().as_bytes().clone();
+        let record = TopicRecord::parse(bytes.clone()).unwrap();
+        assert_eq!((plain.user(), record.user()), (None, Some("fitter")));
+        assert_eq!(
+            (record.qos(), record.publisher(), record.payload_bytes()),
+            (2, "admin", &b"7"[..])
+        );
+        assert_eq!(record.metadata(), metadata);
+        assert!((0..bytes.len()).all(|length| TopicRecord::parse(bytes.slice(..length)).is_err()));
+    }
+
+    #[test]
     fn records_of_every_size_come_back() {
         let metadata = Metadata::empty();
         for payload_bytes in 1..600 {
@@ -365,6 +422,7 @@ mod tests {
                 expires_at_us: None,
                 qos: 0,
                 publisher: b"",
+                user: None,
                 metadata: &metadata,
                 payload: &payload,
             };

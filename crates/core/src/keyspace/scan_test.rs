@@ -28,6 +28,7 @@ fn record(payload: &str) -> Bytes {
         expires_at_us: None,
         qos: 1,
         publisher: b"p",
+        user: None,
         metadata: &Metadata::empty(),
         payload: payload.as_bytes(),
     };

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::Rule;
+use super::{ClusterRight, Limits, Rule};
 use crate::feature::{FeatureLevel, HAS_CA_ISSUERS, HAS_PROVIDERS, HAS_SECURITY};
 
 /// Whether the rules apply.
@@ -45,8 +45,17 @@ pub struct User {
 pub struct Role {
     /// The rules. Their order has no meaning.
     pub rules: Vec<Rule>,
+    /// The limits of each of its users.
+    pub limits: Limits,
     /// Revision of its last change.
     pub revision: u64,
+}
+
+impl Role {
+    pub(super) fn makes_administrators(&self) -> bool {
+        let is_admin = |rule: &Rule| matches!(rule, Rule::Cluster(rights) if rights.include(ClusterRight::Admin));
+        self.rules.iter().any(is_admin)
+    }
 }
 
 /// A secret that acts for a user, within rules of its own.

@@ -49,6 +49,12 @@ impl Credential {
         }
     }
 
+    /// A hash that is the same for all credentials of one user. It takes less memory than the name.
+    #[must_use]
+    pub fn user_key(&self) -> u128 {
+        xxhash_rust::xxh3::xxh3_128_with_seed(self.user.as_bytes(), self.created)
+    }
+
     /// The name of the issuer that vouches for the user, if one does.
     #[must_use]
     pub fn issuer(&self) -> Option<&str> {
@@ -56,6 +62,9 @@ impl Credential {
         self.user.split_once(':').map(|(issuer, _)| issuer)
     }
 }
+
+/// The publisher of HTTP requests without credentials.
+pub const ANONYMOUS: &str = "anonymous";
 
 /// Longest name of a role, issuer or attribute, and longest identifier of a token, bytes.
 pub const NAME_BYTES_MAX: usize = 128;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 
 use super::{
-    Action, COMMON_NAME, Claims, ClusterRight, Credential, Issuer, Mode, Rights, Role, Rule, RuleSet, Subject, Token,
-    User, deciding_rule,
+    Action, COMMON_NAME, Claims, ClusterRight, Credential, Issuer, Limits, Mode, Rights, Role, Rule, RuleSet, Subject,
+    Token, User, deciding_rule,
 };
 use crate::topic::TopicName;
 
@@ -31,13 +31,15 @@ pub struct Directory {
     issuers: OrdMap<Arc<str>, Arc<Issuer>>,
     /// Enabled users with the right `admin` and a way to log in.
     administrators: OrdSet<Arc<str>>,
+    /// Number of roles with limits.
+    limited_count: usize,
 }
 
 impl Default for Directory {
     fn default() -> Self {
         let admin = Role {
             rules: vec![Rule::Cluster(ClusterRight::Admin.into())],
-            revision: 0,
+            ..Role::default()
         };
         Self {
             mode: Mode::Open,
@@ -53,6 +55,7 @@ impl Default for Directory {
             tokens: OrdMap::new(),
             issuers: OrdMap::new(),
             administrators: OrdSet::new(),
+            limited_count: 0,
         }
     }
 }
@@ -219,6 +222,19 @@ impl Directory {
         Some(account.roles().cloned().collect())
     }
 
+    /// The roles of a client, with [`EVERYONE`].
+    pub(super) fn all_roles_of<'a>(&'a self, credential: &'a Credential) -> impl Iterator<Item = &'a Arc<Role>> {
+        let names = self.account(credential).into_iter().flat_map(Account::roles);
+        let names = std::iter::once(EVERYONE).chain(names.map(AsRef::as_ref));
+        names.filter_map(|name| self.role(name))
+    }
+
+    /// Whether any role has limits.
+    #[must_use]
+    pub const fn has_limits(&self) -> bool {
+        self.limited_count > 0
+    }
+
     /// The attributes of a client, as [`roles_of`](Self::roles_of).
     #[must_use]
     pub fn attributes_of(&self, credential: &Credential) -> Option<BTreeMap<String, String>> {
@@ -332,7 +348,7 @@ impl Directory {
 
     fn is_administrator(&self, user: &User) -> bool {
         let can_log_in = user.password.is_some() || user.certificate;
-        let has_right = |name: &Arc<str>| self.role(name).is_some_and(makes_administrators);
+        let has_right = |name: &Arc<str>| self.role(name).is_some_and(|role| role.makes_administrators());
         !user.disabled && can_log_in && user.roles.iter().any(has_right)
     }
 }
@@ -429,7 +445,13 @@ impl Directory {
     }
 
     pub(crate) fn set_role(&mut self, name: &Arc<str>, role: Option<Arc<Role>>) {
-        let matters = self.role(name).into_iter().chain(&role).any(makes_administrators);
+        let matters = self
+            .role(name)
+            .into_iter()
+            .chain(&role)
+            .any(|role| role.makes_administrators());
+        let count = |role: Option<&Arc<Role>>| usize::from(role.is_some_and(|role| role.limits != Limits::default()));
+        self.limited_count = self.limited_count + count(role.as_ref()) - count(self.role(name));
         match role {
             Some(role) => drop(self.roles.insert(Arc::clone(name), role)),
             None => drop(self.roles.remove(name)),
@@ -455,11 +477,6 @@ impl Directory {
     }
 }
 
-fn makes_administrators(role: &Arc<Role>) -> bool {
-    let is_admin = |rule: &Rule| matches!(rule, Rule::Cluster(rights) if rights.include(ClusterRight::Admin));
-    role.rules.iter().any(is_admin)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -467,7 +484,11 @@ mod tests {
 
     fn role(texts: &[&str]) -> Option<Arc<Role>> {
         let rules = texts.iter().map(|text| text.parse().unwrap()).collect();
-        Some(Arc::new(Role { rules, revision: 1 }))
+        Some(Arc::new(Role {
+            rules,
+            revision: 1,
+            ..Role::default()
+        }))
     }
 
     fn may_read(directory: &Directory, credential: Option<&Credential>, client_id: &str, topic: &str) -> bool {

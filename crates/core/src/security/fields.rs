@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::security::{Bounds, ClaimPaths, Claims, Credential, Issuer, Mode, Role, Rule, Token, User};
+use crate::security::{Bounds, ClaimPaths, Claims, Credential, Issuer, Limits, Mode, Role, Rule, Token, User};
 use crate::wire::{DecodeError, FieldReader, put_count, put_field};
 
 const CERTIFICATE: u8 = 0b001;
@@ -68,12 +68,19 @@ impl Role {
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.revision.to_be_bytes());
         put_texts(out, &self.rules);
+        if self.limits != Limits::default() {
+            self.limits.encode(out);
+        }
     }
 
     pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         Ok(Self {
             revision: reader.u64()?,
             rules: reader.list(FieldReader::rule)?,
+            limits: match Limits::decode_rest(reader)? {
+                Some(limits) if limits == Limits::default() => return Err(DecodeError::Security("empty limits")),
+                limits => limits.unwrap_or_default(),
+            },
         })
     }
 }

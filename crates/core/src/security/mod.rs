@@ -16,6 +16,7 @@
 //! | `rights` | the rules of a client, by which [`crate::authorize`] decides |
 //! | `credential`, `account` | who a client is; users, roles, tokens and issuers |
 //! | `directory` | all of them, and the rights that follow |
+//! | `limits` | the sessions and rates that roles permit |
 //! | `fields` | their encoding, in commands as in rows |
 //!
 //! A `deny` that matches refuses; otherwise an `allow` that matches permits; otherwise the answer is no. The order of rules
@@ -27,6 +28,7 @@ mod account;
 mod credential;
 mod directory;
 mod fields;
+mod limits;
 mod overlap;
 mod pattern;
 mod rights;
@@ -36,8 +38,9 @@ mod warnings;
 pub use account::{
     Bounds, COMMON_NAME, ClaimPaths, Issuer, Mode, Role, Token, User, is_imported_hash, password_series,
 };
-pub use credential::{Claims, Credential, NAME_BYTES_MAX, USER_NAME_BYTES_MAX, is_name, is_user_name};
+pub use credential::{ANONYMOUS, Claims, Credential, NAME_BYTES_MAX, USER_NAME_BYTES_MAX, is_name, is_user_name};
 pub use directory::{ADMIN, Directory, EVERYONE};
+pub use limits::Limits;
 pub use overlap::{is_covered, meet};
 pub use pattern::{FilterPattern, Subject};
 pub use rights::{Rights, RuleSet, deciding_rule};

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use super::history::Author;
 use super::interruptions::is_interruption_forced;
 use super::work::{ROW_WORK, Work};
 use super::write::MissingExpiry;
@@ -269,8 +270,10 @@ impl State {
             (Operation::Unsubscribe(unsubscribe), _) => self.unsubscribe(&client_id, &unsubscribe),
             (Operation::Release(release), _) => self.release_inbound(&client_id, release),
             (Operation::Progress(progress), _) => self.progress(&client_id, &progress),
-            (write, Some(packet_id)) => self.receive(&client_id, packet_id, write, applied),
-            (write, None) => self.write(write, applied),
+            (write, packet_id) => self.by_author(Author::Connection(fence), |state| match packet_id {
+                Some(packet_id) => state.receive(&client_id, packet_id, write, applied),
+                None => state.write(write, applied),
+            }),
         }
     }
 

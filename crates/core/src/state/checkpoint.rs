@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::group::Groups;
+use super::history::Author;
 use super::interest::Interest;
 use super::recent::{RecentPositions, StalePositions};
 use super::session::Sessions;
@@ -134,6 +135,7 @@ impl State {
             changed: Changed::default(),
             sessions: Sessions::default(),
             touched: BTreeMap::new(),
+            author: Author::default(),
             entry_read_bytes: 0,
             work: super::work::Work::default(),
             unindexed: super::names::read_unindexed(&*snapshot)?,

@@ -230,6 +230,7 @@ pub struct State {
     stored_histories: Histories,
     /// Changes of the current entry that are not in a journal yet, by the index of their history.
     unwritten_changes: BTreeMap<usize, Vec<JournalChange>>,
+    author: history::Author,
     /// Written like `members`.
     presence: PresenceRow,
     /// Written like `members`.

@@ -147,6 +147,11 @@ pub enum Outcome {
     SecurityRefused(SecurityRefusal),
     /// The session belongs to another user; the client is not connected.
     NotOwner,
+    /// The user has as many other sessions as its roles permit; the client is not connected.
+    TooManySessions {
+        /// That number.
+        limit: u64,
+    },
     /// Rights were taken away after the command was authorized; it changed nothing, and its origin authorizes it again.
     Reauthorize,
     /// The connection that sent the command is no longer in force; the command changed nothing.

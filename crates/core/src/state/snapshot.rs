@@ -25,7 +25,7 @@ use crate::keyspace::tombstone::tombstone_key;
 use crate::keyspace::topic::stored_topic;
 use crate::keyspace::{KeyKind, OriginRow, Tombstone, TopicRecord, topic_key};
 use crate::position::MessagePosition;
-use crate::security::Directory;
+use crate::security::{Credential, Directory};
 use crate::store::{Direction, LayeredSnapshot, StoreError, StoreSnapshot};
 use crate::topic::TopicName;
 
@@ -79,6 +79,7 @@ pub struct StateSnapshot {
     pub(super) has_names: bool,
     pub(super) membership: Option<Bytes>,
     pub(super) sessions: OrdMap<Bytes, Kept>,
+    pub(super) sessions_by_user: OrdMap<u128, u64>,
     pub(super) groups: Groups,
     pub(super) backlogs: BacklogIndex,
     pub(super) recent_changes: RecentRows,
@@ -161,6 +162,7 @@ impl State {
             has_names: self.unindexed.is_none(),
             membership: self.membership.clone(),
             sessions: self.sessions.by_client(),
+            sessions_by_user: self.sessions.by_user().clone(),
             connection_count: self.sessions.connection_count(),
             groups: self.groups.clone(),
             backlogs: self.interest.index.clone(),
@@ -325,6 +327,12 @@ impl StateSnapshot {
     #[must_use]
     pub fn session_count(&self) -> usize {
         self.sessions.len()
+    }
+
+    /// Number of sessions of the user with `credential`.
+    #[must_use]
+    pub fn session_count_of(&self, credential: &Credential) -> u64 {
+        self.sessions_by_user.get(&credential.user_key()).copied().unwrap_or(0)
     }
 
     /// The session of the client.

@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 
 use bytes::Bytes;
 
+use super::history::deleted_by;
 use super::rows::{Current, TopicKey};
 use super::winner::{condition_failed, not_newer};
 use super::work::ROW_WORK;
@@ -41,6 +42,7 @@ impl State {
         if !put.condition.is_met(current.value_revision()) {
             return Ok(condition_failed(&current));
         }
+        let user = self.user_for(&put.topic, &put.publisher);
         let timestamp_us = match put.timestamp_us {
             None => self.stamp(&current),
             Some(timestamp_us) => {
@@ -52,7 +54,7 @@ impl State {
                     order => {
                         let outcome = not_newer(order, put.condition, &current);
                         return self.record_late(&put.topic, outcome, revision, |position| {
-                            late_value(&put, timestamp_us, position)
+                            late_value(&put, user.as_deref(), timestamp_us, position)
                         });
                     }
                 }
@@ -79,6 +81,7 @@ impl State {
             expires_at_us,
             qos: put.qos,
             publisher: &put.publisher,
+            user: user.as_deref(),
             metadata: &put.metadata,
             payload: &put.payload,
         };
@@ -112,7 +115,12 @@ impl State {
 }
 
 /// The version of a put that has lost by its timestamp.
-fn late_value(put: &Put, timestamp_us: u64, MessagePosition { revision, ordinal }: MessagePosition) -> Version {
+fn late_value(
+    put: &Put,
+    user: Option<&str>,
+    timestamp_us: u64,
+    MessagePosition { revision, ordinal }: MessagePosition,
+) -> Version {
     let fields = RecordFields {
         revision,
         ordinal,
@@ -121,6 +129,7 @@ fn late_value(put: &Put, timestamp_us: u64, MessagePosition { revision, ordinal 
         expires_at_us: None,
         qos: put.qos,
         publisher: &put.publisher,
+        user,
         metadata: &put.metadata,
         payload: &put.payload,
     };
@@ -166,8 +175,10 @@ impl State {
                     Ordering::Greater => timestamp_us,
                     order => {
                         let outcome = not_newer(order, delete.condition, &current);
-                        let deletion =
-                            |position| Version::new(timestamp_us, position, VersionContent::Deleted(delete.publisher));
+                        let user = self.user_for(&delete.topic, &delete.publisher);
+                        let deletion = |position| {
+                            Version::new(timestamp_us, position, deleted_by(delete.publisher, user.as_deref()))
+                        };
                         return self.record_late(&delete.topic, outcome, revision, deletion);
                     }
                 }
@@ -201,6 +212,7 @@ impl State {
         deletion: Deletion,
     ) -> Result<Change, ApplyError> {
         let timestamp_us = deletion.timestamp_us;
+        let user = self.user_for(&topic, &deletion.publisher);
         let version = || match (deletion.cause, current) {
             (DeleteCause::Expired, Current::Record(record)) => Version::new(
                 timestamp_us.max(record.head.expires_at_us.unwrap_or(0)),
@@ -210,7 +222,7 @@ impl State {
             _ => Version::new(
                 timestamp_us,
                 position,
-                VersionContent::Deleted(deletion.publisher.clone()),
+                deleted_by(deletion.publisher.clone(), user.as_deref()),
             ),
         };
         if !(planted(Bug::Unrecorded) && position.ordinal > 0) {

@@ -238,6 +238,21 @@ impl Connection {
         self.rights = rights;
     }
 
+    /// Stops reading for `wait_ms`, because of a rate that the client shares with others; `None`: it shares none. While it does,
+    /// [`on_bytes`](Self::on_bytes) returns after each packet with an effect, so that the driver can count it.
+    pub fn share_rate(&mut self, wait_ms: Option<u64>, now_ms: u64) {
+        self.pace.hold(wait_ms, now_ms);
+        if self.pace.is_paused() {
+            self.timers.stall();
+        }
+    }
+
+    /// Whether the client [shares a rate](Self::share_rate).
+    #[must_use]
+    pub fn shares_rate(&self) -> bool {
+        self.pace.is_shared()
+    }
+
     /// The topic filters refused since the last call.
     pub fn take_refused_filters(&mut self) -> Option<Box<RefusedFilters>> {
         self.refused_filters.take()
@@ -277,7 +292,11 @@ impl Connection {
 
     /// Decodes and handles whole packets from the front of `buf`, until none is left or the connection is busy.
     pub fn on_bytes(&mut self, buf: &mut BytesMut, now_ms: u64, out: &mut Vec<Effect>) {
+        let effect_count = out.len();
         while self.wants_read() {
+            if self.pace.is_shared() && out.len() > effect_count {
+                return;
+            }
             let version = match self.phase {
                 Phase::AwaitConnect => None,
                 _ => Some(self.client.version),

@@ -108,6 +108,7 @@ impl From<ProposeResult> for Verdict {
             | Outcome::SecurityChanged { .. }
             | Outcome::SecurityRefused(_)
             | Outcome::NotOwner
+            | Outcome::TooManySessions { .. }
             | Outcome::Aborted { .. }
             | Outcome::TooCostly
             | Outcome::Deferred

@@ -12,6 +12,8 @@ pub(super) struct Pace {
     due_us: u64,
     /// Time until which reading is paused.
     paused_until_ms: Option<u64>,
+    /// The same for the limit that the driver keeps; 0: it has one, and reading is not paused.
+    held_until_ms: Option<u64>,
 }
 
 impl Pace {
@@ -21,6 +23,7 @@ impl Pace {
             message_us: 1_000_000_u64.checked_div(u64::from(rate_max)).unwrap_or(0),
             due_us: 0,
             paused_until_ms: None,
+            held_until_ms: None,
         }
     }
 
@@ -37,19 +40,33 @@ impl Pace {
         }
     }
 
+    /// Pauses reading for `wait_ms` because of the driver's limit; `None`: it has none.
+    pub(super) fn hold(&mut self, wait_ms: Option<u64>, now_ms: u64) {
+        self.held_until_ms = wait_ms.map(|wait_ms| if wait_ms > 0 { now_ms.saturating_add(wait_ms) } else { 0 });
+    }
+
+    /// Whether the driver has a limit.
+    pub(super) const fn is_shared(&self) -> bool {
+        self.held_until_ms.is_some()
+    }
+
     /// Whether reading is paused.
     pub(super) fn is_paused(&self) -> bool {
-        self.paused_until_ms.is_some()
+        self.deadline_ms().is_some()
     }
 
     /// Time at which reading resumes, if it is paused.
     pub(super) fn deadline_ms(&self) -> Option<u64> {
         self.paused_until_ms
+            .max(self.held_until_ms.filter(|until_ms| *until_ms > 0))
     }
 
     /// Updates the state to the current time.
     pub(super) fn tick(&mut self, now_ms: u64) {
         self.paused_until_ms = self.paused_until_ms.filter(|until_ms| now_ms < *until_ms);
+        self.held_until_ms = self
+            .held_until_ms
+            .map(|until_ms| if now_ms < until_ms { until_ms } else { 0 });
     }
 }
 

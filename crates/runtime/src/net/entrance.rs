@@ -1,7 +1,7 @@
 //! What a connection must complete before it is served: a PROXY header, then the TLS handshake, if the listener
 //! requires them.
 //!
-//! A slow client blocks no one else: each connection does this on a task of its own, within [`ENTRANCE_TIMEOUT`], and
+//! A slow client blocks no one else: each connection does this on a task of its own, within a time limit, and
 //! [`Listener::accept`] returns connections in the order in which they are ready.
 
 use std::io;
@@ -15,15 +15,20 @@ use rustls::server::Acceptor;
 use tokio::task::JoinSet;
 use tokio_rustls::LazyConfigAcceptor;
 
+use super::network::Network;
 use super::settled::Settled;
 use super::tls::certificate::ClientCertificate;
+use super::tls::refusal;
 use super::{BoxStream, Listener, Peer, proxy};
 use crate::log_limit::LogLimit;
 
-/// Time for the PROXY header and the TLS handshake.
-pub const ENTRANCE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Largest number of connections of a listener in this phase; further ones wait in its backlog.
-const ENTERING_MAX: usize = 1000;
+/// Least time for the PROXY header and the TLS handshake.
+const ENTRANCE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Largest number of connections of a listener in this phase, for each second of that time; further ones wait in its backlog. So a longer
+/// time does not make it easier to block the listener with silent connections.
+const ENTERING_PER_S: usize = 200;
+/// The same for any time.
+const ENTERING_MAX: usize = 12_000;
 
 /// Returns the TLS configuration for the next connection, since certificates may be replaced.
 pub type PickConfig = Arc<dyn Fn() -> Arc<ServerConfig> + Send + Sync>;
@@ -42,11 +47,24 @@ pub enum Step {
     Handshake,
 }
 
+/// Accepts the client certificates that PROXY headers name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ProxyCertificates {
+    /// The networks of the proxies. Other senders of a header could claim any name.
+    pub proxies: Vec<Network>,
+    /// The issuer whose users these clients are; `None`: they are stored users.
+    pub issuer: Option<Arc<str>>,
+}
+
 /// Requirements of a listener. None by default.
 #[derive(Clone, Default)]
 pub struct Entrance {
     /// Each connection begins with a PROXY header, which contains the client's address.
     pub proxy_protocol: bool,
+    /// `None`: the certificates in these headers are ignored.
+    pub proxy_certificates: Option<ProxyCertificates>,
+    /// The time for both steps, if it is longer than five seconds.
+    pub patience: Duration,
     /// TLS configuration; `None` for plain TCP.
     pub tls: Option<PickConfig>,
     /// Takes the place of the log.
@@ -68,12 +86,29 @@ impl Entrance {
         })
     }
 
+    fn timeout(&self) -> Duration {
+        self.patience.max(ENTRANCE_TIMEOUT)
+    }
+
+    /// The certificate whose `name` is in the header of `proxy`.
+    fn certificate_of(&self, proxy: &Peer, name: String) -> Option<Arc<ClientCertificate>> {
+        let ProxyCertificates { proxies, issuer } = self.proxy_certificates.as_ref()?;
+        let is_trusted = proxies.iter().any(|network| network.contains(proxy.address.ip()));
+        is_trusted.then(|| ClientCertificate::of_proxy(name, issuer.clone()))
+    }
+
     /// Reads the PROXY header and does the TLS handshake. `client` is the peer's address, and is replaced by the one in
     /// the PROXY header. `step` follows the progress.
     async fn pass(&self, mut stream: BoxStream, client: &mut Peer, step: &mut Step) -> io::Result<BoxStream> {
         if self.proxy_protocol {
             match proxy::read(&mut stream).await {
-                Ok(named) => client.address = named.unwrap_or(client.address),
+                Ok(None) => {}
+                Ok(Some(named)) => {
+                    client.certificate = named
+                        .certificate_name
+                        .and_then(|name| self.certificate_of(client, name));
+                    client.address = named.address;
+                }
                 Err(proxy::ProxyError::Io(error)) => return Err(error),
                 Err(error) => return Err(io::Error::new(io::ErrorKind::InvalidData, error)),
             }
@@ -108,7 +143,7 @@ impl Guarded {
         let entrance = Arc::clone(&self.entrance);
         self.entering.spawn(async move {
             let (mut client, mut step) = (peer, Step::ProxyHeader);
-            let passed = tokio::time::timeout(ENTRANCE_TIMEOUT, entrance.pass(stream, &mut client, &mut step)).await;
+            let passed = tokio::time::timeout(entrance.timeout(), entrance.pass(stream, &mut client, &mut step)).await;
             (
                 client,
                 step,
@@ -127,7 +162,11 @@ impl Guarded {
                         "the client has ended the handshake; it may not trust the node's certificate".into()
                     }
                     Step::ProxyHeader if error.kind() == TimedOut => "no PROXY header in time".into(),
-                    _ if error.kind() == TimedOut => "the handshake was not complete in time".into(),
+                    _ if error.kind() == TimedOut => format!(
+                        "the handshake was not complete within {} s; for slow devices, raise connect_timeout_ms",
+                        self.entrance.timeout().as_secs()
+                    ),
+                    _ if let Some(explanation) = refusal::explain(error) => explanation,
                     Step::ClientHello => format!("no usable ClientHello; check that the client uses TLS: {error}"),
                     Step::ProxyHeader | Step::Handshake => error.to_string(),
                 };
@@ -150,6 +189,7 @@ impl Listener for Guarded {
     }
 
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(BoxStream, Peer)>> {
+        let entering_max = ENTERING_MAX.min(ENTERING_PER_S * self.entrance.timeout().as_secs() as usize);
         Box::pin(async move {
             loop {
                 tokio::select! {
@@ -159,7 +199,7 @@ impl Listener for Guarded {
                         Ok((client, step, Err(error))) => self.refused(&client, step, &error),
                         Err(error) => tracing::error!(%error, "panic while accepting a connection"),
                     },
-                    accepted = self.listener.accept(), if self.entering.len() < ENTERING_MAX => {
+                    accepted = self.listener.accept(), if self.entering.len() < entering_max => {
                         let (stream, peer) = accepted?;
                         self.begin(stream, peer);
                     }

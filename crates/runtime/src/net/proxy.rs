@@ -24,6 +24,20 @@ const REST_BYTES_MAX: usize = 4096;
 const UNIX_BYTES: usize = 216;
 /// The extension with a checksum of the whole header.
 const EXTENSION_CRC32C: u8 = 0x03;
+/// The extension about the client's TLS: flags u8, the result of verifying its certificate u32, and extensions of its own.
+const EXTENSION_SSL: u8 = 0x20;
+/// The flags for a certificate in this connection, and in its TLS session.
+const SSL_HAS_CERTIFICATE: u8 = 0b110;
+const SSL_COMMON_NAME: u8 = 0x22;
+
+/// The client that a header names.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Client {
+    /// Its address.
+    pub address: SocketAddr,
+    /// The common name of its certificate, if the load balancer has verified one.
+    pub certificate_name: Option<String>,
+}
 
 /// Why a connection has no usable header. It is closed.
 #[derive(Debug, thiserror::Error)]
@@ -44,12 +58,12 @@ pub enum ProxyError {
     Malformed(&'static str),
 }
 
-/// Reads the header, and nothing beyond it. Returns the client address that it contains; `None` if there is none, as
+/// Reads the header, and nothing beyond it. Returns the client that it names; `None` if there is none, as
 /// for the load balancer's own health checks: then the peer address is the client's. The caller sets the deadline.
 ///
 /// # Errors
 /// Any of [`ProxyError`]; the connection cannot be used after an error.
-pub async fn read(stream: &mut (impl AsyncRead + Unpin + ?Sized)) -> Result<Option<SocketAddr>, ProxyError> {
+pub async fn read(stream: &mut (impl AsyncRead + Unpin + ?Sized)) -> Result<Option<Client>, ProxyError> {
     let mut header = Vec::with_capacity(FIXED_BYTES);
     while header.len() < FIXED_BYTES {
         let missing = (FIXED_BYTES - header.len()) as u64;
@@ -74,11 +88,11 @@ pub async fn read(stream: &mut (impl AsyncRead + Unpin + ?Sized)) -> Result<Opti
     parse(&header)
 }
 
-/// The client address in a complete header, if there is one.
+/// The client in a complete header, if there is one.
 ///
 /// # Errors
 /// [`ProxyError::NotAHeader`] or [`ProxyError::Malformed`].
-pub fn parse(header: &[u8]) -> Result<Option<SocketAddr>, ProxyError> {
+pub fn parse(header: &[u8]) -> Result<Option<Client>, ProxyError> {
     let after_signature = header.strip_prefix(&SIGNATURE).ok_or(ProxyError::NotAHeader)?;
     let ([version_command, family, length @ ..], rest) = after_signature
         .split_first_chunk::<4>()
@@ -105,8 +119,11 @@ pub fn parse(header: &[u8]) -> Result<Option<SocketAddr>, ProxyError> {
         ),
         _ => return Err(ProxyError::Malformed("the transport is neither TCP nor a Unix stream")),
     };
-    check_extensions(header, extensions)?;
-    Ok(source)
+    let certificate_name = read_extensions(header, extensions)?;
+    Ok(source.map(|address| Client {
+        address,
+        certificate_name,
+    }))
 }
 
 /// The source among the addresses of a TCP connection (source, destination, port of each), and the bytes after them.
@@ -125,15 +142,15 @@ where
     split().ok_or(ProxyError::Malformed("its addresses are truncated"))
 }
 
-/// Checks that the extensions end where the header does, and the checksum if there is one.
-fn check_extensions(header: &[u8], mut extensions: &[u8]) -> Result<(), ProxyError> {
+/// Checks that the extensions end where the header does, and the checksum if there is one. Returns the name of a verified certificate.
+fn read_extensions(header: &[u8], mut extensions: &[u8]) -> Result<Option<String>, ProxyError> {
+    let mut name = None;
     while !extensions.is_empty() {
-        let split = || {
-            let ([kind, length @ ..], rest) = extensions.split_first_chunk::<3>()?;
-            let (value, rest) = rest.split_at_checked(u16::from_be_bytes(*length).into())?;
-            Some((*kind, value, rest))
-        };
-        let (kind, value, rest) = split().ok_or(ProxyError::Malformed("an extension is truncated"))?;
+        let (kind, value, rest) =
+            split_extension(extensions).ok_or(ProxyError::Malformed("an extension is truncated"))?;
+        if kind == EXTENSION_SSL {
+            name = certificate_name(value);
+        }
         if kind == EXTENSION_CRC32C {
             // The checksum covers the header with zeros in place of the checksum itself.
             let before = header.len() - rest.len() - value.len();
@@ -145,7 +162,22 @@ fn check_extensions(header: &[u8], mut extensions: &[u8]) -> Result<(), ProxyErr
         }
         extensions = rest;
     }
-    Ok(())
+    Ok(name)
+}
+
+/// Kind and value of the first extension, and the bytes after it.
+fn split_extension(extensions: &[u8]) -> Option<(u8, &[u8], &[u8])> {
+    let ([kind, length @ ..], rest) = extensions.split_first_chunk::<3>()?;
+    let (value, rest) = rest.split_at_checked(u16::from_be_bytes(*length).into())?;
+    Some((*kind, value, rest))
+}
+
+fn certificate_name(ssl: &[u8]) -> Option<String> {
+    let ([flags, result @ ..], extensions) = ssl.split_first_chunk::<5>()?;
+    let is_verified = flags & SSL_HAS_CERTIFICATE != 0 && *result == [0; 4];
+    let mut extensions = std::iter::successors(split_extension(extensions), |(_, _, rest)| split_extension(rest));
+    let (_, name, _) = extensions.find(|(kind, ..)| is_verified && *kind == SSL_COMMON_NAME)?;
+    String::from_utf8(name.to_vec()).ok()
 }
 
 #[cfg(test)]

@@ -10,6 +10,21 @@ fn header(version_command: u8, family: u8, rest: &[u8]) -> Vec<u8> {
 }
 
 /// 192.0.2.7:40000 to 198.51.100.1:1883, then `extensions`.
+#[test]
+fn only_a_verified_certificate_has_a_name() {
+    let name = |flags: u8, result: u8| {
+        let ssl = [
+            0x20, 0, 14, flags, 0, 0, 0, result, 0x21, 0, 1, b'v', 0x22, 0, 2, b'p', b'7',
+        ];
+        parse(&tcp4(&ssl)).unwrap().unwrap().certificate_name
+    };
+    assert_eq!(
+        [name(0b011, 0), name(0b101, 0)],
+        ["p7", "p7"].map(|name| Some(name.to_owned()))
+    );
+    assert_eq!([name(0b001, 0), name(0b111, 10)], [None, None]);
+}
+
 fn tcp4(extensions: &[u8]) -> Vec<u8> {
     let mut rest = vec![192, 0, 2, 7, 198, 51, 100, 1];
     rest.extend(40_000_u16.to_be_bytes());
@@ -18,8 +33,11 @@ fn tcp4(extensions: &[u8]) -> Vec<u8> {
     header(0x21, 0x11, &rest)
 }
 
-fn client() -> SocketAddr {
-    "192.0.2.7:40000".parse().unwrap()
+fn client() -> Client {
+    Client {
+        address: "192.0.2.7:40000".parse().unwrap(),
+        certificate_name: None,
+    }
 }
 
 #[test]
@@ -29,7 +47,7 @@ fn names_the_client() {
     rest[15] = 1;
     rest[32..34].copy_from_slice(&9_u16.to_be_bytes());
     assert_eq!(
-        parse(&header(0x21, 0x21, &rest)).unwrap(),
+        parse(&header(0x21, 0x21, &rest)).unwrap().map(|client| client.address),
         Some("[::1]:9".parse().unwrap())
     );
 }

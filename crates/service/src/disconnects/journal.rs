@@ -105,6 +105,10 @@ pub(super) struct Journal {
     /// The entries of each client, the oldest first.
     by_client: BTreeMap<ClientKey, Vec<u64>>,
     attempts_by_address: BTreeMap<IpAddr, BTreeSet<u64>>,
+    /// The entries that wait for a log line, by the time of their last one.
+    unlogged: BTreeSet<(Option<Instant>, u64)>,
+    /// The ends that were displaced before their log line, since the last call of [`Self::take_lines`].
+    dropped_count: u64,
     /// The log lines since the last call of [`Self::take_lines`], with those that it has returned.
     line_count: usize,
 }
@@ -127,7 +131,7 @@ impl Journal {
         // A stranger's attempts under this identifier must not displace all ends of the device's own connections.
         let displaced = oldest(&|known| known.was_accepted == end.was_accepted).or(of_client.first().copied());
         let displaced = displaced.filter(|_| repeated.is_none() && of_client.len() >= ENTRIES_PER_CLIENT_MAX);
-        displaced.and_then(|number| self.remove(number));
+        self.displace(displaced);
 
         let former = repeated.and_then(|number| self.remove(number));
         let is_logged = !matches!(end.cause, Cause::Closed | Cause::Drained);
@@ -160,15 +164,21 @@ impl Journal {
                 .copied()
                 .filter(|_| attempts.len() > ATTEMPTS_PER_ADDRESS_MAX);
         }
+        self.unlogged
+            .extend((entry.unlogged > 0).then_some((entry.logged_at, number)));
         self.entries.insert(number, entry);
         let oldest = self.entries.keys().next().copied();
-        if let Some(excess) = excess.or(oldest.filter(|_| self.entries.len() > ENTRIES_MAX)) {
-            self.remove(excess);
-        }
+        self.displace(excess.or(oldest.filter(|_| self.entries.len() > ENTRIES_MAX)));
+    }
+
+    fn displace(&mut self, number: Option<u64>) {
+        let entry = number.and_then(|number| self.remove(number));
+        self.dropped_count += entry.map_or(0, |entry| entry.unlogged);
     }
 
     fn remove(&mut self, number: u64) -> Option<Entry> {
         let entry = self.entries.remove(&number)?;
+        self.unlogged.remove(&(entry.logged_at, number));
         let key = entry.end.client_key();
         if let Some(numbers) = self.by_client.get_mut(&key) {
             numbers.retain(|other| *other != number);
@@ -187,12 +197,18 @@ impl Journal {
         Some(entry)
     }
 
-    /// Returns the log lines that had to wait. To be called once a second.
-    pub(super) fn take_lines(&mut self, now: Instant) -> Vec<Line> {
-        let due = self.entries.values_mut().filter_map(|entry| entry.take_line(now));
-        let lines: Vec<_> = due.take(LINES_PER_SECOND_MAX).collect();
+    /// Returns the log lines that had to wait, and the number of ends that will have none. To be called once a second.
+    pub(super) fn take_lines(&mut self, now: Instant) -> (Vec<Line>, u64) {
+        let mut lines = Vec::new();
+        while lines.len() < LINES_PER_SECOND_MAX
+            && let Some((_, number)) = self.unlogged.first()
+            && let Some(line) = self.entries.get_mut(number).and_then(|entry| entry.take_line(now))
+        {
+            self.unlogged.pop_first();
+            lines.push(line);
+        }
         self.line_count = lines.len();
-        lines
+        (lines, std::mem::take(&mut self.dropped_count))
     }
 
     /// The latest first.

@@ -109,9 +109,9 @@ fn the_first_is_logged_at_once_and_repetitions_each_minute() {
     for repeated in [&end, &closed, &end, &end] {
         assert_eq!(journal.add(repeated.clone(), 0, start), None);
     }
-    assert_eq!(journal.take_lines(start + REPETITION_INTERVAL / 2), []);
-    assert_eq!(journal.take_lines(start + REPETITION_INTERVAL), [line(3)]);
-    assert_eq!(journal.take_lines(start + 9 * REPETITION_INTERVAL), []);
+    assert_eq!(journal.take_lines(start + REPETITION_INTERVAL / 2).0, []);
+    assert_eq!(journal.take_lines(start + REPETITION_INTERVAL).0, [line(3)]);
+    assert_eq!(journal.take_lines(start + 9 * REPETITION_INTERVAL).0, []);
 }
 
 #[test]
@@ -119,5 +119,14 @@ fn lines_beyond_the_limit_of_a_second_follow_later() {
     let (mut journal, now) = (Journal::default(), Instant::now());
     let at_once = (0..250).filter_map(|host| journal.add(lost(&host.to_string(), host), 0, now));
     assert_eq!(at_once.count(), 100);
-    assert_eq!([(); 3].map(|()| journal.take_lines(now).len()), [100, 50, 0]);
+    assert_eq!([(); 3].map(|()| journal.take_lines(now).0.len()), [100, 50, 0]);
+}
+
+#[test]
+fn each_end_has_a_line_or_is_counted() {
+    let mut journal = journal_of((0..50_000).map(|number| lost(&number.to_string(), number)));
+    let (lines, dropped_count) = journal.take_lines(Instant::now());
+    let logged = LINES_PER_SECOND_MAX + lines.len();
+    assert_eq!(logged + dropped_count as usize + journal.unlogged.len(), 50_000);
+    assert_eq!(journal.take_lines(Instant::now()).1, 0);
 }

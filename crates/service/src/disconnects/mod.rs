@@ -2,12 +2,14 @@
 //! member.
 
 mod journal;
+mod takeovers;
 
 use std::cmp::Reverse;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use banyan_alarms::{AlarmKind, Alarms};
 use banyan_api::disconnect::{self, Disconnect};
 use banyan_consensus::Replica;
 use banyan_core::cause::Cause;
@@ -23,6 +25,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 pub use self::journal::End;
 use self::journal::{Entry, Journal, Line};
+use self::takeovers::Takeovers;
 use crate::layers::Layers;
 use crate::selector::Selector;
 use crate::survey::survey;
@@ -58,6 +61,7 @@ pub struct Recorder {
     node_id: u64,
     clock: Arc<dyn Clock>,
     journal: Mutex<Journal>,
+    takeovers: Mutex<Takeovers>,
     counts: [AtomicU64; Cause::ALL.len()],
 }
 
@@ -75,6 +79,7 @@ impl Recorder {
             node_id,
             clock,
             journal: Mutex::default(),
+            takeovers: Mutex::default(),
             counts: Default::default(),
         }
     }
@@ -82,6 +87,9 @@ impl Recorder {
     /// Counts, keeps and logs `end`.
     pub fn record(&self, end: End) {
         self.counts[end.cause as usize].fetch_add(1, Ordering::Relaxed);
+        if let (Cause::TakenOver, Some(client_id)) = (end.cause, &end.client_id) {
+            self.takeovers.lock().add(client_id, Instant::now());
+        }
         let line = self.journal.lock().add(end, self.clock.now_us(), Instant::now());
         line.iter().for_each(log);
     }
@@ -99,14 +107,19 @@ impl Recorder {
         });
     }
 
-    /// Writes the log lines that had to wait; never returns.
-    pub(crate) async fn keep_logging(self: Arc<Self>) {
+    /// Writes the log lines that had to wait, and raises the alarm about takeovers; never returns.
+    pub(crate) async fn keep_reporting(self: Arc<Self>, alarms: Alarms) {
         let mut tick = tokio::time::interval(Duration::from_secs(1));
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let now = tick.tick().await;
-            let lines = self.journal.lock().take_lines(now);
+            let (lines, count) = self.journal.lock().take_lines(now);
             lines.iter().for_each(log);
+            if count > 0 {
+                tracing::info!(count, "disconnects not logged; there are too many");
+            }
+            let detail = self.takeovers.lock().check(now);
+            alarms.set(AlarmKind::Takeovers, self.node_id, detail);
         }
     }
 

@@ -59,6 +59,7 @@ pub(super) fn record(timestamp_us: u64, payload: &Bytes) -> TopicRecord {
         expires_at_us: None,
         qos: 0,
         publisher: b"",
+        user: None,
         metadata: &Metadata::empty(),
         payload,
     };

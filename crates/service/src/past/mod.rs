@@ -58,7 +58,7 @@ pub const fn horizon(Horizon { revision, time_us }: Horizon) -> api::Horizon {
     }
 }
 
-/// A version as JSON. It always has its publisher.
+/// A version as JSON. It always has its publisher, and its user if that is stored.
 pub(crate) fn item(topic: &TopicName, version: &Version, shown: Shown) -> ChangeItem {
     let position = version.stamp.position;
     let deletion = |publisher| Record {
@@ -75,12 +75,19 @@ pub(crate) fn item(topic: &TopicName, version: &Version, shown: Shown) -> Change
         late: version.is_late,
         replaced_by: version.replaced_by,
         committed_at: None,
+        user: match &version.content {
+            VersionContent::Value(value) => value.user().map(str::to_owned),
+            VersionContent::Deleted { user, .. } => user.clone(),
+            VersionContent::Expired => None,
+        },
         record: match &version.content {
             VersionContent::Value(value) => Record {
                 publisher: Some(value.publisher().to_owned()),
                 ..record::item(topic, value, shown)
             },
-            VersionContent::Deleted(publisher) => deletion(Some(String::from_utf8_lossy(publisher).into_owned())),
+            VersionContent::Deleted { publisher, .. } => {
+                deletion(Some(String::from_utf8_lossy(publisher).into_owned()))
+            }
             VersionContent::Expired => deletion(None),
         },
     }

@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 
 use banyan_core::control::{Control, ControlNames};
+use banyan_core::security::is_name;
+use banyan_runtime::net::entrance::ProxyCertificates;
 use banyan_runtime::net::network::Network;
 use banyan_runtime::net::tls::TlsFiles;
 use banyan_runtime::net::tls::clients::ClientCertificates;
@@ -171,6 +173,26 @@ impl Validation<'_> {
             }
         }
         networks
+    }
+
+    pub(super) fn proxy_certificates(
+        &mut self,
+        listeners: &[ClientListener],
+        proxies: &[Network],
+    ) -> Option<ProxyCertificates> {
+        let text = self.values.text(&keys::PROXY_CERTIFICATES)?;
+        let issuer = text.strip_prefix("issuer:").filter(|name| is_name(name));
+        let message = if issuer.is_none() && text != "users" {
+            format!("`proxy_certificates` is `{text}`; write `users`, or `issuer:` and the name of an issuer")
+        } else if listeners.is_empty() || proxies.is_empty() {
+            "`proxy_certificates` needs `proxy_protocol`, and the addresses of the proxies in `trusted_proxies`"
+                .to_owned()
+        } else {
+            let (proxies, issuer) = (proxies.to_vec(), issuer.map(Into::into));
+            return Some(ProxyCertificates { proxies, issuer });
+        };
+        self.problem(&keys::PROXY_CERTIFICATES, message);
+        None
     }
 
     pub(super) fn control_names(&mut self) -> ControlNames {

@@ -37,6 +37,7 @@ impl Validation<'_> {
         let tls = self.tls(&listeners);
         let proxy_protocol = self.proxy_protocol();
         let trusted_proxies = self.trusted_proxies();
+        let proxy_certificates = self.proxy_certificates(&proxy_protocol, &trusted_proxies);
         let websocket_origins = self.websocket_origins();
         let cors_origins = self.cors_origins();
         let control_names = self.control_names();
@@ -68,6 +69,7 @@ impl Validation<'_> {
                         && !self.values.switch(&keys::ALLOW_ANONYMOUS),
                     admin_password_file: self.values.text(&keys::ADMIN_PASSWORD_FILE).map(PathBuf::from),
                     proxy_protocol,
+                    proxy_certificates,
                     trusted_proxies,
                     websocket_origins,
                     cors_origins,

@@ -12,7 +12,7 @@ use axum::http::{Extensions, HeaderMap};
 use axum::response::Response;
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{ChangeSync, Command, Operation, RequestKey, Transaction};
-use banyan_core::security::{Action, ClusterRight};
+use banyan_core::security::{ANONYMOUS, Action, ClusterRight};
 use banyan_core::state::Outcome;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_runtime::net::Peer;
@@ -22,6 +22,7 @@ use futures_util::StreamExt;
 
 use super::respond::problem::{Answer, Failure};
 use super::{Http, cors};
+use crate::request::audit::{Audit, CLUSTER_CHANGED, End, Route};
 pub(super) use crate::request::failure::sentence;
 use crate::request::query::Query;
 use crate::request::{Requester, transaction};
@@ -54,6 +55,8 @@ pub(super) struct Caller {
     pub(super) address: IpAddr,
     /// The `Idempotency-Key` of the request, on routes that support it.
     pub(super) key: Option<RequestKey>,
+    /// The audit line of a request that may have one.
+    pub(super) audit: Option<Arc<Audit>>,
     /// The name of a part of this node that acts as a client.
     internal_name: Option<Arc<str>>,
 }
@@ -83,6 +86,7 @@ impl Caller {
             access: access.unwrap_or_else(Access::nobody),
             address: address_of(extensions),
             key: extensions.get().copied(),
+            audit: extensions.get().cloned(),
             internal_name: None,
         }
     }
@@ -94,6 +98,7 @@ impl Caller {
             access: Access::free(),
             address: Ipv4Addr::LOCALHOST.into(),
             key: None,
+            audit: None,
             internal_name: Some(name.into()),
         }
     }
@@ -107,7 +112,7 @@ impl Caller {
     pub(super) fn publisher(&self) -> bytes::Bytes {
         match self.user() {
             Some(user) => bytes::Bytes::copy_from_slice(user.as_bytes()),
-            None => bytes::Bytes::from_static(b"anonymous"),
+            None => bytes::Bytes::from_static(ANONYMOUS.as_bytes()),
         }
     }
 
@@ -158,11 +163,13 @@ impl Caller {
         operation: Operation,
         key: Option<RequestKey>,
     ) -> Result<Outcome, Failure> {
+        let pending = self.audit.as_ref().map(|audit| audit.begin(&operation));
         let written = self
             .service
             .writer()
             .write(&self.access, Command::from(operation).with_key(key))
             .await;
+        pending.into_iter().for_each(|pending| pending.reply(&written));
         written.map_err(|error| Failure::not_written(&self.access, error))
     }
 
@@ -174,8 +181,30 @@ impl Caller {
 
     /// Carries out `change` and waits for its outcome.
     pub(super) async fn change_sync(&self, change: ChangeSync) -> Result<Outcome, Failure> {
+        let pending = self.audit.as_ref().map(|audit| audit.begin(&change.clone().into()));
         let changed = self.service.writer().change_sync(&self.access, change).await;
+        pending.into_iter().for_each(|pending| pending.reply(&changed));
         changed.map_err(|error| Failure::not_written(&self.access, error))
+    }
+
+    /// Awaits `change` of members, leader, drains or time. `text` describes it in the audit line; `None` for a dry run.
+    pub(super) async fn change_cluster<T, E: Into<Failure>>(
+        &self,
+        text: Option<String>,
+        change: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, Failure> {
+        let audited = self.audit.as_ref().zip(text);
+        let pending = audited.map(|(audit, text)| audit.begin_change(CLUSTER_CHANGED, text));
+        let changed = change.await.map_err(Into::into);
+        let end = match &changed {
+            Ok(_) => End::done(None),
+            Err(failure) if failure.0.kind() == Some(ProblemKind::OutcomeUnknown) => End::Unknown,
+            Err(_) => End::Failed,
+        };
+        if let Some(pending) = pending {
+            pending.end(end);
+        }
+        changed
     }
 
     /// The interface without the client.
@@ -189,6 +218,7 @@ impl Caller {
             service: self.service.clone(),
             access: Arc::clone(&self.access),
             publisher: self.publisher(),
+            audit: self.audit.clone(),
             packet_bytes_max: self.settings.packet_bytes_max,
         }
     }
@@ -205,7 +235,7 @@ pub(super) enum Streaming {
     WithFirstRights,
 }
 
-/// Checks that `request` may pass to the handler of its route, and adds the access to it. `None` if the route needs nothing.
+/// Checks that `request` may pass to the handler of its route, and adds the access and the audit line to it. `None` if the route needs nothing.
 pub(super) async fn authorize(
     http: &Http,
     needs: Needs,
@@ -244,10 +274,18 @@ pub(super) async fn authorize(
             "its rules allow more than read. URLs end up in logs and histories: make a token that only reads.",
         ));
     }
+    let is_read = request.method().is_safe();
+    // A backup is a read.
+    let audit = (!is_read || needs == Needs::Cluster(ClusterRight::Admin))
+        .then(|| Audit::new(&access, Route::Http(request.method().clone(), request.uri().clone())));
+    if let Some(audit) = &audit {
+        request.extensions_mut().insert(Arc::clone(audit));
+    }
     let authorized = Authorized {
         access,
+        audit,
         needs,
-        is_read: request.method().is_safe(),
+        is_read,
         streaming,
     };
     authorized.authorize()?;
@@ -258,6 +296,7 @@ pub(super) async fn authorize(
 /// A request that has passed [`authorize`].
 pub(super) struct Authorized {
     access: Arc<Access>,
+    audit: Option<Arc<Audit>>,
     needs: Needs,
     is_read: bool,
     streaming: Streaming,
@@ -275,6 +314,9 @@ impl Authorized {
 
     /// Checks that the client may still receive `response`.
     pub(super) fn confirm(self, response: Response) -> Answer {
+        if let Some(audit) = &self.audit {
+            audit.set_status(response.status().as_u16());
+        }
         if self.is_read {
             // The answer may have waited for a later state, and its rules. If they end this access, topics are missing in it.
             if let Permissions::Ended(ended) = self.access.permissions() {
@@ -339,7 +381,8 @@ async fn admit(http: &Http, needs: Needs, login: &Login) -> Result<Arc<Access>, 
         Some(admitted) => admitted,
         None => Box::pin(authenticator.admit_later(login)).await,
     };
-    admitted.map_err(|error| {
+    admitted.map_err(|diagnosis| {
+        let error = diagnosis.error;
         let kind = match error {
             LoginError::Invalid | LoginError::ClientId => ProblemKind::InvalidCredentials,
             LoginError::Required => ProblemKind::CredentialsRequired,

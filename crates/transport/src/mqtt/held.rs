@@ -1,4 +1,4 @@
-//! CONNECTs that wait for a leader, for the check of a password, or for their [turn](super::turns).
+//! CONNECTs that wait for a leader, for the check of a password, for the rate of their user, or for their [turn](super::turns).
 //!
 //! Common clients treat a refusing CONNACK as final, whatever its code. So a node that cannot register a client at the
 //! moment holds its CONNECT for as long as an election may take, and closes the connection without a CONNACK if there
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use banyan_mqtt::connection::effect::Authenticated;
 use banyan_runtime::log_limit::LogLimit;
-use banyan_security::{Access, Diagnosis, Login, LoginError};
+use banyan_security::{Access, Admitted, Diagnosis, Login};
 use banyan_service::Service;
 use futures_util::future::BoxFuture;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -20,6 +20,8 @@ use super::turns::{Turn, Turns};
 
 /// Longer than an election, also between distant nodes. Common clients wait longer for CONNACK: MQTT.js and Paho 30 s.
 const HOLD_MAX: Duration = Duration::from_secs(5);
+/// The longest wait for the rate of a client's user.
+const RATE_WAIT_MAX: Duration = Duration::from_secs(20);
 /// Memory limit for held CONNECTs of a node, bytes: further connections are closed at once.
 const HELD_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Approximate overhead of each held CONNECT in addition to the data from its client, bytes: its task and future.
@@ -32,21 +34,14 @@ pub(super) type Held = BoxFuture<'static, Decided>;
 pub(super) enum Decided {
     /// The client is let in, and its CONNECT may be proposed.
     Admitted(Box<Authenticated>, Arc<Access>, Turn),
-    Refused(LoginError, Box<Diagnosis>),
+    Refused(Box<Diagnosis>),
+    /// Its user is far over its rate.
+    TooFast(Arc<Access>),
     /// The node cannot register the client at the moment, for this reason.
     Unavailable(String),
     /// The result of checking a newer token of a connected client.
     Renewed(Admitted),
 }
-
-impl Decided {
-    pub(super) fn refused(service: &Service, login: &Login, error: LoginError) -> Self {
-        Self::Refused(error, Box::new(service.authenticator().diagnose(login, error)))
-    }
-}
-
-/// Whether a client is let in.
-pub(super) type Admitted = Result<Arc<Access>, LoginError>;
 
 /// The held CONNECTs of all MQTT listeners of a node. Cheap to clone.
 #[derive(Clone)]
@@ -93,8 +88,14 @@ impl HeldConnects {
             let left = HOLD_MAX.saturating_sub(began.elapsed());
             let access = match service.authenticator().admit_later(&login).await {
                 Ok(access) => access,
-                Err(error) => return Decided::refused(&service, &login, error),
+                Err(diagnosis) => return Decided::Refused(diagnosis),
             };
+            // Otherwise each new connection would have a will and a message for free.
+            match access.wait().filter(|wait| !wait.is_zero()) {
+                Some(wait) if wait > RATE_WAIT_MAX => return Decided::TooFast(access),
+                Some(wait) => tokio::time::sleep(wait).await,
+                None => {}
+            }
             match timeout(left, turns.take()).await {
                 Ok(turn) => Decided::Admitted(authenticated, access, turn),
                 Err(_) => Decided::Unavailable("more clients connect than connects_pending_max permits".to_owned()),

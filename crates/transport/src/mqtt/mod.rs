@@ -72,6 +72,8 @@ pub struct MqttSettings {
     pub transport: ClientTransport,
     /// The setting `drain_will_delay_s`.
     will_grace_s: u16,
+    /// The setting `ignore_forbidden_wills`.
+    ignores_forbidden_wills: bool,
     /// Limits for the messages to each client.
     pub delivery: DeliverySettings,
 }
@@ -122,6 +124,7 @@ impl MqttSettings {
             refusals: Arc::default(),
             transport: ClientTransport::Mqtt,
             will_grace_s: settings.drain_will_delay_s,
+            ignores_forbidden_wills: settings.ignore_forbidden_wills,
             delivery: DeliverySettings {
                 outbox_bytes_max: settings.outbound_bytes_max,
                 queued: Budget::new(settings.outbound_bytes_max.saturating_mul(4).max(QUEUED_BYTES_MIN)),

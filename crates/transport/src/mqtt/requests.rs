@@ -11,14 +11,14 @@ use banyan_mqtt::connection::effect::{
     Authenticated, Effect, ProposeResult, RegisterResult, Registered, SubscribeRequest, SubscribeResult, Token,
 };
 use banyan_mqtt::reason::ReasonCode;
-use banyan_security::{Credentials, Ended, Login, LoginError, Refused};
+use banyan_security::{Admitted, Credentials, Ended, Login, LoginError, Refused};
 use banyan_service::clients::ClientInfo;
 use banyan_service::{Completion, Connecting, ProposeError, Reply, RequestId};
 use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::buffers;
-use super::held::{Admitted, Decided};
+use super::held::Decided;
 use super::task::Task;
 use super::turns::Turn;
 
@@ -78,6 +78,7 @@ impl Task {
             Ok(command) => {
                 let completion = Completion::connection(&self.answers, RequestId::Packet(token));
                 self.service.writer().propose(&self.access, command, completion);
+                self.keep_rate();
             }
             Err(error) => {
                 let result = ProposeResult::Invalid(error.to_string());
@@ -87,7 +88,7 @@ impl Task {
     }
 
     /// Publishes an event of QoS 0, whose publisher gets no answer.
-    fn publish_event(&self, mut event: Event) {
+    fn publish_event(&mut self, mut event: Event) {
         self.service.control_names().take_write_id(&mut event.metadata);
         // One that the rules do not permit is dropped, and recorded.
         if self.service.events().publish(&self.access, event).is_err()
@@ -95,13 +96,14 @@ impl Task {
         {
             driver.outbox().activity().refusals += 1;
         }
+        self.keep_rate();
     }
 
     /// Handles the outcome of a message that the client has published.
     pub(super) fn on_outcome(&mut self, token: Token, reply: Reply) {
         let result = match reply {
-            Err(ProposeError::Refused(Refused::Denied(denied))) => ProposeResult::Denied(denied.to_string()),
             Err(ProposeError::Refused(Refused::Ended(ended))) => return self.end_access(ended),
+            Err(ProposeError::Refused(refused)) => ProposeResult::Denied(refused.to_string()),
             Ok(outcome) => ProposeResult::Outcome(outcome),
             Err(ProposeError::Unavailable(reason)) => ProposeResult::Unavailable(reason),
             Err(ProposeError::Full(reason)) => ProposeResult::Full(reason.to_string()),
@@ -196,10 +198,15 @@ impl Task {
         if ready.is_ok()
             && let Some(turn) = self.settings.connect_turns.try_take()
             && let Some(admitted) = self.service.authenticator().admit_now(&login)
+            && admitted
+                .as_ref()
+                .ok()
+                .and_then(|access| access.wait())
+                .is_none_or(|wait| wait.is_zero())
         {
             return self.decided(match admitted {
                 Ok(access) => Decided::Admitted(authenticated, access, turn),
-                Err(error) => Decided::refused(&self.service, &login, error),
+                Err(diagnosis) => Decided::Refused(diagnosis),
             });
         }
         self.held = self
@@ -237,8 +244,13 @@ impl Task {
             }
             Decided::Unavailable(reason) => self.close_without_connack(&reason),
             Decided::Renewed(admitted) => self.renewed(admitted),
-            Decided::Refused(error, diagnosis) => {
-                let insight = self.insight();
+            Decided::TooFast(access) => {
+                self.access = access;
+                self.insight().cause = Some(Cause::Limit);
+                self.close_without_connack("the user is far over the rate that its roles permit");
+            }
+            Decided::Refused(diagnosis) => {
+                let (error, insight) = (diagnosis.error, self.insight());
                 (insight.user, insight.detail) = (diagnosis.user, Some(diagnosis.reason));
                 let reason = match error {
                     LoginError::Invalid => ReasonCode::BadUserNameOrPassword,
@@ -270,7 +282,9 @@ impl Task {
     }
 
     fn renewed(&mut self, admitted: Admitted) {
-        let renewed = admitted.and_then(|access| self.access.renew(&access));
+        let renewed = admitted
+            .map_err(|diagnosis| diagnosis.error)
+            .and_then(|access| self.access.renew(&access));
         if renewed.is_ok() {
             self.forget_rules();
         }
@@ -294,9 +308,13 @@ impl Task {
             credential: self.access.credential(),
             reads: self.access.readable(None).mark(),
         };
-        let operation = Operation::Connect(connect);
-        if let Err(refused) = self.access.authorize(&operation) {
-            return self.refuse(ReasonCode::NotAuthorized, format!("the will: {refused}"));
+        let mut operation = Operation::Connect(connect);
+        match (self.access.authorize(&operation), &mut operation) {
+            (Ok(_), _) => {}
+            (Err(Refused::Denied(_)), Operation::Connect(connect)) if self.settings.ignores_forbidden_wills => {
+                connect.will = None
+            }
+            (Err(refused), _) => return self.refuse(ReasonCode::NotAuthorized, format!("the will: {refused}")),
         }
         let connecting = self.service.clients().connecting(authenticated.client_id.clone());
         self.request(operation, SessionRequest::Connect(connecting, authenticated, turn));
@@ -316,6 +334,11 @@ impl Task {
     fn connected(&mut self, connecting: Connecting, authenticated: &Authenticated, reply: Reply) -> io::Result<()> {
         let registered = match reply {
             Ok(Outcome::Connected { fence, session_present }) => {
+                if !session_present {
+                    let reader = self.service.reader();
+                    self.access
+                        .observe_sessions(|credential| reader.local().session_count_of(credential));
+                }
                 self.attach(fence, session_present, authenticated)?.ok_or_else(|| {
                     self.insight().cause = Some(Cause::TakenOver);
                     "the client has connected again".to_owned()
@@ -325,6 +348,11 @@ impl Task {
                 connecting.resolve();
                 let detail = "the session of this client identifier belongs to another user";
                 self.refuse(ReasonCode::ClientIdentifierNotValid, detail.to_owned());
+                return Ok(());
+            }
+            Ok(Outcome::TooManySessions { limit }) => {
+                connecting.resolve();
+                self.refuse(ReasonCode::QuotaExceeded, self.access.record_sessions(limit));
                 return Ok(());
             }
             Ok(other) => Err(format!("unexpected outcome for CONNECT: {other:?}")),

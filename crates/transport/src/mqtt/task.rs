@@ -450,7 +450,7 @@ impl Task {
         }
     }
 
-    /// Lets the connection refuse subscriptions by the latest rules.
+    /// Lets the connection refuse subscriptions, and pause, by the latest rules.
     fn follow_rules(&mut self) {
         let revision = self.access.revision();
         if std::mem::replace(&mut self.rights, revision) != revision {
@@ -458,7 +458,23 @@ impl Task {
                 Permissions::Limited(rights) => Some(rights),
                 Permissions::Unrestricted | Permissions::Ended(_) => None,
             });
+            let wait = self.access.wait();
+            // A client that is being read has waited for its turn.
+            let is_paused = self.connection.shares_rate() && !self.connection.wants_read();
+            self.pause(wait.map(|wait| if is_paused { wait } else { Duration::ZERO }));
         }
+    }
+
+    /// After a write, stops reading until the user is within the rate that its roles permit.
+    pub(super) fn keep_rate(&mut self) {
+        if self.connection.shares_rate() {
+            self.pause(self.access.wait());
+        }
+    }
+
+    fn pause(&mut self, wait: Option<Duration>) {
+        let wait_ms = wait.map(|wait| wait.as_micros().div_ceil(1_000) as u64);
+        self.connection.share_rate(wait_ms, self.now_ms());
     }
 
     fn handle_bytes(&mut self) {

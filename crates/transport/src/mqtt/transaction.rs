@@ -19,6 +19,7 @@ use futures_util::future::BoxFuture;
 
 use super::task::Task;
 use super::write_id;
+use crate::request::audit::{Audit, Route};
 use crate::request::failure::Failure;
 use crate::request::history::answer_request;
 use crate::request::transaction::Layout;
@@ -33,6 +34,7 @@ impl Task {
             service: self.service.clone(),
             access: Arc::clone(&self.access),
             publisher: request.publisher.clone(),
+            audit: Some(Audit::new(&self.access, Route::Mqtt(request.publisher.clone()))),
             packet_bytes_max: self.settings.connection.packet_bytes_max,
         };
         let response_bytes_max = record_bytes_max(
@@ -47,6 +49,7 @@ impl Task {
 
     pub(super) fn end_transaction(&mut self, token: Token, ended: Result<ProposeResult, ProposeError>) {
         self.transaction = None;
+        self.keep_rate();
         match ended {
             Ok(result) => self.connection.on_outcome(token, result, &mut self.effects),
             Err(error) => self.on_outcome(token, Err(error)),

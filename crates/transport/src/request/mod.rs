@@ -10,6 +10,7 @@
 //! | `query` | parameters, from a URI or a JSON object |
 //! | `history` | pages of earlier values |
 //! | `transaction` | from the text of a transaction to its answer |
+//! | `audit` | the log lines of requests that change much, or need a right over the cluster |
 //! | `cost` | the topics that a command may examine |
 //! | `key`, `write_id` | idempotency keys |
 //!
@@ -19,6 +20,7 @@
     deny(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)
 )]
 
+pub(crate) mod audit;
 pub(crate) mod cost;
 pub(crate) mod failure;
 pub(crate) mod history;
@@ -40,6 +42,7 @@ use banyan_security::Access;
 use banyan_service::Service;
 use bytes::Bytes;
 
+use self::audit::Audit;
 use self::failure::{Failure, sentence};
 
 /// Largest size of a PUBLISH without topic, metadata and payload, bytes: fixed header, topic length, packet identifier,
@@ -53,6 +56,8 @@ pub(crate) struct Requester {
     pub(crate) access: Arc<Access>,
     /// The name under which its writes are stored.
     pub(crate) publisher: Bytes,
+    /// The audit line of the request.
+    pub(crate) audit: Option<Arc<Audit>>,
     /// The setting of that name.
     pub(crate) packet_bytes_max: u32,
 }

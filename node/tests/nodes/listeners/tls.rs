@@ -178,9 +178,8 @@ fn partial_socket_writes_complete_without_flush() {
     let files = authority.issue("server", &[SERVER]).write(dir.path());
     let configs = Reloading::<ClientConfigs>::for_clients(files, ClientCertificates::Off).unwrap();
     let entrance = Entrance {
-        proxy_protocol: false,
         tls: Some(Arc::new(move || Arc::clone(&configs.current().mqtt))),
-        report: None,
+        ..Entrance::default()
     };
     let (near, far) = tokio::io::duplex(1024);
     let mut listener = entrance.guard(Box::new(One(Some(Box::new(far)))));

@@ -1,8 +1,12 @@
 //! The present rules cover the past of a topic.
 
+use banyan_testing::client::ANSWER_TIMEOUT;
+use banyan_testing::packets::{state, transaction, with_properties};
+use banyan_testing::wait::until;
 use serde_json::json;
 
-use super::{ADMIN, By, add_user, ask, delete, get, put, secured, set_role};
+use super::clients::with_will;
+use super::{ADMIN, By, add_user, ask, delete, get, login, put, secured, set_role};
 
 #[test]
 fn no_answer_has_the_past_of_an_unreadable_topic() {
@@ -59,4 +63,39 @@ fn no_answer_has_the_past_of_an_unreadable_topic() {
     for path in &reads {
         assert_eq!(seen(app, path), [false, false, true], "{path}");
     }
+}
+
+#[test]
+fn a_change_names_the_user_whatever_its_client_identifier() {
+    let node = secured();
+    add_user(&node, "fitter", &["allow read,write plant/#"]);
+    put(&node, ADMIN, "/v1/histories/plant", &json!({ "filter": "plant/#" })).ok();
+    let mut options = with_will(login("admin", By::User("fitter")), "plant/will");
+    options.connect.will.as_mut().unwrap().retain = true;
+    let mut client = node.connect(&options);
+    client.write("plant/a", "1");
+    client.put(with_properties(
+        state("plant/a", "late"),
+        &[("timestamp", "1000000000")],
+    ));
+    client.write("plant/a", "");
+    client.put(transaction(
+        r#"{"then":[{"put":{"topic":"plant/b","payload":"2"}}]}"#,
+        "plant/answer",
+        &[],
+    ));
+    delete(&node, ADMIN, "/v1/topics?filter=plant/b").ok();
+    client.cut();
+    let changes = until("the will", ANSWER_TIMEOUT, || {
+        let items = get(&node, ADMIN, "/v1/history?filter=plant/%23").json()["items"].take();
+        items.as_array().filter(|items| items.len() == 6).cloned()
+    });
+    assert!(changes.iter().all(|change| change["publisher"] == "admin"));
+    let users = Vec::from_iter(changes.iter().map(|change| &change["user"]));
+    assert_eq!(users, ["fitter", "fitter", "fitter", "fitter", "admin", "fitter"]);
+    assert!(
+        get(&node, ADMIN, "/v1/changes?every=true&filter=plant/%23")
+            .text
+            .contains(r#""user":"fitter""#)
+    );
 }

@@ -3,6 +3,7 @@
 //! | module | about |
 //! |---|---|
 //! | [`accounts`] | users, roles and tokens, and the mode of the cluster |
+//! | [`audit`] | the log lines of changes |
 //! | [`backups`] | users and tokens in a restored cluster |
 //! | [`canary`], [`guest`], [`view_guest`], [`tap`], [`shadow`] | clients get all that the rules permit, and nothing else |
 //! | [`clients`] | MQTT clients within their rules |
@@ -14,6 +15,7 @@
 //! | [`forwarded`] | addresses of clients behind a reverse proxy |
 //! | [`history`] | earlier values within the present rules |
 //! | [`lagging`] | nodes that do not have the latest rules |
+//! | [`limits`] | the sessions and rates that roles permit |
 //! | [`matrix`] | which requests each kind of client may send, as `docs/reference/rights.md` shows them |
 //! | [`mistakes`] | what went wrong in other systems |
 //! | [`passwords`] | connections after a new password or narrower limits |
@@ -32,6 +34,7 @@
 //! | [`warnings`] | rules that do not mean what they seem to mean |
 
 mod accounts;
+mod audit;
 mod backups;
 mod canary;
 mod clients;
@@ -45,6 +48,7 @@ mod forwarded;
 mod guest;
 mod history;
 mod lagging;
+mod limits;
 mod matrix;
 mod mistakes;
 mod passwords;
@@ -65,7 +69,12 @@ mod views;
 mod vouched;
 mod warnings;
 
-use banyan_testing::client::ConnectOptions;
+use std::net::SocketAddr;
+
+use banyan_core::feature::FeatureLevel;
+use banyan_testing::client::{ANSWER_TIMEOUT, ConnectOptions};
+use banyan_testing::cluster::Cluster;
+use banyan_testing::wait::until;
 use bytes::Bytes;
 use serde_json::{Value, json};
 use ureq::http::{HeaderMap, Request};
@@ -118,8 +127,12 @@ impl Answer {
 
 /// Sends a request to `node`; a `null` body is none.
 fn ask(node: &Node, by: By<'_>, method: &str, path: &str, headers: &[(&str, &str)], body: &Value) -> Answer {
+    ask_at(node.server().http_addresses()[0], by, method, path, headers, body)
+}
+
+fn ask_at(address: SocketAddr, by: By<'_>, method: &str, path: &str, headers: &[(&str, &str)], body: &Value) -> Answer {
     let agent = banyan_testing::http_client(None);
-    let uri = format!("http://{}{path}", node.server().http_addresses()[0]);
+    let uri = format!("http://{address}{path}");
     let mut request = Request::builder().method(method).uri(uri);
     for (name, value) in headers {
         request = request.header(*name, *value);
@@ -204,6 +217,27 @@ fn secured() -> Node {
     let node = Node::start();
     enforce(&node);
     node
+}
+
+/// Processes at the latest feature level, on which the rules apply. Everyone may read their status.
+fn secured_cluster(size: usize, settings: &[(&str, &str)]) -> Cluster {
+    let cluster = Cluster::start(size, settings);
+    for index in cluster.indexes() {
+        let has_level = || (cluster.member(index)?.feature_level? == FeatureLevel::KNOWN.number()).then_some(());
+        until("the feature level", 6 * ANSWER_TIMEOUT, has_level);
+    }
+    for (by, path, body) in [
+        (
+            By::Nobody,
+            "/users/admin",
+            json!({ "roles": ["admin"], "password": PASSWORD }),
+        ),
+        (ADMIN, "/roles/everyone", json!({ "rules": ["allow monitor"] })),
+        (ADMIN, "", json!({ "mode": "enforce" })),
+    ] {
+        ask_at(cluster.http(0), by, "PUT", &format!("/v1/security{path}"), &[], &body).ok();
+    }
+    cluster
 }
 
 /// CONNECT of `by`.

@@ -185,3 +185,20 @@ fn attempts_are_recorded_but_checks_of_the_port_are_not() {
     });
     assert!(!log.contains('\x1b') && !log.contains("pump\n"), "{log}");
 }
+
+#[test]
+fn an_alarm_at_every_node_names_clients_that_displace_each_other() {
+    let cluster = Cluster::start(3, &[]);
+    let _twins = [(); 11].map(|()| Client::connect_soon(cluster.mqtt(2), &ConnectOptions::v3("twin")));
+    let alarm = until("the alarm", 3 * ANSWER_TIMEOUT, || {
+        cluster
+            .status(0)?
+            .alarms
+            .into_iter()
+            .find(|alarm| alarm.kind == "takeovers")
+    });
+    assert_eq!(
+        (alarm.node_id, &*alarm.detail),
+        (3, r#"clients keep displacing each other as "twin""#)
+    );
+}

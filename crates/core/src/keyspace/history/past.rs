@@ -3,7 +3,8 @@
 //! The key has `/` as 0x01 and ends the topic with 0x00. Names contain neither byte, so topics have the order of their records.
 //!
 //! ```text
-//! flags u8: bit 0 deletion, 1 expiry, 2 late | replaced_by u64, or 0 | the record, or the publisher of a deletion
+//! flags u8: bit 0 deletion, 1 expiry, 2 late, 3 user | replaced_by u64, or 0 | the record, or a deletion
+//! deletion  length u16 and name of the user if bit 3 | publisher
 //! ```
 
 use bytes::Bytes;
@@ -13,13 +14,14 @@ use crate::keyspace::topic::{STORED_SEPARATOR, STORED_SUBTREE_END};
 use crate::keyspace::{FormatError, KeyKind, TopicRecord};
 use crate::position::MessagePosition;
 use crate::topic::TopicName;
-use crate::wire::{DecodeError, FieldReader, put_numbers, put_position};
+use crate::wire::{DecodeError, FieldReader, put_field, put_numbers, put_position};
 
 const TOPIC_END: u8 = 0x00;
 const SEPARATOR: u8 = 0x01;
 const DELETION: u8 = 0b001;
 const EXPIRY: u8 = 0b010;
 const LATE: u8 = 0b100;
+const USER: u8 = 0b1000;
 
 /// The place of a version among those of its topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
@@ -48,8 +50,13 @@ pub struct Version {
 pub enum VersionContent {
     /// A value.
     Value(TopicRecord),
-    /// A deletion by this publisher.
-    Deleted(Bytes),
+    /// A deletion.
+    Deleted {
+        /// Client identifier or principal of the writer.
+        publisher: Bytes,
+        /// Its user.
+        user: Option<String>,
+    },
     /// The end of a value that has expired.
     Expired,
 }
@@ -161,7 +168,7 @@ impl Version {
     pub const fn record(&self) -> Option<&TopicRecord> {
         match &self.content {
             VersionContent::Value(record) => Some(record),
-            VersionContent::Deleted(_) | VersionContent::Expired => None,
+            VersionContent::Deleted { .. } | VersionContent::Expired => None,
         }
     }
 
@@ -174,14 +181,19 @@ impl Version {
     /// The stored form.
     #[must_use]
     pub fn encode(&self) -> Bytes {
+        let mut name = Vec::new();
         let (flags, rest): (_, &[u8]) = match &self.content {
             VersionContent::Value(record) => (0, record.as_bytes()),
-            VersionContent::Deleted(publisher) => (DELETION, publisher),
+            VersionContent::Deleted { publisher, user } => {
+                user.iter().for_each(|user| put_field(&mut name, user.as_bytes()));
+                (DELETION | if user.is_some() { USER } else { 0 }, publisher)
+            }
             VersionContent::Expired => (DELETION | EXPIRY, &[]),
         };
         [
             &[flags | if self.is_late { LATE } else { 0 }][..],
             &self.replaced_by.unwrap_or(0).to_be_bytes(),
+            &name,
             rest,
         ]
         .concat()
@@ -197,14 +209,20 @@ impl Version {
             key.len().saturating_sub(Stamp::BYTES)..key.len(),
         ));
         let mut reader = FieldReader::new(value, 0..value.len());
-        let flags = reader.flags(DELETION | EXPIRY | LATE).map_err(malformed)?;
+        let flags = reader.flags(DELETION | EXPIRY | LATE | USER).map_err(malformed)?;
         Ok(Self {
             stamp: stamp.map_err(malformed)?,
             is_late: flags & LATE != 0,
             replaced_by: Some(reader.u64().map_err(malformed)?).filter(|revision| *revision > 0),
-            content: match flags & !LATE {
+            content: match flags & !(LATE | USER) {
                 0 => VersionContent::Value(TopicRecord::parse(reader.rest())?),
-                DELETION => VersionContent::Deleted(reader.rest()),
+                DELETION => VersionContent::Deleted {
+                    user: (flags & USER != 0)
+                        .then(|| reader.text())
+                        .transpose()
+                        .map_err(malformed)?,
+                    publisher: reader.rest(),
+                },
                 _ => VersionContent::Expired,
             },
         })

@@ -12,7 +12,8 @@
 //! every value begins with its format version, 1
 //! user    flags u8: bit 0 certificate, 1 disabled, 2 password | created u64 | revision u64 | bounds | role*
 //!         | (attribute | value)* | password if bit 2
-//! role    revision u64 | rule*
+//! role    revision u64 | rule* | limits, if it has any
+//! limits  sessions u64 | writes a second u64 | bytes a second u64; 0: none
 //! token   flags u8: bit 0 expires, 1 parent, 2 minted, 3 ends by disuse, 4 was used | hash, 32 bytes | revision u64 | created_at_us u64
 //!         | expires_at_us u64 if bit 0 | parent if bit 1 | idle_us u64 if bit 3 | last_used_us u64 if bit 4 | bounds | user | note | rule*
 //! issuer  flags u8: bit 0 not_before, 1 CA, 2 denies, 3 URL, 4 paths | created u64 | revision u64 | not_before_us u64 if bit 0 | issuer
@@ -139,8 +140,10 @@ impl SecurityRow {
 
 #[cfg(test)]
 mod tests {
+    use std::num::NonZeroU64;
+
     use super::*;
-    use crate::security::{Bounds, Rule};
+    use crate::security::{Bounds, Limits, Rule};
 
     fn rows() -> Vec<SecurityRow> {
         let bounds = Bounds {
@@ -199,7 +202,14 @@ mod tests {
             }),
             SecurityRow::User("ann".into(), Some(Arc::new(user))),
             SecurityRow::User("bob".into(), Some(Arc::default())),
-            SecurityRow::Role("plant".into(), Some(Arc::new(Role { rules, revision: 4 }))),
+            SecurityRow::Role(
+                "plant".into(),
+                Some(Arc::new(Role {
+                    rules,
+                    revision: 4,
+                    ..Role::default()
+                })),
+            ),
             SecurityRow::Token("k7m2q9xa".into(), Some(Arc::new(token))),
             SecurityRow::Issuer("idp".into(), Some(Arc::new(issuer))),
             SecurityRow::Issuer("old".into(), Some(Arc::default())),
@@ -212,6 +222,22 @@ mod tests {
             assert_eq!(SecurityRow::parse(&row.key(), &row.value().unwrap()), Ok(row));
         }
         assert_eq!(SecurityRow::User("ann".into(), None).value(), None);
+    }
+
+    #[test]
+    fn a_role_keeps_its_limits() {
+        let limits = Limits {
+            writes_per_s: NonZeroU64::new(10),
+            ..Limits::default()
+        };
+        let row = SecurityRow::Role(
+            "device".into(),
+            Some(Arc::new(Role {
+                limits,
+                ..Role::default()
+            })),
+        );
+        assert_eq!(SecurityRow::parse(&row.key(), &row.value().unwrap()), Ok(row));
     }
 
     #[test]

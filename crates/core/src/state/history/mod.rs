@@ -13,12 +13,14 @@
 //! |---|---|
 //! | this one | definitions |
 //! | `record` | changes and late values |
+//! | `author` | their users |
 //! | `trim` | dropping them |
 //! | `revert` | writing earlier values |
 //! | `past` | reading versions and journals |
 //! | `as_of`, `gap_memo` | the topics at an earlier revision |
 
 mod as_of;
+mod author;
 mod gap_memo;
 mod past;
 mod record;
@@ -27,6 +29,7 @@ mod trim;
 
 use std::sync::Arc;
 
+pub(super) use self::author::{Author, deleted_by};
 pub use self::past::{HistoryError, Horizon, JournalEntry, Past};
 pub use self::revert::Reverted;
 use super::digest::RowSum;

@@ -72,7 +72,7 @@ impl State {
                 (VersionContent::Value(one), VersionContent::Value(other)) => {
                     (one.payload_bytes(), one.metadata_bytes()) == (other.payload_bytes(), other.metadata_bytes())
                 }
-                pair => matches!(pair, (VersionContent::Deleted(_), VersionContent::Deleted(_))),
+                pair => matches!(pair, (VersionContent::Deleted { .. }, VersionContent::Deleted { .. })),
             };
             if is_same && other.stored_at() > self.histories.0[at].horizon() {
                 return Ok(true);

@@ -58,6 +58,7 @@ fn result_of(arrivals: &[&Arrival]) -> (Arrival, u128) {
             expires_at_us,
             qos: record.qos(),
             publisher: record.publisher().as_bytes(),
+            user: None,
             metadata: &metadata,
             payload: &payload,
         };

@@ -10,7 +10,7 @@ use crate::limits::{
     RULES_PER_ROLE_MAX, RULES_PER_TOKEN_MAX, SECURITY_ISSUERS_MAX, SECURITY_ROLES_MAX, SECURITY_TOKENS_MAX,
     SECURITY_USERS_MAX,
 };
-use crate::security::{ADMIN, ClusterRight, Directory, EVERYONE, Issuer, Role, Rule, Token, User};
+use crate::security::{ADMIN, ClusterRight, Directory, EVERYONE, Issuer, Limits, Role, Rule, Token, User};
 
 /// How long an expired token is kept at least, log time.
 const EXPIRED_TOKENS_KEPT_US: u64 = 24 * 3600 * 1_000_000;
@@ -116,7 +116,7 @@ impl Directory {
                     is_new: false,
                 }
             }
-            SecurityChange::PutRole { name, rules } => self.plan_role(name, rules, revision)?,
+            SecurityChange::PutRole { name, rules, limits } => self.plan_role(name, rules, *limits, revision)?,
             SecurityChange::DeleteRole(name) => {
                 if [ADMIN, EVERYONE].contains(&&**name) {
                     return Err(SecurityRefusal::FixedRole);
@@ -313,7 +313,13 @@ impl Directory {
         Ok(Planned::from(row).revoking(!is_new).creating(is_new))
     }
 
-    fn plan_role(&self, name: &Arc<str>, rules: &[Rule], revision: u64) -> Result<Planned, SecurityRefusal> {
+    fn plan_role(
+        &self,
+        name: &Arc<str>,
+        rules: &[Rule],
+        limits: Option<Limits>,
+        revision: u64,
+    ) -> Result<Planned, SecurityRefusal> {
         let former = self.role(name);
         if **name == *ADMIN {
             return Err(SecurityRefusal::FixedRole);
@@ -333,6 +339,7 @@ impl Directory {
         });
         let role = Role {
             rules: rules.to_vec(),
+            limits: limits.or(former.map(|former| former.limits)).unwrap_or_default(),
             revision,
         };
         let row = SecurityRow::Role(Arc::clone(name), Some(Arc::new(role)));

@@ -28,6 +28,9 @@ impl State {
         if former.as_ref().is_some_and(|former| !self.may_take(former, connect)) {
             return Ok(Outcome::NotOwner);
         }
+        if let Some(limit) = self.reached_limit(former.as_deref(), connect) {
+            return Ok(Outcome::TooManySessions { limit });
+        }
         self.position.fence += 1;
         let fence = self.position.fence;
         let took_over = former.as_ref().is_some_and(|former| former.connection.is_some());
@@ -94,6 +97,18 @@ impl State {
             applied,
         )?;
         Ok(Outcome::Connected { fence, session_present })
+    }
+
+    /// The limit of the user's sessions, if `connect` would add one beyond it.
+    fn reached_limit(&self, former: Option<&Session>, connect: &Connect) -> Option<u64> {
+        let credential = connect.credential.as_ref()?;
+        let limit = self.directory.limits(credential).sessions?.get();
+        let user = credential.user_key();
+        let owner = former.and_then(|former| former.credential.as_ref());
+        let is_reached = self.directory.mode() == Mode::Enforce
+            && owner.is_none_or(|owner| owner.user_key() != user)
+            && self.sessions.by_user().get(&user).is_some_and(|count| *count >= limit);
+        is_reached.then_some(limit)
     }
 
     /// Whether the session belongs to the user who connects, or has no owner.

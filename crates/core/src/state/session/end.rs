@@ -1,6 +1,7 @@
 //! Ends a connection, or the whole session.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -49,7 +50,11 @@ impl State {
 
     /// Ends a session, connected or not.
     pub(in crate::state) fn kick(&mut self, kick: &Kick, applied: &mut Applied) -> Result<Outcome, ApplyError> {
-        let Some(session) = self.sessions.get(&kick.client_id) else {
+        let is_meant = |session: &Arc<Session>| {
+            let fence = session.connection.map_or(0, |connection| connection.fence);
+            kick.fence.is_none_or(|expected| expected == fence)
+        };
+        let Some(session) = self.sessions.get(&kick.client_id).filter(is_meant) else {
             return Ok(Outcome::NotFound);
         };
         applied.closed.extend(closed(&session, CloseReason::Kicked));

@@ -15,6 +15,7 @@ use crate::keyspace::presence::{PRESENCE_KEY, PresenceRow};
 use crate::limits::SESSION_CHUNK_MAX;
 use crate::metadata::{Metadata, MetadataBuilder};
 use crate::security::Credential;
+use crate::state::history::Author;
 use crate::state::{Applied, ApplyError, HistoryRefusal, Outcome, State, StateSnapshot};
 
 /// The properties of every value.
@@ -139,7 +140,7 @@ impl State {
                 qos,
                 is_publish: false,
             };
-            self.write(delete.into(), applied)?;
+            self.by_author(Author::User(None), |state| state.write(delete.into(), applied))?;
         }
         if let Some(setting) = &self.presence.setting
             && let Some(topic) = setting.topic_of(client_id)
@@ -156,7 +157,7 @@ impl State {
                 condition,
                 qos,
             };
-            self.write(put.into(), applied)?;
+            self.by_author(Author::User(None), |state| state.write(put.into(), applied))?;
         }
         Ok(())
     }

@@ -9,6 +9,7 @@ use imbl::OrdMap;
 
 use super::Kept;
 use crate::keyspace::Session;
+use crate::security::Credential;
 
 /// The sessions in memory. All indexes are derived from the sessions.
 #[derive(Debug, Default)]
@@ -23,6 +24,8 @@ pub(in crate::state) struct Sessions {
     by_node: BTreeSet<(u64, u64)>,
     /// Due times of sessions without a connection.
     due: BTreeSet<(u64, Bytes)>,
+    /// Numbers of sessions by [`Credential::user_key`]. Shared with snapshots.
+    by_user: OrdMap<u128, u64>,
 }
 
 /// Fences are consecutive: multiplying by an odd number spreads them over all bits.
@@ -34,6 +37,11 @@ impl Sessions {
     /// All sessions, by client identifier. O(1).
     pub(in crate::state) fn by_client(&self) -> OrdMap<Bytes, Kept> {
         self.by_client.clone()
+    }
+
+    /// The numbers of sessions by [`Credential::user_key`].
+    pub(in crate::state) const fn by_user(&self) -> &OrdMap<u128, u64> {
+        &self.by_user
     }
 
     pub(in crate::state) fn get(&self, client_id: &[u8]) -> Option<Arc<Session>> {
@@ -89,10 +97,27 @@ impl Sessions {
             self.due.extend(new_due);
         }
         self.replace_connection(old, new.map(Arc::as_ref));
+        self.replace_user(old, new.map(Arc::as_ref));
         match (old, new) {
             (_, Some(new)) => drop(self.by_client.insert(new.client_id.clone(), Kept::of(new))),
             (Some(old), None) => drop(self.by_client.remove(&old.client_id)),
             (None, None) => {}
+        }
+    }
+
+    fn replace_user(&mut self, old: Option<&Session>, new: Option<&Session>) {
+        let [old, new] = [old, new].map(|session| session?.credential.as_ref().map(Credential::user_key));
+        if old == new {
+            return;
+        }
+        if let Some(user) = old {
+            match self.by_user.get_mut(&user) {
+                Some(count) if *count > 1 => *count -= 1,
+                _ => drop(self.by_user.remove(&user)),
+            }
+        }
+        if let Some(user) = new {
+            *self.by_user.entry(user).or_default() += 1;
         }
     }
 
@@ -139,6 +164,7 @@ impl Sessions {
             self.late.clone(),
             self.by_node.clone(),
             self.due.clone(),
+            self.by_user.clone(),
         )
     }
 }

@@ -9,6 +9,7 @@ use crate::keyspace::will::{encode_will, parse_will, will_key};
 use crate::keyspace::{FormatError, Session};
 use crate::planted::{Bug, planted};
 use crate::security::{Action, Credential, Mode};
+use crate::state::history::Author;
 use crate::state::{Applied, ApplyError, Outcome, State};
 
 impl State {
@@ -107,6 +108,8 @@ impl State {
                 qos,
             }),
         };
-        self.write(operation, applied).map(drop)
+        let author = Author::User(credential.map(|credential| credential.user.clone()));
+        self.by_author(author, |state| state.write(operation, applied))
+            .map(drop)
     }
 }

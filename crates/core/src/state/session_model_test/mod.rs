@@ -175,7 +175,7 @@ impl Run {
             }
             Order::Kick { client } => {
                 let client_id = client_id(client);
-                Operation::from(Kick { client_id }).into()
+                Operation::from(Kick::of(client_id)).into()
             }
         }
     }

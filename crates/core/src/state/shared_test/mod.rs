@@ -159,7 +159,7 @@ impl World {
     fn end(&mut self, client: &str) -> Vec<MessagePosition> {
         let session = self.session(client).unwrap();
         let client_id = bytes(client);
-        self.run(Operation::from(Kick { client_id }));
+        self.run(Operation::from(Kick::of(client_id)));
         session.in_flight.iter().map(|message| message.position).collect()
     }
 

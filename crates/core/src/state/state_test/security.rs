@@ -66,6 +66,7 @@ fn user(name: &str, roles: &[&str], password: Option<&str>) -> SecurityChange {
 
 fn role(name: &str, rules: &[&str]) -> SecurityChange {
     SecurityChange::PutRole {
+        limits: None,
         name: name.into(),
         rules: rules.iter().map(|rule| rule.parse().unwrap()).collect(),
     }

@@ -104,11 +104,7 @@ fn an_older_connection_is_taken_over_and_changes_nothing_more() {
 #[test]
 fn a_kick_ends_session_and_connection() {
     let mut node = Harness::new();
-    let kick = || {
-        Operation::from(Kick {
-            client_id: Bytes::from_static(b"a"),
-        })
-    };
+    let kick = || Operation::from(Kick::of(Bytes::from_static(b"a")));
     assert_eq!(node.run(kick()), Outcome::NotFound);
     let first = node.connect("a", false, 60);
     let (outcomes, applied) = node.batch(&[kick()]);
@@ -116,6 +112,23 @@ fn a_kick_ends_session_and_connection() {
     assert_eq!(applied.closed[0].reason, CloseReason::Kicked);
     assert_eq!(applied.closed[0].fence, first.fence);
     assert_eq!(node.session("a"), None);
+}
+
+#[test]
+fn a_kick_spares_a_session_whose_connection_has_changed() {
+    let mut node = Harness::new();
+    let kick = |fence| {
+        let client_id = Bytes::from_static(b"a");
+        Operation::from(Kick {
+            client_id,
+            fence: Some(fence),
+        })
+    };
+    let first = node.connect("a", false, 60);
+    assert_eq!(node.run(kick(0)), Outcome::NotFound);
+    let second = node.connect("a", false, 60);
+    assert_eq!(node.run(kick(first.fence)), Outcome::NotFound);
+    assert_eq!(node.batch(&[kick(second.fence)]).0, [Outcome::SessionChanged]);
 }
 
 #[test]

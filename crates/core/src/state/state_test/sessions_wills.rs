@@ -111,9 +111,7 @@ fn a_takeover_publishes_it_unless_a_delay_meets_a_resumed_session() {
 fn a_kick_and_the_loss_of_a_node_publish_it() {
     let mut node = Harness::new();
     node.connect_as("a", false, 60, Some(will(5)));
-    let kick = Kick {
-        client_id: Bytes::from_static(b"a"),
-    };
+    let kick = Kick::of(Bytes::from_static(b"a"));
     assert_eq!(published(&node.batch(&[kick.into()]).1), 1);
     node.connect_as("a", false, 0, Some(will(5)));
     let lose = Item::LoseNode {

@@ -116,6 +116,7 @@ impl State {
         };
         let (revision, ordinal) = (self.next_revision(), 0);
         let change = if let Some(value) = value {
+            let user = self.user_for(&topic, &publisher);
             let fields = RecordFields {
                 revision,
                 ordinal,
@@ -124,6 +125,7 @@ impl State {
                 expires_at_us: value.expires_at_us,
                 qos: QOS,
                 publisher: &publisher,
+                user: user.as_deref(),
                 metadata: &value.metadata,
                 payload: &value.payload,
             };

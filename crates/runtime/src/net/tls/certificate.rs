@@ -14,6 +14,9 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::provider;
 use crate::files::pem;
 
+/// The end of a certificate that does not expire (RFC 5280 §4.1.2.5), seconds since the epoch.
+const NO_EXPIRY_S: u64 = 253_402_300_799;
+
 /// A certificate that the listener's CAs accept, and whose key the client has.
 #[derive(Debug)]
 pub struct ClientCertificate {
@@ -21,7 +24,9 @@ pub struct ClientCertificate {
     pub name: String,
     /// When it is valid, seconds since the epoch.
     pub validity_s: RangeInclusive<u64>,
-    /// The certificate, followed by the intermediate ones.
+    /// The issuer to which the settings assign the certificates that a proxy has verified.
+    pub issuer: Option<Arc<str>>,
+    /// The certificate, followed by the intermediate ones. Empty if a proxy has verified it.
     chain: Vec<CertificateDer<'static>>,
     verified_at: UnixTime,
     /// The results of [`is_issued_by`](Self::is_issued_by), by the hash of its argument: every request and every change of rules asks.
@@ -30,7 +35,7 @@ pub struct ClientCertificate {
 
 impl PartialEq for ClientCertificate {
     fn eq(&self, other: &Self) -> bool {
-        self.chain == other.chain
+        (&self.name, &self.chain) == (&other.name, &other.chain)
     }
 }
 
@@ -52,15 +57,38 @@ impl ClientCertificate {
         Some(Arc::new(Self {
             name: name.as_str().ok()?.to_owned(),
             validity_s: first_s..=last_s,
+            issuer: None,
             chain: chain.to_vec(),
             verified_at: UnixTime::since_unix_epoch(Duration::from_secs(verified_s)),
             verdicts: Mutex::default(),
         }))
     }
 
+    /// A certificate that a proxy has verified. Only its common name is known, so it counts as valid at all times.
+    #[must_use]
+    pub fn of_proxy(name: String, issuer: Option<Arc<str>>) -> Arc<Self> {
+        Arc::new(Self {
+            name,
+            validity_s: 0..=NO_EXPIRY_S,
+            issuer,
+            chain: Vec::new(),
+            verified_at: UnixTime::since_unix_epoch(Duration::ZERO),
+            verdicts: Mutex::default(),
+        })
+    }
+
+    /// Whether a proxy has verified it, and not this node.
+    #[must_use]
+    pub fn is_of_proxy(&self) -> bool {
+        self.chain.is_empty()
+    }
+
     /// Whether one of the CAs in the PEM text `authorities` has signed it, directly or through its intermediate certificates.
     #[must_use]
     pub fn is_issued_by(&self, authorities: &str) -> bool {
+        let Some((own, intermediates)) = self.chain.split_first() else {
+            return false;
+        };
         let (hash, mut verdicts) = (xxh3_128(authorities.as_bytes()), self.verdicts.lock());
         if let Some((_, verdict)) = verdicts.iter().find(|(other, _)| *other == hash) {
             return *verdict;
@@ -69,7 +97,7 @@ impl ClientCertificate {
         roots.add_parsable_certificates(pem::certificates(authorities.as_bytes()).unwrap_or_default());
         let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider()).build();
         let verdict = verifier.is_ok_and(|verifier| {
-            let verified = verifier.verify_client_cert(&self.chain[0], &self.chain[1..], self.verified_at);
+            let verified = verifier.verify_client_cert(own, intermediates, self.verified_at);
             verified.is_ok()
         });
         verdicts.push((hash, verdict));

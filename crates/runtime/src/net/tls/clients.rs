@@ -3,8 +3,12 @@
 
 use std::sync::Arc;
 
-use rustls::ServerConfig;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{InconsistentKeys, ServerConfig};
+use x509_parser::parse_x509_certificate;
+use x509_parser::x509::X509Version;
 
 use super::files::Contents;
 use super::validity::{TLS_CERTIFICATE, TLS_CLIENT_CA, Validity};
@@ -50,9 +54,8 @@ impl ClientConfigs {
             }
             ClientCertificates::Required => builder.with_client_cert_verifier(verifier().build()?),
         };
-        let config = builder
-            .with_single_cert(files.chain(contents)?, files.key(contents)?)
-            .map_err(TlsError::Pair)?;
+        let certified = certified_key(files.chain(contents)?, files.key(contents)?).map_err(TlsError::Pair)?;
+        let config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(certified)));
         let speaking = |protocols: &[&str]| {
             let mut config = config.clone();
             config.alpn_protocols = protocols.iter().map(|protocol| protocol.as_bytes().to_vec()).collect();
@@ -63,5 +66,22 @@ impl ClientConfigs {
             mqtt: speaking(&["mqtt"]),
             http: speaking(&["h2", "http/1.1"]),
         })
+    }
+}
+
+/// The node's own certificate with its key. Only clients verify it, so it may be of X.509 version 1, which rustls does not parse.
+fn certified_key(
+    chain: Vec<CertificateDer<'static>>,
+    key: PrivateKeyDer<'static>,
+) -> Result<CertifiedKey, rustls::Error> {
+    let own = chain.first().and_then(|own| parse_x509_certificate(own).ok());
+    let of_version_1 = own.filter(|(_, own)| own.version() == X509Version::V1);
+    let Some(public_key) = of_version_1.map(|(_, own)| own.public_key().raw.to_vec()) else {
+        return CertifiedKey::from_der(chain, key, &provider());
+    };
+    let key = provider().key_provider.load_private_key(key)?;
+    match key.public_key().is_some_and(|of_key| *of_key == *public_key) {
+        true => Ok(CertifiedKey::new(chain, key)),
+        false => Err(InconsistentKeys::KeyMismatch.into()),
     }
 }

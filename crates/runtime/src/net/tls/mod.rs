@@ -6,6 +6,7 @@
 //! | [`certificate`] | the verified certificate of a client |
 //! | [`clients`] | configurations of the `mqtts` and `https` listeners |
 //! | [`peers`] | mutual TLS between nodes |
+//! | `refusal` | the causes of failed handshakes |
 //! | [`reload`] | reloading configurations when their files change |
 //! | [`validity`] | the ends of certificates |
 
@@ -13,6 +14,7 @@ pub mod certificate;
 pub mod clients;
 mod files;
 pub mod peers;
+pub(super) mod refusal;
 pub mod reload;
 pub mod remotes;
 pub mod validity;

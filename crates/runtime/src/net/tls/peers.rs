@@ -89,9 +89,8 @@ impl Net for SecuredNet {
             let listener = self.net.bind(address).await?;
             let configs = Arc::clone(&self.configs);
             let entrance = Entrance {
-                proxy_protocol: false,
                 tls: Some(Arc::new(move || Arc::clone(&configs.current().server))),
-                report: None,
+                ..Entrance::default()
             };
             Ok(entrance.guard(listener))
         })

@@ -51,7 +51,14 @@ async fn order(http: &Caller, id: &str, order: DrainOrder) -> Result<Json<Drain>
             required => required?,
         }
     }
-    let report = http.service.drainer().order(node_id, order).await?;
+    let text = match order {
+        DrainOrder::Drain(options) if !options.dry_run => Some(format!("drain of member {node_id} begun")),
+        DrainOrder::Undo => Some(format!("drain of member {node_id} ended")),
+        DrainOrder::Drain(_) | DrainOrder::Report => None,
+    };
+    let report = http
+        .change_cluster(text, http.service.drainer().order(node_id, order))
+        .await?;
     Ok(Json(render(report)))
 }
 

@@ -44,11 +44,9 @@ pub(crate) async fn add(http: Caller, uri: Uri) -> Answer {
     };
     let lifetime = Duration::from_secs(lifetime_s);
     http.require_latest(ClusterRight::Admin).await?;
-    let (plan, issued) = http
-        .service
-        .members()
-        .issue_token(voter, replaces, lifetime, dry_run)
-        .await?;
+    let text = (!dry_run).then(|| format!("join token for a {} created", if voter { "voter" } else { "learner" }));
+    let issuing = http.service.members().issue_token(voter, replaces, lifetime, dry_run);
+    let (plan, issued) = http.change_cluster(text, issuing).await?;
     Ok(answer(plan, dry_run, issued))
 }
 
@@ -85,7 +83,16 @@ pub(crate) async fn lead(http: Caller, uri: Uri) -> Answer {
 async fn change(http: &Caller, request: MemberRequest, query: &Query) -> Answer {
     let dry_run = query.flag("dry_run", false)?;
     http.require_latest(ClusterRight::Operate).await?;
-    let plan = http.service.members().change(request, dry_run).await?;
+    let text = (!dry_run).then(|| match request {
+        MemberRequest::Remove(id) => format!("member {id} removed"),
+        MemberRequest::Promote(id) => format!("member {id} promoted"),
+        MemberRequest::Demote(id) => format!("member {id} demoted"),
+        MemberRequest::Replace { old, new } => format!("member {old} replaced by {new}"),
+        _ => "leadership transferred".to_owned(),
+    });
+    let plan = http
+        .change_cluster(text, http.service.members().change(request, dry_run))
+        .await?;
     Ok(answer(plan, dry_run, None))
 }
 

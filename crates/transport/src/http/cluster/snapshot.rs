@@ -22,6 +22,7 @@ use crate::http::extract::consistency;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::stream;
 use crate::http::respond::stream::Writer;
+use crate::request::audit::End;
 use crate::request::query::Query;
 
 const BANYAN_REVISION: HeaderName = HeaderName::from_static("banyan-revision");
@@ -47,6 +48,12 @@ pub(crate) async fn get(http: Caller, RawQuery(query): RawQuery) -> Answer {
     let mut read = consistency::read(&http, &query).await?;
     if !query.flag("history", true)? {
         read.snapshot = read.snapshot.without_histories();
+    }
+    if let Some(audit) = &http.audit {
+        let text = format!("backup of {} topics", read.snapshot.topic_count);
+        audit
+            .begin_change("backup begun", text)
+            .end(End::done(Some(read.snapshot.revision)));
     }
     let mut headers = HeaderMap::new();
     describe(&read.snapshot, &mut headers);

@@ -14,7 +14,10 @@ use crate::request::query::Query;
 pub(crate) async fn reset(http: Caller, uri: Uri) -> Answer {
     let dry_run = Query::parse(uri.query(), &["dry_run"])?.flag("dry_run", false)?;
     http.require_latest(ClusterRight::Admin).await?;
-    let reset = http.service.members().reset_time(dry_run).await?;
+    let text = (!dry_run).then(|| "time reset".to_owned());
+    let reset = http
+        .change_cluster(text, http.service.members().reset_time(dry_run))
+        .await?;
     Ok(Json(TimeReset {
         dry_run,
         before: reset.before_us,

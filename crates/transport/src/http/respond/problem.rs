@@ -9,7 +9,7 @@ use banyan_api::problem::ProblemKind;
 pub(crate) use crate::request::failure::{Failure, topic_not_found};
 
 /// Suggested delay before a retry, seconds: by then an election is over.
-const RETRY_AFTER_S: &str = "1";
+const RETRY_AFTER_S: u64 = 1;
 
 /// What handlers return.
 pub(crate) type Answer = Result<Response, Failure>;
@@ -65,7 +65,7 @@ impl IntoResponse for Failure {
         if status == StatusCode::SERVICE_UNAVAILABLE || status == StatusCode::TOO_MANY_REQUESTS {
             response
                 .headers_mut()
-                .insert(RETRY_AFTER, HeaderValue::from_static(RETRY_AFTER_S));
+                .insert(RETRY_AFTER, self.0.retry_after_s.unwrap_or(RETRY_AFTER_S).into());
         }
         // RFC 6750 §3. Never `Basic`, for which browsers open a login window.
         if status == StatusCode::UNAUTHORIZED {

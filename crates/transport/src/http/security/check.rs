@@ -5,7 +5,7 @@ use axum::body::Body;
 use axum::http::{HeaderMap, Uri};
 use axum::response::IntoResponse;
 use banyan_api::security::{Check, Checked};
-use banyan_core::security::{Action, Rule, Subject, deciding_rule};
+use banyan_core::security::{Action, COMMON_NAME, Claims, Credential, Directory, Rule, Subject, deciding_rule};
 use banyan_core::topic::TopicName;
 
 use super::me::rules_by_role;
@@ -37,15 +37,24 @@ pub(in crate::http) async fn post(caller: Caller, uri: Uri, headers: HeaderMap, 
     let action = Action::ALL.into_iter().find(|action| action.name() == check.action);
     let action = action.ok_or_else(|| invalid("action: write read, put, delete or event."))?;
     let topic = TopicName::parse(&check.topic)?;
-    let client_id = check.client_id.unwrap_or_default();
+    let client_id = check.client_id.clone().unwrap_or_default();
+    let mut note = None;
     let credential = match user {
         None => None,
         Some(user) => {
             let stored = directory.credential(user, token.map(|(id, _)| id.as_str()));
-            // What a JSON Web Token claims is known only while it is shown.
-            Some(stored.or(own.filter(|_| is_own)).ok_or_else(not_found)?)
+            // The caller's own JSON Web Token has its claims.
+            let known = stored.or(own.filter(|_| is_own));
+            let vouched = || vouched(&directory, user, &check, &mut note);
+            Some(known.or_else(vouched).ok_or_else(not_found)?)
         }
     };
+    if credential
+        .as_ref()
+        .is_some_and(|credential| directory.roles_of(credential).is_none())
+    {
+        note = Some("the user is disabled, or its issuer denies it");
+    }
     let is_named = credential
         .as_ref()
         .is_some_and(|credential| directory.names_client(credential, &client_id));
@@ -78,6 +87,26 @@ pub(in crate::http) async fn post(caller: Caller, uri: Uri, headers: HeaderMap, 
         role: role.map(|(name, _)| name.to_string()),
         rule: rule.map(ToString::to_string),
         token_rule: token_rule.map(ToString::to_string),
+        note: note.map(str::to_owned),
     };
     Ok(Json(checked).into_response())
+}
+
+/// The credential that `user` would get from its issuer now. Sets `note` if it may lack claims.
+fn vouched(directory: &Directory, user: &str, check: &Check, note: &mut Option<&str>) -> Option<Credential> {
+    let (name, subject) = user.split_once(':')?;
+    let mut claims = Claims {
+        issued_at_us: u64::MAX,
+        expires_at_us: u64::MAX,
+        ..Claims::default()
+    };
+    if directory.issuer(name)?.ca.is_some() {
+        claims.attributes.insert(COMMON_NAME.to_owned(), subject.to_owned());
+    } else if check.roles.is_empty() && check.attributes.is_empty() {
+        *note = Some("its token may claim further roles and attributes; `banyanctl issuer check TOKEN` shows them");
+    } else {
+        claims.roles = check.roles.iter().map(|role| role.as_str().into()).collect();
+        claims.attributes = check.attributes.clone();
+    }
+    directory.vouched(name, subject, claims)
 }

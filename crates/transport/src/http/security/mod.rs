@@ -120,6 +120,7 @@ async fn apply_if(caller: &Caller, condition: Condition, change: SecurityChange)
     let what = match change {
         _ if needed == HAS_SECURITY => "security",
         SecurityChange::PutUser { .. } => "a user with such a name, or with `password_hash`",
+        SecurityChange::PutRole { .. } => "a role with `limits`",
         _ => "an issuer with `ca`, `deny`, `keys_url` or its own claims",
     };
     let level = caller.service.levels().require(needed, what).await;
@@ -127,45 +128,15 @@ async fn apply_if(caller: &Caller, condition: Condition, change: SecurityChange)
     if !change.is_within_limits() {
         return Err(refused(SecurityRefusal::TooLong));
     }
-    let text = describe(&change);
     let operation = Operation::Security(Box::new(ChangeSecurity { condition, change }));
     match caller.write(operation).await? {
-        Outcome::SecurityChanged { revision, revokes } => {
-            let by = caller.access.user();
-            tracing::info!(target: "audit", by = by.as_deref(), revision, change = text, "security changed");
-            Ok(Changed {
-                number: revision,
-                revokes,
-            })
-        }
+        Outcome::SecurityChanged { revision, revokes } => Ok(Changed {
+            number: revision,
+            revokes,
+        }),
         Outcome::SecurityRefused(refusal) => Err(refused(refusal)),
         Outcome::NotFound => Err(not_found()),
         other => Err(Failure::of_outcome(&other)),
-    }
-}
-
-/// The change for the log, without secrets.
-fn describe(change: &SecurityChange) -> String {
-    match change {
-        SecurityChange::SetMode(mode) => format!("mode {}", mode.name()),
-        SecurityChange::PutUser { name, user, .. } => {
-            let roles: Vec<_> = user.roles.iter().map(AsRef::as_ref).collect();
-            format!("user {name} set: roles {}", roles.join(","))
-        }
-        SecurityChange::SetPassword { name, .. } => format!("password of {name} set"),
-        SecurityChange::DeleteUser(name) => format!("user {name} deleted"),
-        SecurityChange::PutRole { name, rules } => {
-            let rules: Vec<_> = rules.iter().map(ToString::to_string).collect();
-            format!("role {name} set: {}", rules.join("; "))
-        }
-        SecurityChange::DeleteRole(name) => format!("role {name} deleted"),
-        SecurityChange::AddToken { id, token } => format!("token {id} for {} created", token.user),
-        SecurityChange::DeleteToken(id) => format!("token {id} deleted"),
-        SecurityChange::PutIssuer { name, issuer, .. } => format!("issuer {name} set: {}", issuer.issuer),
-        SecurityChange::DeleteIssuer(name) => format!("issuer {name} deleted"),
-        SecurityChange::UseTokens(ids) => format!("{} tokens used", ids.len()),
-        SecurityChange::SetKeys { name, .. } => format!("keys of issuer {name} set"),
-        SecurityChange::Rehash(users) => format!("{} hashes replaced", users.len()),
     }
 }
 

@@ -109,7 +109,7 @@ pub(super) async fn end_sessions(service: Service, created: u64) {
             let client_id = session.client_id.clone();
             let ended = service
                 .writer()
-                .write(&Access::free(), Operation::Kick(Kick { client_id }))
+                .write(&Access::free(), Operation::Kick(Kick::of(client_id)))
                 .await;
             if let Err(error) = ended {
                 tracing::info!(%error, "a session of a deleted user is left until it expires");

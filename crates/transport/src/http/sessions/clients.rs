@@ -8,6 +8,7 @@ use axum::http::{HeaderMap, Uri};
 use axum::response::IntoResponse;
 use banyan_api::session::{EndedSessions, Kicked, Session, Sessions, Subscription};
 use banyan_core::command::Kick;
+use banyan_core::feature::HAS_CONDITIONAL_KICKS;
 use banyan_core::state::{self, Outcome};
 use banyan_core::topic::ViewFilter;
 use banyan_service::connections::{Found, Order};
@@ -21,8 +22,8 @@ use crate::http::access::Caller;
 use crate::http::extract::consistency;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::{gzip, problem};
-use crate::request::query;
 use crate::request::query::Query;
+use crate::request::{query, require_level};
 
 /// Path before the client identifier.
 const PATH_PREFIX: &str = "/v1/sessions/";
@@ -108,6 +109,16 @@ pub(crate) async fn kick_selected(http: Caller, uri: Uri) -> Answer {
         return Err(Failure::parameter("prefix", advice));
     }
     let is_dry_run = query.flag("dry_run", false)?;
+    // A client may connect or leave between the selection and the end of its session.
+    let is_about_connections = selection.is_connected.is_some() || selection.selector.network.is_some();
+    if is_about_connections {
+        require_level(
+            &http.service,
+            HAS_CONDITIONAL_KICKS,
+            "ending sessions by `connected` or `address`",
+        )
+        .await?;
+    }
     let read = consistency::read(&http, &query).await?;
     let mut page = selection.page(&http.service, &read.snapshot).await;
     if !is_dry_run {
@@ -115,6 +126,7 @@ pub(crate) async fn kick_selected(http: Caller, uri: Uri) -> Answer {
         for sessions in page.sessions.chunks(KICKS_MAX) {
             let kick = |session: &Arc<state::Session>| Kick {
                 client_id: session.client_id.clone(),
+                fence: is_about_connections.then(|| session.connection.map_or(0, |connection| connection.fence)),
             };
             let kicks: Vec<_> = sessions.iter().map(kick).collect();
             let outcomes = try_join_all(kicks.into_iter().map(|kick| http.write(kick))).await?;
@@ -170,7 +182,7 @@ pub(crate) async fn show(http: Caller, uri: Uri) -> Answer {
 pub(crate) async fn kick(http: Caller, uri: Uri) -> Answer {
     Query::parse(uri.query(), &[])?;
     let client_id = client_id_of_path(&uri)?;
-    match http.write(Kick { client_id }).await? {
+    match http.write(Kick::of(client_id)).await? {
         Outcome::SessionChanged => Ok(Json(Kicked { kicked: true }).into_response()),
         Outcome::NotFound => Err(problem::session_not_found()),
         other => Err(Failure::of_outcome(&other)),

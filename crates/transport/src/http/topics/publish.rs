@@ -27,6 +27,9 @@ pub(crate) async fn post(http: Caller, uri: Uri, headers: HeaderMap, body: Body)
     let mut messages = parse(text, is_array)?;
     messages.iter_mut().for_each(ignore_foreign_times);
     complete(&mut messages, &headers, http.service.now_us())?;
+    // Otherwise only the first messages of an array might be refused.
+    let begun = http.access.begin_writing();
+    begun.map_err(|refused| Failure::refused(&http.access, &refused))?;
     let requester = http.requester();
     let is_verbatim = headers::is_verbatim(&headers)? || is_import_of_0_2(&headers, text);
     let names = (!is_verbatim).then_some(http.service.control_names());

@@ -185,6 +185,11 @@ impl Failure {
             return Self::new(ProblemKind::InvalidCredentials, sentence(&LoginError::Invalid));
         }
         match (access.credential(), refused) {
+            (_, Refused::TooFast { wait_s }) => {
+                let mut failure = Self::new(ProblemKind::TooManyRequests, format!("{detail} Nothing was written."));
+                failure.0.retry_after_s = Some(*wait_s);
+                failure
+            }
             (None, _) => Self::new(
                 ProblemKind::CredentialsRequired,
                 format!("{detail} Send a token (Authorization: Bearer), or a user name with its password (Basic)."),

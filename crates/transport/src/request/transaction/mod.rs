@@ -62,6 +62,13 @@ pub(crate) async fn commit(
         operation: transaction.into(),
         key: key.filter(|_| !is_read).map(Box::new),
     };
+    let pending = requester.audit.as_ref().map(|audit| audit.begin(&command.operation));
+    let reply = propose_until_decided(requester, &command).await;
+    pending.into_iter().for_each(|pending| pending.reply(&reply));
+    reply
+}
+
+async fn propose_until_decided(requester: &Requester, command: &Command) -> Reply {
     let deadline = Instant::now() + PATIENCE;
     while Instant::now() < deadline {
         match requester

@@ -1,7 +1,10 @@
 //! What one client may do, by the latest rules that this node has applied.
 
+mod limits;
+
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use banyan_core::authorize::{Denied, Sight};
@@ -29,6 +32,8 @@ pub struct Access {
     rules: Option<Rules>,
     /// Whether it ends with its credentials even while no rules apply.
     requires_credentials: bool,
+    /// Whether its writes pass although its user is over its rate.
+    is_writing: AtomicBool,
     known: Mutex<Known>,
 }
 
@@ -91,6 +96,12 @@ pub enum Refused {
     /// The client may not do anything any more.
     #[error(transparent)]
     Ended(#[from] Ended),
+    /// The user of an HTTP request is over the rate that its roles permit.
+    #[error("the user writes faster than its roles permit; try again in {wait_s} s")]
+    TooFast {
+        /// Seconds until it is within that rate.
+        wait_s: u64,
+    },
 }
 
 /// The topics that a client reads: those of its filters that it may read.
@@ -179,6 +190,7 @@ impl Access {
             address: Some(login.address),
             rules: Some(rules.clone()),
             requires_credentials,
+            is_writing: login.client_id.is_some().into(),
             known: Mutex::default(),
         })
     }
@@ -192,6 +204,7 @@ impl Access {
             address: None,
             rules: None,
             requires_credentials: false,
+            is_writing: AtomicBool::default(),
             known: Mutex::default(),
         })
     }
@@ -205,6 +218,7 @@ impl Access {
             address: None,
             rules: None,
             requires_credentials: false,
+            is_writing: AtomicBool::default(),
             known: Mutex::default(),
         })
     }
@@ -268,6 +282,12 @@ impl Access {
     #[must_use]
     pub fn has_invalid_credentials(&self) -> bool {
         *self.principal.read() == Principal::InvalidCredentials
+    }
+
+    /// The address of the client; `None` for the node itself.
+    #[must_use]
+    pub const fn address(&self) -> Option<IpAddr> {
+        self.address
     }
 
     /// The name of the user.
@@ -421,6 +441,7 @@ impl Access {
             Refused::Denied(Denied::Topic { action, topic }) => (action.name().to_owned(), Some(topic.clone())),
             Refused::Denied(Denied::Cluster(right)) => (right.to_string(), None),
             Refused::Ended(_) => ("connect".to_owned(), None),
+            Refused::TooFast { .. } => ("write".to_owned(), None),
         };
         self.record(rules, action, topic, refused.to_string());
         match mode {

@@ -1,0 +1,240 @@
+//! The changes that an operation asks for, in words.
+
+use std::fmt::Display;
+
+use banyan_api::job::JobSettings;
+use banyan_core::command::{ChangeSync, JobChange, Operation, SecurityChange, Step, SyncChange, ViewChange};
+use banyan_core::security::Bounds;
+use banyan_core::state::{Outcome, StepResult};
+use banyan_core::topic::TopicFilter;
+
+use super::End;
+
+/// One change.
+pub(super) struct Intent {
+    /// The message of the line if it takes effect.
+    pub(super) message: &'static str,
+    pub(super) text: String,
+    pub(super) filter: Option<String>,
+    /// In a transaction: whether it is in the branch `then`, and its index there.
+    step: Option<(bool, usize)>,
+}
+
+impl Intent {
+    pub(super) const fn new(message: &'static str, text: String) -> Self {
+        Self {
+            message,
+            text,
+            filter: None,
+            step: None,
+        }
+    }
+
+    fn with_filter(mut self, filter: &TopicFilter) -> Self {
+        self.filter = Some(filter.to_string());
+        self
+    }
+
+    /// `None` if it is in the branch that has not run.
+    pub(super) fn end_of(&self, mut outcome: &Outcome) -> Option<End> {
+        if let (Outcome::Transacted(transacted), Some((is_then, index))) = (outcome, self.step) {
+            match transacted
+                .results
+                .get(index)
+                .filter(|_| transacted.succeeded == is_then)?
+            {
+                StepResult::Written(of_step) => outcome = of_step,
+                _ => return None,
+            }
+        }
+        Some(match *outcome {
+            Outcome::Applied { revision, .. }
+            | Outcome::Deleted { revision }
+            | Outcome::Unchanged { revision }
+            | Outcome::DefaultsChanged { revision }
+            | Outcome::SecurityChanged { revision, .. } => End::done(Some(revision)),
+            Outcome::DeletedMany { revision, count, .. } => End::Done {
+                revision: Some(revision),
+                counts: format!(": {count} deleted"),
+            },
+            Outcome::Reverted(counts) => End::Done {
+                revision: Some(counts.revision),
+                counts: format!(": {} written, {} deleted", counts.written, counts.deleted),
+            },
+            Outcome::SessionChanged | Outcome::Synced => End::done(None),
+            _ => End::Failed,
+        })
+    }
+}
+
+/// The changes in `operation` that have an audit line.
+pub(super) fn of(operation: &Operation) -> Vec<Intent> {
+    let setting = |text| Intent::new("settings changed", text);
+    vec![match operation {
+        Operation::Transaction(transaction) => {
+            let branches = [(true, &transaction.then), (false, &transaction.otherwise)];
+            return branches
+                .into_iter()
+                .flat_map(|(is_then, steps)| of_branch(is_then, steps))
+                .collect();
+        }
+        Operation::DeleteFilter(delete) => {
+            Intent::new("topics deleted", format!("delete of {}", delete.filter)).with_filter(&delete.filter)
+        }
+        Operation::Revert(revert) => {
+            Intent::new("topics reverted", format!("revert of {}", revert.filter)).with_filter(&revert.filter)
+        }
+        Operation::Kick(kick) => {
+            let text = format!("session {} ended", String::from_utf8_lossy(&kick.client_id));
+            Intent::new("sessions ended", text)
+        }
+        Operation::Security(security) => Intent::new("security changed", of_security(&security.change)),
+        Operation::SetDefaults(set) => setting(match set.defaults {
+            Some(defaults) => format!("defaults of {} set: expiry_s {}", set.topic, or_none(defaults.expiry_s)),
+            None => format!("defaults of {} deleted", set.topic),
+        }),
+        Operation::ChangeView(view) => setting(match view.change {
+            ViewChange::Delete => format!("view {} deleted", view.name),
+            _ => format!("view {} set", view.name),
+        }),
+        Operation::ChangeHistory(history) => match &history.definition {
+            Some(definition) => setting(format!(
+                "history {} set: skip {}, keep_s {}, keep_changes {}, keep_bytes {}",
+                history.name,
+                list(&definition.skip),
+                or_none(definition.keep_s),
+                or_none(definition.keep_changes),
+                definition.keep_bytes
+            ))
+            .with_filter(&definition.filter),
+            None => setting(format!("history {} deleted", history.name)),
+        },
+        Operation::SetPresence(set) => setting(match &set.0 {
+            Some(presence) => format!("presence set: topic {}, keep_s {}", presence.topic, presence.keep_s),
+            None => "presence switched off".to_owned(),
+        }),
+        Operation::Sync(sync) => return Vec::from_iter(of_sync(sync).map(setting)),
+        _ => return Vec::new(),
+    }]
+}
+
+fn of_branch(is_then: bool, steps: &[Step]) -> impl Iterator<Item = Intent> {
+    steps.iter().enumerate().flat_map(move |(index, step)| {
+        let intents = match step {
+            Step::Write(write) => of(write),
+            _ => Vec::new(),
+        };
+        let step = Some((is_then, index));
+        intents.into_iter().map(move |intent| Intent { step, ..intent })
+    })
+}
+
+fn of_sync(ChangeSync { topic, change }: &ChangeSync) -> Option<String> {
+    Some(match change {
+        SyncChange::PutDatabase { settings, .. } => format!(
+            "database {topic} set: skip {}, pace_s {}, keep_deletions_s {}, shared_local {}",
+            list(settings.skip.iter()),
+            settings.pace_s,
+            settings.keep_deletions_s,
+            settings.shares_locals
+        ),
+        SyncChange::DropDatabase {
+            deletes_topics: true, ..
+        } => format!("database {topic} deleted with its topics"),
+        SyncChange::DropDatabase { .. } => format!("database {topic} deleted"),
+        SyncChange::Job(job) => match &job.change {
+            JobChange::Put {
+                definition,
+                is_paused,
+                starts_over,
+                ..
+            } => {
+                let settings = serde_json::from_slice::<JobSettings>(definition).ok();
+                let remote = or_none(settings.map(|settings| settings.remote));
+                format!(
+                    "job {} set: database {topic}, remote {remote}, paused {is_paused}, from_start {starts_over}",
+                    job.name
+                )
+            }
+            JobChange::Delete => format!("job {} deleted", job.name),
+            JobChange::Assign(_) | JobChange::Report(..) => return None,
+        },
+        _ => return None,
+    })
+}
+
+fn of_security(change: &SecurityChange) -> String {
+    match change {
+        SecurityChange::SetMode(mode) => format!("mode {}", mode.name()),
+        SecurityChange::PutUser {
+            name,
+            user,
+            keeps_password,
+        } => format!(
+            "user {name} set: roles {}, password {}, certificate {}, disabled {}, attributes {}, {}",
+            list(&user.roles),
+            match (keeps_password, &user.password) {
+                (true, _) => "kept",
+                (false, Some(_)) => "set",
+                (false, None) => "none",
+            },
+            user.certificate,
+            user.disabled,
+            list(user.attributes.iter().map(|(name, value)| format!("{name}={value}"))),
+            of_bounds(&user.bounds)
+        ),
+        SecurityChange::SetPassword { name, .. } => format!("password of {name} set"),
+        SecurityChange::DeleteUser(name) => format!("user {name} deleted"),
+        SecurityChange::PutRole { name, rules, limits } => {
+            let limits = limits.map(|limits| {
+                let [sessions, writes, bytes] = [limits.sessions, limits.writes_per_s, limits.bytes_per_s].map(or_none);
+                format!("limits: sessions {sessions}, writes_per_s {writes}, bytes_per_s {bytes}")
+            });
+            let parts = limits.into_iter().chain(rules.iter().map(ToString::to_string));
+            format!("role {name} set: {}", Vec::from_iter(parts).join("; "))
+        }
+        SecurityChange::DeleteRole(name) => format!("role {name} deleted"),
+        SecurityChange::AddToken { id, token } => format!(
+            "token {id} for {} created: {}; {}",
+            token.user,
+            of_bounds(&token.bounds),
+            Vec::from_iter(token.rules.iter().map(ToString::to_string)).join("; ")
+        ),
+        SecurityChange::DeleteToken(id) => format!("token {id} deleted"),
+        SecurityChange::PutIssuer {
+            name,
+            issuer,
+            clears_denied,
+        } => format!(
+            "issuer {name} set: {}, roles {}, claim_roles {}, not_before {}, deny {}",
+            if issuer.ca.is_some() { "a CA" } else { &issuer.issuer },
+            list(&issuer.roles),
+            list(&issuer.claim_roles),
+            or_none(issuer.not_before_us),
+            if issuer.denied.is_empty() && !clears_denied {
+                "kept".to_owned()
+            } else {
+                list(&issuer.denied)
+            }
+        ),
+        SecurityChange::DeleteIssuer(name) => format!("issuer {name} deleted"),
+        SecurityChange::UseTokens(ids) => format!("{} tokens used", ids.len()),
+        SecurityChange::SetKeys { name, .. } => format!("keys of issuer {name} set"),
+        SecurityChange::Rehash(users) => format!("{} hashes replaced", users.len()),
+    }
+}
+
+fn of_bounds(bounds: &Bounds) -> String {
+    let [client_ids, networks] =
+        [&bounds.client_ids, &bounds.networks].map(|texts| texts.as_ref().map_or_else(|| "any".to_owned(), list));
+    format!("client_ids {client_ids}, networks {networks}")
+}
+
+fn list(items: impl IntoIterator<Item = impl Display>) -> String {
+    let texts = Vec::from_iter(items.into_iter().map(|item| item.to_string()));
+    or_none((!texts.is_empty()).then(|| texts.join(",")))
+}
+
+fn or_none(value: Option<impl Display>) -> String {
+    value.map_or_else(|| "none".to_owned(), |value| value.to_string())
+}
