@@ -23,7 +23,10 @@ pub(super) fn apply(plan: &Plan, client: &Client, output: &mut Output<'_>) -> Re
                 client,
                 Method::PUT,
                 &path("roles", name),
-                Some(&RoleSettings { rules: rules.clone() }),
+                Some(&RoleSettings {
+                    rules: rules.clone(),
+                    limits: None,
+                }),
                 None,
             )?;
         }

@@ -1,21 +1,25 @@
 //! Reads `mosquitto.conf` with its included files.
 
+use std::collections::BTreeSet;
 use std::fmt::{self, Display};
 use std::path::{Path, PathBuf};
 
 use banyan_runtime::files::text;
 
+use super::plugins::{self, ACL_FILE, DYNAMIC_FILE, PASSWORD_FILE};
 use crate::error::CliError;
 
 /// Largest file, bytes.
 const BYTES_MAX: u64 = 256 << 20;
 const INCLUDE_DEPTH_MAX: usize = 10;
 /// Options that name the sources of users and rights.
-pub(super) const SOURCES: [&str; 5] = [
+pub(super) const SOURCES: [&str; 7] = [
     "password_file",
     "acl_file",
     "plugin",
-    "plugin_opt_config_file",
+    PASSWORD_FILE,
+    ACL_FILE,
+    DYNAMIC_FILE,
     "mount_point",
 ];
 
@@ -30,7 +34,11 @@ pub(super) struct Line {
 /// The options of a Mosquitto.
 pub(super) struct Config {
     folder: PathBuf,
-    /// The lines before the first `listener`, and then those from each.
+    /// The sources of users and rights that apply to all listeners.
+    pub(super) global: Vec<Line>,
+    /// Whether listeners can have further ones.
+    pub(super) is_per_listener: bool,
+    /// The other lines before the first `listener`, and then those from each.
     pub(super) sections: Vec<Vec<Line>>,
 }
 
@@ -42,9 +50,12 @@ impl Config {
     pub(super) fn read(path: &Path) -> Result<Self, CliError> {
         let mut config = Self {
             folder: path.parent().unwrap_or(path).to_owned(),
+            global: Vec::new(),
+            is_per_listener: false,
             sections: vec![Vec::new()],
         };
         config.include(path, 0)?;
+        plugins::resolve(&mut config)?;
         Ok(config)
     }
 
@@ -97,12 +108,15 @@ impl Config {
     }
 
     pub(super) fn all(&self) -> Options<'_> {
-        Options(self.sections.iter().flatten().collect())
+        Options(self.global.iter().chain(self.sections.iter().flatten()).collect())
     }
 
     /// The options of each listener, including the one that needs no line `listener`.
     pub(super) fn listeners(&self) -> Vec<Options<'_>> {
-        let sections = self.sections.iter().map(|section| Options(section.iter().collect()));
+        let sections = self
+            .sections
+            .iter()
+            .map(|section| Options(self.global.iter().chain(section).collect()));
         sections
             .filter(|options| self.sections.len() == 1 || options.is_listener())
             .collect()
@@ -111,18 +125,20 @@ impl Config {
     /// The options that decide about users and rights: those of all listeners, or of the one at `port`.
     pub(super) fn security(&self, port: Option<u16>) -> Result<Options<'_>, CliError> {
         let usage = |text: &str| Err(CliError::Usage(text.to_owned()));
-        if !self.all().is_true("per_listener_settings") {
+        if !self.is_per_listener {
             return port.map_or(Ok(self.all()), |_| {
-                usage("--listener: without per_listener_settings, all listeners have the same users; leave it out")
+                usage("--listener: all listeners of this configuration have the same users; leave it out")
             });
         }
         let mut listeners = self.listeners();
-        listeners.retain(|options| port.is_none_or(|port| options.port() == port.to_string()));
+        listeners
+            .retain(|options| !options.is_http_api() && port.is_none_or(|port| options.port() == port.to_string()));
         let Some(first) = listeners.first() else {
             return usage("--listener: no listener has this port");
         };
-        let is_shared = |name: &&str| listeners.iter().all(|other| other.value(name) == first.value(name));
-        if !SOURCES.iter().chain(&["allow_anonymous"]).all(is_shared) {
+        let is_shared = |name: &&str| listeners.iter().all(|other| other.values(name) == first.values(name));
+        let admits_alike = |other: &Options<'_>| other.is_true("allow_anonymous") == first.is_true("allow_anonymous");
+        if !SOURCES.iter().all(is_shared) || !listeners.iter().all(admits_alike) {
             return usage(
                 "the listeners have different users or rights, and a cluster has one set of them; choose it with --listener PORT",
             );
@@ -149,6 +165,17 @@ impl<'a> Options<'a> {
         self.get(name).map(Line::value)
     }
 
+    /// The values of all lines with this name.
+    pub(super) fn values(&self, name: &str) -> BTreeSet<&'a str> {
+        let lines = self.0.iter().filter(|line| line.name() == name);
+        lines.map(|line| line.value()).collect()
+    }
+
+    /// Whether this listener serves Mosquitto's own HTTP API, and not MQTT.
+    pub(super) fn is_http_api(&self) -> bool {
+        self.value("protocol") == Some("http_api")
+    }
+
     pub(super) fn is_true(&self, name: &str) -> bool {
         matches!(self.value(name).map(|value| first_word(value).0), Some("true" | "1"))
     }
@@ -169,13 +196,22 @@ impl Line {
     pub(super) fn name(&self) -> &str {
         match first_word(&self.text).0 {
             "auth_plugin" => "plugin",
-            "auth_opt_config_file" => "plugin_opt_config_file",
+            "auth_opt_password_file" => PASSWORD_FILE,
+            "auth_opt_acl_file" => ACL_FILE,
+            "auth_opt_config_file" => DYNAMIC_FILE,
             name => name,
         }
     }
 
     pub(super) fn value(&self) -> &str {
         first_word(&self.text).1
+    }
+
+    pub(super) fn renamed(&self, name: &str) -> Self {
+        Self {
+            place: self.place.clone(),
+            text: format!("{name} {}", self.value()),
+        }
     }
 
     /// Does not quote the line, which may contain a password.

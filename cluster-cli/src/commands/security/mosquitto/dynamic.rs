@@ -1,7 +1,7 @@
 //! Accounts from the JSON file of the dynamic security plugin.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use banyan_api::security::UserSettings;
@@ -230,6 +230,7 @@ impl Role {
         };
         let mut acls = Vec::from_iter(&self.acls);
         acls.sort_by_key(|acl| Reverse(acl.priority));
+        let mut seen = BTreeSet::new();
         for acl in acls {
             let (list, has_patterns) = match acl.acltype.to_ascii_lowercase().as_str() {
                 "publishclientsend" => (&mut entries.send, true),
@@ -244,11 +245,24 @@ impl Role {
                 }
                 _ => return Err(format!("{source}: the acltype {} is unknown", acl.acltype)),
             };
-            let topics = acl
-                .topic
+            let shared = acl.topic.strip_prefix("$share/");
+            if shared.is_some() {
+                // No message has such a topic, and the refusal of a group hides none.
+                if !acl.acltype.to_ascii_lowercase().starts_with("subscribe") {
+                    continue;
+                }
+                differences.add(&source, "rules are about topics, so its clients can receive the same topics in any shared group, or without one", None);
+                if !acl.allow {
+                    continue;
+                }
+            }
+            let filter = shared.map_or(&*acl.topic, |rest| {
+                rest.split_once('/').map_or(rest, |(_group, filter)| filter)
+            });
+            let topics = filter
                 .parse()
                 .map_err(|error| format!("{source}: {}: {error}", acl.topic))?;
-            if list.iter().any(|entry| entry.topics == topics) {
+            if !seen.insert((acl.acltype.to_ascii_lowercase(), &acl.topic)) {
                 return Err(format!("{source}: {} {topics} occurs twice; remove one", acl.acltype));
             }
             let fills_levels = acl

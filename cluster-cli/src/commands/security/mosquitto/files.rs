@@ -36,6 +36,8 @@ impl AclFile {
                     user = Some(line.value());
                     file.users.entry(line.value().to_owned()).or_default();
                 }
+                // Mosquitto compares these files with the topics of messages, and none begins like that.
+                ("pattern" | "topic", _) if Access::topics_of(line)?.1.starts_with("$share/") => {}
                 ("pattern", _) => file.patterns.push(Access::parse(line)?),
                 ("topic", None) => file.anonymous.push(Access::parse(line)?),
                 ("topic", Some(user)) => file
@@ -76,12 +78,17 @@ impl AclFile {
 }
 
 impl Access {
+    /// The kind of access in `line`, and its topics.
+    fn topics_of(line: &Line) -> Result<(&str, &str), CliError> {
+        match first_word(line.value()) {
+            (topics, "") => Ok(("readwrite", topics)),
+            both @ ("read" | "write" | "readwrite" | "deny", _) => Ok(both),
+            (other, _) => Err(line.error(format_args!("`{other}` is not read, write, readwrite or deny"))),
+        }
+    }
+
     fn parse(line: &Line) -> Result<Self, CliError> {
-        let (access, topics) = match first_word(line.value()) {
-            (topics, "") => ("readwrite", topics),
-            both @ ("read" | "write" | "readwrite" | "deny", _) => both,
-            (other, _) => return Err(line.error(format_args!("`{other}` is not read, write, readwrite or deny"))),
-        };
+        let (access, topics) = Self::topics_of(line)?;
         let entry = Entry {
             source: line.place.clone(),
             allows: access != "deny",

@@ -5,6 +5,7 @@
 //! | module | responsibility |
 //! |---|---|
 //! | `config` | `mosquitto.conf`, and the files that it names |
+//! | `plugins` | the files that its plugins read |
 //! | `settings` | the matching settings of a node |
 //! | `files`, `dynamic` | accounts from the password and ACL files, or from dynamic security |
 //! | `acl` | from lists in which the first match decides to rules |
@@ -21,6 +22,7 @@ mod files;
 #[cfg(test)]
 mod mosquitto_test;
 mod plan;
+mod plugins;
 mod roles;
 mod settings;
 
@@ -44,7 +46,7 @@ pub(crate) struct Mosquitto {
     /// Replace the rules of the role `everyone`, which all users have, by the rights of anonymous clients
     #[arg(long)]
     anonymous: bool,
-    /// With per_listener_settings: the listener whose users and rights are imported
+    /// If listeners have different users or rights: the one whose users and rights are imported
     #[arg(long, value_name = "PORT")]
     listener: Option<u16>,
 }

@@ -51,7 +51,7 @@ fn limits_that_cannot_be_read_stop_the_import() {
         ("ACL_FILE acl", "not an option"),
         ("acl_file acl", "acl:2: `denny` is not"),
         (
-            "plugin mosquitto_dynamic_security.so\nacl_file acl",
+            "plugin mosquitto_dynamic_security.so\nplugin_opt_config_file d\nacl_file acl",
             "cannot be combined",
         ),
         (
@@ -113,4 +113,81 @@ fn dynamic_security_has_placeholders_from_version_2_1() {
         assert_eq!(rules_of_ann(&plan), expected);
         file["roles"][0]["allowwildcardsubs"] = json!(true);
     }
+}
+
+#[test]
+fn the_plugins_of_version_2_1_are_read() {
+    let passwords = "/usr/lib/mosquitto_password_file.so\nplugin_opt_password_file /mosquitto/data/passwd";
+    let acl = "/usr/lib/mosquitto_acl_file.so\nplugin_opt_acl_file /mosquitto/data/acl";
+    let rest =
+        "global_plugin /usr/lib/mosquitto_persist_sqlite.so\nplugin_opt_sync off\nlistener 9883\nprotocol http_api";
+    for config in [
+        format!("listener 1883\nplugin {passwords}\nplugin {acl}"),
+        format!("per_listener_settings true\nglobal_plugin {acl}\nlistener 1883\nplugin {passwords}"),
+        format!(
+            "plugin_load p {passwords}\nplugin_load a {acl}\nplugin_load unused /go-auth.so\nallow_anonymous true\nlistener 1883\n\
+             listener_allow_anonymous false\nplugin_use p\nplugin_use a"
+        ),
+    ] {
+        let files = [
+            ("m.conf", &*format!("{config}\n{rest}")),
+            ("acl", "user ann\ntopic read a/#\ntopic $share/g/b/#"),
+        ];
+        let plan = plan(&files, Mosquitto::default()).unwrap();
+        assert_eq!(rules_of_ann(&plan), ["allow read a/#"], "{config}");
+        assert_eq!(plan.settings["mqtt"], json!(["0.0.0.0:1883"]));
+        let differences = Vec::from_iter(plan.differences.lines());
+        assert_eq!(
+            differences,
+            ["listener 9883: left out: it serves Mosquitto's own HTTP API"],
+            "{config}"
+        );
+    }
+    for (config, expected) in [
+        (
+            format!("plugin_load a {acl}\nlistener 1\nplugin_use a\nlistener 2"),
+            "--listener PORT",
+        ),
+        (
+            "listener 1\nlistener_allow_anonymous true\nlistener 2".to_owned(),
+            "--listener PORT",
+        ),
+        ("listener 1\nplugin_use a".to_owned(), "no earlier plugin_load"),
+        (
+            "plugin_load g /go-auth.so\nlistener 1\nplugin_use g".to_owned(),
+            "may limit rights",
+        ),
+        (
+            format!("plugin mosquitto_acl_file.so\nplugin {acl}"),
+            "m.conf:1: plugin_opt_acl_file is missing",
+        ),
+        (format!("acl_file other\nplugin {acl}"), "another file of this kind"),
+    ] {
+        let error = plan(&[("m.conf", &config), ("acl", "")], Mosquitto::default())
+            .err()
+            .unwrap();
+        assert!(error.contains(expected), "{config}: {error}");
+    }
+}
+
+#[test]
+fn a_right_to_join_a_group_becomes_a_right_to_read() {
+    let acl = |acltype, topic, allow| json!({ "acltype": acltype, "topic": topic, "allow": allow });
+    let file = json!({
+        "clients": [{ "username": "ann", "encoded_password": hash(), "roles": [{ "rolename": "worker" }] }],
+        "roles": [{ "rolename": "worker", "acls": [
+            acl("subscribePattern", "$share/others/#", false),
+            acl("subscribePattern", "$share/workers/jobs/#", true),
+            acl("subscribePattern", "$share/spare/jobs/#", true),
+            acl("publishClientReceive", "#", true),
+            acl("publishClientSend", "$share/workers/#", true),
+        ] }],
+    });
+    let config = "plugin mosquitto_dynamic_security.so\nplugin_opt_config_file d.json";
+    let plan = plan(
+        &[("m.conf", config), ("d.json", &file.to_string())],
+        Mosquitto::default(),
+    )
+    .unwrap();
+    assert_eq!(rules_of_ann(&plan), ["allow read jobs/#"]);
 }

@@ -1,6 +1,6 @@
 //! The users, roles and settings that stand for a Mosquitto.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use banyan_api::security::UserSettings;
 use banyan_core::limits::{SECURITY_ROLES_MAX, SECURITY_USERS_MAX};
@@ -12,6 +12,7 @@ use super::acl::{Acls, Translation};
 use super::config::{self, Config, Line, Options};
 use super::differences::Differences;
 use super::files::{self, AclFile};
+use super::plugins::{ACL_FILE, DYNAMIC_FILE, PASSWORD_FILE};
 use super::roles::{self, Account, Roles};
 use super::settings::{self, Settings};
 use super::{Mosquitto, dynamic};
@@ -32,6 +33,9 @@ pub(super) struct Plan {
 pub(super) struct Accounts {
     /// Whether the common name of a certificate is the user name.
     by_certificate: bool,
+    /// Without a source of passwords, Mosquitto accepts any.
+    checks_passwords: bool,
+    has_acls: bool,
     /// Whether the user name replaces the client identifier.
     name_is_client_id: bool,
     client_id_prefix: Option<String>,
@@ -49,12 +53,19 @@ impl Plan {
         let files = accounts.read(&config, &options)?;
         if let Some(port) = command.listener {
             accounts.differences.add(
-                "per_listener_settings",
+                "--listener",
                 format_args!("the users and rights of listener {port} apply at all listeners"),
                 None,
             );
         }
-        let settings = settings::translate(&config, command.anonymous, &mut accounts.differences);
+        let mut settings = settings::translate(&config, command.anonymous, &mut accounts.differences);
+        if accounts.by_certificate || command.anonymous && !accounts.checks_passwords {
+            settings.insert("ignore_wrong_logins", json!(true));
+        }
+        // Mosquitto checks a will only when it publishes it.
+        if accounts.has_acls {
+            settings.insert("ignore_forbidden_wills", json!(true));
+        }
         let mut roles = roles::assign(&mut accounts.users);
         // Besides `admin` and `everyone`, and an administrator.
         if roles.len() + 2 > SECURITY_ROLES_MAX || accounts.users.len() >= SECURITY_USERS_MAX {
@@ -143,7 +154,7 @@ impl Accounts {
         match (admits_anonymous, with_anonymous) {
             (true, false) => accounts.differences.add(
                 "allow_anonymous",
-                "anonymous clients are left out; --anonymous gives their rights to all clients",
+                "anonymous clients are left out, also those that send a name which no password file checks; --anonymous gives their rights to all clients",
                 None,
             ),
             (false, true) => {
@@ -162,21 +173,7 @@ impl Accounts {
     /// Reads the files that `options` name, and returns their paths.
     fn read(&mut self, config: &Config, options: &Options<'_>) -> Result<Vec<String>, CliError> {
         const ADVICE: &str = "to go on without it, remove this line from a copy of the file";
-        let all = config.all();
-        let global = all
-            .0
-            .iter()
-            .filter(|line| matches!(line.name(), "global_plugin" | "plugin_load"));
-        let plugins: Vec<_> = options
-            .0
-            .iter()
-            .filter(|line| line.name() == "plugin")
-            .chain(global)
-            .collect();
-        if let Some(line) = plugins
-            .iter()
-            .find(|line| line.name() == "plugin_load" || !line.value().contains("dynamic_security"))
-        {
+        if let Some(line) = options.get("plugin") {
             return Err(line.error(format_args!(
                 "this plugin cannot be imported, and may limit rights; {ADVICE}"
             )));
@@ -192,22 +189,25 @@ impl Accounts {
                 .locate(line)
                 .inspect(|path| files.push(path.display().to_string()))
         };
-        let (passwords, acl) = (options.get("password_file"), options.get("acl_file"));
-        match (plugins.first(), passwords.or(acl)) {
+        let only = |names: &[&str]| {
+            let mut lines = names.iter().filter_map(|name| options.get(name));
+            let paths = names.iter().flat_map(|name| options.values(name));
+            match (lines.next(), BTreeSet::from_iter(paths).len() > 1) {
+                (Some(line), true) => Err(line.error(format_args!("another file of this kind applies too; {ADVICE}"))),
+                (line, _) => Ok(line),
+            }
+        };
+        let (passwords, acl) = (only(&[PASSWORD_FILE, "password_file"])?, only(&[ACL_FILE, "acl_file"])?);
+        let dynamic = only(&[DYNAMIC_FILE])?;
+        self.checks_passwords = dynamic.or(passwords).is_some();
+        self.has_acls = dynamic.or(acl).is_some();
+        match (dynamic, passwords.or(acl)) {
             (Some(_), Some(line)) => {
                 return Err(line.error(format_args!(
                     "this file cannot be combined with dynamic security; {ADVICE}"
                 )));
             }
-            (Some(plugin), None) => {
-                let file = options
-                    .get("plugin_opt_config_file")
-                    .or(all.get("plugin_opt_config_file"));
-                dynamic::add_accounts(
-                    &locate(file.ok_or_else(|| plugin.error("plugin_opt_config_file is missing"))?)?,
-                    self,
-                )?;
-            }
+            (Some(file), None) => dynamic::add_accounts(&locate(file)?, self)?,
             (None, _) => {
                 let passwords = passwords.map(|line| config::lines(&locate(line)?)).transpose()?;
                 let acl = acl

@@ -8,7 +8,7 @@ use super::config::{Config, Line, Options, SOURCES, first_word};
 use super::differences::Differences;
 
 /// Options that the listeners or the accounts stand for.
-const TRANSLATED: [&str; 13] = [
+const TRANSLATED: [&str; 12] = [
     "listener",
     "port",
     "bind_address",
@@ -19,7 +19,6 @@ const TRANSLATED: [&str; 13] = [
     "require_certificate",
     "allow_anonymous",
     "per_listener_settings",
-    "global_plugin",
     "clientid_prefixes",
     "use_identity_as_username",
 ];
@@ -40,6 +39,10 @@ const NUMBERS: [(&str, &str, u64, u64); 7] = [
         u32::MAX as u64,
     ),
 ];
+
+/// Mosquitto waits longer still for a TLS handshake, which takes seconds on a small microcontroller.
+const SLOW_HANDSHAKE_MS: u64 = 30_000;
+const OLD_DEVICES: &str = "need a proxy in front; see docs/move/old-devices.md";
 
 /// Values by the names of settings. As JSON they are valid TOML too.
 pub(super) type Settings = BTreeMap<&'static str, Value>;
@@ -77,6 +80,9 @@ pub(super) fn translate(config: &Config, admits_anonymous: bool, differences: &m
 fn add_listener(options: &Options<'_>, settings: &mut Settings, differences: &mut Differences) {
     let (port, has_tls) = (options.port(), options.get("certfile").is_some());
     let source = format!("listener {port}");
+    if options.is_http_api() {
+        return differences.add(source, "left out: it serves Mosquitto's own HTTP API", None);
+    }
     if port == "0" || !has_tls && options.get("psk_hint").is_some() {
         return differences.add(
             source,
@@ -111,6 +117,16 @@ fn add_listener(options: &Options<'_>, settings: &mut Settings, differences: &mu
         addresses.push(json!(address));
     }
     let is_required = options.is_true("require_certificate");
+    if has_tls {
+        settings.insert("connect_timeout_ms", json!(SLOW_HANDSHAKE_MS));
+        let ciphers = "devices that offer only ciphers with CBC, CCM or RSA key exchange, or only TLS 1.1 or older,";
+        differences.add(&source, format_args!("{ciphers} {OLD_DEVICES}"), None);
+    }
+    if has_tls && is_required {
+        let certificates = "devices with a certificate of X.509 version 1 (`openssl x509 -text` shows it), with one that is marked as a \
+            CA, or with one that is signed with P-521 or SHA-1";
+        differences.add(&source, format_args!("{certificates} {OLD_DEVICES}"), None);
+    }
     for (setting, value) in [
         ("tls_certificate", options.value("certfile")),
         ("tls_key", options.value("keyfile")),
