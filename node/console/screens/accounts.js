@@ -14,6 +14,7 @@ import { badge, button, copyText, empty, notify, WRITES } from '../ui/widgets.js
 /** @typedef {Pick<Api['UserSettings'], 'client_ids' | 'networks'>} Limits */
 
 const CREATE = { ...WRITES, class: 'primary', 'data-needs': 'admin' }
+const LIMIT = { type: 'number', min: 1, placeholder: 'no limit' }
 const RULES_HINT = 'One on each line, such as “allow read,write plant/#”, “deny put plant/+/limits” or “allow monitor”.'
 const LIFETIMES = { 3600: '1 hour', 86400: '1 day', 2592000: '30 days', 31536000: '1 year', '': 'Never' }
 
@@ -148,6 +149,7 @@ export function roles(signal) {
       [
         ['Role', ({ name }) => h('strong', '', name)],
         ['Rules', rulesOf],
+        ['Each user may have', ({ limits }) => limits && limitsOf(limits)],
         ['Actions', actions, 'controls'],
       ],
       empty('No roles'),
@@ -161,15 +163,32 @@ export function roles(signal) {
   ]
 }
 
+/** @param {Api['RoleLimits']} limits */
+const limitsOf = ({ sessions, writes_per_s, bytes_per_s }) =>
+  [
+    sessions && format.counted(sessions, 'session'),
+    writes_per_s && `${format.counted(writes_per_s, 'write')}/s`,
+    bytes_per_s && `${format.bytes(bytes_per_s)}/s`,
+  ]
+    .filter(Boolean)
+    .join(', ')
+
 /** @param {Api['Role']} [role] */
 function editRole(role) {
   const fields = [
     field('Name', 'name', role?.name, { required: true, readonly: Boolean(role) }),
     field('Rules', 'rules', role?.rules.join('\n'), { rows: 8, hint: RULES_HINT, autofocus: Boolean(role) }),
+    beside(
+      field('Sessions of each user', 'sessions', role?.limits?.sessions, LIMIT),
+      field('Writes a second', 'writes_per_s', role?.limits?.writes_per_s, LIMIT),
+      field('Bytes a second', 'bytes_per_s', role?.limits?.bytes_per_s, LIMIT),
+    ),
   ]
   const guard = guardOf(role)
-  ask(role ? `Edit the role ${role.name}` : 'New role', fields, 'Save', async ({ name, rules }) => {
-    const body = { rules: lines(rules) }
+  ask(role ? `Edit the role ${role.name}` : 'New role', fields, 'Save', async ({ name, rules, ...numbers }) => {
+    const limits = Object.entries(numbers).flatMap(([limit, text]) => (text ? [[limit, Number(text)]] : []))
+    // Limits need a cluster whose upgrade is complete.
+    const body = { rules: lines(rules), limits: limits.length || role?.limits ? Object.fromEntries(limits) : undefined }
     const answer = await guard((headers) => send('put', '/v1/security/roles/{name}', { name }, { body, headers }))
     reportChange(`Saved the role ${name}.`, answer)
   })

@@ -14,7 +14,7 @@ const INTENDED = ['closed', 'drained', 'kicked']
 export const silence = (nodes = []) =>
   nodes.length > 0 && h('p', 'muted', `No answer from node ${nodes.join(', ')}: the details of its clients are missing.`)
 
-/** @type {(query: { client_id?: string, contains?: string }, signal: AbortSignal) => HTMLElement} */
+/** @type {(query: { client_id?: string, contains?: string, user?: string, address?: string }, signal: AbortSignal) => HTMLElement} */
 export function disconnects(query, signal) {
   const list = live(signal, async () => {
     const { items, more, silent } = await get('/v1/disconnects', { ...query, limit: ROWS }, signal)

@@ -5,7 +5,7 @@ import { chart } from '../ui/chart.js'
 import { inform } from '../ui/dialog.js'
 import { h } from '../ui/dom.js'
 import { field, valuesOf } from '../ui/form.js'
-import { dateTime, seconds } from '../ui/format.js'
+import { dateTime, seconds, writer } from '../ui/format.js'
 import { linesOf, parseJson, propertiesOf, SHOWN_MAX } from '../ui/message.js'
 import { loaded, morePages, table } from '../ui/page.js'
 import { sideBySide } from '../ui/versions.js'
@@ -56,7 +56,7 @@ export async function valuesOfTopic(past) {
         [
           ['Time', ({ timestamp }) => dateTime(timestamp)],
           ['Value', changeOf, 'mono clip'],
-          ['Written by', ({ publisher }) => publisher || null],
+          ['Written by', writer],
           ['Revision', ({ revision }) => revision, 'number'],
           ['Actions', actions, 'controls'],
         ],
@@ -74,7 +74,7 @@ export async function valuesOfTopic(past) {
 async function compare(past, item) {
   const { items } = await read(past, { order: 'desc', limit: ROWS, until: item.revision - 1 })
   const versions = [items.find(({ late }) => !late) ?? [], item].flat().map((version) => ({
-    title: `Revision ${version.revision}${version.publisher ? `, by ${version.publisher}` : ''}`,
+    title: `Revision ${version.revision}${version.publisher ? `, by ${writer(version)}` : ''}`,
     text: version.deleted ? '(no value)' : linesOf(version),
   }))
   const remark = versions.length === 1 && h('p', 'hint', 'The history has no earlier value.')

@@ -114,11 +114,19 @@ function check() {
   const question = form('inline', fields, submit('Check'), async ({ user, action, topic, client_id }) => {
     render(result)
     const body = { action, topic, user: user || undefined, client_id: client_id || undefined }
-    const { allowed, rule, role } = await send('post', '/v1/security/check', {}, { body, isIdempotent: true })
+    const { allowed, rule, role, note } = await send('post', '/v1/security/check', {}, { body, isIdempotent: true })
     const reason = rule
       ? ['The rule ', h('span', 'mono', rule), role && ` of the role ${role}`, ' decides.']
       : 'No rule permits it.'
-    render(result, h('div', 'card row', allowed ? badge('good', 'allowed') : badge('bad', 'refused'), h('span', '', reason)))
+    render(
+      result,
+      h(
+        'div',
+        'card row',
+        allowed ? badge('good', 'allowed') : badge('bad', 'refused'),
+        h('span', '', reason, note && ` Note: ${note}.`),
+      ),
+    )
   })
   return [
     intro('May this user do this? The answer is that of the mode enforce, and names the rule that decides.'),

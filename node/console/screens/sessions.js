@@ -1,12 +1,15 @@
-// Sessions: the MQTT clients, furthest behind first.
+// Sessions: the MQTT clients, and the page of each.
 
 import { get, hasStatus, send } from '../net/api.js'
 import { confirm } from '../ui/dialog.js'
 import { h } from '../ui/dom.js'
+import { field, form, submit } from '../ui/form.js'
 import * as format from '../ui/format.js'
-import { finder, heading, linkTo, live, PAGE_ROWS, section, table, tiles } from '../ui/page.js'
-import { badge, button, empty, WRITES } from '../ui/widgets.js'
+import { heading, linkTo, live, PAGE_ROWS, section, table, tiles } from '../ui/page.js'
+import { badge, button, empty, notify, WRITES } from '../ui/widgets.js'
 import { disconnects, silence } from './disconnects.js'
+
+const EFFECT = 'A client is disconnected, and loses its subscriptions and waiting messages. It may connect again.'
 
 /** @type {(node: number | null) => HTMLElement} */
 export const connection = (node) => (node === null ? badge('plain', 'offline') : badge('good', `at node ${node}`))
@@ -14,9 +17,13 @@ export const connection = (node) => (node === null ? badge('plain', 'offline') :
 /** @type {OpenScreen} */
 export function open(root, { path, query }, signal) {
   if (path) return openSession(root, path, signal)
-  const contains = query.get('contains') || undefined
+  const [contains, user, address, show] = ['contains', 'user', 'address', 'show'].map((name) => query.get(name) || undefined)
+  const selection = { contains, user, address, connected: show === 'offline' ? false : undefined }
+  const isSelected = Object.values(selection).some((value) => value !== undefined)
+  // Only the nodes have addresses, and they cannot sort by what waits.
+  const order = show === 'rate' ? 'rate' : address ? 'client_id' : 'lag'
   const list = live(signal, async () => {
-    const { items, silent } = await get('/v1/sessions', { contains, order: 'lag', limit: PAGE_ROWS }, signal)
+    const { items, silent } = await get('/v1/sessions', { ...selection, order, limit: PAGE_ROWS }, signal)
     const rows = table(
       items,
       [
@@ -31,21 +38,56 @@ export function open(root, { path, query }, signal) {
         ['Subscriptions', (session) => format.number(session.subscription_count), 'number'],
         ['Will', (session) => (session.has_will ? 'yes' : null), 'number'],
       ],
-      contains
-        ? empty(`No client identifier contains “${contains}”`)
-        : empty('No sessions', 'An MQTT client appears here when it connects.'),
+      isSelected ? empty('No session is like that') : empty('No sessions', 'An MQTT client appears here when it connects.'),
     )
     return [
       rows,
-      items.length === PAGE_ROWS && h('p', 'muted', `These are the first ${PAGE_ROWS}. Find others by their identifier.`),
+      items.length === PAGE_ROWS && h('p', 'muted', `These are the first ${PAGE_ROWS}. Search to find others.`),
       silence(silent),
     ]
   })
+  const fields = [
+    field('Client identifier contains', 'contains', contains),
+    field('User', 'user', user),
+    field('Address or network', 'address', address),
+    field('Show', 'show', show, { options: { '': 'furthest behind first', rate: 'busiest first', offline: 'only offline' } }),
+  ]
+  const end = button('End these sessions…', () => endSelected(selection), { ...WRITES, 'data-needs': 'operate' })
   root.append(
-    heading('Sessions', 'MQTT clients and the messages that wait for them, furthest behind first.'),
-    finder('sessions', 'Client identifier contains', contains),
+    heading('Sessions', 'MQTT clients and the messages that wait for them.', isSelected && end),
+    form('inline', fields, submit('Find', { class: null }), (values) => location.assign(format.href('sessions', '', values))),
     list,
-    disconnects({ contains }, signal),
+    disconnects({ contains, user, address }, signal),
+  )
+}
+
+/**
+ * Counts the selected sessions in a dry run, and asks before it ends them.
+ *
+ * @param {{ contains?: string, user?: string, address?: string, connected?: boolean }} selection
+ */
+async function endSelected(selection) {
+  /** @param {boolean} dry_run */
+  async function allPages(dry_run) {
+    /** @type {string[]} */
+    const ended = []
+    /** @type {string | undefined} */
+    let cursor
+    do {
+      const page = await send('delete', '/v1/sessions', { ...selection, dry_run, cursor })
+      ended.push(...page.client_ids)
+      cursor = page.next ?? undefined
+    } while (cursor)
+    return ended
+  }
+  const selected = await allPages(true)
+  if (!selected.length) return notify('warn', 'No session is like that.')
+  const examples = `${selected.slice(0, 3).join(', ')}${selected.length > 3 ? ', …' : ''}`
+  confirm(
+    `End ${format.counted(selected.length, 'session')}?`,
+    [h('span', 'mono', examples), h('br', ''), EFFECT],
+    'End sessions',
+    async () => notify('good', `Ended ${format.counted((await allPages(false)).length, 'session')}.`),
   )
 }
 
@@ -55,10 +97,9 @@ function openSession(root, client_id, signal) {
     await send('delete', '/v1/sessions/{client_id}', { client_id })
     location.assign('#/sessions')
   }
-  const effect = 'The client is disconnected, and loses its subscriptions and waiting messages. It may connect again.'
   const action = button(
     'End session…',
-    () => confirm(`End the session of ${client_id}?`, effect, 'End session', end, `Ended the session of ${client_id}.`),
+    () => confirm(`End the session of ${client_id}?`, EFFECT, 'End session', end, `Ended the session of ${client_id}.`),
     { ...WRITES, 'data-needs': 'operate' },
   )
   const details = live(signal, async () => {
@@ -133,5 +174,7 @@ function describe(session) {
     ],
     empty('No subscriptions'),
   )
-  return [figures, clientOf(session), silence(silent), section('Subscriptions', subscriptions)]
+  const more = session.connection ? session.subscription_count - (session.subscriptions?.length ?? 0) : 0
+  const omitted = more > 0 && h('p', 'muted', `The filters of ${more} more are too long to list.`)
+  return [figures, clientOf(session), silence(silent), section('Subscriptions', subscriptions, omitted)]
 }

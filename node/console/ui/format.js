@@ -35,6 +35,13 @@ export const atLeast = (count, isPartial) => number(count) + (isPartial ? '+' : 
 /** @type {(count: number, noun: string) => string} */
 export const counted = (count, noun) => `${number(count)} ${noun}${count === 1 ? '' : 's'}`
 
+/**
+ * The writer of a change in a history: its user, and its client identifier if that differs.
+ *
+ * @type {(change: { user?: string | null, publisher?: string | null }) => string | null}
+ */
+export const writer = ({ user, publisher }) => (user && user !== publisher ? `${user} (client ${publisher})` : publisher || null)
+
 export const seconds = orAbsent((span) => {
   if (span < 60) return `${Math.floor(span)} s`
   if (span < 3600) return `${Math.floor(span / 60)} min`
