@@ -97,8 +97,11 @@ await enter(dialog(page), { User: 'admin', Password: PASSWORD }, 'Sign in')
 /** @type {(name: string, route: string, ...texts: (string | RegExp)[]) => Promise<void>} */
 async function shown(name, route, ...texts) {
   if (route) await go(page, route)
-  for (const text of texts) await see(page, text)
-  if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/device-${name}.png` })
+  try {
+    for (const text of texts) await see(page, text)
+  } finally {
+    if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/device-${name}.png` })
+  }
 }
 
 await step('a missed keep alive', async () => {
@@ -139,7 +142,7 @@ await step('two devices with one identifier', async () => {
 await step('a clean session that receives nothing', async () => {
   const client = await connect(faulty, '127.0.4.3', device('deaf'))
   await client.subscribeAsync('plant/comands/deaf')
-  const expected = /user fleet:deaf\nfrom 127\.0\.4\.3:\d+ +MQTT 3\.1\.1[^]*delivered 0 [^]*plant\/comands\/deaf/
+  const expected = /user fleet:deaf\nfrom 127\.0\.4\.3:\d+ +MQTT 3\.1\.1[^]*delivered no [^]*plant\/comands\/deaf/
   await documented('banyanctl session show pump-7', expected, { 'pump-7': 'deaf' })
   await shown('subscriptions', 'sessions/deaf', 'plant/comands/deaf', 'from 127.0.4.3')
 })
@@ -147,13 +150,15 @@ await step('a clean session that receives nothing', async () => {
 await step('a flood, and its limit', async () => {
   const client = await connect(faulty, '127.0.4.4', device('loud'))
   const flood = setInterval(() => client.publish('plant/noise', 'x'), 2)
+  const rate = async () => JSON.parse(await shell('banyanctl -o json session show loud')).connection.rate
+  await becomes(async () => (await rate()) > 50, true)
   await documented('banyanctl session list --order rate --limit 10', /^CLIENT.*\nloud /)
   await go(page, 'sessions?show=rate')
   await becomes(() => page.locator('tbody a').first().textContent(), 'loud')
   await shown('busiest', '')
   await documented('banyanctl role limit device --sessions 2 --writes 10/s --bytes 64K/s', /limited to 2 sessions/)
   await documented('banyanctl security refusals', /fleet:loud.*slowed down/)
-  await becomes(async () => JSON.parse(await shell('banyanctl -o json session show loud')).connection.rate <= 11, true)
+  await becomes(async () => (await rate()) <= 11, true)
   await shown('limits', 'security/roles', '2 sessions, 10 writes/s')
   await shown('slowed', 'security/refusals', 'slowed down')
   clearInterval(flood)
@@ -168,7 +173,7 @@ await step('a user with the client identifier admin', async () => {
 })
 
 await step('a backup, a deleted subtree and an erased history', async () => {
-  await shell(`banyanctl snapshot save backup; banyanctl delete --filter 'plant/#' --yes; banyanctl history delete plant --yes`)
+  await shell(`banyanctl snapshot save backup; banyanctl delete --filter 'plant/#'; banyanctl history delete plant --yes`)
   const log = readFileSync(`${directory}/${operated.name}.log`, 'utf8')
   for (const change of ['backup of', 'delete of plant/#: 1 deleted', 'history plant deleted'])
     assert.match(log, new RegExp(`audit.* by="admin" token=.* address=127.0.0.1 .*change="${change}`))

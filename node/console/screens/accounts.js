@@ -149,7 +149,7 @@ export function roles(signal) {
       [
         ['Role', ({ name }) => h('strong', '', name)],
         ['Rules', rulesOf],
-        ['Each user may have', ({ limits }) => limits && limitsOf(limits)],
+        ['Each user may have', ({ limits }) => limits && allowance(limits)],
         ['Actions', actions, 'controls'],
       ],
       empty('No roles'),
@@ -164,7 +164,7 @@ export function roles(signal) {
 }
 
 /** @param {Api['RoleLimits']} limits */
-const limitsOf = ({ sessions, writes_per_s, bytes_per_s }) =>
+const allowance = ({ sessions, writes_per_s, bytes_per_s }) =>
   [
     sessions && format.counted(sessions, 'session'),
     writes_per_s && `${format.counted(writes_per_s, 'write')}/s`,

@@ -43,8 +43,11 @@ const CHANGES: &[(&str, &str, &str, &str)] = &[
     ("DELETE /v1/histories/{name}", "/v1/histories/h", "", "history h deleted"),
     ("PUT /v1/defaults/{*topic}", "/v1/defaults/d", r#"{"expiry_s":5}"#, "defaults of d set: expiry_s 5"),
     ("DELETE /v1/defaults/{*topic}", "/v1/defaults/d", "", "defaults of d deleted"),
-    ("PUT /v1/presence", "/v1/presence", "{}", "presence set: topic presence/%c"),
+    ("PUT /v1/presence", "/v1/presence", r#"{"topic":"presence/%c"}"#, "presence set: topic presence/%c"),
     ("DELETE /v1/presence", "/v1/presence", "", "presence switched off"),
+    ("PUT /v1/groups/{name}/policy", "/v1/groups/g/policy", r#"{"key_levels":2}"#, "policy of group g set: key_levels 2, ack_timeout_s none"),
+    ("DELETE /v1/groups/{name}/policy", "/v1/groups/g/policy", "", "policy of group g deleted"),
+    ("POST /v1/groups/{name}/skip", "/v1/groups/g/skip?cursor=0.{job}.0", "", "message 0.{job}.0 of group g skipped"),
     ("PUT /v1/views/{name}", "/v1/views/v", r#"{"filter":"v/#","key":"topic"}"#, "view v set"),
     ("DELETE /v1/views/{name}", "/v1/views/v", "", "view v deleted"),
     ("PUT /v1/sync/databases/{*name}", "/v1/sync/databases/s", "", "database s set"),
@@ -133,11 +136,18 @@ fn each_route_that_changes_something_has_one_line() {
         .map(|number| format!("many-{number:02}"))
         .chain(["one".to_owned()]);
     let _clients = Vec::from_iter(client_ids.map(|id| Client::connect_soon(cluster.mqtt(0), &login(&id, ADMIN))));
+    let mut worker = Client::connect_soon(cluster.mqtt(0), &login("worker", ADMIN));
+    worker.follow("$share/g/job");
+    let job = ask_at(http, ADMIN, "PUT", "/v1/topics/job", &[], &json!("a payload"))
+        .ok()
+        .json()["revision"]
+        .to_string();
     let (mut token, mut first_revision, mut secrets) =
         (Value::Null, None, vec!["a payload".to_owned(), PASSWORD.to_owned()]);
     for (route, path, body, change) in CHANGES {
         let fill = |text: &str| {
             text.replace("{token}", token["id"].as_str().unwrap_or_default())
+                .replace("{job}", &job)
                 .replace("{revision}", &first_revision.unwrap_or(0).to_string())
                 .replace("{latest}", &(first_revision.unwrap_or(0) + 1).to_string())
                 .replace("{http}", &http.to_string())
