@@ -143,6 +143,11 @@ pub const SCENARIOS: &[Scenario] = &[
         turn: fleet,
     },
     Scenario {
+        name: "workers",
+        about: "members of a group with a key, a timeout and dead letters hang, leave, and crash on some messages",
+        turn: workers,
+    },
+    Scenario {
         name: "copies",
         about: "nodes return with earlier copies of their disks, and clones start beside them, with crashes and partitions",
         turn: |plan| plan.classes = [Class::Rollback, Class::Clone, Class::Crash, Class::Partition].into(),
@@ -214,6 +219,14 @@ pub(crate) fn fleet(plan: &mut Plan) {
     plan.tick = Duration::from_millis(5);
     plan.knobs.heartbeat_ms = 200;
     plan.minutes = 0.5;
+}
+
+/// The faults are those of [`fleet`].
+pub(crate) fn workers(plan: &mut Plan) {
+    fleet(plan);
+    plan.clients = ClientSet::Workers;
+    // Waiting messages are dropped only if a fault stops the group for long.
+    plan.knobs.message_keep_bytes *= 8;
 }
 
 /// Three clusters of three nodes.

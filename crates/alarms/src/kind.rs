@@ -1,8 +1,8 @@
 //! The kinds of alarms, with their meaning and remedy.
 
 use self::AlarmKind::{
-    ClockSkew, DiskSlow, DiskSpace, Divergence, Expiring, InsecurePeers, Lagging, NetworkSlow, NoQuorum, OtherCluster,
-    Takeovers, TimeAhead, Unreachable, ViewBehind, WritesRefused,
+    ClockSkew, DiskSlow, DiskSpace, Divergence, Expiring, GroupStuck, InsecurePeers, Lagging, NetworkSlow, NoQuorum,
+    OtherCluster, Takeovers, TimeAhead, Unreachable, ViewBehind, WritesRefused,
 };
 
 /// A kind of alarm, ordered by severity, the most severe first.
@@ -36,13 +36,15 @@ pub enum AlarmKind {
     Expiring,
     /// The index of a view does not follow the writes.
     ViewBehind,
+    /// A message of a shared subscription keeps failing, or stays unacknowledged.
+    GroupStuck,
     /// Clients with the same identifier keep displacing each other.
     Takeovers,
 }
 
 impl AlarmKind {
     /// Every kind.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         OtherCluster,
         NoQuorum,
         WritesRefused,
@@ -57,6 +59,7 @@ impl AlarmKind {
         InsecurePeers,
         Expiring,
         ViewBehind,
+        GroupStuck,
         Takeovers,
     ];
 
@@ -78,6 +81,7 @@ impl AlarmKind {
             InsecurePeers => "insecure-peers",
             Expiring => "expiring",
             ViewBehind => "view-behind",
+            GroupStuck => "group-stuck",
             Takeovers => "takeovers",
         }
     }
@@ -144,6 +148,10 @@ impl AlarmKind {
             ViewBehind => {
                 "The node's index of a view is more than 10 s behind the writes, is paused, or was stopped: queries \
                  wait, go to other members, or fail. Writes are not affected."
+            }
+            GroupStuck => {
+                "The oldest message of a shared subscription keeps ending its workers, or no worker has acknowledged it for a \
+                 minute. It is not lost. In a group with an order, all later messages wait behind it."
             }
             Takeovers => {
                 "Several MQTT clients use the same client identifier. Each connection ends the one before it, so these \
@@ -212,6 +220,10 @@ impl AlarmKind {
             ViewBehind => {
                 "See banyanctl view show NAME. Narrow the filter, simplify the function, or give the node more CPU \
                  or disk space; the alarm then clears by itself."
+            }
+            GroupStuck => {
+                "See the message and its worker with banyanctl group show NAME. Repair the worker, or remove the message with \
+                 banyanctl group skip NAME. For slow jobs, set a longer --ack-timeout. The alarm then clears by itself."
             }
             Takeovers => {
                 "Find their addresses with banyanctl session ends --cause taken-over, and give each its own identifier. The \

@@ -1,5 +1,8 @@
 //! Groups of shared subscriptions.
 
+use std::collections::BTreeMap;
+use std::num::{NonZeroU8, NonZeroU32};
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +18,66 @@ pub struct Groups {
     pub items: Vec<Group>,
     /// The cursor of the next page; `null` on the last.
     pub next: Option<String>,
+    /// On the first page: the policies by the names of their groups, also of those without members.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub policies: BTreeMap<String, GroupPolicy>,
+}
+
+/// Answer to `GET /v1/groups/{name}`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct NamedGroups {
+    /// The revision of the state that was read.
+    pub revision: u64,
+    /// The policy of this name, if one is set.
+    pub policy: Option<GroupPolicy>,
+    /// The dead letters are the topics beneath this one.
+    pub dead_letters: String,
+    /// The first 200 groups of this name: one for each filter.
+    pub items: Vec<Group>,
+}
+
+/// The settings of all groups that have one name. Each works without the others.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct GroupPolicy {
+    /// This many levels of a topic are its key; with 32, the whole topic. The messages of a key go to one member at a time, in order.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_levels: Option<NonZeroU8>,
+    /// A member that holds messages and acknowledges none for this long is disconnected. With a key, the default is 60.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ack_timeout_s: Option<NonZeroU32>,
+    /// A message becomes a dead letter after this many failed deliveries, and at least three.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_deliveries: Option<NonZeroU32>,
+    /// Dead letters are written to `TOPIC/GROUP/CURSOR`. The default is `dead-letters`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dead_letters: Option<String>,
+}
+
+/// Answer to `POST /v1/groups/{name}/skip`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Skipped {
+    /// The topic of the dead letter.
+    pub dead_letter: String,
+    /// Its revision.
+    pub revision: u64,
+}
+
+/// The oldest message of a group that is not acknowledged.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct OldestMessage {
+    /// Its position, as in the property `banyan-cursor`.
+    pub cursor: String,
+    /// Its topic; `null` if the caller may not read it.
+    pub topic: Option<String>,
+    /// Seconds since it was published.
+    pub age_s: u64,
+    /// The client that has it; `null` if it waits.
+    pub holder: Option<String>,
+    /// The number of its deliveries, including one in progress.
+    pub deliveries: u32,
+    /// If it pauses after a failure: seconds until its next delivery.
+    pub retry_in_s: Option<u64>,
 }
 
 /// The subscribers of `$share/GROUP/FILTER`.
@@ -32,6 +95,18 @@ pub struct Group {
     pub waiting_messages: u64,
     /// Whether more messages may be waiting than `waiting_messages` counts.
     pub waiting_is_partial: bool,
+    /// Number of those that pause after a failure.
+    #[serde(default)]
+    pub paused_messages: u64,
+    /// `null` if all messages are acknowledged.
+    #[serde(default)]
+    pub oldest: Option<OldestMessage>,
+    /// With a key: the member for which the whole group waits, because it has no room for the next message.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waits_for: Option<String>,
+    /// With a key: whether the group waits for all acknowledgements, because keys move to another member.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub handing_over: bool,
 }
 
 /// A session as a member of a group.

@@ -76,6 +76,10 @@ problem_kinds! {
     DefaultsNotFound = "defaults-not-found", 404, "The subtree has no defaults";
     /// No history has this name.
     HistoryNotFound = "history-not-found", 404, "There is no such history";
+    /// No group and no policy has this name.
+    GroupNotFound = "group-not-found", 404, "There is no such group";
+    /// The group has not assigned this message, or it is acknowledged.
+    MessageNotFound = "message-not-found", 404, "The group has no such unacknowledged message";
     /// Presence is not switched on.
     PresenceOff = "presence-off", 404, "Presence is off";
     /// No view has this name.

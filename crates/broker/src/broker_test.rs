@@ -93,7 +93,7 @@ enum Got {
 }
 
 fn drain(outbox: &Outbox) -> Vec<Got> {
-    let items = std::iter::from_fn(|| outbox.pop(|_| true));
+    let items = std::iter::from_fn(|| outbox.pop(Workload::Idle, |_| true));
     let got = items.map(|item| match item {
         Item::Message(delivery) => Got::Live(delivery.message.revision().unwrap()),
         Item::Replay(replay) => Got::Replay(replay),
@@ -411,7 +411,7 @@ fn event(topic: &str, qos: u8) -> Event {
 
 /// The topic and revision of each message in `outbox`, at most `count`.
 fn take(outbox: &Outbox, count: usize) -> Vec<(String, u64)> {
-    let items = std::iter::from_fn(|| outbox.pop(|_| true)).take(count);
+    let items = std::iter::from_fn(|| outbox.pop(Workload::Idle, |_| true)).take(count);
     let messages = items.filter_map(|item| match item {
         Item::Message(delivery) => Some(delivery.message),
         Item::Replay(_) | Item::Gap(_) => None,
@@ -534,7 +534,7 @@ fn slow_client_receives_the_latest_status_once_it_has_caught_up() {
     }
     let mut last = Bytes::new();
     for _ in 0..10 {
-        while let Some(Item::Message(delivery)) = outbox.pop(|_| true) {
+        while let Some(Item::Message(delivery)) = outbox.pop(Workload::Idle, |_| true) {
             last = delivery.message.resent(QoS::AtMostOnce, false, &[], 0).payload.clone();
         }
         feed(&broker, &mut writer);

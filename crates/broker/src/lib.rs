@@ -58,7 +58,7 @@ pub use self::index::DeliveryOptions;
 use self::index::Index;
 pub use self::lagging::Turns;
 pub use self::message::{MARKER_TOPIC, Marker, Message, qos_of, send_retained};
-pub use self::outbox::{Delivery, Item, Outbox};
+pub use self::outbox::{Closing, Delivery, Item, Outbox, Workload};
 pub use self::taps::{Tap, TapCounts, Taps};
 pub use self::traffic::{Traffic, TrafficCounts};
 pub use self::watches::{ChangeWatch, Upcoming, Watches};

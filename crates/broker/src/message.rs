@@ -7,10 +7,10 @@ use banyan_core::command::Event;
 use banyan_core::keyspace::TopicRecord;
 use banyan_core::metadata::Metadata;
 use banyan_core::position::MessagePosition;
-use banyan_core::state::{Change, ChangeKind};
+use banyan_core::state::{Assignment, Change, ChangeKind};
 use banyan_core::topic::TopicName;
 use banyan_mqtt::connection::Connection;
-use banyan_mqtt::connection::deliver::{Annotations, MessageTemplates, OutgoingMessage};
+use banyan_mqtt::connection::deliver::{Annotations, Logged, MessageTemplates, OutgoingMessage};
 use banyan_mqtt::packet::QoS;
 use bytes::{Bytes, BytesMut};
 
@@ -44,6 +44,8 @@ pub struct Message {
     templates: MessageTemplates,
     /// Set by the first outbox that takes it.
     counted: OnceLock<Reservation>,
+    /// A message of a group is built for one member.
+    pub(crate) assignment: Assignment,
 }
 
 /// Position of a change in the order of all messages.
@@ -85,6 +87,7 @@ impl Message {
                 made_at_us: log_time_us,
                 templates: MessageTemplates::new(),
                 counted: OnceLock::new(),
+                assignment: Assignment::default(),
             },
             ChangeKind::Event {
                 event,
@@ -120,6 +123,7 @@ impl Message {
             made_at_us: log_time_us,
             templates: MessageTemplates::new(),
             counted: OnceLock::new(),
+            assignment: Assignment::default(),
         }
     }
 
@@ -140,6 +144,7 @@ impl Message {
             made_at_us: 0,
             templates: MessageTemplates::new(),
             counted: OnceLock::new(),
+            assignment: Assignment::default(),
         }
     }
 
@@ -163,6 +168,7 @@ impl Message {
             made_at_us: received_at_us,
             templates: MessageTemplates::new(),
             counted: OnceLock::new(),
+            assignment: Assignment::default(),
         }
     }
 
@@ -181,6 +187,12 @@ impl Message {
             publisher: Bytes::copy_from_slice(&self.publisher),
             ..self
         }
+    }
+
+    /// The same message, as a group has assigned it.
+    #[must_use]
+    pub fn assigned(self, assignment: Assignment) -> Self {
+        Self { assignment, ..self }
     }
 
     /// Whether it is a change of stored state, rather than an event.
@@ -349,6 +361,12 @@ impl Message {
                 }),
                 _ => None,
             },
+            logged: self.position.map(|position| Logged {
+                position,
+                time_us: self.timestamp_us.unwrap_or(self.made_at_us),
+                publisher: &self.publisher,
+                assignment: self.assignment,
+            }),
             user_properties: &[],
             templates: None,
         }
@@ -386,6 +404,7 @@ impl Marker {
             subscription_ids: self.subscription_id.as_slice(),
             message_expiry_s: None,
             annotations: None,
+            logged: None,
             user_properties: &user_properties,
             templates: None,
         };

@@ -11,7 +11,8 @@
 //! from then on: a slow client then receives new values instead of the old ones in front of them.
 //!
 //! Messages that shared subscriptions assign have a limit of their own, of the same size. Beyond it they stay in the state, and the
-//! connection reads them from there once it has taken the others.
+//! connection reads them from there once it has taken the others. While one of them must be sent alone, they are *set aside*, and other
+//! messages overtake them: a worker may need the answer to a request before it can acknowledge.
 //!
 //! The retained messages of a SUBSCRIBE have a position in the outbox too, assigned when the dispatcher has reached their revision R:
 //! everything before it is sent first, and everything after it waits. The dispatcher runs behind apply, so older messages may still
@@ -72,10 +73,45 @@ impl Delivery {
         self.shared && self.message.position().is_some()
     }
 
+    /// Whether the client must have no other unacknowledged message of a group while it has this one.
+    #[must_use]
+    pub fn is_alone(&self) -> bool {
+        self.message.assignment.is_alone && self.qos > QoS::AtMostOnce
+    }
+
     /// Its size if it [is assigned](Self::is_assigned), and else 0.
     fn assigned_bytes(&self) -> usize {
         if self.is_assigned() { self.message.bytes() } else { 0 }
     }
+}
+
+/// The unacknowledged messages of groups that a client has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Workload {
+    /// None.
+    Idle,
+    /// Some, of which none was sent alone.
+    Busy,
+    /// One that was sent alone.
+    Alone,
+}
+
+impl Workload {
+    /// Whether the client may get `delivery`, which a group has assigned.
+    fn admits(self, delivery: &Delivery) -> bool {
+        self == Self::Idle || self == Self::Busy && !delivery.is_alone()
+    }
+}
+
+/// A cause of closing that has no reason code of its own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Closing {
+    /// The client has not proved who it is, and must log in.
+    Unproven,
+    /// It has acknowledged no message of a group within that group's timeout.
+    AckTimeout,
+    /// An operator has skipped a message that it has.
+    Skipped,
 }
 
 /// An item of an outbox.
@@ -133,12 +169,13 @@ pub enum Filled {
 #[derive(Debug, Default)]
 struct Queue {
     items: VecDeque<Item>,
+    /// Assigned messages that precede `items`, and wait for another [`Workload`].
+    aside: VecDeque<Delivery>,
     bytes: usize,
     /// Counts the messages of all outboxes.
     budget: Option<Budget>,
     close: Option<ReasonCode>,
-    /// The connection closes because its client has not proved who it is.
-    is_unproven: bool,
+    closing: Option<Closing>,
     /// The client is to be redirected once its requests are answered.
     handed_over: bool,
     /// The outbox accepts no messages from the dispatcher that can be read from storage.
@@ -178,7 +215,7 @@ impl Queue {
             "assigned messages are among the waiting ones"
         );
         debug_assert!(
-            self.bytes == 0 || !self.items.is_empty(),
+            self.bytes == 0 || !self.items.is_empty() || !self.aside.is_empty(),
             "only waiting messages are counted"
         );
         debug_assert!(
@@ -267,14 +304,37 @@ impl Queue {
 
     /// Removes the messages that are `unwanted`.
     fn withdraw(&mut self, unwanted: impl Fn(&Delivery) -> bool) {
-        self.items.retain(|item| match item {
-            Item::Message(delivery) if unwanted(delivery) => {
+        let mut stays = |delivery: &Delivery| {
+            let is_unwanted = unwanted(delivery);
+            if is_unwanted {
                 self.bytes -= delivery.message.bytes();
                 self.assigned_bytes -= delivery.assigned_bytes();
-                false
             }
-            _ => true,
+            !is_unwanted
+        };
+        self.aside.retain(&mut stays);
+        self.items.retain(|item| match item {
+            Item::Message(delivery) => stays(delivery),
+            Item::Replay(_) | Item::Gap(_) => true,
         });
+    }
+
+    /// Removes the next item for a client with `workload`, unless it is a message that `may_send` rejects.
+    fn pop(&mut self, workload: Workload, may_send: impl FnOnce(&Delivery) -> bool) -> Option<Item> {
+        if self.aside.front().is_some_and(|first| workload.admits(first)) {
+            return self.aside.pop_front_if(|first| may_send(first)).map(Item::Message);
+        }
+        while let Some(Item::Message(delivery)) = self.items.pop_front_if(|item| {
+            matches!(item, Item::Message(delivery) if delivery.is_assigned()
+                && delivery.qos > QoS::AtMostOnce
+                && !(self.aside.is_empty() && workload.admits(delivery)))
+        }) {
+            self.aside.push_back(delivery);
+        }
+        self.items.pop_front_if(|item| match item {
+            Item::Message(delivery) => may_send(delivery),
+            Item::Replay(_) | Item::Gap(_) => true,
+        })
     }
 }
 
@@ -700,16 +760,13 @@ impl Outbox {
         self.queue.lock().persisted_cursor = revision;
     }
 
-    /// Removes and returns the oldest item. Returns `None` if it is a message that `may_send` rejects.
-    pub fn pop(&self, may_send: impl FnOnce(&Delivery) -> bool) -> Option<Item> {
+    /// Removes and returns the oldest item that a client with `workload` may get. Returns `None` if it is a message that `may_send`
+    /// rejects.
+    pub fn pop(&self, workload: Workload, may_send: impl FnOnce(&Delivery) -> bool) -> Option<Item> {
         let mut queue = self.queue.lock();
         queue.check_invariants();
-        match queue.items.front()? {
-            Item::Message(delivery) if !may_send(delivery) => return None,
-            _ => {}
-        }
+        let item = queue.pop(workload, may_send)?;
         let needed_refill = self.needs_refill(&queue);
-        let item = queue.items.pop_front()?;
         queue.busy = true;
         if let Item::Message(delivery) = &item {
             queue.bytes -= delivery.message.bytes();
@@ -733,19 +790,24 @@ impl Outbox {
         self.wake.notify_one();
     }
 
-    /// As [`close`](Self::close), for a client that must log in. It gets the reason code of a session that an operator has ended.
-    pub fn close_unproven(&self) {
+    /// As [`close`](Self::close), with the reason code that is nearest to `closing`.
+    pub fn close_for(&self, closing: Closing) {
+        let reason = match closing {
+            Closing::Unproven | Closing::Skipped => ReasonCode::AdministrativeAction,
+            Closing::AckTimeout => ReasonCode::QuotaExceeded,
+        };
         let mut queue = self.queue.lock();
-        queue.is_unproven |= queue.close.is_none();
-        queue.close.get_or_insert(ReasonCode::AdministrativeAction);
+        if queue.close.is_none() {
+            (queue.close, queue.closing) = (Some(reason), Some(closing));
+        }
         drop(queue);
         self.wake.notify_one();
     }
 
-    /// Whether [`close_unproven`](Self::close_unproven) has closed the connection.
+    /// The cause for which [`close_for`](Self::close_for) has closed the connection, if it has.
     #[must_use]
-    pub fn is_unproven(&self) -> bool {
-        self.queue.lock().is_unproven
+    pub fn closing(&self) -> Option<Closing> {
+        self.queue.lock().closing
     }
 
     /// Requests that the connection redirects its client to another node once its requests are answered.

@@ -1,6 +1,8 @@
 //! Authorizes requests that change something. Requests that read are given narrowed filters instead; see [`Rights::readable`].
 
-use crate::command::{ChangeSync, Condition, DocumentWrite, Operation, Step, SyncChange, Transaction, Will};
+use crate::command::{
+    ChangeGroup, ChangeSync, Condition, DocumentWrite, Operation, Step, SyncChange, Transaction, Will,
+};
 use crate::security::{Action, Actions, ClusterRight, Rights};
 use crate::topic::{SubscriptionFilter, TopicFilter, TopicName, ViewFilter};
 
@@ -76,6 +78,10 @@ impl Rights {
             | Operation::ChangeView(_) => self.require(ClusterRight::Admin),
             Operation::Sync(sync) => self.authorize_sync(sync),
             Operation::Kick(_) => self.require(ClusterRight::Operate),
+            Operation::ChangeGroup(change) => self.require(match **change {
+                ChangeGroup::SetPolicy { .. } => ClusterRight::Admin,
+                ChangeGroup::Skip { .. } => ClusterRight::Operate,
+            }),
             Operation::Security(change) => match change.is_about(user) {
                 true => Ok(Sight::Full),
                 false => self.require(ClusterRight::Admin),

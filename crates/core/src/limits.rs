@@ -267,6 +267,24 @@ pub const GROUP_WINDOW_MIN: u16 = 128;
 /// The widest window.
 pub const GROUP_WINDOW_MAX: u16 = 4_096;
 
+/// A message of a group is sent alone once this many of its deliveries have failed.
+pub const GROUP_SUSPECT_DELIVERIES: u32 = 2;
+
+/// The pause after the first failure of a message that was sent alone, microseconds. Each further failure doubles it.
+pub const GROUP_PAUSE_MIN_US: u64 = 1_000_000;
+
+/// The longest such pause, microseconds.
+pub const GROUP_PAUSE_MAX_US: u64 = 300_000_000;
+
+/// A group assigns nothing while this many of its messages pause: retention never drops them.
+pub const GROUP_PAUSED_MAX: usize = 1_000;
+
+/// In an ordered group, only this many connected members own keys.
+pub const GROUP_OWNERS_MAX: usize = 256;
+
+/// Maximum number of policies of groups.
+pub const GROUP_POLICIES_MAX: usize = 1_000;
+
 /// Number of messages that a command may always read to serve a shared group that is behind.
 pub const GROUP_SERVE_ROWS: usize = 64;
 

@@ -206,6 +206,18 @@ impl Metadata {
         Self(Bytes::copy_from_slice(&kept))
     }
 
+    /// A copy with further user properties.
+    ///
+    /// # Errors
+    /// As [`MetadataBuilder::build`].
+    pub fn with_user_properties(&self, properties: &[(&str, &str)]) -> Result<Self, MetadataError> {
+        let mut builder = MetadataBuilder::new();
+        for (name, value) in properties {
+            builder.user_property(name, value);
+        }
+        Self::from_canonical([&self.0[..], &builder.build()?.0].concat().into())
+    }
+
     /// A copy of exact size that does not keep the source buffer in memory.
     #[must_use]
     pub fn detach(&self) -> Self {

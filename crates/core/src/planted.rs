@@ -96,6 +96,8 @@ pub enum Bug {
     Rollback,
     /// A clone is taken for a node that has moved.
     Duplicate,
+    /// An ordered group gives keys to a new member while others still have messages of them.
+    Handover,
 }
 
 #[cfg(all(feature = "planted-bugs", not(debug_assertions)))]

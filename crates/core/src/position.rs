@@ -1,5 +1,7 @@
 //! The position of a message in the total order of all messages.
 
+use crate::control::parse_whole;
+
 /// The position of a message: its revision, and its place among the messages of that revision.
 ///
 /// A cursor at a position includes everything up to and including that position.
@@ -30,6 +32,16 @@ impl MessagePosition {
         }
     }
 
+    /// The position of the message with the cursor `text`, which [`Display`](std::fmt::Display) writes.
+    #[must_use]
+    pub fn of_cursor(text: &str) -> Option<Self> {
+        let (revision, ordinal) = text.strip_prefix("0.")?.split_once('.')?;
+        Some(Self {
+            revision: parse_whole(revision)?,
+            ordinal: parse_whole(ordinal)?.try_into().ok()?,
+        })
+    }
+
     /// The least position greater than this one; `None` if there is none.
     #[must_use]
     pub const fn next(self) -> Option<Self> {
@@ -48,6 +60,13 @@ impl MessagePosition {
             (Some(revision), None) => Self::end_of(revision),
             (None, None) => self,
         }
+    }
+}
+
+/// The cursor of a message, which change feeds accept too: `SHARD.REVISION.ORDINAL`. There is one shard.
+impl std::fmt::Display for MessagePosition {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "0.{}.{}", self.revision, self.ordinal)
     }
 }
 

@@ -21,7 +21,7 @@ pub enum Recording {
     All,
     /// A session that ends with its connection: those of QoS 2 that a shared subscription has assigned to it, so that no
     /// other member ever receives them as well [MQTT-4.8.2-5]. Those of QoS 1 are recorded when they are acknowledged, so
-    /// that another member receives them if this one is lost.
+    /// that another member receives them if this one is lost. One that is sent alone is recorded before, so that only it is blamed then.
     SharedExactlyOnce,
 }
 

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_broker::{Delivery, Item, Message, Outbox};
+use banyan_broker::{Delivery, Item, Message, Outbox, Workload};
 use banyan_core::command::{Progress, ReplayFrom};
 use banyan_core::gap::Gap;
 use banyan_core::limits::GROUP_WINDOW_MIN;
@@ -36,12 +36,13 @@ use crate::batch::{Batch, Outgoing, Recording};
 use crate::conditions::Conditions;
 use crate::copies::Copies;
 use crate::gaps::GapNotice;
+use crate::member::{Member, Recorded};
 use crate::replay::Replay;
 use crate::replays::Replays;
 use crate::resume::Resend;
 use crate::room::Room;
 use crate::views::ViewSubscription;
-use crate::window::{URGENT_COUNT, Window};
+use crate::window::URGENT_COUNT;
 use crate::{Context, DeliverySettings};
 
 /// In place of the revision of the rules: the client may not receive anything, and its connection ends soon.
@@ -80,8 +81,8 @@ struct Pending {
     bytes: usize,
     /// The packet identifiers whose PUBREL it allows.
     received: Vec<u16>,
-    /// The shared messages that it settles.
-    settled: Vec<MessagePosition>,
+    /// The messages that it takes from the assigned ones.
+    unassigned: Vec<MessagePosition>,
 }
 
 /// Whether to continue after a step.
@@ -119,10 +120,7 @@ pub struct Driver {
     /// Acknowledgements that are not in the state yet.
     acknowledged: Progress,
     acknowledged_at: Option<Instant>,
-    /// Shared messages in flight that the state does not record as such, by packet identifier.
-    shared: BTreeMap<u16, MessagePosition>,
-    /// `None` until a shared subscription has assigned a message that must be acknowledged.
-    window: Option<Window>,
+    member: Option<Box<Member>>,
     pub(crate) gap_notice: Option<Box<GapNotice>>,
     /// Revision of the rules that apply to its subscriptions, or [`PAUSED`].
     pub(crate) rules: u64,
@@ -157,8 +155,7 @@ impl Driver {
             pending: None,
             acknowledged: Progress::default(),
             acknowledged_at: None,
-            shared: BTreeMap::new(),
-            window: None,
+            member: None,
             gap_notice: None,
             rules: 0,
             reads: 0,
@@ -210,17 +207,13 @@ impl Driver {
             "an acknowledgement without a deadline would never be recorded"
         );
         debug_assert!(
-            self.shared.is_empty() || self.recording == Recording::SharedExactlyOnce,
-            "the state records all messages in flight of a persistent session"
-        );
-        debug_assert!(
             self.resends.is_empty() || self.next.messages.is_empty(),
             "no new message overtakes those of the previous connection"
         );
     }
 
     fn acknowledgements_due(&self) -> Option<Instant> {
-        let delay = self.window.as_ref().map_or(ACK_DELAY, |_| MEMBER_ACK_DELAY);
+        let delay = self.member.as_ref().map_or(ACK_DELAY, |_| MEMBER_ACK_DELAY);
         self.acknowledged_at.map(|at| at + delay)
     }
 
@@ -239,14 +232,13 @@ impl Driver {
         if self.acknowledge_view(packet_id) {
             return;
         }
-        match (self.recording, kind) {
+        let of_group = self.member.as_mut().and_then(|member| member.finish(packet_id));
+        match (of_group, kind) {
             _ if let Some(gap) = self.acknowledged_gap(packet_id) => self.acknowledged.noticed = Some(gap),
-            (Recording::SharedExactlyOnce, _) => match self.shared.remove(&packet_id) {
-                Some(position) => self.acknowledged.settled.push(position),
-                None => return,
-            },
-            (Recording::All, AckKind::Done) => self.acknowledged.done.push(packet_id),
-            (Recording::All, AckKind::Received) => self.acknowledged.received.push(packet_id),
+            (Some(Recorded::Assigned(position)), _) => self.acknowledged.settled.push(position),
+            (None, _) if self.recording == Recording::SharedExactlyOnce => return,
+            (_, AckKind::Done) => self.acknowledged.done.push(packet_id),
+            (_, AckKind::Received) => self.acknowledged.received.push(packet_id),
         }
         self.acknowledged_at.get_or_insert_with(Instant::now);
     }
@@ -259,10 +251,29 @@ impl Driver {
 
     /// Shared messages that are being sent, or were sent, although the state still assigns them to this session.
     /// A message that several subscriptions have assigned may occur once for each.
-    pub(crate) fn sending(&self) -> Vec<MessagePosition> {
-        let settling = self.pending.iter().flat_map(|pending| &pending.settled);
-        let settled = self.acknowledged.settled.iter().chain(&self.next.progress.settled);
-        self.shared.values().chain(settled).chain(settling).copied().collect()
+    #[must_use]
+    pub fn sending(&self) -> Vec<MessagePosition> {
+        let pending = self.pending.iter().flat_map(|pending| &pending.unassigned);
+        let sent = self.member.iter().flat_map(|member| member.assigned());
+        let recorded = pending.chain(&self.acknowledged.settled).copied();
+        sent.chain(recorded)
+            .chain(self.unassigned_by(&self.next.progress))
+            .collect()
+    }
+
+    /// The messages that `progress` takes from the assigned ones, and that may still be there when those are read again.
+    fn unassigned_by<'a>(&self, progress: &'a Progress) -> impl Iterator<Item = MessagePosition> + use<'a> {
+        // A persistent session takes no further messages while a command is pending.
+        let sent = if self.recording == Recording::All {
+            &[][..]
+        } else {
+            &progress.sent
+        };
+        progress
+            .settled
+            .iter()
+            .copied()
+            .chain(sent.iter().map(|sent| sent.position))
     }
 
     /// Returns the acknowledgements and the cursor that are not in the state yet, after the connection has ended.
@@ -337,7 +348,7 @@ impl Driver {
         // as the socket has taken the last ones.
         let awaits_socket = self.recording == Recording::All && out.len() >= bytes_target;
         let is_urgent = !self.acknowledged.received.is_empty()
-            || self.window.is_some() && finished_count(&self.acknowledged) >= URGENT_COUNT && !awaits_socket
+            || self.member.is_some() && finished_count(&self.acknowledged) >= URGENT_COUNT && !awaits_socket
             || self.acknowledgements_due().is_some_and(|due| Instant::now() >= due);
         if progress == Progress::default() && !is_urgent {
             // Without a `Progress`, the batch contains only messages that are not in the log.
@@ -366,9 +377,9 @@ impl Driver {
             progress.noticed = progress.noticed.or(noticed);
         }
         progress.window = self
-            .window
+            .member
             .as_mut()
-            .map(|window| window.after(finished_count(&progress)));
+            .map(|member| member.window.after(finished_count(&progress)));
         if let Some(window) = progress.window.filter(|window| *window > GROUP_WINDOW_MIN) {
             connection.widen_window(window);
         }
@@ -376,7 +387,7 @@ impl Driver {
             messages,
             bytes,
             received: progress.received.clone(),
-            settled: progress.settled.clone(),
+            unassigned: self.unassigned_by(&progress).collect(),
         }));
         step.propose = Some(progress);
         Ok(step)
@@ -461,9 +472,10 @@ impl Driver {
             && out.len() < bytes_target
             && self.is_up_to_date()
             && !self.room.is_waiting()
-            && !self
-                .next
-                .is_full(replayed.len(), self.window.as_ref().map_or(0, Window::size))
+            && !self.next.is_full(
+                replayed.len(),
+                self.member.as_ref().map_or(0, |member| member.window.size()),
+            )
         {
             if self.conditions.as_deref_mut().is_some_and(Conditions::ends_turn) {
                 collected = Ok(Collected::Yield);
@@ -488,7 +500,8 @@ impl Driver {
         let may_send = |delivery: &Delivery| {
             connection.can_deliver(delivery.qos) && room.admit(delivery.message.bytes(), is_tested)
         };
-        match self.outbox.pop(may_send) {
+        let workload = self.member.as_deref().map_or(Workload::Idle, Member::workload);
+        match self.outbox.pop(workload, may_send) {
             None => return Collected::Blocked,
             Some(Item::Message(delivery)) => {
                 let admitted = match &mut self.conditions {
@@ -529,7 +542,7 @@ impl Driver {
         let position = message.position();
         let assigned = position.filter(|_| *shared && *qos > QoS::AtMostOnce);
         if assigned.is_some() {
-            self.window.get_or_insert_with(Window::new);
+            self.member.get_or_insert_with(Member::new);
         }
         if self.recording == Recording::All
             && let Some(position) = position.filter(|_| !shared)
@@ -548,29 +561,32 @@ impl Driver {
             return;
         };
         match (self.recording, assigned) {
-            (Recording::All, _) => {
-                let packet_id = self.next.reserve(connection, &delivery);
-                self.next.grow(message.bytes());
-                self.next.messages.push(Outgoing::Message(delivery, packet_id));
-            }
             (Recording::SharedExactlyOnce, Some(position)) if *qos == QoS::ExactlyOnce => {
                 let packet_id = connection.reserve(*qos);
                 self.next.progress.settled.push(position);
                 self.next.messages.push(Outgoing::Message(delivery, packet_id));
             }
-            (Recording::SharedExactlyOnce, assigned) => {
+            (recording, _) if recording == Recording::All || delivery.is_alone() => {
+                let packet_id = self.next.reserve(connection, &delivery);
+                if let (Some(member), Some(packet_id), Some(_)) = (&mut self.member, packet_id, assigned) {
+                    member.begin(packet_id, Recorded::InFlight, delivery.is_alone());
+                }
+                self.next.grow(message.bytes());
+                self.next.messages.push(Outgoing::Message(delivery, packet_id));
+            }
+            (_, assigned) => {
                 let result = connection.deliver(&outgoing, out);
                 debug_assert_ne!(
                     result,
                     DeliverResult::WindowFull,
                     "messages are taken only if they can be delivered"
                 );
-                match (result, assigned) {
-                    (DeliverResult::Sent { packet_id: Some(id) }, Some(position)) => {
-                        self.shared.insert(id, position);
+                match (result, assigned, &mut self.member) {
+                    (DeliverResult::Sent { packet_id: Some(id) }, Some(position), Some(member)) => {
+                        member.begin(id, Recorded::Assigned(position), false);
                     }
-                    (_, Some(position)) => self.settle(position),
-                    (_, None) => {}
+                    (_, Some(position), _) => self.settle(position),
+                    (_, None, _) => {}
                 }
             }
         }
@@ -593,7 +609,7 @@ impl Driver {
                 }
                 false => outgoing.cancel(connection),
             };
-            if let Some(packet_id) = finished.filter(|_| self.recording == Recording::All) {
+            if let Some(packet_id) = finished {
                 self.acknowledge(packet_id, AckKind::Done);
             }
         }

@@ -28,6 +28,7 @@
 //! | `room` | the share of a connection in the budgets of the node |
 //! | `resume` | the continuation of a stored session |
 //! | `gaps` | notices of dropped messages |
+//! | `member` | the unacknowledged messages of shared subscriptions |
 //! | `window` | the number of messages that shared subscriptions assign at a time |
 //! | `conditions` | subscriptions with `where` |
 //! | `views` | subscriptions to `$view/…` |
@@ -39,6 +40,7 @@ mod conditions;
 mod copies;
 mod driver;
 mod gaps;
+mod member;
 mod pace;
 mod replay;
 mod replaying;

@@ -113,7 +113,9 @@ pub fn begin_assigned(
         let (Some(change), Some(row)) = (change, session.subscriptions.get(text)) else {
             continue;
         };
-        let message = Message::of_change(&change, snapshot.log_time_us);
+        let group = snapshot.group(row.subscription.filter.as_str());
+        let assignment = group.map(|group| group.assignment_of(*position)).unwrap_or_default();
+        let message = Message::of_change(&change, snapshot.log_time_us).assigned(assignment);
         room = room.saturating_sub(message.bytes());
         let SessionSubscription {
             options,

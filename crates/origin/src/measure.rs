@@ -50,6 +50,7 @@ impl CommandSource {
             | Operation::ChangeHistory(_)
             | Operation::Revert(_)
             | Operation::SetPresence(_)
+            | Operation::ChangeGroup(_)
             | Operation::ChangeView(_)
             | Operation::Sync(_)
             | Operation::Security(_) => match completion.is_for_connection() {
@@ -122,6 +123,7 @@ impl CommandResult {
                 | Outcome::TooManyDefaults
                 | Outcome::HistoryRefused(_)
                 | Outcome::TooManyViews
+                | Outcome::TooManyPolicies
                 | Outcome::SyncRefused(_)
                 | Outcome::Fenced
                 | Outcome::TooLate,
@@ -333,6 +335,7 @@ pub(crate) fn describe(operation: &Operation) -> (&'static str, String) {
         Operation::Transaction(transaction) => ("transaction", format!("{} operations", transaction.steps().count())),
         Operation::ChangeHistory(change) => ("change history", change.name.clone()),
         Operation::Revert(revert) => ("revert", revert.filter.to_string()),
+        Operation::ChangeGroup(_) => ("change group", String::new()),
         Operation::SetPresence(_) => ("set presence", String::new()),
         Operation::SetDefaults(set) => ("set defaults", set.topic.to_string()),
         Operation::Sync(sync) => ("sync", sync.topic.to_string()),

@@ -80,6 +80,7 @@ pub fn command_bytes(command: &Command) -> usize {
             .sum(),
         Operation::SetPresence(set) => set.0.as_ref().map_or(0, |presence| presence.topic.len()),
         Operation::SetDefaults(set) => set.topic.len(),
+        Operation::ChangeGroup(change) => change.bytes(),
         Operation::ChangeView(view) => match &view.change {
             ViewChange::Put { text, .. } => text.len(),
             _ => 0,
@@ -90,8 +91,11 @@ pub fn command_bytes(command: &Command) -> usize {
             filters.map(|filter| PART_BYTES + filter.as_str().len()).sum()
         }
         Operation::Unsubscribe(unsubscribe) => {
-            let filters = unsubscribe.filters.iter();
-            filters.map(|filter| PART_BYTES + filter.as_str().len()).sum()
+            let filters = unsubscribe
+                .filters
+                .iter()
+                .map(|filter| PART_BYTES + filter.as_str().len());
+            filters.sum::<usize>() + size_of_val(&unsubscribe.sending[..])
         }
         Operation::Progress(progress) => {
             (progress.settled.len() + progress.sent.len() + progress.replayed.len()) * PART_BYTES

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_broker::{Broker, Outbox};
+use banyan_broker::{Broker, Closing, Outbox};
 use banyan_core::command::{Operation, SecurityChange};
 use banyan_core::limits::SECURITY_LIST_MAX;
 use banyan_core::security::Mode;
@@ -99,7 +99,7 @@ impl Enforcer {
             for outbox in stale.drain(..now) {
                 if mode == Mode::Observe && outbox.access().has_invalid_credentials() {
                     unproven_left -= 1.0;
-                    outbox.close_unproven();
+                    outbox.close_for(Closing::Unproven);
                 }
             }
             let count_max = match is_changed || changed_at.elapsed() < AFTER_CHANGE {
@@ -112,7 +112,7 @@ impl Enforcer {
                     Permissions::Ended(Ended::Expired) => outbox.close(ReasonCode::MaximumConnectTime),
                     Permissions::Ended(Ended::Unproven) if unproven_left >= 1.0 => {
                         unproven_left -= 1.0;
-                        outbox.close_unproven();
+                        outbox.close_for(Closing::Unproven);
                     }
                     _ if is_changed => outbox.wake(),
                     _ => {}

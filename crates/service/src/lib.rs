@@ -18,6 +18,7 @@
 //! | `survey` | one request to several members |
 //! | [`logins`], `enforcer` | refusals and password checks of all members; changed rules for open connections |
 //! | [`issuer_keys`] | fetching the keys of identity providers |
+//! | [`groups`] | the timeouts and the oldest messages of shared subscriptions |
 //! | [`readiness`], [`status`], [`history`] | the condition of this node and its cluster, now and in the last minutes |
 //! | [`expiry`], [`last_backup`] | certificates and tokens that will expire; the age of the last backup |
 //! | [`metrics`], [`sys_topics`] | the same for Prometheus, and below `$SYS` |
@@ -40,6 +41,7 @@ pub mod events;
 pub mod expiry;
 pub mod feature;
 pub mod feeds;
+pub mod groups;
 pub mod history;
 pub mod issuer_keys;
 pub mod jobs;
@@ -92,6 +94,7 @@ use self::events::Events;
 use self::expiry::Expiry;
 use self::feature::Levels;
 use self::feeds::Feeds;
+use self::groups::Groups;
 use self::history::History;
 use self::issuer_keys::IssuerKeys;
 use self::jobs::Scheduler;
@@ -182,6 +185,8 @@ parts! {
     connections: Connections,
     /// The MQTT connections that have ended.
     disconnects: Disconnects,
+    /// The groups of shared subscriptions.
+    groups: Arc<Groups>,
     /// Requests that examine all sessions or groups.
     inspector: Inspector,
     /// Checks credentials.
@@ -248,6 +253,7 @@ impl Service {
             clients: Clients::new(layers, &views, settings.write_timeout),
             connections: Connections::new(layers),
             disconnects: Disconnects::new(layers, &settings.disconnects),
+            groups: Arc::new(Groups::new(layers)),
             inspector: Inspector::new(),
             logins: Arc::new(Logins::new(layers, &authenticator)),
             history: Arc::new(History::new(layers, &status)),
@@ -289,6 +295,7 @@ impl Service {
             "disconnects",
             Arc::clone(&settings.disconnects).keep_reporting(layers.alarms.clone()),
         );
+        tasks.spawn("groups", Arc::clone(&parts.groups).keep_watching());
         tasks.spawn("load history", Arc::clone(&parts.history).keep_recording());
         tasks.spawn("documents", Arc::clone(&parts.documents).wake_readers());
         tasks.spawn("job placement", Arc::clone(&parts.scheduler).spread());

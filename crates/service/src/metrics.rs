@@ -49,6 +49,7 @@ impl Service {
         self.gather_sessions(families);
         self.gather_mqtt(families);
         self.disconnects().recorder().gather(families);
+        self.groups().gather(families);
         self.expiry().gather(families);
         self.views().gather(families);
         self.scheduler().gather(families);

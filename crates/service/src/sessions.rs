@@ -9,6 +9,7 @@ use banyan_core::topic::{FilterTrie, SubscriptionFilter};
 use banyan_runtime::blocking;
 use tokio::sync::Semaphore;
 
+use crate::groups::Ages;
 use crate::reader::ReadError;
 
 /// Largest number of messages examined per request. Further ones are not counted.
@@ -20,15 +21,26 @@ const CHUNK_ROWS: usize = 500;
 /// Approximate bytes per read.
 const CHUNK_BYTES: usize = 512 * 1024;
 
-/// The undelivered messages of a session or group.
+/// The undelivered messages of a session.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Lag {
     /// Number of messages.
     pub messages: u64,
     /// Whether the count is incomplete because of the limit per request.
     pub is_partial: bool,
-    /// Age of the oldest message of a session, microseconds.
+    /// Age of the oldest one, or of the oldest unacknowledged message of its groups, microseconds.
     pub oldest_us: u64,
+}
+
+/// The messages of a group that no member has.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct GroupLag {
+    /// Number of messages.
+    pub messages: u64,
+    /// Whether the count is incomplete because of the limit per request.
+    pub is_partial: bool,
+    /// The first one that was never assigned.
+    pub first: Option<MessagePosition>,
 }
 
 /// Number of requests that examine sessions or groups at a time.
@@ -63,14 +75,22 @@ impl Inspector {
 ///
 /// # Errors
 /// The state could not be read.
-pub fn lags(snapshot: &StateSnapshot, sessions: &[Arc<Session>]) -> Result<Vec<Lag>, ReadError> {
-    let mut lags: Vec<Lag> = sessions
-        .iter()
-        .map(|session| Lag {
+pub fn lags(snapshot: &StateSnapshot, sessions: &[Arc<Session>], ages: &Ages) -> Result<Vec<Lag>, ReadError> {
+    let of_groups = |session: &Arc<Session>| {
+        let in_flight = session.in_flight.iter().filter(|message| message.shared.is_some());
+        let assigned = session.assigned.keys().map(|(position, _)| *position);
+        let first = in_flight.map(|message| message.position).chain(assigned.take(1)).min();
+        let oldest = first
+            .map(|position| message_at(snapshot, position))
+            .transpose()?
+            .flatten();
+        Ok(Lag {
             messages: session.assigned.len() as u64,
-            ..Lag::default()
+            is_partial: false,
+            oldest_us: oldest.map_or(0, |change| ages.of(&change)),
         })
-        .collect();
+    };
+    let mut lags = sessions.iter().map(of_groups).collect::<Result<Vec<_>, ReadError>>()?;
     let mut subscriptions: FilterTrie<usize, &SubscriptionRow> = FilterTrie::new();
     for (index, session) in sessions.iter().enumerate() {
         for row in session.subscriptions.values() {
@@ -82,14 +102,7 @@ pub fn lags(snapshot: &StateSnapshot, sessions: &[Arc<Session>]) -> Result<Vec<L
     let waiting = sessions.iter().filter(|session| !session.subscriptions.is_empty());
     let after = waiting.map(|session| session.cursor).min();
     let is_partial = scan(snapshot, after, |row| {
-        count(
-            &row.change,
-            row.is_latest,
-            &subscriptions,
-            sessions,
-            snapshot,
-            &mut lags,
-        )
+        count(&row.change, row.is_latest, &subscriptions, sessions, ages, &mut lags)
     })?;
     for (lag, session) in lags.iter_mut().zip(sessions) {
         lag.is_partial = is_partial && !session.subscriptions.is_empty();
@@ -97,17 +110,27 @@ pub fn lags(snapshot: &StateSnapshot, sessions: &[Arc<Session>]) -> Result<Vec<L
     Ok(lags)
 }
 
+/// The message at `position`, if it is stored. Blocks.
+///
+/// # Errors
+/// The state could not be read.
+pub fn message_at(snapshot: &StateSnapshot, position: MessagePosition) -> Result<Option<Change>, ReadError> {
+    snapshot
+        .message_at(position)
+        .map_err(|error| ReadError::Unavailable(error.to_string()))
+}
+
 /// Returns the messages in `snapshot` that wait for a member of each of `groups`, with one scan for all. Blocks.
 ///
 /// # Errors
 /// The state could not be read.
-pub fn group_lags(snapshot: &StateSnapshot, groups: &[&Group]) -> Result<Vec<Lag>, ReadError> {
+pub fn group_lags(snapshot: &StateSnapshot, groups: &[&Group]) -> Result<Vec<GroupLag>, ReadError> {
     let mut lags = Vec::new();
     let mut cursors = FilterTrie::new();
     for (index, group) in groups.iter().enumerate() {
-        lags.push(Lag {
-            messages: group.returned_count() as u64,
-            ..Lag::default()
+        lags.push(GroupLag {
+            messages: (group.returned_count() + group.paused_count()) as u64,
+            ..GroupLag::default()
         });
         if let Some(cursor) = group.cursor() {
             cursors.insert(group.filter().filter(), index, cursor);
@@ -119,8 +142,13 @@ pub fn group_lags(snapshot: &StateSnapshot, groups: &[&Group]) -> Result<Vec<Lag
         let mut matches = 0;
         cursors.for_each_match(&change.topic, &mut |index, cursor| {
             matches += 1;
-            if let Some(lag) = lags.get_mut(*index) {
-                lag.messages += u64::from(waits && change.position() > *cursor);
+            if let (Some(lag), Some(group)) = (lags.get_mut(*index), groups.get(*index))
+                && waits
+                && change.position() > *cursor
+                && !group.has_given_up(change)
+            {
+                lag.messages += 1;
+                lag.first.get_or_insert(change.position());
             }
         });
         matches
@@ -160,17 +188,16 @@ fn count(
     is_latest: bool,
     subscriptions: &FilterTrie<usize, &SubscriptionRow>,
     sessions: &[Arc<Session>],
-    snapshot: &StateSnapshot,
+    ages: &Ages,
     lags: &mut [Lag],
 ) -> usize {
     let position = change.position();
-    let (publisher, at_us) = match &change.kind {
-        ChangeKind::Put { record, .. } => (record.publisher_bytes(), record.timestamp_us()),
-        ChangeKind::Delete(deletion) => (deletion.publisher.clone(), deletion.timestamp_us),
-        ChangeKind::Event {
-            event, received_at_us, ..
-        } => (event.publisher.clone(), *received_at_us),
+    let publisher = match &change.kind {
+        ChangeKind::Put { record, .. } => record.publisher_bytes(),
+        ChangeKind::Delete(deletion) => deletion.publisher.clone(),
+        ChangeKind::Event { event, .. } => event.publisher.clone(),
     };
+    let age_us = ages.of(change);
     let mut counted = BTreeSet::new();
     let mut matches = 0;
     subscriptions.for_each_match(&change.topic, &mut |index, row| {
@@ -183,7 +210,7 @@ fn count(
         let is_due = position > session.cursor && change.revision > row.since && (is_latest || !subscription.latest);
         if is_due && !is_own && counted.insert(*index) {
             lag.messages += 1;
-            lag.oldest_us = lag.oldest_us.max(snapshot.log_time_us.saturating_sub(at_us));
+            lag.oldest_us = lag.oldest_us.max(age_us);
         }
     });
     matches

@@ -111,6 +111,7 @@ impl Run {
             }
             8 => Unsubscribe {
                 filters: vec![filter(choices)],
+                sending: Vec::new(),
             }
             .into(),
             9 => Release {

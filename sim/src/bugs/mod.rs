@@ -86,6 +86,7 @@ impl PlantedBug {
             ["I-70" | "I-71" | "I-72" | "I-73" | "I-74" | "I-75", ..] => scenario::views(plan),
             [history::ID, ..] => scenario::history(plan),
             ["I-30", ..] => scenario::fleet(plan),
+            ["I-33", ..] => scenario::workers(plan),
             ["I-48", ..] => scenario::listed(plan),
             ["I-47", ..] => scenario::founding(plan),
             _ if self.is_of_sync() => scenario::mesh(plan),
@@ -319,6 +320,14 @@ pub const BUGS: &[PlantedBug] = &[
         what: "the notice of a gap is lost with its connection",
         invariants: &["I-30"],
         budget: 50,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "handover",
+        planted_in: &[PlantedIn::Code(Bug::Handover)],
+        what: "a new member of an ordered group gets keys of which others still have messages",
+        invariants: &["I-33"],
+        budget: 20,
         needs: &[],
     },
     PlantedBug {

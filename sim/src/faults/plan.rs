@@ -188,6 +188,8 @@ pub enum ClientSet {
     Listed,
     /// Devices and workers with persistent sessions, and more readings than can be stored.
     Fleet,
+    /// Members of a group with a policy, and their publishers.
+    Workers,
 }
 
 /// The network after the faults have ended.

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use crate::history::Serial;
-use crate::invariants::coverage::{Coverage, FLEET_DROPPED, FLEET_GROUP_GAPS, FLEET_RECEIPTS, FLEET_SESSION_GAPS};
+use crate::invariants::coverage::{
+    Coverage, FLEET_DROPPED, FLEET_GROUP_GAPS, FLEET_RECEIPTS, FLEET_SESSION_GAPS, WORKERS_DEAD_LETTERS, WORKERS_DONE,
+};
 
 /// One or several sessions that together must receive each of their messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,6 +24,13 @@ pub(crate) struct Ledger {
     accounts: BTreeMap<Reader, Account>,
     /// Of the acknowledged messages. Only its publisher learns the revision of an event.
     revisions: BTreeMap<Serial, u64>,
+    /// The latest message of each key that a worker has done.
+    last_done: BTreeMap<(u32, u32), Serial>,
+    /// Messages that were first done after a later one of their key. That is right only for a dead letter: a worker that was cut off
+    /// may still finish it.
+    overtaken: BTreeSet<Serial>,
+    dead_letters: BTreeSet<Serial>,
+    done_count: u64,
     /// The first broken invariant, and how.
     pub(crate) failure: Option<(&'static str, String)>,
 }
@@ -62,6 +71,30 @@ impl Ledger {
         self.failure.get_or_insert(("I-32", message));
     }
 
+    /// A member of the group with a policy is about to acknowledge a message. `key`: that of the message, if the group has an order.
+    pub(super) fn on_done(&mut self, serial: Serial, key: Option<(u32, u32)>) {
+        let account = self.accounts.entry(Reader::Group).or_default();
+        account.owed.remove(&serial);
+        self.done_count += 1;
+        if let (true, Some(key)) = (account.received.insert(serial), key) {
+            let last = self.last_done.entry(key).or_insert(serial);
+            self.overtaken.extend((serial < *last).then_some(serial));
+            *last = serial.max(*last);
+        }
+    }
+
+    pub(super) fn on_dead_letter(&mut self, serial: Serial) {
+        self.dead_letters.insert(serial);
+        self.overtaken.remove(&serial);
+        self.on_received(Reader::Group, serial, false);
+    }
+
+    /// Describes a message that a later one of its key has overtaken.
+    pub(crate) fn disorder(&self) -> Option<String> {
+        let serial = self.overtaken.first()?;
+        Some(format!("the message {serial} was done after a later one of its key"))
+    }
+
     pub(super) fn on_gap(&mut self, reader: Reader, revisions: RangeInclusive<u64>) {
         if let Reader::Device(_) = reader {
             let message = format!("{reader:?} has a gap in {revisions:?}, although others have filled the storage");
@@ -82,6 +115,8 @@ impl Ledger {
     }
 
     pub(crate) fn count_in(&self, coverage: &mut Coverage) {
+        coverage.add(WORKERS_DONE, self.done_count);
+        coverage.add(WORKERS_DEAD_LETTERS, self.dead_letters.len() as u64);
         for (reader, account) in &self.accounts {
             coverage.add(FLEET_RECEIPTS, account.received.len() as u64);
             coverage.add(FLEET_DROPPED, account.owed.len() as u64);
@@ -112,6 +147,22 @@ mod tests {
         assert!(ledger.missing().is_some_and(|message| message.starts_with("Group")));
         ledger.on_gap(Reader::Group, 4..=5);
         assert_eq!((ledger.missing(), ledger.failure), (None, None));
+    }
+
+    #[test]
+    fn only_a_repetition_or_a_dead_letter_may_follow_a_later_message_of_its_key() {
+        let mut ledger = Ledger::default();
+        [FIRST, SECOND, FIRST]
+            .into_iter()
+            .for_each(|serial| ledger.on_done(serial, Some((1, 0))));
+        assert_eq!(ledger.disorder(), None);
+        let mut ledger = Ledger::default();
+        [SECOND, FIRST]
+            .into_iter()
+            .for_each(|serial| ledger.on_done(serial, Some((1, 0))));
+        assert!(ledger.disorder().is_some());
+        ledger.on_dead_letter(FIRST);
+        assert_eq!(ledger.disorder(), None);
     }
 
     #[test]

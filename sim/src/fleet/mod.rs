@@ -1,5 +1,7 @@
 //! The scenario `fleet`: devices sleep while commands wait for them, and readings overflow the storage for messages (I-30 to I-32).
 //!
+//! The scenario `workers` has only readings, and a group with a policy (I-30, I-33).
+//!
 //! The model of the log drops no messages, so the clients do the checks.
 //!
 //! | module | responsibility |
@@ -7,17 +9,19 @@
 //! | `ledger` | acknowledged and received messages, gaps, and the checks |
 //! | `publisher` | sends readings or commands, one at a time |
 //! | `receiver` | a persistent session that comes and goes |
+//! | `worker` | a member of a group with a policy |
 
 mod ledger;
 mod publisher;
 mod receiver;
+mod worker;
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_mqtt::QoS;
-use futures_util::future::{join, join_all};
+use futures_util::future::{join, join_all, join3};
 use rand::Rng;
 use rand::rngs::StdRng;
 
@@ -53,26 +57,35 @@ pub(crate) struct Fleet {
     net: SimNet,
     node_count: u64,
     seed: u64,
+    /// Whether it is the scenario `workers`.
+    has_policy: bool,
     pub(crate) phase: Cell<Phase>,
-    /// Receivers that have not subscribed yet.
+    /// Clients that have not subscribed, or set the policy, yet.
     pub(crate) unsubscribed: Cell<u32>,
     pub(crate) ledger: RefCell<Ledger>,
 }
 
 impl Fleet {
-    pub(crate) fn new(wire: Arc<Wire>, node_count: u64, seed: u64) -> Self {
+    pub(crate) fn new(wire: Arc<Wire>, node_count: u64, seed: u64, has_policy: bool) -> Self {
         Self {
             net: SimNet::new(wire),
             node_count,
             seed,
+            has_policy,
             phase: Cell::new(Phase::Setup),
-            unsubscribed: Cell::new(DEVICES + WORKERS + 1),
+            unsubscribed: Cell::new(WORKERS + if has_policy { 2 } else { DEVICES + 1 }),
             ledger: RefCell::default(),
         }
     }
 
     /// Runs until the simulation ends.
     pub(crate) async fn run(&self) {
+        let publishers = (0..PUBLISHERS).map(|number| publisher::run(self, number));
+        if self.has_policy {
+            let workers = (0..=WORKERS).map(|number| worker::run(self, number));
+            join3(worker::operate(self), join_all(workers), join_all(publishers)).await;
+            return;
+        }
         let qos = |number: u64| [QoS::AtLeastOnce, QoS::ExactlyOnce][(number % 2) as usize];
         let devices = (0..DEVICES).map(|number| {
             // The first is a gateway, whose filters follow its cursor in steps.
@@ -97,12 +110,16 @@ impl Fleet {
             qos: qos(self.seed / 2),
         };
         let receivers = devices.chain(workers).chain([archive]);
-        let publishers = (0..PUBLISHERS).map(|number| publisher::run(self, number));
         join(
             join_all(receivers.map(|receiver| receiver.run(self))),
             join_all(publishers),
         )
         .await;
+    }
+
+    /// Whether the policy has a key.
+    const fn is_ordered(&self) -> bool {
+        !self.seed.is_multiple_of(4)
     }
 
     fn random(&self, client_id: &str) -> StdRng {

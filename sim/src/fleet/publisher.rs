@@ -8,6 +8,7 @@ use rand::rngs::StdRng;
 use tokio::time::{Instant, sleep};
 
 use super::ledger::Reader;
+use super::worker::key_of;
 use super::{DEVICES, Fleet, Phase, TIMEOUT, up_to_ms};
 use crate::client::Login;
 use crate::client::mqtt::{Incoming, MqttClient, MqttError, number_property};
@@ -37,8 +38,15 @@ pub(super) async fn run(fleet: &Fleet, client: u32) {
 }
 
 async fn publish(fleet: &Fleet, mqtt: &mut MqttClient, serial: Serial, random: &mut StdRng) -> Result<(), MqttError> {
-    let is_reading = serial.client > 0;
+    let is_reading = serial.client > 0 || fleet.has_policy;
     let (topic, readers) = match random.random_range(0..=DEVICES) {
+        _ if fleet.has_policy => {
+            let (client, key) = key_of(serial);
+            (
+                format!("data/{client}-{key}/{}", serial.counter % 3),
+                vec![Reader::Group],
+            )
+        }
         _ if is_reading => (format!("data/{}", serial.client), vec![Reader::Archive, Reader::Group]),
         DEVICES => ("all".to_owned(), (0..DEVICES).map(Reader::Device).collect()),
         device => (format!("cmd/{device}"), vec![Reader::Device(device)]),

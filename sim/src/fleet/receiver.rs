@@ -1,6 +1,7 @@
 //! A persistent session that connects to any node for a moment, and then sleeps. Some of its connections read nothing.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 use banyan_mqtt::QoS;
 use banyan_mqtt::packet::{Ack, Packet, Publish, RetainHandling, Subscribe, SubscribeFilter};
@@ -52,7 +53,7 @@ impl Receiver {
         // Shorter than the Keep Alive.
         let until = Instant::now() + up_to_ms([300, 4_000][random.random_range(0..2)], random);
         if !session.is_subscribed {
-            mqtt.send(&self.subscribe());
+            mqtt.send(&subscribe(&self.filters, self.qos));
         } else if random.random_ratio(1, 5) {
             sleep_until(until).await;
             return Ok(());
@@ -82,10 +83,8 @@ impl Receiver {
         let packet_id = publish.packet_id.expect("QoS 1 or 2");
         let is_exact = publish.qos == QoS::ExactlyOnce;
         let mut ledger = fleet.ledger.borrow_mut();
-        if publish.topic.starts_with(b"$SYS/gap/") {
-            let gap: Value = serde_json::from_slice(&publish.payload).expect("JSON");
-            let revision = |name: &str| gap[name].as_u64().expect("a revision");
-            ledger.on_gap(self.reader, revision("from")..=revision("through"));
+        if let Some(gap) = gap_of(publish) {
+            ledger.on_gap(self.reader, gap);
         } else if !is_exact || session.unreleased.insert(packet_id) {
             let serial = Serial::of_payload(&publish.payload).expect("a serial");
             ledger.on_received(self.reader, serial, is_exact);
@@ -95,22 +94,31 @@ impl Receiver {
             false => Packet::PubAck(ack(packet_id)),
         }
     }
+}
 
-    fn subscribe(&self) -> Packet {
-        let filters = self.filters.iter().map(|filter| SubscribeFilter {
-            filter: filter.clone().into(),
-            qos: self.qos,
-            no_local: false,
-            retain_as_published: false,
-            retain_handling: RetainHandling::DoNotSend,
-        });
-        Packet::Subscribe(Box::new(Subscribe {
-            packet_id: 1,
-            subscription_id: None,
-            user_properties: Vec::new(),
-            filters: filters.collect(),
-        }))
-    }
+/// The revisions of a gap, if `publish` is the notice of one.
+pub(super) fn gap_of(publish: &Publish) -> Option<RangeInclusive<u64>> {
+    publish.topic.starts_with(b"$SYS/gap/").then(|| {
+        let gap: Value = serde_json::from_slice(&publish.payload).expect("JSON");
+        let revision = |name: &str| gap[name].as_u64().expect("a revision");
+        revision("from")..=revision("through")
+    })
+}
+
+pub(super) fn subscribe(filters: &[String], qos: QoS) -> Packet {
+    let filters = filters.iter().map(|filter| SubscribeFilter {
+        filter: filter.clone().into(),
+        qos,
+        no_local: false,
+        retain_as_published: false,
+        retain_handling: RetainHandling::DoNotSend,
+    });
+    Packet::Subscribe(Box::new(Subscribe {
+        packet_id: 1,
+        subscription_id: None,
+        user_properties: Vec::new(),
+        filters: filters.collect(),
+    }))
 }
 
 fn ack(packet_id: u16) -> Ack {

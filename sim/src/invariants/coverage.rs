@@ -142,6 +142,14 @@ pub const REQUIRED_OF_LISTED: &[&str] = &[
 /// The same for the scenario `fleet`.
 pub const REQUIRED_OF_FLEET: &[&str] = &[FLEET_RECEIPTS, FLEET_DROPPED, FLEET_SESSION_GAPS, FLEET_GROUP_GAPS];
 
+/// The same for the scenario `workers`.
+pub const REQUIRED_OF_WORKERS: &[&str] = &[WORKERS_DONE, WORKERS_DEAD_LETTERS, FLEET_GROUP_GAPS];
+
+/// Messages that members of a group with a policy have acknowledged.
+pub const WORKERS_DONE: &str = "messages done by workers";
+/// Messages that this group has given up.
+pub const WORKERS_DEAD_LETTERS: &str = "dead letters";
+
 /// Messages that devices, the archive and the group have received.
 pub const FLEET_RECEIPTS: &str = "fleet messages received";
 /// Those that retention has dropped instead.
@@ -532,6 +540,8 @@ impl Coverage {
             REQUIRED_OF_LISTED
         } else if self.get(FOUNDING_READS) > 0 {
             REQUIRED_OF_FOUNDING
+        } else if self.get(WORKERS_DONE) > 0 {
+            REQUIRED_OF_WORKERS
         } else if self.get(FLEET_RECEIPTS) > 0 {
             REQUIRED_OF_FLEET
         } else {

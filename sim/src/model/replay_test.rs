@@ -293,7 +293,13 @@ fn random_command(log: &mut LogBuilder, rng: &mut StdRng) -> Command {
                 }],
             },
         ),
-        6 => Command::of(fence, Unsubscribe { filters: vec![filter] }),
+        6 => Command::of(
+            fence,
+            Unsubscribe {
+                filters: vec![filter],
+                sending: Vec::new(),
+            },
+        ),
         7 => Command::of(
             fence,
             Release {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use banyan_core::feature::FeatureLevel;
 
 use super::{FAULTS_US, OBSERVE_US, Run};
+use crate::faults::plan::ClientSet;
 use crate::fleet::{Fleet, Phase};
 use crate::history::Violation;
 
@@ -14,7 +15,13 @@ const LAST_ANSWERS_US: u64 = 3_000_000;
 
 pub(super) fn whole(run: &mut Run<'_>) -> Result<(), Violation> {
     let plan = &run.config.plan;
-    let fleet = Rc::new(Fleet::new(Arc::clone(run.cluster.wire()), plan.node_count, plan.seed));
+    let has_policy = matches!(plan.clients, ClientSet::Workers);
+    let fleet = Rc::new(Fleet::new(
+        Arc::clone(run.cluster.wire()),
+        plan.node_count,
+        plan.seed,
+        has_policy,
+    ));
     let clients = Rc::clone(&fleet);
     run.cluster.start_clients(async move { clients.run().await });
     let result = phases(run, &fleet);
@@ -43,10 +50,12 @@ fn phases(run: &mut Run<'_>, fleet: &Fleet) -> Result<(), Violation> {
         run.step_healed()?;
         check(run, fleet)?;
         if run.cluster.now() >= healed_at + LAST_ANSWERS_US && run.cluster.now().is_multiple_of(OBSERVE_US) {
-            let missing = fleet.ledger.borrow().missing();
-            match missing {
-                Some(missing) => run.check_time(healed_at, "I-30", &missing)?,
-                None => return Ok(()),
+            let ledger = fleet.ledger.borrow();
+            match (ledger.missing(), ledger.disorder()) {
+                (Some(missing), _) => run.check_time(healed_at, "I-30", &missing)?,
+                // It may be a dead letter that the operator has not read yet.
+                (None, Some(disorder)) => run.check_time(healed_at, "I-33", &disorder)?,
+                (None, None) => return Ok(()),
             }
         }
     }

@@ -17,6 +17,7 @@ use banyan_core::state::{
     self, AppliedId, ApplyError, Assigned, BatchOutcome, Closed, OpenError, OriginOpened, State, StateSnapshot,
 };
 use banyan_core::store::Store;
+use banyan_core::topic::TopicName;
 use banyan_runtime::simulation;
 use banyan_runtime::simulation::FaultPoint;
 use banyan_storage::fatal::{Fatal, FatalError};
@@ -87,6 +88,8 @@ pub trait ApplyObserver: Send + Sync {
     /// The entry at `log_index`, with log time `log_time_us`, assigned a message of a shared subscription to a
     /// connection.
     fn on_assigned(&self, assigned: &Assigned, log_index: u64, log_time_us: u64);
+    /// A group has given up a message, and has written it to `topic`.
+    fn on_dead_letter(&self, topic: &TopicName);
     /// The state was replaced by a snapshot: this node did not observe the changes in between.
     fn on_installed(&self, snapshot: &StateSnapshot);
 }
@@ -395,6 +398,10 @@ impl SharedState {
             for assigned in &applied.assigned {
                 observer.on_assigned(assigned, position.index, position.log_time_us);
             }
+            applied
+                .dead_letters
+                .iter()
+                .for_each(|topic| observer.on_dead_letter(topic));
             applied
                 .batches
                 .into_iter()

@@ -419,6 +419,7 @@ fn session_operations() -> Vec<Operation> {
         }),
         Operation::Unsubscribe(Unsubscribe {
             filters: vec![filter("a/+"), filter("$share/g/a/#")],
+            sending: Vec::new(),
         }),
         Operation::Release(Release { packet_id: 1 }),
         Operation::Redirect(Redirect { will_grace_s: 30 }),
@@ -729,6 +730,7 @@ fn an_operation_requires_its_kind_of_sender() {
             | Operation::ChangeHistory(_)
             | Operation::Revert(_)
             | Operation::SetPresence(_)
+            | Operation::ChangeGroup(_)
             | Operation::ChangeView(_)
             | Operation::Sync(_) => (false, false),
             Operation::DeleteFilter(_) => (true, false),

@@ -20,7 +20,8 @@
 //!                                                        7 Subscribe, 8 Unsubscribe, 9 Release, 10 Progress, 11 CaughtUp,
 //!                                                        12 Kick, 13 Security, 14 Blind, 15 DeleteUnchanged,
 //!                                                        16 Transaction, 17 SetDefaults, 18 ChangeView, 19 Sync (see `sync.rs`), 20 Redirect,
-//!                                                        21 ChangeHistory, 22 Revert (see `history.rs`), 23 SetPresence (`presence.rs`)
+//!                                                        21 ChangeHistory, 22 Revert (see `history.rs`), 23 SetPresence (`presence.rs`),
+//!                                                        24 ChangeGroup (`group.rs`)
 //! key        0x21 u8 | id u128 | request u128
 //!            or 0x22 u8 | id u128 | request u128 | number u64, not 0: only with Put, Delete and Event, also Blind
 //! sender     0x20 u8 | fence u64 | packet_id u16         packet_id 0: none
@@ -48,7 +49,7 @@
 //!            bits 6-7 replay | filter | identifier u32 if bit 5 | replay
 //! replay     0 none; 1 all topics; 2 topics behind: topic; 3 changes behind: position
 //! position   revision u64 | ordinal u32
-//! Unsubscribe  count u16 | filter*
+//! Unsubscribe  count u16 | filter* | if there are any: count u16 | position*
 //! Release    packet_id u16
 //! Progress   flags u8: bit 0 cursor | position if bit 0 | done | received | settled | sent | replayed
 //! done, received     count u16 | packet_id u16 *
@@ -91,6 +92,7 @@ mod connection;
 mod defaults;
 mod entry;
 mod found;
+mod group;
 mod header;
 mod history;
 mod job;
@@ -113,6 +115,7 @@ pub use connection::{Connect, Disconnect, Kick, Redirect};
 pub use defaults::{Defaults, SetDefaults};
 pub use entry::{Entry, EntryBuilder, Item, Items};
 pub use found::Found;
+pub use group::{ChangeGroup, GroupPolicy};
 pub use header::Condition;
 pub use history::{ChangeHistory, EarlierValue, HistoryDefinition, Revert};
 pub use job::{ChangeJob, JobChange};

@@ -2,13 +2,14 @@
 
 use super::header::{DELETE_FLAGS, Header, PUT_FLAGS};
 use super::{
-    CaughtUp, ChangeHistory, ChangeSecurity, ChangeSync, ChangeView, Connect, Delete, DeleteFilter, Disconnect, Event,
-    Kick, Progress, Put, Redirect, Release, Revert, SetDefaults, SetPresence, Step, Subscribe, SyncChange, Transaction,
-    Unsubscribe,
+    CaughtUp, ChangeGroup, ChangeHistory, ChangeSecurity, ChangeSync, ChangeView, Connect, Delete, DeleteFilter,
+    Disconnect, Event, Kick, Progress, Put, Redirect, Release, Revert, SetDefaults, SetPresence, Step, Subscribe,
+    SyncChange, Transaction, Unsubscribe,
 };
 use crate::feature::{
     BOUNDS_WORK, DELAYS_WILLS, DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_CAUSES, HAS_CONDITIONAL_KICKS,
-    HAS_GROUP_WINDOWS, HAS_HISTORY, HAS_NEVER_EXPIRES, HAS_SECURITY, HAS_TRANSACTIONS, HAS_VIEWS, STORES_GAPS,
+    HAS_GROUP_POLICIES, HAS_GROUP_WINDOWS, HAS_HISTORY, HAS_NEVER_EXPIRES, HAS_SECURITY, HAS_TRANSACTIONS, HAS_VIEWS,
+    STORES_GAPS,
 };
 use crate::wire::{DecodeError, FieldReader};
 
@@ -35,6 +36,7 @@ const REDIRECT: u8 = 20;
 const CHANGE_HISTORY: u8 = 21;
 const REVERT: u8 = 22;
 const SET_PRESENCE: u8 = 23;
+const CHANGE_GROUP: u8 = 24;
 
 /// A SUBSCRIBE or UNSUBSCRIBE of this size can take milliseconds to apply, bytes.
 const MANY_FILTERS_BYTES: usize = 8 * 1024;
@@ -89,6 +91,8 @@ pub enum Operation {
     Revert(Revert),
     /// Switch presence on or off.
     SetPresence(SetPresence),
+    /// Set the policy of a group, or take a message from it.
+    ChangeGroup(Box<ChangeGroup>),
 }
 
 impl Operation {
@@ -117,6 +121,8 @@ impl Operation {
             Self::ChangeView(_) => HAS_VIEWS,
             Self::Sync(sync) => sync.feature_level(),
             Self::Redirect(_) => DELAYS_WILLS,
+            Self::ChangeGroup(_) => HAS_GROUP_POLICIES,
+            Self::Unsubscribe(unsubscribe) if !unsubscribe.sending.is_empty() => HAS_GROUP_POLICIES,
             Self::ChangeHistory(_) | Self::Revert(_) | Self::SetPresence(_) => HAS_HISTORY,
             Self::DeleteFilter(delete) if delete.found.is_some() => BOUNDS_WORK,
             Self::DeleteFilter(delete) if delete.unchanged_since.is_some() => HAS_TRANSACTIONS,
@@ -170,8 +176,10 @@ impl Operation {
             }
             Self::DeleteFilter(delete) => drop(delete.found.take_if(|_| level < BOUNDS_WORK)),
             Self::Disconnect(disconnect) => drop(disconnect.cause.take_if(|_| level < HAS_CAUSES)),
+            Self::Unsubscribe(unsubscribe) if level < HAS_GROUP_POLICIES => unsubscribe.sending.clear(),
             Self::Subscribe(_)
             | Self::Unsubscribe(_)
+            | Self::ChangeGroup(_)
             | Self::Release(_)
             | Self::CaughtUp(_)
             | Self::Kick(_)
@@ -274,6 +282,7 @@ impl Operation {
             Self::ChangeHistory(operation) => operation.encode(out),
             Self::Revert(operation) => operation.encode(out),
             Self::SetPresence(operation) => operation.encode(out),
+            Self::ChangeGroup(change) => change.encode(out),
         }
     }
 
@@ -302,6 +311,7 @@ impl Operation {
             Self::ChangeHistory(_) => CHANGE_HISTORY,
             Self::Revert(_) => REVERT,
             Self::SetPresence(_) => SET_PRESENCE,
+            Self::ChangeGroup(_) => CHANGE_GROUP,
         }
     }
 
@@ -327,6 +337,7 @@ impl Operation {
             CHANGE_HISTORY => ChangeHistory::decode(&mut reader).map(Self::ChangeHistory),
             REVERT => Revert::decode(&mut reader).map(Self::Revert),
             SET_PRESENCE => SetPresence::decode(&mut reader).map(Self::SetPresence),
+            CHANGE_GROUP => ChangeGroup::decode(&mut reader).map(Self::from),
             EVENT => Event::decode(&mut reader).map(Self::Event),
             CONNECT => Connect::decode(&mut reader).map(Self::Connect),
             DISCONNECT => Disconnect::decode(&mut reader).map(Self::Disconnect),
@@ -366,6 +377,12 @@ from_operations!(ChangeHistory Revert SetPresence);
 impl From<Transaction> for Operation {
     fn from(transaction: Transaction) -> Self {
         Self::Transaction(Box::new(transaction))
+    }
+}
+
+impl From<ChangeGroup> for Operation {
+    fn from(change: ChangeGroup) -> Self {
+        Self::ChangeGroup(Box::new(change))
     }
 }
 

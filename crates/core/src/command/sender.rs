@@ -205,6 +205,7 @@ const fn is_allowed(sender: Option<Sender>, operation: &Operation) -> bool {
         | Operation::ChangeHistory(_)
         | Operation::Revert(_)
         | Operation::SetPresence(_)
+        | Operation::ChangeGroup(_)
         | Operation::ChangeView(_)
         | Operation::Sync(_) => fence.is_none(),
         Operation::Disconnect(_)

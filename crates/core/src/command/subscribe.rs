@@ -174,10 +174,13 @@ pub(super) fn decode_replay(kind: u8, reader: &mut FieldReader<'_>) -> Result<Op
 }
 
 /// Removes subscriptions from the sender's session; unknown ones have no effect.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Unsubscribe {
     /// The exact filters of the subscriptions.
     pub filters: Vec<SubscriptionFilter>,
+    /// Messages of shared subscriptions that the client has, although they are not recorded as in flight; at most 65,535. Those of an
+    /// ordered group stay with the session until it acknowledges them.
+    pub sending: Vec<MessagePosition>,
 }
 
 impl Unsubscribe {
@@ -186,11 +189,24 @@ impl Unsubscribe {
         self.filters
             .iter()
             .for_each(|filter| put_field(out, filter.as_str().as_bytes()));
+        if !self.sending.is_empty() {
+            put_count(out, self.sending.len());
+            self.sending.iter().for_each(|position| put_position(out, *position));
+        }
     }
 
     pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let filters = reader.list(FieldReader::subscription_filter)?;
+        let has_sending = !reader.is_at_end();
+        let sending = if has_sending {
+            reader.list(FieldReader::position)?
+        } else {
+            Vec::new()
+        };
         reader.finish()?;
-        Ok(Self { filters })
+        if has_sending && sending.is_empty() {
+            return Err(DecodeError::Truncated);
+        }
+        Ok(Self { filters, sending })
     }
 }

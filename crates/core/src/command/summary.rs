@@ -55,6 +55,7 @@ fn name_of(operation: &Operation) -> &'static str {
         Operation::Transaction(_) => "transaction",
         Operation::Sync(_) => "sync",
         Operation::Revert(_) => "revert",
+        Operation::ChangeGroup(_) => "change of a group",
         Operation::Security(_)
         | Operation::SetDefaults(_)
         | Operation::ChangeView(_)

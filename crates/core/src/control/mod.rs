@@ -17,6 +17,10 @@ use crate::timestamp::TimestampError;
 
 const PREFIX: &str = "banyan-";
 
+/// The user properties that a client with [`Control::Cursors`] receives: the cursor of a message, its time, its publisher, and its key
+/// in an ordered group.
+pub const CURSOR_PROPERTIES: [&str; 4] = ["banyan-cursor", "banyan-time", "banyan-publisher", "banyan-key"];
+
 /// A control property.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Control {
@@ -46,6 +50,8 @@ pub enum Control {
     Sequence,
     /// CONNECT: annotated values also contain those of the writer's properties whose names Banyan uses.
     OwnProperties,
+    /// CONNECT: messages of the log contain the [`CURSOR_PROPERTIES`].
+    Cursors,
 }
 
 impl Control {
@@ -65,7 +71,9 @@ impl Control {
     ];
 
     fn all() -> impl Iterator<Item = Self> {
-        Self::SHORT.into_iter().chain([Self::Sequence, Self::OwnProperties])
+        Self::SHORT
+            .into_iter()
+            .chain([Self::Sequence, Self::OwnProperties, Self::Cursors])
     }
 
     /// The name without `banyan-`.
@@ -85,6 +93,7 @@ impl Control {
             Self::Where => "where",
             Self::Sequence => "sequence",
             Self::OwnProperties => "own-properties",
+            Self::Cursors => "cursors",
         }
     }
 
@@ -107,7 +116,7 @@ impl Control {
 
     const fn places(self) -> &'static [Place] {
         match self {
-            Self::Annotate | Self::OwnProperties => &[Place::Connect],
+            Self::Annotate | Self::OwnProperties | Self::Cursors => &[Place::Connect],
             Self::Timestamp | Self::IfRevision | Self::IfAbsent | Self::IfPresent => &[Place::Write],
             Self::WriteId | Self::Sequence => &[Place::Write, Place::Event],
             Self::Since | Self::Marker | Self::Consistency | Self::Deliver | Self::Where => &[Place::Subscribe],
@@ -196,6 +205,8 @@ pub fn check_name(name: &str, place: Place) -> Result<(), ControlError> {
     match name.strip_prefix(PREFIX).and_then(Control::prefixed) {
         Some(control) if control.places().contains(&place) => Ok(()),
         Some(control) => Err(ControlError::Misplaced(control)),
+        // A program may pass a message on with the properties that it has received.
+        None if place != Place::Connect && CURSOR_PROPERTIES.contains(&name) => Ok(()),
         None => spelling::meant(rest, Control::all().map(Control::name))
             .map_or(Ok(()), |meant| Err(ControlError::Misspelt(name.to_owned(), meant))),
     }

@@ -4,32 +4,43 @@
 //! |---|---|---|
 //! | text of the subscription, `$share/GROUP/FILTER` | [`GroupRow`] | the group has members |
 //! | text, 0x00, position (revision u64, ordinal u32) | empty | the message was returned by a lost member and is not assigned again yet |
+//! | text, 0x00, position, 0x01 | [`Retry`]: failed deliveries u32, end of the pause u64 or 0 | a delivery of the message has failed, and the message is not finished |
+//! | 0xFE, name of a group | version 1 u8, and the [`GroupPolicy`] as in its command | the policy is set |
 //!
-//! No filter contains U+0000 [MQTT-4.7.3-2], so the byte 0x00 always separates text and position.
+//! No filter contains U+0000 [MQTT-4.7.3-2], so the byte 0x00 always separates text and position. No text contains 0xFE.
 //!
 //! | offset | bytes | field of the group's row |
 //! |---|---|---|
-//! | 0 | 1 | format version: 1 without gaps, 2 with gaps |
+//! | 0 | 1 | format version: 1 without gaps, 2 with gaps, 3 while an ordered group waits |
 //! | 1 | 1 | 1 if messages wait behind the cursor, otherwise 0 |
 //! | 2 | 8 + 4 | cursor: revision, ordinal; 0 if none |
 //! | | 4 | number of gaps; not in version 1 |
 //! | | 8 + 8 | of each gap: last revision before it, last revision in it |
+//! | | 1 | in version 3: 1 during a handover, otherwise 0 |
+//! | | 2 + n | in version 3: client identifier of the awaited member, may be empty |
 //! | | | client identifier of the member that received the latest message, to the end, may be empty |
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::KeyKind;
-use super::record::FormatError;
+use super::record::{FormatError, read_versioned};
+use crate::command::GroupPolicy;
 use crate::limits::{CLIENT_ID_BYTES_MAX, STORE_KEY_BYTES_MAX, TOPIC_BYTES_MAX};
 use crate::position::MessagePosition;
 
 const VERSION: u8 = 1;
 /// Format with gaps: from feature level 3 on, and only while messages from before a restore are waiting.
 const VERSION_GAPS: u8 = 2;
+/// Format of an ordered group that waits: from feature level 5 on.
+const VERSION_WAITING: u8 = 3;
+const RETRY_SUFFIX: u8 = 1;
 const HEADER_BYTES: usize = 1 + 1 + POSITION_BYTES;
 const POSITION_BYTES: usize = 8 + 4;
 
-const _: () = assert!(1 + TOPIC_BYTES_MAX + 1 + POSITION_BYTES <= STORE_KEY_BYTES_MAX);
+const _: () = assert!(1 + TOPIC_BYTES_MAX + 1 + POSITION_BYTES < STORE_KEY_BYTES_MAX);
+
+/// The start of the keys of policies, which follow those of all groups.
+pub const POLICY_PREFIX: [u8; 2] = [KeyKind::Group as u8, 0xFE];
 
 /// A range of revisions without changes or messages: between a restored state and the first entry of its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,6 +60,46 @@ pub struct GroupRow {
     pub gaps: Vec<RevisionGap>,
     /// The member that received the latest message. The next turn goes to the member after it.
     pub latest: Bytes,
+    /// Keys have changed their owners, so nothing is assigned until all assigned messages are acknowledged or returned.
+    pub is_handing_over: bool,
+    /// The owner of the next message, which had no room for it.
+    pub awaited: Option<Bytes>,
+}
+
+/// The failed deliveries of a message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Retry {
+    /// Their number.
+    pub deliveries: u32,
+    /// While the message pauses: the log time at which it is assigned again, microseconds.
+    pub due_us: Option<u64>,
+}
+
+impl Retry {
+    /// The stored form.
+    #[must_use]
+    pub fn encode(self) -> Bytes {
+        [
+            &self.deliveries.to_be_bytes()[..],
+            &self.due_us.unwrap_or(0).to_be_bytes(),
+        ]
+        .concat()
+        .into()
+    }
+
+    /// Decodes the stored form.
+    ///
+    /// # Errors
+    /// The row is malformed.
+    pub fn parse(mut bytes: &[u8]) -> Result<Self, FormatError> {
+        match (bytes.try_get_u32(), bytes.try_get_u64()) {
+            (Ok(deliveries), Ok(due_us)) if bytes.is_empty() => Ok(Self {
+                deliveries,
+                due_us: Some(due_us).filter(|due_us| *due_us > 0),
+            }),
+            _ => Err(malformed("has a malformed count of deliveries")),
+        }
+    }
 }
 
 impl GroupRow {
@@ -57,16 +108,27 @@ impl GroupRow {
     pub fn encode(&self) -> Bytes {
         let MessagePosition { revision, ordinal } = self.cursor.unwrap_or_default();
         let mut bytes = BytesMut::with_capacity(HEADER_BYTES + self.latest.len());
-        bytes.put_u8(if self.gaps.is_empty() { VERSION } else { VERSION_GAPS });
+        let version = match self.gaps.is_empty() {
+            _ if self.is_handing_over || self.awaited.is_some() => VERSION_WAITING,
+            true => VERSION,
+            false => VERSION_GAPS,
+        };
+        bytes.put_u8(version);
         bytes.put_u8(u8::from(self.cursor.is_some()));
         bytes.put_u64(revision);
         bytes.put_u32(ordinal);
-        if !self.gaps.is_empty() {
+        if version != VERSION {
             bytes.put_u32(self.gaps.len() as u32);
         }
         for gap in &self.gaps {
             bytes.put_u64(gap.after);
             bytes.put_u64(gap.through);
+        }
+        if version == VERSION_WAITING {
+            let awaited = self.awaited.as_deref().unwrap_or_default();
+            bytes.put_u8(self.is_handing_over.into());
+            bytes.put_u16(awaited.len() as u16);
+            bytes.put_slice(awaited);
         }
         bytes.put_slice(&self.latest);
         bytes.freeze()
@@ -83,8 +145,12 @@ impl GroupRow {
         let [version, behind, position @ ..] = *header;
         let gaps = match version {
             VERSION => Vec::new(),
-            VERSION_GAPS => take_gaps(&mut latest).ok_or_else(|| malformed("has malformed gaps"))?,
+            VERSION_GAPS | VERSION_WAITING => take_gaps(&mut latest).ok_or_else(|| malformed("has malformed gaps"))?,
             _ => return Err(malformed("has an unknown version")),
+        };
+        let (is_handing_over, awaited) = match version {
+            VERSION_WAITING => take_wait(&mut latest).ok_or_else(|| malformed("has a malformed wait"))?,
+            _ => (false, None),
         };
         let position = position_of(position);
         let cursor = match behind {
@@ -99,6 +165,8 @@ impl GroupRow {
             cursor,
             gaps,
             latest: Bytes::copy_from_slice(latest),
+            is_handing_over,
+            awaited,
         })
     }
 }
@@ -110,6 +178,8 @@ pub enum GroupKey {
     Group,
     /// Key of a message that a lost member had.
     Returned(MessagePosition),
+    /// Key of the [`Retry`] of a message.
+    Retry(MessagePosition),
 }
 
 /// Key of the row of the group with this text.
@@ -133,6 +203,39 @@ pub fn returned_key(text: &[u8], position: MessagePosition) -> Bytes {
     key.freeze()
 }
 
+/// Key of the [`Retry`] of a message of the group with this text.
+#[must_use]
+pub fn retry_key(text: &[u8], position: MessagePosition) -> Bytes {
+    [&returned_key(text, position)[..], &[RETRY_SUFFIX]].concat().into()
+}
+
+/// Key of the policy of the groups called `name`.
+#[must_use]
+pub fn policy_key(name: &str) -> Bytes {
+    [&POLICY_PREFIX[..], name.as_bytes()].concat().into()
+}
+
+/// The stored form of a policy.
+#[must_use]
+pub fn encode_policy(policy: &GroupPolicy) -> Bytes {
+    let mut out = vec![VERSION];
+    policy.encode(&mut out);
+    out.into()
+}
+
+/// Decodes the row of a policy.
+///
+/// # Errors
+/// The row is malformed.
+pub fn parse_policy(key: &[u8], value: &Bytes) -> Result<(String, GroupPolicy), FormatError> {
+    let name = key
+        .strip_prefix(&POLICY_PREFIX)
+        .and_then(|name| str::from_utf8(name).ok());
+    let name = name.ok_or_else(|| malformed("has a malformed key"))?;
+    let policy = read_versioned(value, VERSION, "policy of a group", GroupPolicy::decode)?;
+    Ok((name.to_owned(), policy))
+}
+
 /// Text and meaning of a key of kind 0x23.
 ///
 /// # Errors
@@ -144,8 +247,9 @@ pub fn group_of_key(key: &Bytes) -> Result<(Bytes, GroupKey), FormatError> {
     let Some(end) = key.iter().position(|byte| *byte == 0) else {
         return Ok((key.slice(1..), GroupKey::Group));
     };
-    match <[u8; POSITION_BYTES]>::try_from(&key[end + 1..]) {
-        Ok(position) if end > 1 => Ok((key.slice(1..end), GroupKey::Returned(position_of(position)))),
+    match key[end + 1..].split_first_chunk().filter(|_| end > 1) {
+        Some((position, [])) => Ok((key.slice(1..end), GroupKey::Returned(position_of(*position)))),
+        Some((position, [RETRY_SUFFIX])) => Ok((key.slice(1..end), GroupKey::Retry(position_of(*position)))),
         _ => Err(malformed("has a malformed key")),
     }
 }
@@ -159,6 +263,14 @@ fn take_gaps(bytes: &mut &[u8]) -> Option<Vec<RevisionGap>> {
         (after < through).then_some(RevisionGap { after, through })
     };
     (0..count).map(gap).collect()
+}
+
+/// Takes the flag of a handover and the awaited member from the front of `bytes`.
+fn take_wait(bytes: &mut &[u8]) -> Option<(bool, Option<Bytes>)> {
+    let flag = bytes.try_get_u8().ok().filter(|flag| *flag <= 1)?;
+    let length = bytes.try_get_u16().ok()?;
+    let awaited = bytes.split_off(..usize::from(length))?;
+    (flag == 1 || length > 0).then(|| (flag == 1, (length > 0).then(|| Bytes::copy_from_slice(awaited))))
 }
 
 fn position_of(bytes: [u8; POSITION_BYTES]) -> MessagePosition {
@@ -193,6 +305,8 @@ mod tests {
                         cursor,
                         gaps: gaps.to_vec(),
                         latest: Bytes::from_static(latest.as_bytes()),
+                        is_handing_over: cursor.is_some(),
+                        awaited: (gaps.len() == 1).then(|| Bytes::from_static(b"owner")),
                     };
                     assert_eq!(GroupRow::parse(&row.encode()), Ok(row));
                 }
@@ -204,8 +318,8 @@ mod tests {
     fn layout_is_as_documented() {
         let mut row = GroupRow {
             cursor: Some(POSITION),
-            gaps: Vec::new(),
             latest: Bytes::from_static(b"c"),
+            ..GroupRow::default()
         };
         assert_eq!(row.encode()[..], [1, 1, 0, 0, 0, 0, 0, 0, 1, 2, 0, 0, 0, 3, b'c']);
         row.gaps.push(GAP);
@@ -223,7 +337,7 @@ mod tests {
     #[test]
     fn other_rows_are_refused() {
         let row = GroupRow::default().encode().to_vec();
-        for (at, byte) in [(0, 2), (0, 3), (1, 2), (9, 1)] {
+        for (at, byte) in [(0, 2), (0, 3), (0, 4), (1, 2), (9, 1)] {
             let mut row = row.clone();
             row[at] = byte;
             assert!(GroupRow::parse(&row).is_err());

@@ -21,6 +21,7 @@
 //! | 0x21 Subscription | client identifier, 0x00, filter | [`SubscriptionRow`] | the session has the subscription | [`subscription`] |
 //! | 0x22 Will | client identifier | [`crate::command::Will`] | the will may still be published | [`will`] |
 //! | 0x23 Group | text of the subscription; or that, 0x00, revision (u64), ordinal (u32) | [`GroupRow`]; empty | it has members; the message was assigned to a lost member and is unassigned | [`group`] |
+//! | 0x23 Group | the key of a returned message and 0x01; 0xFE and a name | [`Retry`](group::Retry); [`crate::command::GroupPolicy`] | a delivery of the message has failed, and it is not finished; the policy is set | [`group`] |
 //! | 0x23 Group | 0xFF and a filter; or that, 0x00, revision (u64), ordinal (u32) | a position; [`BacklogEntry`](backlog::BacklogEntry) | a subscriber of the filter may have missed messages; one may still wait for the message | [`backlog`] |
 //! | 0x24 Message | revision (u64), ordinal (u32) | [`Message`] | a session may still wait for it | [`message`] |
 //! | 0x30 Receipt | 0x01; 0x02, key; 0x03, log time (u64), key | totals; request and outcome; empty | a command with an idempotency key or a number was applied in the last ten minutes | [`receipt`] |

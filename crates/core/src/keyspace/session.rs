@@ -185,6 +185,24 @@ impl Session {
         in_flight.chain(self.assigned.keys().map(|(_, text)| text))
     }
 
+    /// The unfinished messages of the shared subscription with this text.
+    pub fn positions_of<'a>(&'a self, text: &'a [u8]) -> impl Iterator<Item = MessagePosition> {
+        let in_flight = self
+            .in_flight
+            .iter()
+            .filter_map(|message| Some((message.position, message.shared.as_ref()?)));
+        let all = in_flight.chain(self.assigned.keys().map(|(position, text)| (*position, text)));
+        all.filter(move |(_, group)| *group == text)
+            .map(|(position, _)| position)
+    }
+
+    /// Removes the messages of shared subscriptions that go to another member when the connection ends.
+    pub(crate) fn give_up_shared(&mut self) {
+        self.assigned.clear();
+        self.in_flight
+            .retain(|message| message.shared.is_none() || message.qos == 2);
+    }
+
     /// The stored form.
     ///
     /// # Panics

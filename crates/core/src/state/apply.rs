@@ -16,6 +16,7 @@ use crate::keyspace::FormatError;
 use crate::limits::SESSION_CHUNK_MAX;
 use crate::planted::{Bug, planted};
 use crate::store::StoreError;
+use crate::topic::TopicName;
 use crate::wire::DecodeError;
 
 /// The results of applying an entry.
@@ -31,6 +32,8 @@ pub struct Applied {
     pub closed: Vec<Closed>,
     /// Assigned messages of shared subscriptions with their receivers, in order.
     pub assigned: Vec<Assigned>,
+    /// The topics of new dead letters, which are among the changes.
+    pub dead_letters: Vec<TopicName>,
 }
 
 /// A committed entry cannot be applied. The node must stop, because the entry is partly applied.
@@ -101,7 +104,10 @@ impl State {
                     through_fence,
                     limit,
                 } => self.lose_node(node_id, through_fence, limit, &mut applied)?,
-                Item::Assign { limit } => self.assign(limit, &mut applied.assigned)?,
+                Item::Assign { limit } => {
+                    self.end_pauses(&mut applied)?;
+                    self.assign(limit, &mut applied.assigned)?;
+                }
                 Item::DropReceipts { limit } => self.drop_receipts(limit)?,
                 Item::TendDatabases => self.tend_databases(&mut applied)?,
                 Item::TrimHistories => self.trim_histories()?,
@@ -252,6 +258,7 @@ impl State {
                 Operation::ChangeView(change) => Ok(self.change_view(change)),
                 Operation::ChangeHistory(change) => Ok(self.change_history(change)),
                 Operation::SetPresence(set) => self.set_presence(set, applied),
+                Operation::ChangeGroup(change) => self.change_group(*change, applied),
                 Operation::Sync(sync) => self.change_sync(*sync, applied),
                 write => self.write(write, applied),
             };

@@ -151,6 +151,7 @@ impl State {
         state.open_members()?;
         state.open_security()?;
         state.open_sessions(&*snapshot)?;
+        state.open_policies(&*snapshot)?;
         state.open_groups()?;
         state.open_backlogs(&*snapshot)?;
         Ok(state)

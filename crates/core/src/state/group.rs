@@ -4,6 +4,8 @@
 //! round-robin in that order, starting after the member that received the latest message. A member has *room* while it
 //! is connected and has fewer unacknowledged messages of the group than its [window](super::Session::window). If no member has
 //! room, messages wait after the group's cursor. They are stored once, as for a disconnected session.
+//!
+//! An [ordered group](super::group_order) selects the member by the key of the message instead.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -13,9 +15,12 @@ use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
 
 use super::StateSnapshot;
-use crate::keyspace::group::RevisionGap;
+use crate::command::GroupPolicy;
+use crate::keyspace::group::{Retry, RevisionGap};
+use crate::limits::{GROUP_OWNERS_MAX, GROUP_PAUSED_MAX};
+use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
-use crate::topic::{FilterTrie, SharedFilter, TopicName};
+use crate::topic::{FilterTrie, SHARED_PREFIX, SharedFilter, TopicName};
 
 /// A session as a member of a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,9 +45,9 @@ pub struct Group {
     pub(super) filter: SharedFilter,
     members: OrdMap<Bytes, GroupMember>,
     /// Members that are connected.
-    connected: OrdSet<Bytes>,
+    pub(super) connected: OrdSet<Bytes>,
     /// Connected members that have room.
-    ready: OrdSet<Bytes>,
+    pub(super) ready: OrdSet<Bytes>,
     /// Number of members with QoS 1 or 2: if 0, no messages wait.
     acknowledging: usize,
     /// The member that received the latest message.
@@ -53,6 +58,16 @@ pub struct Group {
     pub(super) gaps: Vec<RevisionGap>,
     /// Messages returned by lost members. They are assigned before those after the cursor.
     pub(super) returned: OrdSet<MessagePosition>,
+    /// The unfinished messages of which a delivery has failed, wherever they are.
+    pub(super) retries: OrdMap<MessagePosition, Retry>,
+    /// Those among them that pause, by the end of the pause.
+    pub(super) paused: OrdSet<(u64, MessagePosition)>,
+    /// The policy of its name.
+    pub(super) policy: Option<Arc<GroupPolicy>>,
+    /// Keys have changed their owners, and not all messages that were assigned before are finished.
+    pub(super) is_handing_over: bool,
+    /// The owner of the next message, which had no room for it.
+    pub(super) awaited: Option<Bytes>,
 }
 
 impl Group {
@@ -67,14 +82,36 @@ impl Group {
             cursor: None,
             gaps: Vec::new(),
             returned: OrdSet::new(),
+            retries: OrdMap::new(),
+            paused: OrdSet::new(),
+            policy: None,
+            is_handing_over: false,
+            awaited: None,
         }
     }
 
-    /// The connected member that follows `latest`. Used for messages of QoS 0, for which unacknowledged messages do not
-    /// matter.
+    /// The member for a message of QoS 0, for which unacknowledged messages do not matter: the owner of its key, or else the connected
+    /// member that follows `latest`.
+    pub(super) fn next_connected(&self, latest: &[u8], topic: &TopicName) -> Option<&Bytes> {
+        self.owner_of(topic).or_else(|| next_of(&self.connected, latest))
+    }
+
+    /// The policy of its name, if one is set.
     #[must_use]
-    pub fn next_connected(&self, latest: &[u8]) -> Option<&Bytes> {
-        next_of(&self.connected, latest)
+    pub fn policy(&self) -> Option<&GroupPolicy> {
+        self.policy.as_deref()
+    }
+
+    /// Number of members that are connected.
+    #[must_use]
+    pub fn connected_count(&self) -> usize {
+        self.connected.len()
+    }
+
+    /// Number of messages that pause after a failure.
+    #[must_use]
+    pub fn paused_count(&self) -> usize {
+        self.paused.len()
     }
 
     /// QoS of the subscription of `client_id`, a member.
@@ -124,13 +161,28 @@ impl Group {
         self.members.is_empty()
     }
 
-    /// The next member that has room.
-    pub(super) fn next_ready(&self) -> Option<&Bytes> {
-        next_of(&self.ready, &self.latest)
+    /// The member that takes a message of `topic` now, if there is one with room.
+    pub(super) fn next_ready(&self, topic: &TopicName) -> Option<&Bytes> {
+        match self.owner_of(topic) {
+            Some(owner) => self.ready.contains(owner).then_some(owner),
+            None => next_of(&self.ready, &self.latest),
+        }
+    }
+
+    /// The members that have unacknowledged messages.
+    pub(super) fn holders(&self) -> impl Iterator<Item = &Bytes> {
+        let holders = self.members.iter().filter(|(_, member)| member.unacknowledged > 0);
+        holders.map(|(client_id, _)| client_id)
     }
 
     /// The number of messages that the members have room for, at most `room_max`.
     pub(super) fn room(&self, room_max: usize) -> usize {
+        if self.key_levels().is_some() {
+            // The first owner without room ends the turn.
+            let owners = self.owners().filter_map(|client_id| self.members.get(client_id));
+            let least = owners.map(|member| member.room() as usize).min().unwrap_or(0);
+            return (least * self.owners().count()).min(room_max);
+        }
         let mut room = 0;
         for member in self.ready.iter().filter_map(|client_id| self.members.get(client_id)) {
             room += member.room() as usize;
@@ -162,9 +214,15 @@ impl Group {
         self.cursor.is_some() || !self.returned.is_empty()
     }
 
-    /// Whether messages wait and a member has room.
+    /// Whether no message may be assigned, even to a member with room.
+    pub(super) fn is_held_up(&self) -> bool {
+        let paused_max = self.key_levels().map_or(GROUP_PAUSED_MAX, |_| 1);
+        self.is_handing_over || self.paused.len() >= paused_max
+    }
+
+    /// Whether messages wait, and a member may have room for the next one.
     pub(super) fn is_due(&self) -> bool {
-        self.is_behind() && !self.ready.is_empty()
+        self.is_behind() && !self.ready.is_empty() && !self.is_held_up() && self.awaited().is_none()
     }
 
     /// Whether messages of QoS 1 or 2 wait if no member has room.
@@ -187,7 +245,7 @@ impl Group {
     }
 
     pub(super) fn leave(&mut self, client_id: &[u8]) {
-        self.connected.remove(client_id);
+        self.disconnect(client_id);
         self.ready.remove(client_id);
         if let Some(member) = self.members.remove(client_id) {
             self.acknowledging -= usize::from(member.qos > 0);
@@ -214,14 +272,23 @@ impl Group {
         if let Some(member) = self.members.get_mut(client_id) {
             let old = *member;
             change(member);
-            update(
-                &mut self.connected,
-                client_id,
-                old.window.is_some(),
-                member.window.is_some(),
-            );
-            update(&mut self.ready, client_id, old.room() > 0, member.room() > 0);
+            let new = *member;
+            update(&mut self.ready, client_id, old.room() > 0, new.room() > 0);
+            match (old.window, new.window) {
+                (None, Some(_)) => {
+                    self.connected.insert(client_id.clone());
+                    self.is_handing_over |= self.key_levels().is_some() && !planted(Bug::Handover);
+                }
+                (Some(_), None) => self.disconnect(client_id),
+                _ => {}
+            }
         }
+    }
+
+    fn disconnect(&mut self, client_id: &[u8]) {
+        // A spare member may become an owner, and then takes keys from all others.
+        let had_spares = self.connected.remove(client_id).is_some() && self.connected.len() >= GROUP_OWNERS_MAX;
+        self.is_handing_over |= had_spares && self.key_levels().is_some();
     }
 }
 
@@ -245,6 +312,10 @@ pub(super) struct Groups {
     by_text: OrdMap<Bytes, Arc<Group>>,
     /// Copied on write if a snapshot shares it when a group begins or ends.
     filters: Arc<FilterTrie<Bytes, ()>>,
+    /// By the name of the group.
+    pub(super) policies: OrdMap<String, Arc<GroupPolicy>>,
+    /// Texts of groups, each with a connected client that has unsubscribed and has not finished its messages. The group may have ended.
+    pub(super) leavers: OrdSet<(Bytes, Bytes)>,
 }
 
 impl Groups {
@@ -263,7 +334,26 @@ impl Groups {
             Arc::make_mut(&mut self.filters).insert(filter.filter(), text.clone(), ());
         }
         let group = self.by_text.entry(text.clone());
-        Arc::make_mut(group.or_insert_with(|| Arc::new(Group::new(filter.clone()))))
+        Arc::make_mut(group.or_insert_with(|| {
+            let policy = self.policies.get(filter.group()).cloned();
+            Arc::new(Group {
+                policy,
+                ..Group::new(filter.clone())
+            })
+        }))
+    }
+
+    /// The groups called `name`, in the order of their filters.
+    pub(super) fn named<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Group> {
+        let first = Bytes::from(format!("{SHARED_PREFIX}{name}/"));
+        let groups = self.by_text.range(first..).map(|(_, group)| &**group);
+        groups.take_while(move |group| group.filter.group() == name)
+    }
+
+    /// The [leavers](Self::leavers) of the group with `text`.
+    pub(super) fn leavers_of<'a>(&'a self, text: &'a Bytes) -> impl Iterator<Item = &'a Bytes> {
+        let leavers = self.leavers.range((text.clone(), Bytes::new())..);
+        leavers.map_while(move |(group, client_id)| (group == text).then_some(client_id))
     }
 
     pub(super) fn remove(&mut self, text: &Bytes) -> Option<Arc<Group>> {
@@ -295,6 +385,11 @@ impl StateSnapshot {
         let groups = self.groups.by_text.range::<_, [u8]>((lower, Bound::Unbounded));
         groups.map(|(_, group)| &**group)
     }
+
+    /// The groups called `name`, in the order of their filters.
+    pub fn groups_named<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Group> {
+        self.groups.named(name)
+    }
 }
 
 #[cfg(test)]
@@ -311,6 +406,10 @@ mod tests {
         }
     }
 
+    fn any_topic() -> TopicName {
+        TopicName::parse("a").unwrap()
+    }
+
     fn client(text: &'static str) -> Bytes {
         Bytes::from_static(text.as_bytes())
     }
@@ -324,7 +423,7 @@ mod tests {
     }
 
     fn turn(group: &mut Group) -> Option<Bytes> {
-        let next = group.next_ready().cloned()?;
+        let next = group.next_ready(&any_topic()).cloned()?;
         group.latest = next.clone();
         group.assigned(&next);
         Some(next)
@@ -341,7 +440,7 @@ mod tests {
         assert_eq!(turn(&mut group).unwrap(), "c");
         group.set_window(&client("a"), None);
         assert_eq!(turn(&mut group).unwrap(), "bb");
-        assert_eq!(group.next_connected(b"c").unwrap(), "bb");
+        assert_eq!(group.next_connected(b"c", &any_topic()).unwrap(), "bb");
     }
 
     #[test]
@@ -352,7 +451,7 @@ mod tests {
             assert_eq!(turn(&mut group).unwrap(), "a");
         }
         assert_eq!(turn(&mut group), None);
-        assert_eq!(group.next_connected(b"a").unwrap(), "a");
+        assert_eq!(group.next_connected(b"a", &any_topic()).unwrap(), "a");
         // A repeated subscription with the same filter belongs to the same member.
         group.join(&client("a"), 2, Some(WINDOW), WINDOW.into());
         assert_eq!(turn(&mut group), None);

@@ -5,16 +5,20 @@ use bytes::Bytes;
 use super::digest::RowSum;
 use super::session::Kept;
 use super::{ApplyError, OpenError, Session, State};
-use crate::keyspace::backlog::BACKLOG_PREFIX;
-use crate::keyspace::group::{GroupKey, GroupRow, group_key, group_of_key, returned_key};
+use crate::keyspace::group::{GroupKey, GroupRow, POLICY_PREFIX, Retry, group_key, group_of_key, returned_key};
 use crate::keyspace::{FormatError, KeyKind};
 use crate::position::MessagePosition;
 use crate::store::Direction;
 use crate::topic::SubscriptionFilter;
 
 impl State {
-    /// Stores that the message at `position` was returned to the group with `text`.
+    /// Adds the message at `position` to the returned ones of the group with `text`.
     pub(super) fn put_returned(&mut self, text: &Bytes, position: MessagePosition) {
+        if let Some(group) = self.groups.get_mut(text) {
+            group.returned.insert(position);
+        }
+        self.touch_group(text);
+        self.mark_behind(text);
         let key = returned_key(text, position);
         self.position.session_digest.replace_row(&key, None, Some(&[]));
         self.layer.put_new(&key, Bytes::new());
@@ -25,6 +29,7 @@ impl State {
         if let Some(group) = self.groups.get_mut(text) {
             group.returned.remove(&position);
         }
+        self.mark_behind(text);
         let key = returned_key(text, position);
         self.position.session_digest.replace_row(&key, Some(&[]), None);
         self.layer.delete(&key);
@@ -40,6 +45,8 @@ impl State {
                     cursor: group.cursor,
                     gaps: group.gaps.clone(),
                     latest: group.latest.clone(),
+                    is_handing_over: group.is_handing_over,
+                    awaited: group.awaited.clone(),
                 };
                 row.encode()
             });
@@ -69,10 +76,13 @@ impl State {
                     self.group_join(filter, session, row.subscription.options.qos);
                 }
             }
+            for text in session.shared_texts() {
+                self.note_leaver(text, &session.client_id, Some(session));
+            }
         }
         let (lower, _) = KeyKind::Group.range();
         let base = self.layer.base_snapshot().clone();
-        for row in base.range(&lower, Some(&BACKLOG_PREFIX), Direction::Ascending) {
+        for row in base.range(&lower, Some(&POLICY_PREFIX), Direction::Ascending) {
             let (key, value) = row?;
             let (text, kind) = group_of_key(&key)?;
             let Some(group) = self.groups.get_mut(&text) else {
@@ -80,9 +90,17 @@ impl State {
             };
             match kind {
                 GroupKey::Group => {
-                    let GroupRow { cursor, gaps, latest } = GroupRow::parse(&value)?;
-                    (group.latest, group.gaps) = (latest, gaps);
-                    self.set_group_cursor(&text, cursor);
+                    let row = GroupRow::parse(&value)?;
+                    (group.latest, group.gaps) = (row.latest, row.gaps);
+                    (group.is_handing_over, group.awaited) = (row.is_handing_over, row.awaited);
+                    self.set_group_cursor(&text, row.cursor);
+                }
+                GroupKey::Retry(position) => {
+                    let retry = Retry::parse(&value)?;
+                    self.index_retry(&text, position, Some(retry));
+                    if retry.due_us.is_some() {
+                        self.hold(position);
+                    }
                 }
                 GroupKey::Returned(position) => {
                     group.returned.insert(position);

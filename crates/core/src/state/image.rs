@@ -23,6 +23,7 @@ use crate::keyspace::catalog::DefinedView;
 use crate::keyspace::change::change_key;
 use crate::keyspace::defaults::parse_defaults;
 use crate::keyspace::expiry::expiry_key;
+use crate::keyspace::group::{POLICY_PREFIX, parse_policy};
 use crate::keyspace::member::{MemberKey, MemberRow, TokenRow, member_of_key};
 use crate::keyspace::meta::Position;
 use crate::keyspace::origin::{origin_key, origin_of_key};
@@ -324,6 +325,7 @@ fn validate(key: &Bytes, value: &Bytes) -> Result<(), ImageError> {
         Some(KeyKind::Defaults) => drop(parse_defaults(key, value)?),
         Some(KeyKind::Catalog) => drop(DefinedView::parse(key, value)?),
         Some(KeyKind::Group) if key.starts_with(&BACKLOG_PREFIX) => drop(BacklogRow::parse(key, value)?),
+        Some(KeyKind::Group) if key.starts_with(&POLICY_PREFIX) => drop(parse_policy(key, value)?),
         Some(_) => {}
     }
     Ok(())

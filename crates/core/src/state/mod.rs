@@ -40,6 +40,8 @@
 //! | `interest`, `positions` | filters and cursors of all waiting sessions, summarised |
 //! | `group`, `group_rows` | the members of a shared subscription, and its rows |
 //! | `shared`, `receiver` | assigning messages to members |
+//! | `group_policy`, `group_order` | the policies of groups; the owners of keys |
+//! | `retries`, `dead_letters` | messages that members fail to acknowledge |
 //! | `recent` | the indexes by position, until the next checkpoint |
 //! | `security` | users, roles and tokens |
 //! | `origin` | incarnations and sequences of origins |
@@ -79,7 +81,8 @@
 //!     filter with the most, but never those with a delivery in progress.
 //! 13. A message of a shared subscription is assigned to one connected member that has room, round-robin; otherwise it
 //!     waits. Messages of a lost member are assigned to another one, except QoS 2 in flight, which stays with the
-//!     session and ends with it.
+//!     session and ends with it. In an ordered group, the key of a message selects the member. A message that keeps coming back is
+//!     sent alone, pauses after each failure, and may become a dead letter.
 //! 14. The first entry of a cluster that started with a restored or recovered state moves the revision to log time in
 //!     microseconds, and no delta can start before it. Bounds measured in revisions do not count the gap.
 //! 15. A batch that was authorized before the last change that took rights away changes nothing: its origin authorizes it again.
@@ -99,12 +102,15 @@ mod backlog;
 mod by_topic;
 mod catalog;
 mod checkpoint;
+mod dead_letters;
 mod defaults;
 mod delete_filter;
 mod digest;
 mod expire;
 mod founding;
 mod group;
+mod group_order;
+mod group_policy;
 mod group_rows;
 mod history;
 mod image;
@@ -122,6 +128,7 @@ mod positions;
 mod receipt;
 mod receiver;
 mod recent;
+mod retries;
 mod rows;
 mod security;
 mod session;
@@ -177,10 +184,11 @@ pub use self::lookups::Lookups;
 pub use self::matches::Search;
 pub use self::members::{Admission, EnterRefusal, Members};
 pub use self::outcome::{
-    Assigned, BatchOutcome, Change, ChangeKind, CloseReason, Closed, DeleteCause, Deletion, Disposition, OriginOpened,
-    Outcome,
+    Assigned, Assignment, BatchOutcome, Change, ChangeKind, CloseReason, Closed, DeleteCause, Deletion, Disposition,
+    OriginOpened, Outcome,
 };
 pub use self::receiver::Receiver;
+pub use self::retries::Unacknowledged;
 pub use self::security::SecurityRefusal;
 pub use self::snapshot::{ChangeRow, StateSnapshot};
 pub use self::sync::{Databases, Jobs, SyncRefusal};

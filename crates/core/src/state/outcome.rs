@@ -1,6 +1,8 @@
 //! The results of an entry: outcomes for the senders of commands, changes for subscribers, and effects on connections for
 //! the nodes that hold them.
 
+use std::num::NonZeroU8;
+
 use bytes::Bytes;
 
 use super::{HistoryRefusal, PatchError, Reverted, SecurityRefusal, SyncRefusal, Transacted};
@@ -12,7 +14,7 @@ use crate::topic::TopicName;
 /// The outcome of an operation. It is the same on every node.
 ///
 /// Only `Synced`, `Reverted`, `Applied`, `Deleted`, `DeletedMany` of at least one topic and `Published`, alone or within `Transacted`, are visible
-/// to subscribers; all others change no topic. The end of a session may also publish its will. Changes of views, histories and presence have the
+/// to subscribers; all others change no topic. The end of a session may also publish its will. Changes of views, histories, groups and presence have the
 /// outcomes of writes and deletes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
@@ -102,6 +104,8 @@ pub enum Outcome {
     TooManyDefaults,
     /// No further view, or none with a function, can be defined.
     TooManyViews,
+    /// No further group can have a policy.
+    TooManyPolicies,
     /// This change of a history or of presence is not possible.
     HistoryRefused(HistoryRefusal),
     /// The result of a revert.
@@ -294,6 +298,8 @@ pub enum CloseReason {
     TakenOver,
     /// An operator ended the session.
     Kicked,
+    /// An operator made a dead letter of a message that the client had.
+    Skipped,
     /// The node, or this incarnation of it, was declared lost.
     NodeLost,
     /// A command of the client reached the log after its deadline.
@@ -317,4 +323,15 @@ pub struct Assigned {
     pub retain_as_published: bool,
     /// The gap of the session, of which its client must be notified first.
     pub gap: Option<crate::gap::Gap>,
+    /// How the connection must send it.
+    pub assignment: Assignment,
+}
+
+/// The treatment of a message by its group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Assignment {
+    /// The client must have no other unacknowledged message of any group while it has this one. The connection records it as in flight.
+    pub is_alone: bool,
+    /// In an ordered group, this many levels of the topic are its key.
+    pub key_levels: Option<NonZeroU8>,
 }

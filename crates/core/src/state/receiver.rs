@@ -28,7 +28,10 @@ impl StateSnapshot {
         let mut receivers = Vec::new();
         for text in self.groups.matching(topic) {
             let former = latest.get(&text).cloned().unwrap_or_default();
-            let next = self.groups.get(&text).and_then(|group| group.next_connected(&former));
+            let next = self
+                .groups
+                .get(&text)
+                .and_then(|group| group.next_connected(&former, topic));
             let Some(client_id) = next else {
                 latest.remove(&text);
                 continue;

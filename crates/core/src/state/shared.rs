@@ -11,6 +11,7 @@
 //! - If a member is lost, its unacknowledged messages are returned and assigned to others first. QoS 2 messages in
 //!   flight are the exception, because they may have arrived and must not arrive twice: they stay with the session
 //!   [MQTT-4.8.2-4] and end with it [MQTT-4.8.2-5].
+//! - A message that is returned repeatedly is [sent alone, and pauses](super::retries).
 //! - Messages that a member receives with QoS 0 are not tracked. If no member is connected, they are lost.
 //!
 //! Code that changes a session calls this module to update its groups. Only [`State::assign_to`] changes sessions from
@@ -24,7 +25,7 @@ use super::group::Group;
 use super::interest::Wants;
 use super::receiver::receiver;
 use super::waiting::{PositionReader, Waiting};
-use super::work::ROW_WORK;
+use super::work::{ROW_WORK, SMALL_WORK};
 use super::{ApplyError, Assigned, Change, ChangeKind, Session, State};
 use crate::feature::{HAS_GROUP_WINDOWS, SERVES_GROUPS_ALIKE};
 use crate::gap::Gap;
@@ -32,7 +33,7 @@ use crate::keyspace::FormatError;
 use crate::keyspace::backlog::BacklogName;
 use crate::keyspace::group::RevisionGap;
 use crate::limits::{
-    ASSIGN_CHUNK_MESSAGES_MAX, ENTRY_SERVE_ROWS_MAX, GROUP_SERVE_BYTES_MAX, GROUP_SERVE_REVISIONS,
+    ASSIGN_CHUNK_MESSAGES_MAX, ENTRY_SERVE_ROWS_MAX, GROUP_OWNERS_MAX, GROUP_SERVE_BYTES_MAX, GROUP_SERVE_REVISIONS,
     GROUP_SERVE_ROW_BYTES, GROUP_SERVE_ROWS,
 };
 use crate::position::MessagePosition;
@@ -44,6 +45,8 @@ use crate::topic::SharedFilter;
 pub(super) struct GroupMarks {
     /// Groups with waiting messages; derived from the groups.
     behind: BTreeSet<Bytes>,
+    /// Groups with messages that pause; derived from the groups.
+    pub(super) pausing: BTreeSet<Bytes>,
     /// Groups that the current command has changed, so that a member may have room.
     pub(super) touched: BTreeSet<Bytes>,
     /// Groups whose rows may have changed in the current entry.
@@ -67,6 +70,9 @@ impl State {
             group.leave(client_id);
             if group.is_empty() {
                 self.end_group(text)?;
+            } else if group.key_levels().is_some() {
+                // It may have waited for this member.
+                self.touch_group(text);
             }
         }
         Ok(())
@@ -89,31 +95,32 @@ impl State {
     }
 
     /// Returns the message at `position`, which the member will not finish and which was removed from its session, to
-    /// the group for another member. The group holds the message instead of the session.
+    /// the group for another member. The group holds the message instead of the session. `has_failed`: the member has had
+    /// the message, and has lost its connection.
     pub(super) fn group_return(
         &mut self,
         text: &Bytes,
         client_id: &Bytes,
         position: MessagePosition,
+        has_failed: bool,
     ) -> Result<(), ApplyError> {
         let Some(group) = self.groups.get_mut(text) else {
             // The group ended while the message was in flight.
             return self.release(position);
         };
         group.finished(client_id, 1);
-        if group.returned.insert(position).is_some() {
+        if group.holds(position) {
             // Both a member that left with the message in flight and its next receiver have returned it: hold it only
             // once.
             self.release(position)?;
-        } else {
+        } else if !(has_failed && self.count_failure(text, position)) {
             self.put_returned(text, position);
         }
         self.touch_group(text);
-        self.mark_behind(text);
         Ok(())
     }
 
-    fn touch_group(&mut self, text: &Bytes) {
+    pub(super) fn touch_group(&mut self, text: &Bytes) {
         self.group_marks.touched.insert(text.clone());
         self.group_marks.changed.insert(text.clone());
     }
@@ -134,15 +141,16 @@ impl State {
         change: &Change,
         assigned: &mut Vec<Assigned>,
     ) -> Result<bool, ApplyError> {
-        let Some(group) = self.groups.get(text) else {
+        let Some(group) = self.groups.get(text).filter(|group| !self.is_withheld(group, change)) else {
             return Ok(false);
         };
+        let must_wait = group.is_behind() || group.is_held_up();
         let next = if change.qos() == 0 {
-            group.next_connected(&group.latest)
-        } else if group.is_behind() {
+            group.next_connected(&group.latest, &change.topic)
+        } else if must_wait {
             None
         } else {
-            group.next_ready()
+            group.next_ready(&change.topic)
         };
         if let Some(client_id) = next.cloned() {
             let is_tracked = self.assign_to(text, &client_id, change, assigned)?;
@@ -151,9 +159,12 @@ impl State {
             }
             return Ok(is_tracked);
         }
-        let waits = change.qos() > 0 && (group.is_behind() || group.is_patient());
+        let waits = change.qos() > 0 && (must_wait || group.is_patient());
         if waits && group.cursor.is_none() {
             self.set_group_cursor(text, Some(change.position().previous()));
+        }
+        if waits && !must_wait {
+            self.await_owner(text, &change.topic);
         }
         Ok(waits)
     }
@@ -161,6 +172,7 @@ impl State {
     /// Assigns waiting messages of the groups that this command has touched.
     pub(super) fn serve_groups(&mut self, assigned: &mut Vec<Assigned>) -> Result<(), ApplyError> {
         while let Some(text) = self.group_marks.touched.pop_first() {
+            self.settle_handover(&text);
             match self.position.feature_level >= HAS_GROUP_WINDOWS {
                 true => self.fill_windows(&text, assigned)?,
                 false => drop(self.serve(&text, GROUP_SERVE_ROWS, assigned)?),
@@ -240,19 +252,24 @@ impl State {
         position: MessagePosition,
         assigned: &mut Vec<Assigned>,
     ) -> Result<(), ApplyError> {
-        self.take_returned(text, position);
-        self.mark_behind(text);
         let change = self.read_positions(|reader| reader.message_at(position))?;
         self.work.add(ROW_WORK + change.as_ref().map_or(0, payload_bytes));
-        let next = self.groups.get(text).and_then(Group::next_ready).cloned();
-        let is_tracked = match (change, next) {
-            (Some(change), Some(client_id)) if !self.is_expired(&change) => {
-                self.assign_to(text, &client_id, &change, assigned)?
-            }
-            _ => false,
-        };
+        let mut is_tracked = false;
+        if let Some(change) = change.filter(|change| !self.is_expired(change)) {
+            let next = self.groups.get(text).and_then(|group| group.next_ready(&change.topic));
+            let Some(client_id) = next.cloned() else {
+                self.await_owner(text, &change.topic);
+                return Ok(());
+            };
+            is_tracked = self.assign_to(text, &client_id, &change, assigned)?;
+        }
+        self.take_returned(text, position);
         // The session holds the message instead of the group; if it is not tracked, it is no longer held.
-        if is_tracked { Ok(()) } else { self.release(position) }
+        if is_tracked {
+            return Ok(());
+        }
+        self.set_retry(text, position, None);
+        self.release(position)
     }
 
     fn serve_waiting(
@@ -275,11 +292,13 @@ impl State {
             let Some(group) = self.groups.get(text) else {
                 return Ok(());
             };
-            if change.qos() == 0 || self.is_expired(&change) || !group.filter.filter().matches(&change.topic) {
+            let is_matched = change.qos() > 0 && group.filter.filter().matches(&change.topic);
+            if !is_matched || self.is_expired(&change) || self.is_withheld(group, &change) {
                 continue;
             }
-            let Some(client_id) = group.next_ready().cloned() else {
+            let Some(client_id) = group.next_ready(&change.topic).cloned() else {
                 self.set_group_cursor(text, Some(change.position().previous()));
+                self.await_owner(text, &change.topic);
                 return Ok(());
             };
             if self.assign_to(text, &client_id, &change, assigned)? {
@@ -324,10 +343,18 @@ impl State {
         let (Some(group), Some(receiver)) = (self.groups.get_mut(text), receiver) else {
             return Err(FormatError::new("shared group", "has a member that is not connected").into());
         };
-        let qos = change.qos().min(group.qos_of(client_id).unwrap_or(0));
+        let mut qos = change.qos().min(group.qos_of(client_id).unwrap_or(0));
+        let assignment = group.assignment_of(change.position());
+        if assignment.key_levels.is_some() {
+            // With QoS 2 it would stay with a lost member.
+            qos = qos.min(1);
+            self.work
+                .add(group.connected_count().min(GROUP_OWNERS_MAX) * SMALL_WORK);
+        }
         group.latest = client_id.clone();
         self.group_marks.changed.insert(text.clone());
         if qos > 0 {
+            group.awaited = None;
             group.assigned(client_id);
             self.session_assigned(client_id, (change.position(), text.clone()), qos);
         }
@@ -339,6 +366,7 @@ impl State {
             subscription_id: receiver.subscription_id,
             retain_as_published: receiver.retain_as_published,
             gap,
+            assignment,
         });
         Ok(qos > 0)
     }
@@ -395,10 +423,17 @@ impl State {
     /// Ends a group after its last member has left, and releases its messages.
     fn end_group(&mut self, text: &Bytes) -> Result<(), ApplyError> {
         self.set_group_cursor(text, None);
-        let returned = self.groups.get(text).map(|group| group.returned.clone());
-        for position in returned.unwrap_or_default() {
-            self.take_returned(text, position);
-            self.release(position)?;
+        if let Some(group) = self.groups.get(text).cloned() {
+            for position in group
+                .returned
+                .iter()
+                .chain(group.paused.iter().map(|(_, position)| position))
+            {
+                self.drop_held(text, *position)?;
+            }
+            for position in group.retries.keys() {
+                self.set_retry(text, *position, None);
+            }
         }
         self.groups.remove(text);
         self.group_marks.changed.insert(text.clone());

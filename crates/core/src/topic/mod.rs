@@ -25,6 +25,7 @@ pub(crate) mod testing;
 
 pub use filter::{FilterLevel, TopicFilter, TopicFilterError};
 pub use name::{TopicName, TopicNameError};
+pub(crate) use shared::PREFIX as SHARED_PREFIX;
 pub use shared::{SharedFilter, SubscriptionFilter};
 pub use trie::FilterTrie;
 pub use view::{VIEW_PREFIX, ViewFilter};

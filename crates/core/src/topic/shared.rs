@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::filter::{TopicFilter, TopicFilterError, check_text, utf8};
 
 /// Prefix of a shared subscription [MQTT-4.8.2-1].
-pub(super) const PREFIX: &str = "$share/";
+pub(crate) const PREFIX: &str = "$share/";
 
 /// A shared subscription: `$share/GROUP/FILTER`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,6 +2,7 @@
 
 use banyan_consensus::ApplyObserver;
 use banyan_core::state::{Assigned, BatchOutcome, Closed, OriginOpened, StateSnapshot};
+use banyan_core::topic::TopicName;
 use banyan_origin::Origin;
 
 use super::Registry;
@@ -29,6 +30,10 @@ impl ApplyObserver for Observer {
 
     fn on_assigned(&self, assigned: &Assigned, log_index: u64, log_time_us: u64) {
         self.registry.on_assigned(assigned, log_index, log_time_us);
+    }
+
+    fn on_dead_letter(&self, topic: &TopicName) {
+        self.registry.on_dead_letter(topic);
     }
 
     fn on_installed(&self, snapshot: &StateSnapshot) {

@@ -6,15 +6,18 @@
 //! is known.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use banyan_broker::{Broker, Delivery, Message, Outbox};
+use banyan_broker::{Broker, Closing, Delivery, Message, Outbox};
 use banyan_core::cause::Cause;
 use banyan_core::command::{Command, Disconnect, Operation, Sender};
 use banyan_core::state::{Assigned, CloseReason, Closed, StateSnapshot};
+use banyan_core::topic::TopicName;
 use banyan_mqtt::reason::ReasonCode;
 use banyan_origin::{Answers, Completion, Origin, RequestId};
+use banyan_runtime::log_limit::LogLimit;
 use banyan_runtime::tasks::Tasks;
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -50,6 +53,8 @@ struct Inner {
     /// Number of ended connections that are not yet recorded in the state.
     owed: watch::Sender<usize>,
     report_lost: OnceLock<ReportLost>,
+    dead_letter_count: AtomicU64,
+    dead_letter_lines: LogLimit,
 }
 
 /// Connections that ended here, including those that may never have been registered.
@@ -113,6 +118,8 @@ impl Registry {
             arrived: Notify::new(),
             owed: watch::Sender::new(0),
             report_lost: OnceLock::new(),
+            dead_letter_count: AtomicU64::new(0),
+            dead_letter_lines: LogLimit::default(),
         }))
     }
 
@@ -177,7 +184,7 @@ impl Registry {
         if closed.node_id == self.0.node_id
             && let Some(outbox) = self.0.broker.connection(closed.fence)
         {
-            outbox.close(code_of(closed.reason));
+            close(&outbox, closed.reason);
         } else if let (CloseReason::NodeLost, Some(report)) = (closed.reason, self.0.report_lost.get()) {
             report(closed);
         }
@@ -193,13 +200,31 @@ impl Registry {
             if let Some(gap) = assigned.gap {
                 outbox.push_gap(gap);
             }
-            let message = Message::of_change(&assigned.change, log_time_us);
+            let message = Message::of_change(&assigned.change, log_time_us).assigned(assigned.assignment);
             let ids = assigned.subscription_id.into_iter().collect();
             let delivery = Delivery::assigned(message, assigned.qos, assigned.retain_as_published, ids);
             if outbox.push_assigned(delivery, log_index) {
                 self.0.broker.count_dropped();
             }
         }
+    }
+
+    /// Counts and logs a dead letter.
+    pub fn on_dead_letter(&self, topic: &TopicName) {
+        self.0.dead_letter_count.fetch_add(1, Ordering::Relaxed);
+        if let Some(suppressed) = self.0.dead_letter_lines.pass() {
+            tracing::warn!(
+                topic = topic.as_str(),
+                suppressed,
+                "group has given up a message; dead letter written"
+            );
+        }
+    }
+
+    /// The number of dead letters that this process has applied.
+    #[must_use]
+    pub fn dead_letter_count(&self) -> u64 {
+        self.0.dead_letter_count.load(Ordering::Relaxed)
     }
 
     /// The state was replaced by a snapshot: finds connections that ended in between, and lets the others read the shared
@@ -307,13 +332,13 @@ fn close_unless_live(outbox: &Outbox, snapshot: &StateSnapshot) {
     }
 }
 
-/// The DISCONNECT reason for a connection that the cluster has ended. A client whose node was considered lost should
-/// connect to another one.
-fn code_of(reason: CloseReason) -> ReasonCode {
-    match reason {
+/// Closes a connection that the cluster has ended. A client whose node was considered lost should connect to another one.
+fn close(outbox: &Outbox, reason: CloseReason) {
+    outbox.close(match reason {
+        CloseReason::Skipped => return outbox.close_for(Closing::Skipped),
         CloseReason::TakenOver => ReasonCode::SessionTakenOver,
         CloseReason::Kicked => ReasonCode::AdministrativeAction,
         CloseReason::NodeLost => ReasonCode::UseAnotherServer,
         CloseReason::TooLate => ReasonCode::ServerBusy,
-    }
+    });
 }

@@ -161,6 +161,7 @@ impl ViewSubscription {
             subscription_ids: self.options.subscription_id.as_slice(),
             message_expiry_s: None,
             annotations: None,
+            logged: None,
             user_properties: &user_properties,
             templates: None,
         };

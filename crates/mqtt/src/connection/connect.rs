@@ -28,6 +28,8 @@ pub(super) struct ClientTerms {
     pub(super) annotate: bool,
     /// `banyan-own-properties=on`
     pub(super) own_properties: bool,
+    /// `banyan-cursors=on`
+    pub(super) cursors: bool,
     /// The client has subscribed with `since` or `marker=on`, so it takes `reset` for a property of the node.
     pub(super) keeps_copy: bool,
     /// Request Problem Information.
@@ -46,6 +48,7 @@ impl ClientTerms {
             authentication: Authentication::Plain,
             annotate: false,
             own_properties: false,
+            cursors: false,
             keeps_copy: false,
             problem_information: true,
             packet_bytes_max: u32::MAX,
@@ -95,6 +98,7 @@ impl Connection {
             authentication: Authentication::Plain,
             annotate: is_on(Control::Annotate),
             own_properties: is_on(Control::OwnProperties),
+            cursors: is_on(Control::Cursors),
             keeps_copy: false,
             problem_information: connect.request_problem_information,
             packet_bytes_max: connect.maximum_packet_size.unwrap_or(u32::MAX),

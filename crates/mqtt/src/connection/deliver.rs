@@ -2,7 +2,10 @@
 
 use std::sync::OnceLock;
 
+use banyan_core::control::CURSOR_PROPERTIES;
 use banyan_core::metadata::Metadata;
+use banyan_core::position::MessagePosition;
+use banyan_core::state::Assignment;
 use banyan_core::timestamp::format_timestamp_us;
 use banyan_core::topic::TopicName;
 use bytes::{Bytes, BytesMut};
@@ -23,6 +26,37 @@ pub struct Annotations<'a> {
     pub timestamp_us: u64,
     /// Its writer, UTF-8; empty if it is not known.
     pub publisher: &'a [u8],
+}
+
+/// The facts about a message of the log that clients with `banyan-cursors=on` receive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Logged<'a> {
+    /// Its place in the log.
+    pub position: MessagePosition,
+    /// The timestamp of a value or deletion, or the commit of an event, microseconds since the Unix epoch.
+    pub time_us: u64,
+    /// Its publisher, UTF-8; empty if it is not known.
+    pub publisher: &'a [u8],
+    /// Its treatment by a group.
+    pub assignment: Assignment,
+}
+
+impl Logged<'_> {
+    fn properties(&self, topic: &TopicName) -> Vec<(String, String)> {
+        let values = [
+            Some(self.position.to_string()),
+            Some(format_timestamp_us(self.time_us)),
+            str::from_utf8(self.publisher)
+                .ok()
+                .filter(|name| !name.is_empty())
+                .map(str::to_owned),
+            self.assignment.key_of(topic).map(str::to_owned),
+        ];
+        let pairs = CURSOR_PROPERTIES.into_iter().zip(values);
+        pairs
+            .filter_map(|(name, value)| Some((name.to_owned(), value?)))
+            .collect()
+    }
 }
 
 /// A message for one subscriber.
@@ -47,6 +81,8 @@ pub struct OutgoingMessage<'a> {
     /// Annotations of a value or deletion; `None` for an event. Sent only to clients that requested annotations;
     /// `revision` and `timestamp` then replace user properties of these names.
     pub annotations: Option<Annotations<'a>>,
+    /// `None` if the message did not go through the log.
+    pub logged: Option<Logged<'a>>,
     /// Additional user properties for this subscriber only (`reset=on`, the `revision` of a marker); they replace user
     /// properties of the same name.
     pub user_properties: &'a [(&'a str, &'a str)],
@@ -224,15 +260,20 @@ impl Connection {
             self.client.annotate,
             self.client.keeps_copy,
         );
-        let renamed = match self.client.own_properties && annotations.is_some() {
+        let mut added = match self.client.own_properties && annotations.is_some() {
             true => properties::own_of(message.metadata, names),
             false => Vec::new(),
         };
+        let (has_renamed, cursors) = (!added.is_empty(), self.client.cursors);
+        if let Some(logged) = message.logged.as_ref().filter(|_| cursors) {
+            added.append(&mut logged.properties(message.topic));
+        }
         // A writer must not be able to imitate the properties by which a client maintains its copy.
         let is_withheld = |name: &str| {
             !names.is_delivered(name)
                 || (annotate && name == properties::REVISION)
-                || (!renamed.is_empty() && name.starts_with(properties::OWN_PREFIX))
+                || (has_renamed && name.starts_with(properties::OWN_PREFIX))
+                || (cursors && CURSOR_PROPERTIES.contains(&name))
                 || ((annotate || keeps_copy) && properties::RESET.contains(&name))
         };
         let has = |is_meant: &dyn Fn(&str) -> bool| message.metadata.user_properties().any(|(name, _)| is_meant(name));
@@ -244,18 +285,14 @@ impl Connection {
         };
         let make = || {
             if !has(&is_withheld) {
-                return encode(message, variant, annotations, &renamed);
+                return encode(message, variant, annotations, &added);
             }
             let metadata = &message.metadata.without_user_properties(is_withheld);
-            encode(
-                &OutgoingMessage { metadata, ..*message },
-                variant,
-                annotations,
-                &renamed,
-            )
+            encode(&OutgoingMessage { metadata, ..*message }, variant, annotations, &added)
         };
         let differs_from_variant = !message.user_properties.is_empty()
-            || !renamed.is_empty()
+            || has_renamed
+            || cursors
             || (keeps_copy && !annotate && has(&|name| properties::RESET.contains(&name)));
         let shared = message.templates.filter(|_| !differs_from_variant);
         let shared = shared.and_then(|templates| templates.get_or_make(variant, make));
@@ -303,7 +340,7 @@ fn encode(
     message: &OutgoingMessage<'_>,
     variant: Variant,
     annotations: Option<Annotations<'_>>,
-    renamed: &[(String, &str)],
+    added: &[(String, String)],
 ) -> PublishTemplate {
     let make = |user_properties: &[(&str, &str)]| {
         PublishTemplate::new(
@@ -317,13 +354,15 @@ fn encode(
             message.payload,
         )
     };
+    let added = added.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+    let own = message.user_properties.iter().copied().chain(added);
     let Some(Annotations {
         revision,
         timestamp_us,
         publisher,
     }) = annotations
     else {
-        return make(message.user_properties);
+        return make(&Vec::from_iter(own));
     };
     let (revision, timestamp) = (revision.to_string(), format_timestamp_us(timestamp_us));
     let annotations = [
@@ -340,7 +379,6 @@ fn encode(
     {
         user_properties.push((properties::PUBLISHER, publisher));
     }
-    user_properties.extend_from_slice(message.user_properties);
-    user_properties.extend(renamed.iter().map(|(name, value)| (name.as_str(), *value)));
+    user_properties.extend(own);
     make(&user_properties)
 }

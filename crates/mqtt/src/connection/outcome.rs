@@ -117,6 +117,7 @@ impl From<ProposeResult> for Verdict {
             | Outcome::HistoryRefused(_)
             | Outcome::Reverted(_)
             | Outcome::TooManyViews
+            | Outcome::TooManyPolicies
             | Outcome::Synced
             | Outcome::Revised { .. }
             | Outcome::SyncRefused(_)

@@ -24,6 +24,18 @@ pub(super) struct PendingPacket<T> {
     pub(super) repeats: Vec<(usize, usize)>,
 }
 
+impl<T> PendingPacket<T> {
+    /// Sets the code of the filter at `index`, and of its repetitions.
+    fn set_reason(&mut self, index: usize, reason: ReasonCode) {
+        let repeats = self.repeats.iter().filter(|(first, _)| *first == index);
+        for index in repeats.map(|(_, later)| *later).chain([index]) {
+            if let Some(code) = self.reasons.get_mut(index) {
+                *code = reason;
+            }
+        }
+    }
+}
+
 /// Current and pending subscriptions. Invariant: at most one pending packet contains a given filter.
 #[derive(Debug, Default)]
 pub(super) struct Subscriptions {
@@ -141,16 +153,21 @@ impl Subscriptions {
             return;
         };
         packet.changes.remove(at);
-        let repeats = packet.repeats.iter().filter(|(first, _)| *first == new.index);
-        for index in repeats.map(|(_, later)| *later).chain([new.index]) {
-            if let Some(code) = packet.reasons.get_mut(index) {
-                *code = reason;
-            }
-        }
+        packet.set_reason(new.index, reason);
         packet
             .detail
             .get_or_insert_with(|| format!("filter {}: {detail}", new.index + 1));
         self.release(new);
+    }
+
+    /// Replaces the subscription of `new` in a pending SUBSCRIBE, whose SUBACK reports `reason` for it.
+    pub(super) fn regrant(&mut self, token: Token, new: &NewSubscription, reason: ReasonCode) {
+        if let Some(packet) = self.subscribing.get_mut(&token)
+            && let Some(change) = packet.changes.iter_mut().find(|change| change.index == new.index)
+        {
+            change.subscription = new.subscription;
+            packet.set_reason(new.index, reason);
+        }
     }
 
     /// Reverts [`Self::expect`].

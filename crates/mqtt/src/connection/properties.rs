@@ -42,7 +42,7 @@ pub(super) fn is_on(control: Control, user_properties: &UserProperties, names: C
 }
 
 /// The writer's properties that a client could take for Banyan's, each as `banyan-own-NAME`.
-pub(super) fn own_of(metadata: &Metadata, names: ControlNames) -> Vec<(String, &str)> {
+pub(super) fn own_of(metadata: &Metadata, names: ControlNames) -> Vec<(String, String)> {
     let is_ambiguous = |&(name, value): &(&str, &str)| match names.meaning(name) {
         // A number is the time of that one write.
         Some(Control::Timestamp) => matches!(parse_timestamp_us(value), Ok(None)),
@@ -55,7 +55,7 @@ pub(super) fn own_of(metadata: &Metadata, names: ControlNames) -> Vec<(String, &
         }
     };
     let own = metadata.user_properties().filter(is_ambiguous);
-    own.map(|(name, value)| (format!("{OWN_PREFIX}{name}"), value))
+    own.map(|(name, value)| (format!("{OWN_PREFIX}{name}"), value.to_owned()))
         .collect()
 }
 
@@ -63,7 +63,7 @@ pub(super) fn own_of(metadata: &Metadata, names: ControlNames) -> Vec<(String, &
 pub(super) fn check_connect(user_properties: &UserProperties) -> Result<(), String> {
     for (name, value) in texts(user_properties) {
         check_name(name, Place::Connect).map_err(|error| error.to_string())?;
-        if let Some(control @ ("annotate" | "own-properties")) = name.strip_prefix("banyan-")
+        if let Some(control @ ("annotate" | "own-properties" | "cursors")) = name.strip_prefix("banyan-")
             && !matches!(value, "on" | "off")
         {
             return Err(format!("{control}-invalid: write {name}=on, or omit it"));

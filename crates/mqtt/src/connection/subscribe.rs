@@ -27,7 +27,7 @@ const VIEWS_MAX: usize = 100;
 /// The options of a subscription that apply until it is removed (§3.8.3.1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SubscriptionOptions {
-    /// The granted QoS: the requested one, but at most 1 for a view.
+    /// The granted QoS: the requested one, but at most 1 for a view or an ordered group.
     pub qos: QoS,
     /// No Local: do not deliver messages published by this client identifier [MQTT-3.8.3-3].
     pub no_local: bool,
@@ -319,6 +319,16 @@ impl Connection {
             self.take_held(out);
         }
         None
+    }
+
+    /// Grants at most QoS 1 to the filters of a pending `request` that `is_limited` selects.
+    pub fn limit_qos(&mut self, request: &mut SubscribeRequest, is_limited: impl Fn(&NewSubscription) -> bool) {
+        for new in &mut request.subscriptions {
+            if new.subscription.options.qos == QoS::ExactlyOnce && is_limited(new) {
+                new.subscription.options.qos = QoS::AtLeastOnce;
+                self.subscriptions.regrant(request.token, new, ReasonCode::GrantedQoS1);
+            }
+        }
     }
 
     /// The response to [`Effect::Subscribe`]: sends SUBACK and handles the packet that waited for it. No effect if the

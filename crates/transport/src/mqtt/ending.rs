@@ -6,6 +6,7 @@ use banyan_core::cause::Cause;
 use banyan_core::command::{Disconnect, Operation};
 use banyan_mqtt::connection::Ending;
 use banyan_mqtt::reason::ReasonCode;
+use banyan_service::clients::Closing;
 use banyan_service::disconnects::End;
 
 use super::requests::SessionRequest;
@@ -24,6 +25,18 @@ impl Task {
     /// The insight into the end that follows.
     pub(super) fn insight(&mut self) -> &mut Insight {
         self.insight.get_or_insert_default()
+    }
+
+    /// The reason string for `closing`. Records its cause, if the reason code suggests another.
+    pub(super) fn explain_closing(&mut self, closing: Closing) -> &'static str {
+        match closing {
+            Closing::Unproven => {
+                self.insight().cause = Some(Cause::AccessEnded);
+                "the cluster has begun to check credentials; connect again with valid ones"
+            }
+            Closing::AckTimeout => "no message of a group was acknowledged within its ack timeout",
+            Closing::Skipped => "an operator has skipped a message of a group that the client had",
+        }
     }
 
     /// Ends the connection with `disconnect`, which the state records after the last acknowledgements. `error` is that of

@@ -312,7 +312,7 @@ impl Task {
         match (self.access.authorize(&operation), &mut operation) {
             (Ok(_), _) => {}
             (Err(Refused::Denied(_)), Operation::Connect(connect)) if self.settings.ignores_forbidden_wills => {
-                connect.will = None
+                connect.will = None;
             }
             (Err(refused), _) => return self.refuse(ReasonCode::NotAuthorized, format!("the will: {refused}")),
         }

@@ -9,6 +9,7 @@ use banyan_core::topic::{SubscriptionFilter, ViewFilter};
 use banyan_document::Condition;
 use banyan_mqtt::connection::NewSubscription;
 use banyan_mqtt::connection::effect::{SubscribeRequest, SubscribeResult, Token, UnsubscribeResult};
+use banyan_mqtt::packet::QoS;
 use banyan_mqtt::reason::ReasonCode;
 use banyan_runtime::trace::OperationReport;
 use banyan_service::clients::replay_from;
@@ -80,7 +81,17 @@ impl Task {
     }
 
     /// Refuses the filters that the connection cannot authorize by itself. Returns the rest of `request`, if any.
-    fn check_filters(&mut self, request: SubscribeRequest) -> Option<SubscribeRequest> {
+    fn check_filters(&mut self, mut request: SubscribeRequest) -> Option<SubscribeRequest> {
+        let is_ordered = |new: &NewSubscription| match &new.filter {
+            SubscriptionFilter::Shared(shared) => {
+                let snapshot = self.service.reader().local();
+                snapshot
+                    .group_policy(shared.group())
+                    .is_some_and(|policy| policy.key_levels.is_some())
+            }
+            SubscriptionFilter::Plain(_) => false,
+        };
+        self.connection.limit_qos(&mut request, is_ordered);
         let (views, has_condition) = (self.service.views(), request.condition.is_some());
         let unsupported = |advice| {
             Err((
@@ -88,7 +99,8 @@ impl Task {
                 format!("where-unsupported: {advice}"),
             ))
         };
-        let authorize = |new: &NewSubscription| match ViewFilter::of(new.filter.filter()) {
+        let authorize = |new: &NewSubscription| {
+            match ViewFilter::of(new.filter.filter()) {
             Some(_) if has_condition => unsupported("write the condition into the definition of the view"),
             Some(_) if new.is_new && !views.accepts_followers() => {
                 Err((ReasonCode::QuotaExceeded, ViewError::TooManyFollowers.to_string()))
@@ -99,7 +111,12 @@ impl Task {
             None if has_condition && self.driver.as_ref().is_some_and(|driver| driver.is_stored(&new.filter)) => {
                 unsupported("use a clean session without expiry and a filter without $share, or subscribe to a view")
             }
+            None if new.subscription.options.qos == QoS::AtMostOnce && is_ordered(new) => Err((
+                ReasonCode::ImplementationSpecificError,
+                "qos-unsupported: this group keeps the order of keys, which needs acknowledgements; subscribe with QoS 1".to_owned(),
+            )),
             _ => Ok(()),
+        }
         };
         self.connection.refuse_filters(request, authorize, &mut self.effects)
     }
@@ -226,8 +243,18 @@ impl Task {
             let result = UnsubscribeResult::Unsubscribed;
             return self.connection.on_unsubscribed(token, result, &mut self.effects);
         }
-        let unsubscribe = Unsubscribe { filters: stored };
-        self.request(Operation::Unsubscribe(unsubscribe), SessionRequest::Unsubscribe(token));
+        self.unsubscribe_stored(stored, SessionRequest::Unsubscribe(token));
+    }
+
+    /// Removes subscriptions from the replicated session. The driver has stopped sending their messages.
+    pub(super) fn unsubscribe_stored(&mut self, filters: Vec<SubscriptionFilter>, request: SessionRequest) {
+        let has_shared = filters
+            .iter()
+            .any(|filter| matches!(filter, SubscriptionFilter::Shared(_)));
+        let driver = self.driver.as_ref().filter(|_| has_shared);
+        let mut sending = driver.map(|driver| driver.sending()).unwrap_or_default();
+        sending.truncate(u16::MAX.into());
+        self.request(Unsubscribe { filters, sending }.into(), request);
     }
 
     /// Completes an UNSUBSCRIBE after the cluster has removed the subscriptions.

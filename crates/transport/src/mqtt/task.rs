@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_core::cause::Cause;
-use banyan_core::command::{Operation, Unsubscribe};
 use banyan_mqtt::codec;
 use banyan_mqtt::connection::effect::Effect;
 use banyan_mqtt::connection::{Connection, Counters, FilterLimit};
@@ -382,12 +381,8 @@ impl Task {
         let is_waiting = self.connection.has_pending_writes() || self.has_session_requests();
         let drained = draining.is_some_and(|until| !is_waiting || Instant::now() >= until);
         let (reason, text) = match asked {
-            Some(reason) if self.driver.as_ref().is_some_and(|driver| driver.outbox().is_unproven()) => {
-                self.insight().cause = Some(Cause::AccessEnded);
-                (
-                    reason,
-                    "the cluster has begun to check credentials; connect again with valid ones",
-                )
+            Some(reason) if let Some(closing) = self.driver.as_ref().and_then(|driver| driver.outbox().closing()) => {
+                (reason, self.explain_closing(closing))
             }
             Some(reason) => {
                 if reason == ReasonCode::UseAnotherServer {
@@ -550,8 +545,7 @@ impl Task {
             self.request_progress(progress);
         }
         if !step.lost.is_empty() {
-            let unsubscribe = Unsubscribe { filters: step.lost };
-            self.request(Operation::Unsubscribe(unsubscribe), SessionRequest::Lost);
+            self.unsubscribe_stored(step.lost, SessionRequest::Lost);
         }
         Ok(())
     }

@@ -332,6 +332,7 @@ impl Driver {
                 revision: 1,
                 timestamp_us: u64::MAX,
             }),
+            logged: None,
             user_properties: if flag(4) {
                 &[("reset", "on"), ("revision", "7")]
             } else {

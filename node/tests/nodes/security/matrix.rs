@@ -210,6 +210,12 @@ const REQUESTS: &[Request] = &[
     to("DELETE", "/v1/sessions/{*client_id}").at("/v1/sessions/none"),
     to("GET", "/v1/disconnects"),
     to("GET", "/v1/groups"),
+    to("GET", "/v1/groups/{name}").at("/v1/groups/workers"),
+    to("PUT", "/v1/groups/{name}/policy")
+        .at("/v1/groups/workers/policy")
+        .with("{}"),
+    to("DELETE", "/v1/groups/{name}/policy").at("/v1/groups/workers/policy"),
+    to("POST", "/v1/groups/{name}/skip").at("/v1/groups/workers/skip?cursor=0.1.0"),
     to("GET", "/v1/backlogs"),
     to("GET", "/v1/cluster"),
     to("GET", "/v1/cluster/snapshot"),

@@ -10,15 +10,19 @@
 //! | [`failover`] | nodes killed and restarted |
 //! | [`retained`] | retained messages of a session |
 //! | [`shared`] | shared subscriptions over three nodes |
+//! | [`policies`] | workers that crash and hang; the order of keys; dead letters |
+//! | [`cursors`] | the cursor and time of each message |
 //! | [`slow`] | connected clients that fall behind |
 //! | [`wills`] | when a will is published, and when not |
 
 mod crowds;
+mod cursors;
 mod ends;
 mod failover;
 mod lifecycle;
 mod lists;
 mod offline;
+mod policies;
 mod retained;
 mod selection;
 mod shared;

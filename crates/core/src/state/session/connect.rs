@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::presence::Attendance;
 use crate::command::{BatchId, Connect, ReplayFrom, Will};
+use crate::feature::HAS_GROUP_POLICIES;
 use crate::keyspace::session::session_key;
 use crate::keyspace::{LiveConnection, Session};
 use crate::limits::GROUP_WINDOW_MIN;
@@ -71,6 +72,10 @@ impl State {
         session.credential = credential.map(|credential| credential.for_session(connect.will.is_some()));
         if session_present && session.reads != connect.reads {
             read_anew(&mut session);
+        }
+        if self.position.feature_level >= HAS_GROUP_POLICIES {
+            // A worker that crashes may be back before its former connection has ended.
+            session.give_up_shared();
         }
         session.reads = connect.reads;
         session.window = GROUP_WINDOW_MIN;

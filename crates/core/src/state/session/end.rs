@@ -1,6 +1,5 @@
 //! Ends a connection, or the whole session.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -11,6 +10,7 @@ use crate::cause::Cause;
 use crate::command::{Disconnect, Kick};
 use crate::keyspace::Session;
 use crate::keyspace::session::seconds_after;
+use crate::position::MessagePosition;
 use crate::state::{Applied, ApplyError, CloseReason, Outcome, State};
 
 impl State {
@@ -65,6 +65,38 @@ impl State {
         Ok(Outcome::SessionChanged)
     }
 
+    /// Takes a message of the group with `text` from a session, as if it were acknowledged, and ends its connection.
+    pub(in crate::state) fn take_from_member(
+        &mut self,
+        client_id: &Bytes,
+        text: &Bytes,
+        position: MessagePosition,
+        applied: &mut Applied,
+    ) -> Result<(), ApplyError> {
+        self.change_session(client_id, Outcome::SessionChanged, |session| {
+            session.assigned.remove(&(position, text.clone()));
+            session.in_flight.retain_mut(|message| {
+                let is_other = message.position != position || message.shared.as_ref() != Some(text);
+                if !is_other && message.qos == 2 {
+                    // The client may hold the packet identifier, so the exchange ends with PUBREL.
+                    (message.received, message.shared) = (true, None);
+                }
+                is_other || message.qos == 2
+            });
+            Ok(())
+        })?;
+        if let Some(session) = self
+            .sessions
+            .get(client_id)
+            .filter(|session| session.connection.is_some())
+        {
+            applied.closed.extend(closed(&session, CloseReason::Skipped));
+            self.end_connection(&session, Session::clone(&session), applied)?;
+            self.announce(client_id, Attendance::Closed(Some(Cause::Kicked)), applied)?;
+        }
+        Ok(())
+    }
+
     /// From now on accepts only the end of a connection; has no effect if the connection is not the current one.
     pub(in crate::state) fn take_no_more(&mut self, fence: u64, applied: &mut Applied) -> Result<(), ApplyError> {
         let Some(old) = self
@@ -115,13 +147,9 @@ impl State {
         let mut session = Session {
             connection: None,
             disconnected_at_us: Some(now_us),
-            assigned: BTreeMap::new(),
             ..session
         };
-        // Its messages are assigned to other members of their groups.
-        session
-            .in_flight
-            .retain(|message| message.shared.is_none() || message.qos == 2);
+        session.give_up_shared();
         let mut published = None;
         if session.has_will {
             let delay_s = self

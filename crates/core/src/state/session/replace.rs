@@ -3,12 +3,13 @@
 //! Every change of a session goes through [`State::replace_session`], which processes only the differences. Derived
 //! data is therefore correct after each change, and after opening a store, which adds each session without an old one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::holders::hold_cursor;
+use crate::feature::HAS_GROUP_POLICIES;
 use crate::keyspace::session::session_key;
 use crate::keyspace::subscription::subscription_key;
 use crate::keyspace::{InFlight, Session, SubscriptionRow, Subscriptions};
@@ -36,7 +37,7 @@ impl State {
             let (old, new) = (old.map(SubscriptionRow::encode), new.map(SubscriptionRow::encode));
             self.replace_row(subscription_key(&client_id, filter), old, new);
         });
-        let returned = returned(old, new.as_deref());
+        let returned = returned(old, self.continued(old, new.as_deref()));
         let let_go = self.index_session(old, new.as_ref());
         // The group continues to hold messages that are returned to it.
         let mut kept: BTreeMap<MessagePosition, usize> = BTreeMap::new();
@@ -50,6 +51,13 @@ impl State {
             }
         }
         self.replace_member(&client_id, old, new.as_deref(), returned)
+    }
+
+    /// `new`, if it keeps the messages of groups that `old` has: its connection goes on. At lower levels, one that takes over keeps them too.
+    fn continued<'a>(&self, old: Option<&Session>, new: Option<&'a Session>) -> Option<&'a Session> {
+        let fence = |session: Option<&Session>| Some(session?.connection?.fence);
+        let is_replaced = self.position.feature_level >= HAS_GROUP_POLICIES && fence(old) != fence(new);
+        new.filter(|new| new.connection.is_some() && !is_replaced)
     }
 
     /// Updates the data derived from the rows; does not change the rows. Returns the positions of messages that the
@@ -72,15 +80,26 @@ impl State {
         new: Option<&Session>,
         returned: Vec<(MessagePosition, Bytes)>,
     ) -> Result<(), ApplyError> {
-        let mut finished = finished(old, new);
-        for (position, text) in returned {
-            if let Some(count) = finished.get_mut(&text) {
+        let failing = match old {
+            Some(old) if !returned.is_empty() && self.continued(Some(old), new).is_none() => self.failing(old),
+            _ => BTreeSet::new(),
+        };
+        let mut unreturned = unacknowledged(old);
+        for message in returned {
+            let (position, text) = &message;
+            if let Some(count) = unreturned.get_mut(text) {
                 *count = count.saturating_sub(1);
             }
-            self.group_return(&text, client_id, position)?;
+            self.group_return(text, client_id, *position, failing.contains(&message))?;
         }
-        for (text, count) in finished.into_iter().filter(|(_, count)| *count > 0) {
-            self.group_acknowledged(&text, client_id, count);
+        let remaining = unacknowledged(new);
+        for (text, count) in unreturned {
+            let remaining = remaining.get(&text).copied().unwrap_or(0);
+            if let Some(old) = old.filter(|_| count > remaining) {
+                self.group_acknowledged(&text, client_id, count - remaining);
+                self.end_retries(&text, old, new);
+            }
+            self.note_leaver(&text, client_id, new.filter(|_| remaining > 0));
         }
         let mut left = Vec::new();
         for_each_difference(old, new, |text, _, row| match row.map(|row| &row.subscription) {
@@ -155,13 +174,12 @@ fn visiting_work(old: &Session, new: Option<&Session>) -> usize {
 
 /// Messages of shared subscriptions that the session will not complete and that go to another member. Messages in
 /// flight stay while the connection is open. With QoS 2 they stay longer: until the exchange is complete [MQTT-4.8.2-4]
-/// or the session ends [MQTT-4.8.2-5].
-fn returned(old: Option<&Session>, new: Option<&Session>) -> Vec<(MessagePosition, Bytes)> {
+/// or the session ends [MQTT-4.8.2-5]. `connected` is the new session if its connection goes on.
+fn returned(old: Option<&Session>, connected: Option<&Session>) -> Vec<(MessagePosition, Bytes)> {
     let Some(old) = old else { return Vec::new() };
-    let connected = new.filter(|session| session.connection.is_some());
-    let assigned = old.assigned.keys().filter(|(_, text)| {
-        let stays = connected.is_some_and(|session| session.subscriptions.get(text).is_some());
-        !stays
+    let assigned = old.assigned.keys().filter(|message| {
+        let is_member = |session: &Session| session.subscriptions.get(&message.1).is_some();
+        connected.is_none_or(|new| !is_member(new) && is_member(old) && !new.assigned.contains_key(*message))
     });
     let in_flight = old
         .in_flight
@@ -171,17 +189,7 @@ fn returned(old: Option<&Session>, new: Option<&Session>) -> Vec<(MessagePositio
     assigned.cloned().chain(in_flight).collect()
 }
 
-/// For each shared subscription, the number of messages by which the session's unacknowledged ones have decreased.
-fn finished(old: Option<&Session>, new: Option<&Session>) -> BTreeMap<Bytes, u32> {
-    let mut counts = unacknowledged(old);
-    for (text, now) in unacknowledged(new) {
-        if let Some(count) = counts.get_mut(&text) {
-            *count = count.saturating_sub(now);
-        }
-    }
-    counts
-}
-
+/// The number of unacknowledged messages of each shared subscription.
 fn unacknowledged(session: Option<&Session>) -> BTreeMap<Bytes, u32> {
     let texts: Vec<_> = session.into_iter().flat_map(Session::shared_texts).collect();
     let mut counts = BTreeMap::new();

@@ -1,6 +1,6 @@
 //! Adds and removes subscriptions.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
@@ -39,16 +39,25 @@ impl State {
         client_id: &Bytes,
         unsubscribe: &Unsubscribe,
     ) -> Result<Outcome, ApplyError> {
+        let filters = BTreeSet::from_iter(unsubscribe.filters.iter().map(|filter| filter.as_str().as_bytes()));
+        let ordered = BTreeSet::from_iter(filters.iter().copied().filter(|text| self.is_ordered(text)));
         self.change_session(client_id, Outcome::SessionChanged, |session| {
-            let filters: BTreeSet<&[u8]> = unsubscribe
-                .filters
-                .iter()
-                .map(|filter| filter.as_str().as_bytes())
-                .collect();
             for filter in &filters {
                 session.subscriptions.remove(filter);
             }
-            session.assigned.retain(|(_, text), _| !filters.contains(&**text));
+            // Several groups may have assigned one message. Those that remain are taken for the ones that have sent it.
+            let mut sending = BTreeMap::<_, i32>::new();
+            for position in &unsubscribe.sending {
+                *sending.entry(*position).or_default() += 1;
+            }
+            for (position, _) in session.assigned.keys().filter(|(_, text)| !filters.contains(&**text)) {
+                sending.entry(*position).and_modify(|count| *count -= 1);
+            }
+            session.assigned.retain(|(position, text), _| {
+                let is_sent = |count: &mut i32| std::mem::replace(count, *count - 1) > 0;
+                !filters.contains(&**text)
+                    || ordered.contains(&**text) && sending.get_mut(position).is_some_and(is_sent)
+            });
             session.waits = session.waits && has_waiting(session);
             Ok(())
         })

@@ -111,6 +111,7 @@ fn sent() -> impl Strategy<Value = Operation> {
     let unsubscribe = filter().prop_map(|filter| {
         Operation::Unsubscribe(Unsubscribe {
             filters: vec![SubscriptionFilter::parse(filter).unwrap()],
+            sending: Vec::new(),
         })
     });
     let release = PACKET_IDS.prop_map(|packet_id| Operation::Release(Release { packet_id }));

@@ -18,7 +18,9 @@ use crate::limits::{
 use crate::position::MessagePosition;
 use crate::topic::{SubscriptionFilter, TopicName};
 
+mod ordered;
 mod random;
+mod retries;
 mod windows;
 
 const FOREVER: Retention = Retention {
@@ -143,7 +145,13 @@ impl World {
 
     fn unsubscribe(&mut self, client: &str, text: &str) {
         let filters = vec![SubscriptionFilter::parse(text).unwrap()];
-        self.send_command(client, Unsubscribe { filters });
+        self.send_command(
+            client,
+            Unsubscribe {
+                filters,
+                sending: Vec::new(),
+            },
+        );
     }
 
     fn disconnect(&mut self, client: &str) {

@@ -83,7 +83,7 @@ fn an_older_connection_is_taken_over_and_changes_nothing_more() {
         put("t", "1").into(),
         event("t"),
         subscribe("x", 1).into(),
-        Unsubscribe { filters: Vec::new() }.into(),
+        Unsubscribe::default().into(),
         Release { packet_id: 1 }.into(),
         Progress::default().into(),
         Disconnect {

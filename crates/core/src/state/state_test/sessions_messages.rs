@@ -159,7 +159,13 @@ fn a_subscription_begins_where_it_was_made_and_keeps_that_when_it_is_replaced() 
     assert_eq!((row.since, row.subscription.options.qos), (1, 2));
     assert!(session.waits && session.cursor == MessagePosition::end_of(1));
     let filters = vec![row.subscription.filter.clone()];
-    node.send(connection, Unsubscribe { filters });
+    node.send(
+        connection,
+        Unsubscribe {
+            filters,
+            sending: Vec::new(),
+        },
+    );
     let session = node.session("a").unwrap();
     assert!(!session.waits && session.subscriptions.is_empty());
     assert_eq!(node.state.low_water(), None);

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::keyspace::backlog::{BACKLOG_PREFIX, BacklogRow};
+use crate::keyspace::group::{POLICY_PREFIX, Retry, parse_policy};
 use crate::keyspace::name::NameList;
 use crate::keyspace::security::SecurityRow;
 
@@ -238,9 +239,11 @@ fn verify_rows(rows: &[(Bytes, Bytes)], revision_max: u64) -> (u64, u64) {
             KeyKind::TombstoneAge => age_rows.push((tombstone_age_of_key(key).unwrap(), value.clone())),
             // Checked by `verify_backlogs`.
             KeyKind::Group if key.starts_with(&BACKLOG_PREFIX) => {}
+            KeyKind::Group if key.starts_with(&POLICY_PREFIX) => drop(parse_policy(key, value).unwrap()),
             KeyKind::Group => match group_of_key(key).unwrap().1 {
                 GroupKey::Group => drop(GroupRow::parse(value).unwrap()),
                 GroupKey::Returned(_) => assert!(value.is_empty()),
+                GroupKey::Retry(_) => drop(Retry::parse(value).unwrap()),
             },
             KeyKind::Message => {
                 let position = message_of_key(key).unwrap();

@@ -54,6 +54,7 @@ impl Message {
             subscription_ids: &[],
             message_expiry_s: None,
             annotations: None,
+            logged: None,
             user_properties: &[],
             templates: None,
         }

@@ -5,7 +5,6 @@ use banyan_api::backlog::Backlogs;
 use banyan_api::cluster::{ClusterStatus, Health, Members, MembershipChange, TimeReset};
 use banyan_api::disconnect::Disconnects;
 use banyan_api::drain::Drain;
-use banyan_api::group::Groups;
 use banyan_api::history::ClusterHistory;
 use banyan_api::problem::ProblemKind::*;
 use banyan_api::session::{EndedSessions, Kicked, Session, Sessions};
@@ -18,11 +17,11 @@ use crate::http::cluster::{drain, health, members, metrics, snapshot, status, ti
 use crate::http::connection::websocket;
 use crate::http::openapi::Values::{Between, Flag, Number, OneOf, Text};
 use crate::http::openapi::{self, Description, Parameter, anything, bytes, call, path, query, schema};
-use crate::http::sessions::{backlogs, clients, disconnects, groups};
+use crate::http::sessions::{backlogs, clients, disconnects};
 
 const CLIENT_ID: Parameter = path("client_id", Text, "The MQTT client identifier.");
 const ID: Parameter = path("id", Number, "The id of the member.");
-const CONTAINS: Parameter = query("contains", Text, "Only names with this text, ignoring case.");
+pub(super) const CONTAINS: Parameter = query("contains", Text, "Only names with this text, ignoring case.");
 const CONNECTED: Parameter = query(
     "connected",
     Flag,
@@ -73,7 +72,6 @@ pub(super) fn sessions() -> Vec<Route> {
             query("limit", Between(1, 1_000), "Number of items; 100 by default."),
         ])
         .returns::<Disconnects>();
-    let groups = paged("list_groups", "List shared subscriptions", 200).returns::<Groups>();
     let backlogs = call("list_backlogs", "List the filters with the most stored messages")
         .with(&[query(
             "limit",
@@ -82,15 +80,16 @@ pub(super) fn sessions() -> Vec<Route> {
         )])
         .with(CONSISTENCY)
         .returns::<Backlogs>();
-    vec![
+    let mut routes = vec![
         route(GET, "/v1/sessions", OPERATE, clients::list).is(list),
         route(DELETE, "/v1/sessions", OPERATE, clients::kick_selected).is(kick_selected),
         route(GET, "/v1/sessions/{*client_id}", OPERATE, clients::show).is(show),
         route(DELETE, "/v1/sessions/{*client_id}", OPERATE, clients::kick).is(kick),
         route(GET, "/v1/disconnects", OPERATE, disconnects::list).is(ends),
-        route(GET, "/v1/groups", OPERATE, groups::list).is(groups),
         route(GET, "/v1/backlogs", OPERATE, backlogs::list).is(backlogs),
-    ]
+    ];
+    routes.extend(super::groups::routes());
+    routes
 }
 
 pub(super) fn members() -> Vec<Route> {

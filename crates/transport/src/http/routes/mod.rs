@@ -2,11 +2,12 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `reads`, `writes`, `history`, `views`, `sync`, `security`, `cluster` | the parts of the table |
+//! | `reads`, `writes`, `history`, `views`, `sync`, `security`, `cluster`, `groups` | the parts of the table |
 //! | `input` | refuses or names the input that a route does not take |
 //! | `parameters` | parameters and headers that several routes have |
 
 mod cluster;
+mod groups;
 mod history;
 mod input;
 mod parameters;

@@ -56,14 +56,14 @@ pub(crate) async fn list(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
         "rate" => selection.of_members(service, &read.snapshot, Order::Rate).await,
         _ => selection.page(service, &read.snapshot).await,
     };
-    let (is_by_lag, sessions) = (order == "lag", page.sessions);
+    let (is_by_lag, sessions, ages) = (order == "lag", page.sessions, service.groups().ages());
     let rows = service.inspector().run(&read.snapshot, move |snapshot| {
         let sessions = if is_by_lag {
             selection.in_state(snapshot).collect()
         } else {
             sessions
         };
-        let lags = lags(snapshot, &sessions)?;
+        let lags = lags(snapshot, &sessions, &ages)?;
         let mut rows: Vec<_> = sessions.into_iter().zip(lags).collect();
         if is_by_lag {
             rows.sort_by_key(|(_, lag)| Reverse((lag.messages, lag.oldest_us)));
@@ -158,11 +158,11 @@ pub(crate) async fn show(http: Caller, uri: Uri) -> Answer {
         .snapshot
         .session(&client_id)
         .ok_or_else(problem::session_not_found)?;
-    let sessions = [Arc::clone(&session)];
+    let (sessions, ages) = ([Arc::clone(&session)], http.service.groups().ages());
     let lags = http
         .service
         .inspector()
-        .run(&read.snapshot, move |snapshot| lags(snapshot, &sessions));
+        .run(&read.snapshot, move |snapshot| lags(snapshot, &sessions, &ages));
     let lag = lags.await?.pop();
     let found = match session.connection {
         Some(connection) => http.service.connections().one(connection).await,

@@ -1,18 +1,24 @@
 //! `GET /v1/groups`: shared subscriptions with their members and waiting messages.
 
+use std::sync::Arc;
+
 use axum::Json;
 use axum::http::{HeaderMap, Uri};
 use axum::response::IntoResponse;
-use banyan_api::group::{Group, GroupMember, Groups, MEMBERS_LISTED_MAX};
+use banyan_api::group::{Group, GroupMember, Groups, MEMBERS_LISTED_MAX, NamedGroups, OldestMessage};
 use banyan_api::record::encode_base64url;
-use banyan_core::state::{self, StateSnapshot};
-use banyan_service::sessions::{Lag, group_lags};
+use banyan_core::keyspace::group::Retry;
+use banyan_core::state::{self, StateSnapshot, Unacknowledged};
+use banyan_security::Access;
+use banyan_service::groups::Ages;
+use banyan_service::sessions::{GroupLag, group_lags, message_at};
+use bytes::Bytes;
 
-use super::selection;
+use super::{policies, selection};
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
 use crate::http::respond::gzip;
-use crate::http::respond::problem::Answer;
+use crate::http::respond::problem::{Answer, Failure};
 use crate::request::query::Query;
 
 /// Default and maximum number of groups per page.
@@ -25,6 +31,7 @@ pub(crate) async fn list(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
     let needle = query.needle("contains")?;
     let after = query.get("cursor").map(selection::cursor).transpose()?;
     let read = consistency::read(&http, &query).await?;
+    let renderer = Renderer::new(&http);
     let page = http.service.inspector().run(&read.snapshot, move |snapshot| -> Answer {
         let mut groups = snapshot.groups_after(after.as_deref()).filter(|group| {
             let shared = group.filter();
@@ -32,11 +39,14 @@ pub(crate) async fn list(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
         });
         let listed: Vec<_> = groups.by_ref().take(limit).collect();
         let last = listed.last().filter(|_| groups.next().is_some());
-        let rows = listed.iter().zip(group_lags(snapshot, &listed)?);
+        let policies = snapshot.group_policies().filter(|_| after.is_none());
         let page = Groups {
             revision: snapshot.revision,
-            items: rows.map(|(group, lag)| render(snapshot, group, lag)).collect(),
+            items: renderer.groups(snapshot, &listed)?,
             next: last.map(|last| encode_base64url(last.filter().as_bytes())),
+            policies: policies
+                .map(|(name, policy)| (name.to_owned(), policies::render(policy)))
+                .collect(),
         };
         Ok(Json(page).into_response())
     });
@@ -45,21 +55,100 @@ pub(crate) async fn list(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
     Ok(gzip::if_accepted(&headers, answer))
 }
 
-fn render(snapshot: &StateSnapshot, group: &state::Group, lag: Lag) -> Group {
-    let members = group.client_ids().map(|client_id| GroupMember {
-        client_id: String::from_utf8_lossy(client_id).into_owned(),
-        node: snapshot
-            .session(client_id)
-            .and_then(|session| Some(session.connection?.node_id)),
-        qos: group.qos_of(client_id).unwrap_or(0),
-        unacknowledged: group.unacknowledged(client_id),
+/// The groups of one name, and their policy.
+pub(crate) async fn show(http: Caller, uri: Uri) -> Answer {
+    let name = policies::name_of(&uri)?;
+    let read = consistency::read(&http, &Query::parse(uri.query(), &["consistency", "at_least"])?).await?;
+    let renderer = Renderer::new(&http);
+    let named = http.service.inspector().run(&read.snapshot, move |snapshot| -> Answer {
+        let (policy, groups) = (
+            snapshot.group_policy(&name),
+            Vec::from_iter(snapshot.groups_named(&name).take(LIMIT)),
+        );
+        if policy.is_none() && groups.is_empty() {
+            return Err(policies::not_found());
+        }
+        let named = NamedGroups {
+            revision: snapshot.revision,
+            policy: policy.map(policies::render),
+            dead_letters: policy.cloned().unwrap_or_default().dead_letters_of(&name),
+            items: renderer.groups(snapshot, &groups)?,
+        };
+        Ok(Json(named).into_response())
     });
-    Group {
-        group: group.filter().group().to_owned(),
-        filter: group.filter().filter().as_str().to_owned(),
-        member_count: group.len(),
-        members: members.take(MEMBERS_LISTED_MAX).collect(),
-        waiting_messages: lag.messages,
-        waiting_is_partial: lag.is_partial,
+    let mut answer = named.await?;
+    read.annotate(answer.headers_mut());
+    Ok(answer)
+}
+
+struct Renderer {
+    access: Arc<Access>,
+    ages: Ages,
+}
+
+impl Renderer {
+    fn new(http: &Caller) -> Self {
+        Self {
+            access: Arc::clone(&http.access),
+            ages: http.service.groups().ages(),
+        }
     }
+
+    /// Blocks.
+    fn groups(&self, snapshot: &StateSnapshot, groups: &[&state::Group]) -> Result<Vec<Group>, Failure> {
+        let rows = groups.iter().zip(group_lags(snapshot, groups)?);
+        rows.map(|(group, lag)| self.group(snapshot, group, &lag)).collect()
+    }
+
+    fn group(&self, snapshot: &StateSnapshot, group: &state::Group, lag: &GroupLag) -> Result<Group, Failure> {
+        let members = group.client_ids().map(|client_id| GroupMember {
+            client_id: text(client_id),
+            node: snapshot
+                .session(client_id)
+                .and_then(|session| Some(session.connection?.node_id)),
+            qos: group.qos_of(client_id).unwrap_or(0),
+            unacknowledged: group.unacknowledged(client_id),
+        });
+        let first_waiting = lag.first.map(|position| Unacknowledged {
+            position,
+            holder: None,
+            retry: Retry::default(),
+        });
+        let oldest = snapshot.oldest_of(group).or(first_waiting);
+        Ok(Group {
+            group: group.filter().group().to_owned(),
+            filter: group.filter().filter().as_str().to_owned(),
+            member_count: group.len(),
+            members: members.take(MEMBERS_LISTED_MAX).collect(),
+            waiting_messages: lag.messages,
+            waiting_is_partial: lag.is_partial,
+            paused_messages: group.paused_count() as u64,
+            oldest: oldest.map(|oldest| self.oldest(snapshot, &oldest)).transpose()?,
+            waits_for: group.awaited().map(text),
+            handing_over: group.is_handing_over(),
+        })
+    }
+
+    fn oldest(&self, snapshot: &StateSnapshot, oldest: &Unacknowledged) -> Result<OldestMessage, Failure> {
+        let change = message_at(snapshot, oldest.position)?;
+        let topic = change.as_ref().map(|change| &change.topic);
+        let left_us = oldest
+            .retry
+            .due_us
+            .map(|due_us| due_us.saturating_sub(self.ages.now_us));
+        Ok(OldestMessage {
+            cursor: oldest.position.to_string(),
+            topic: topic
+                .filter(|topic| self.access.permissions().may_read(topic))
+                .map(ToString::to_string),
+            age_s: change.as_ref().map_or(0, |change| self.ages.of(change) / 1_000_000),
+            holder: oldest.holder.as_ref().map(text),
+            deliveries: oldest.deliveries(),
+            retry_in_s: left_us.map(|left_us| left_us.div_ceil(1_000_000)),
+        })
+    }
+}
+
+fn text(client_id: &Bytes) -> String {
+    String::from_utf8_lossy(client_id).into_owned()
 }

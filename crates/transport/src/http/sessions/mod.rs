@@ -6,6 +6,7 @@
 //! | `selection` | the sessions that a request selects |
 //! | `disconnects` | connections that have ended, with their causes |
 //! | `groups` | groups of shared subscriptions |
+//! | `policies` | the policies of groups, and skipping a message |
 //! | `presence` | the topics that show which clients are connected |
 //! | `backlogs` | stored messages by filter |
 
@@ -13,5 +14,6 @@ pub(super) mod backlogs;
 pub(super) mod clients;
 pub(super) mod disconnects;
 pub(super) mod groups;
+pub(super) mod policies;
 pub(super) mod presence;
 mod selection;

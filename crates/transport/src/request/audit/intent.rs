@@ -3,7 +3,9 @@
 use std::fmt::Display;
 
 use banyan_api::job::JobSettings;
-use banyan_core::command::{ChangeSync, JobChange, Operation, SecurityChange, Step, SyncChange, ViewChange};
+use banyan_core::command::{
+    ChangeGroup, ChangeSync, JobChange, Operation, SecurityChange, Step, SyncChange, ViewChange,
+};
 use banyan_core::security::Bounds;
 use banyan_core::state::{Outcome, StepResult};
 use banyan_core::topic::TopicFilter;
@@ -113,6 +115,23 @@ pub(super) fn of(operation: &Operation) -> Vec<Intent> {
             Some(presence) => format!("presence set: topic {}, keep_s {}", presence.topic, presence.keep_s),
             None => "presence switched off".to_owned(),
         }),
+        Operation::ChangeGroup(change) => match &**change {
+            ChangeGroup::SetPolicy { name, policy: None } => setting(format!("policy of group {name} deleted")),
+            ChangeGroup::SetPolicy {
+                name,
+                policy: Some(policy),
+            } => setting(format!(
+                "policy of group {name} set: key_levels {}, ack_timeout_s {}, max_deliveries {}, dead_letters {}",
+                or_none(policy.key_levels),
+                or_none(policy.ack_timeout_s),
+                or_none(policy.max_deliveries),
+                or_none(policy.dead_letters.as_ref())
+            )),
+            ChangeGroup::Skip { filter, position } => {
+                let text = format!("message {position} of group {} skipped", filter.group());
+                Intent::new("message skipped", text).with_filter(filter.filter())
+            }
+        },
         Operation::Sync(sync) => return Vec::from_iter(of_sync(sync).map(setting)),
         _ => return Vec::new(),
     }]

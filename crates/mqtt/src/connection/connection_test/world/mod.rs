@@ -318,6 +318,7 @@ fn outgoing(topic: &TopicName, qos: QoS) -> OutgoingMessage<'_> {
             revision: 1,
             timestamp_us: 2,
         }),
+        logged: None,
         user_properties: &[],
         templates: None,
     }

@@ -1,0 +1,139 @@
+//! Changes of groups of shared subscriptions.
+//!
+//! ```text
+//! ChangeGroup  kind u8 | body         1 SetPolicy: name | flag u8 | policy if it is 1      2 Skip: filter | position
+//! policy       key_levels u8 | ack_timeout_s u32 | max_deliveries u32 | flag u8 | topic if it is 1        numbers: 0 for none
+//! ```
+
+use std::num::{NonZeroU8, NonZeroU32};
+
+use crate::position::MessagePosition;
+use crate::topic::{SharedFilter, SubscriptionFilter, TopicName};
+use crate::wire::{DecodeError, FieldReader, put_field, put_option, put_position};
+
+const SET_POLICY: u8 = 1;
+const SKIP: u8 = 2;
+
+/// The first level of dead letters, unless a policy names another topic.
+const DEAD_LETTERS: &str = "dead-letters";
+/// One member that hangs stops a whole ordered group.
+const ORDERED_ACK_TIMEOUT_S: u32 = 60;
+
+/// The settings of all groups that have one name.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct GroupPolicy {
+    /// This many levels of a topic are its *key*. All unacknowledged messages of a key are with one member, in the order of the log.
+    pub key_levels: Option<NonZeroU8>,
+    /// A member that holds messages and acknowledges none for this many seconds is disconnected.
+    pub ack_timeout_s: Option<NonZeroU32>,
+    /// A message that fails alone becomes a dead letter if it has had this many deliveries.
+    pub max_deliveries: Option<NonZeroU32>,
+    /// Dead letters are written beneath this topic.
+    pub dead_letters: Option<TopicName>,
+}
+
+/// A request of an operator.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ChangeGroup {
+    /// Sets or removes a policy. No group of that name needs to exist.
+    SetPolicy {
+        /// The Share Name.
+        name: String,
+        /// `None` removes it.
+        policy: Option<GroupPolicy>,
+    },
+    /// Makes a dead letter of a message that was assigned to a member, and is not acknowledged.
+    Skip {
+        /// The subscription of the group.
+        filter: SharedFilter,
+        /// The message.
+        position: MessagePosition,
+    },
+}
+
+impl GroupPolicy {
+    /// The timeout that applies, seconds.
+    #[must_use]
+    pub fn effective_ack_timeout_s(&self) -> Option<u32> {
+        let default = self.key_levels.map(|_| ORDERED_ACK_TIMEOUT_S);
+        self.ack_timeout_s.map(NonZeroU32::get).or(default)
+    }
+
+    /// The topic beneath which the groups called `name` write their dead letters.
+    #[must_use]
+    pub fn dead_letters_of(&self, name: &str) -> String {
+        let root = self.dead_letters.as_ref().map_or(DEAD_LETTERS, TopicName::as_str);
+        format!("{root}/{name}")
+    }
+
+    /// The topic of one of these dead letters; `None` if it would be too long.
+    #[must_use]
+    pub fn dead_letter_topic(&self, name: &str, position: MessagePosition) -> Option<TopicName> {
+        TopicName::parse(&format!("{}/{position}", self.dead_letters_of(name))).ok()
+    }
+
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        out.push(self.key_levels.map_or(0, NonZeroU8::get));
+        for number in [self.ack_timeout_s, self.max_deliveries] {
+            out.extend(number.map_or(0, NonZeroU32::get).to_be_bytes());
+        }
+        put_option(out, self.dead_letters.as_ref(), |topic, out| {
+            put_field(out, topic.as_bytes());
+        });
+    }
+
+    pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        Ok(Self {
+            key_levels: NonZeroU8::new(reader.u8()?),
+            ack_timeout_s: NonZeroU32::new(reader.u32()?),
+            max_deliveries: NonZeroU32::new(reader.u32()?),
+            dead_letters: reader.option(FieldReader::topic)?.as_ref().map(TopicName::detach),
+        })
+    }
+}
+
+impl ChangeGroup {
+    /// The size of its texts, bytes.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        match self {
+            Self::SetPolicy { name, policy } => {
+                let topic = policy.as_ref().and_then(|policy| policy.dead_letters.as_ref());
+                name.len() + topic.map_or(0, TopicName::len)
+            }
+            Self::Skip { filter, .. } => filter.as_bytes().len(),
+        }
+    }
+
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        match self {
+            Self::SetPolicy { name, policy } => {
+                out.push(SET_POLICY);
+                put_field(out, name.as_bytes());
+                put_option(out, policy.as_ref(), GroupPolicy::encode);
+            }
+            Self::Skip { filter, position } => {
+                out.push(SKIP);
+                put_field(out, filter.as_bytes());
+                put_position(out, *position);
+            }
+        }
+    }
+
+    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        let change = match reader.u8()? {
+            SET_POLICY => Self::SetPolicy {
+                // This bounds its length.
+                name: reader.topic()?.as_str().to_owned(),
+                policy: reader.option(GroupPolicy::decode)?,
+            },
+            SKIP => match (reader.subscription_filter()?, reader.position()?) {
+                (SubscriptionFilter::Shared(filter), position) => Self::Skip { filter, position },
+                (SubscriptionFilter::Plain(_), _) => return Err(DecodeError::Kind(SKIP)),
+            },
+            other => return Err(DecodeError::Kind(other)),
+        };
+        reader.finish()?;
+        Ok(change)
+    }
+}

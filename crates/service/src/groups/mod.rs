@@ -1,0 +1,112 @@
+//! Watches the groups of shared subscriptions: ends the connections of members that hang, and reports messages that are stuck.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `ages` | the time since a message was published |
+//! | `timeouts` | members that acknowledge nothing |
+//! | `stuck` | the oldest message of each group: metrics, alarm and log |
+
+mod ages;
+mod stuck;
+mod timeouts;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use banyan_alarms::AlarmKind;
+use banyan_broker::Closing;
+use banyan_runtime::blocking;
+use banyan_runtime::metrics::Families;
+use banyan_runtime::metrics::families::Unit;
+use parking_lot::Mutex;
+use tokio::time::{Instant, MissedTickBehavior};
+
+pub use self::ages::Ages;
+use self::ages::Samples;
+use self::stuck::{Report, Stuck};
+use self::timeouts::Timeouts;
+use crate::layers::Layers;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// The groups as this node has last seen them.
+pub struct Groups {
+    layers: Layers,
+    samples: Mutex<Samples>,
+    report: Mutex<Report>,
+}
+
+impl Groups {
+    pub(crate) fn new(layers: &Layers) -> Self {
+        Self {
+            layers: layers.clone(),
+            samples: Mutex::default(),
+            report: Mutex::default(),
+        }
+    }
+
+    /// The ages of messages as of now.
+    #[must_use]
+    pub fn ages(&self) -> Ages {
+        Ages {
+            samples: self.samples.lock().clone(),
+            now: Instant::now(),
+            now_us: self.layers.replica.log_time_us(),
+        }
+    }
+
+    /// Never returns.
+    pub(crate) async fn keep_watching(self: Arc<Self>) {
+        let Layers {
+            replica,
+            broker,
+            alarms,
+            ..
+        } = &self.layers;
+        let mut tick = tokio::time::interval(INTERVAL);
+        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut watched = (Timeouts::default(), Stuck::default());
+        loop {
+            tick.tick().await;
+            let (node_id, is_leader) = (replica.node_id(), replica.is_leader());
+            self.samples.lock().add(replica.applied().revision, Instant::now());
+            let mut report = Report::default();
+            if replica.has_groups() {
+                let (snapshot, ages) = (replica.snapshot(), self.ages());
+                let late;
+                (late, report, watched) = blocking::run(move || {
+                    let late = watched.0.check(&snapshot, node_id, ages.now);
+                    (late, watched.1.check(&snapshot, &ages, is_leader), watched)
+                })
+                .await;
+                for outbox in late.into_iter().filter_map(|fence| broker.connection(fence)) {
+                    outbox.close_for(Closing::AckTimeout);
+                }
+            }
+            alarms.set(AlarmKind::GroupStuck, node_id, report.alarm.take());
+            *self.report.lock() = report;
+        }
+    }
+
+    pub(crate) fn gather(&self, families: &mut Families) {
+        families.counter(
+            "banyan_dead_letters",
+            "Messages that groups have given up.",
+            self.layers.registry.dead_letter_count(),
+        );
+        let report = self.report.lock();
+        let help = "Age of the oldest unacknowledged message of all groups.";
+        families.gauge_of(
+            "banyan_group_oldest",
+            Unit::Seconds,
+            help,
+            &[],
+            report.age.as_secs_f64(),
+        );
+        families.gauge(
+            "banyan_group_oldest_deliveries",
+            "Deliveries of that message.",
+            report.deliveries.into(),
+        );
+    }
+}

@@ -1,0 +1,44 @@
+//! Finds the members of groups that hold messages and acknowledge none.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use banyan_core::command::GroupPolicy;
+use banyan_core::position::MessagePosition;
+use banyan_core::state::StateSnapshot;
+use bytes::Bytes;
+use tokio::time::Instant;
+
+/// By the fence of a connection and the text of its group: the messages that it has held since some time.
+#[derive(Debug, Default)]
+pub(super) struct Timeouts(BTreeMap<(u64, Bytes), (BTreeSet<MessagePosition>, Instant)>);
+
+impl Timeouts {
+    /// Returns the fences of the connections at the node `node_id` whose time is over.
+    pub(super) fn check(&mut self, snapshot: &StateSnapshot, node_id: u64, now: Instant) -> Vec<u64> {
+        let (mut former, mut late) = (std::mem::take(&mut self.0), Vec::new());
+        for (name, policy) in snapshot.group_policies() {
+            let Some(timeout) = timeout_of(policy) else { continue };
+            for group in snapshot.groups_named(name) {
+                let text = group.filter().as_bytes();
+                for session in snapshot.holders_of(group) {
+                    let Some(connection) = session.connection.filter(|connection| connection.node_id == node_id) else {
+                        continue;
+                    };
+                    let (key, held) = ((connection.fence, text.clone()), session.positions_of(text).collect());
+                    let unchanged = former.remove(&key).filter(|(earlier, _)| earlier.is_subset(&held));
+                    let (held, since) = unchanged.unwrap_or((held, now));
+                    late.extend((now >= since + timeout).then_some(connection.fence));
+                    self.0.insert(key, (held, since));
+                }
+            }
+        }
+        late
+    }
+}
+
+pub(super) fn timeout_of(policy: &GroupPolicy) -> Option<Duration> {
+    policy
+        .effective_ack_timeout_s()
+        .map(|seconds| Duration::from_secs(seconds.into()))
+}

@@ -1,0 +1,56 @@
+//! The routes of shared subscriptions.
+
+use banyan_api::group::{GroupPolicy, Groups, NamedGroups, Skipped};
+use banyan_api::past::SettingChanged;
+use banyan_api::problem::ProblemKind::*;
+
+use super::cluster::CONTAINS;
+use super::parameters::{CONSISTENCY, CURSOR, limit};
+use super::{ADMIN, DELETE, GET, OPERATE, POST, PUT, Route, route};
+use crate::http::openapi::Values::Text;
+use crate::http::openapi::{Parameter, call, path, query};
+use crate::http::sessions::{groups, policies};
+
+const NAME: Parameter = path("name", Text, "The GROUP of `$share/GROUP/FILTER`.");
+
+pub(super) fn routes() -> [Route; 5] {
+    const POLICY: &str = "/v1/groups/{name}/policy";
+    let list = call("list_groups", "List shared subscriptions")
+        .with(&[CONTAINS, limit(200), CURSOR])
+        .with(CONSISTENCY)
+        .fails(&[InvalidCursor])
+        .returns::<Groups>();
+    let show = call("get_group", "Read a group and its policy")
+        .with(&[NAME])
+        .with(CONSISTENCY)
+        .returns::<NamedGroups>()
+        .fails(&[GroupNotFound]);
+    let change = |id, summary| {
+        call(id, summary)
+            .with(&[NAME])
+            .fails(&[UpgradeIncomplete, OutcomeUnknown])
+    };
+    let put = change("put_group_policy", "Replace the policy of a group")
+        .body::<GroupPolicy>(r#"{"key_levels":2,"max_deliveries":5}"#)
+        .returns::<SettingChanged>()
+        .fails(&[InvalidTopic]);
+    let delete = change("delete_group_policy", "Delete the policy of a group")
+        .returns::<SettingChanged>()
+        .fails(&[GroupNotFound]);
+    let skip = change("skip_group_message", "Make a dead letter of a message")
+        .explained("A member that has the message is disconnected.")
+        .with(&[query(
+            "cursor",
+            Text,
+            "Required: the cursor of a message that was delivered and is not acknowledged.",
+        )])
+        .returns::<Skipped>()
+        .fails(&[MessageNotFound]);
+    [
+        route(GET, "/v1/groups", OPERATE, groups::list).is(list),
+        route(GET, "/v1/groups/{name}", OPERATE, groups::show).is(show),
+        route(PUT, POLICY, ADMIN, policies::put).is(put),
+        route(DELETE, POLICY, ADMIN, policies::delete).is(delete),
+        route(POST, "/v1/groups/{name}/skip", OPERATE, policies::skip).is(skip),
+    ]
+}

@@ -1,0 +1,141 @@
+//! `/v1/groups/{name}/policy` and `/v1/groups/{name}/skip`
+
+use axum::Json;
+use axum::body::Body;
+use axum::http::{HeaderMap, Uri};
+use axum::response::IntoResponse;
+use banyan_api::group::{self, Skipped};
+use banyan_api::past::SettingChanged;
+use banyan_api::problem::ProblemKind;
+use banyan_core::command::{ChangeGroup, GroupPolicy};
+use banyan_core::feature::HAS_GROUP_POLICIES;
+use banyan_core::limits::{GROUP_POLICIES_MAX, TOPIC_LEVELS_MAX};
+use banyan_core::position::MessagePosition;
+use banyan_core::state::Outcome;
+use banyan_core::topic::TopicName;
+
+use crate::http::access::Caller;
+use crate::http::extract::{body, consistency};
+use crate::http::respond::problem::{Answer, Failure};
+use crate::request::message::refuse_reserved;
+use crate::request::query::{self, Query};
+use crate::request::require_level;
+
+pub(crate) async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
+    let name = name_of(&uri)?;
+    let body = body::read_json(&http, &headers, body).await?;
+    let settings: group::GroupPolicy =
+        serde_json::from_slice(&body).map_err(|error| Failure::body(format!("{error}.")))?;
+    if settings
+        .key_levels
+        .is_some_and(|levels| usize::from(levels.get()) > TOPIC_LEVELS_MAX)
+    {
+        return Err(Failure::body(format!(
+            "key_levels: write 1 to {TOPIC_LEVELS_MAX}, which stands for the whole topic."
+        )));
+    }
+    let dead_letters = settings.dead_letters.as_deref().map(TopicName::parse).transpose()?;
+    dead_letters.as_ref().map(refuse_reserved).transpose()?;
+    let policy = GroupPolicy {
+        key_levels: settings.key_levels,
+        ack_timeout_s: settings.ack_timeout_s,
+        max_deliveries: settings.max_deliveries,
+        dead_letters,
+    };
+    dead_letter_topic(&policy, &name, MessagePosition::END)?;
+    set(&http, &uri, name, Some(policy)).await
+}
+
+pub(crate) async fn delete(http: Caller, uri: Uri) -> Answer {
+    set(&http, &uri, name_of(&uri)?, None).await
+}
+
+async fn set(http: &Caller, uri: &Uri, name: String, policy: Option<GroupPolicy>) -> Answer {
+    Query::parse(uri.query(), &[])?;
+    require_level(&http.service, HAS_GROUP_POLICIES, "the policy of a group").await?;
+    match http.write(ChangeGroup::SetPolicy { name, policy }).await? {
+        Outcome::Applied { revision, .. } | Outcome::Deleted { revision } => {
+            Ok(Json(SettingChanged { revision }).into_response())
+        }
+        Outcome::NotFound => Err(Failure::new(
+            ProblemKind::GroupNotFound,
+            "No policy has this name. GET /v1/groups lists them.",
+        )),
+        Outcome::TooManyPolicies => Err(Failure::body(format!(
+            "{GROUP_POLICIES_MAX} groups have a policy already; delete one."
+        ))),
+        other => Err(Failure::of_outcome(&other)),
+    }
+}
+
+/// Makes a dead letter of one message.
+pub(crate) async fn skip(http: Caller, uri: Uri) -> Answer {
+    let (name, query) = (name_of(&uri)?, Query::parse(uri.query(), &["cursor"])?);
+    let position = query
+        .get("cursor")
+        .and_then(MessagePosition::of_cursor)
+        .ok_or_else(|| {
+            Failure::parameter(
+                "cursor",
+                "write that of the message, such as 0.412.0. GET /v1/groups has that of the oldest.",
+            )
+        })?;
+    require_level(&http.service, HAS_GROUP_POLICIES, "skipping a message").await?;
+    let snapshot = consistency::read(&http, &query).await?.snapshot;
+    let policy = snapshot.group_policy(&name).cloned().unwrap_or_default();
+    let dead_letter = dead_letter_topic(&policy, &name, position)?.to_string();
+    let search = http.service.inspector().run(&snapshot, move |snapshot| {
+        let group = snapshot
+            .groups_named(&name)
+            .find(|group| snapshot.is_unacknowledged(group, position));
+        group.map(|group| group.filter().clone())
+    });
+    let gone = || {
+        let detail =
+            "It is acknowledged or skipped, or no member has had it yet. GET /v1/groups has the oldest message.";
+        Failure::new(ProblemKind::MessageNotFound, detail)
+    };
+    let filter = search.await.ok_or_else(gone)?;
+    match http.write(ChangeGroup::Skip { filter, position }).await? {
+        Outcome::Applied { revision, .. } => Ok(Json(Skipped { dead_letter, revision }).into_response()),
+        Outcome::NotFound => Err(gone()),
+        other => Err(Failure::of_outcome(&other)),
+    }
+}
+
+fn dead_letter_topic(policy: &GroupPolicy, name: &str, position: MessagePosition) -> Result<TopicName, Failure> {
+    policy.dead_letter_topic(name, position).ok_or_else(|| {
+        Failure::body(
+            "The topics of dead letters would be too long or too deep: shorten dead_letters, or the name of the group.",
+        )
+    })
+}
+
+/// The third segment of the path, percent-decoded once.
+pub(super) fn name_of(uri: &Uri) -> Result<String, Failure> {
+    let bytes = uri.path().split('/').nth(3).and_then(query::percent_decode);
+    let name = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
+    name.filter(|name| !name.contains('/') && TopicName::parse(name).is_ok())
+        .ok_or_else(|| {
+            Failure::parameter(
+                "name",
+                "write only the GROUP of $share/GROUP/FILTER, which contains no /, + or #.",
+            )
+        })
+}
+
+pub(super) fn render(policy: &GroupPolicy) -> group::GroupPolicy {
+    group::GroupPolicy {
+        key_levels: policy.key_levels,
+        ack_timeout_s: policy.ack_timeout_s,
+        max_deliveries: policy.max_deliveries,
+        dead_letters: policy.dead_letters.as_ref().map(ToString::to_string),
+    }
+}
+
+pub(super) fn not_found() -> Failure {
+    Failure::new(
+        ProblemKind::GroupNotFound,
+        "A group exists while it has members or a policy. GET /v1/groups lists them.",
+    )
+}
