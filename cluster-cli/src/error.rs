@@ -66,6 +66,8 @@ impl From<Problem> for CliError {
                 ProblemKind::TopicNotFound
                 | ProblemKind::DefaultsNotFound
                 | ProblemKind::HistoryNotFound
+                | ProblemKind::GroupNotFound
+                | ProblemKind::MessageNotFound
                 | ProblemKind::PresenceOff
                 | ProblemKind::SessionNotFound
                 | ProblemKind::MemberNotFound

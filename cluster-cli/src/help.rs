@@ -11,7 +11,7 @@ const GROUPS: [(&str, &str); 6] = [
         "get put patch delete list children watch txn history defaults",
     ),
     ("Views and copies", "view sync export import"),
-    ("Monitoring", "status health top session presence"),
+    ("Monitoring", "status health top session group presence"),
     ("Cluster", "member leader node time snapshot recover"),
     ("Security", "security user role token issuer acl cert"),
     ("Installation", "completion man"),

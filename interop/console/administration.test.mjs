@@ -33,6 +33,25 @@ async function signIn(page, values) {
   await form.waitFor({ state: 'detached' })
 }
 
+test('a group gets a policy, and its oldest message is skipped', async () => {
+  const page = await open('groups')
+  await create(page, 'groups', 'policy', { Group: 'workers', 'Key levels': '2', 'Topic of dead letters': 'failed' })
+  await see(page, 'failed/workers/#')
+  const hung = await mqtt.connectAsync({ port: node.ports.mqtt, clientId: 'hung', reconnectPeriod: 0 })
+  hung.handleMessage = () => {}
+  await hung.subscribeAsync('$share/workers/jobs/#', { qos: 1 })
+  await write(node, [{ topic: 'jobs/7', payload: 'stuck', qos: 1 }])
+  await see(page, 'jobs/7')
+  if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/groups-stuck.png` })
+  await press(page, 'Skip…')
+  await press(dialog(page), 'Skip message')
+  await see(page, /The dead letter is failed\/workers\/0\./)
+  await press(page, 'Delete…')
+  await press(dialog(page), 'Delete')
+  await page.getByText('failed/workers/#').waitFor({ state: 'detached' })
+  hung.end(true)
+})
+
 test('a view is defined after a mistake, queried, changed and deleted', async () => {
   const page = await open('views')
   await press(page, 'New view')

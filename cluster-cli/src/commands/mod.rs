@@ -9,6 +9,7 @@ mod delete;
 mod export;
 mod feed;
 mod get;
+mod group;
 mod health;
 mod history;
 mod import;
@@ -111,6 +112,9 @@ pub(crate) enum Command {
     /// Show and end MQTT sessions
     #[command(subcommand)]
     Session(session::Session),
+    /// Show the groups of shared subscriptions, and set their order, timeout and dead letters
+    #[command(subcommand)]
+    Group(group::Commands),
     /// Keep a topic for each MQTT client that shows whether it is connected
     #[command(subcommand)]
     Presence(presence::Commands),
@@ -185,6 +189,7 @@ impl Command {
             Self::Recover(_) | Self::Cert(_) | Self::Completion(_) | Self::Man(_) => Ok(()),
             Self::Node(node) => node.run(client, output),
             Self::Session(session) => session.run(client, output),
+            Self::Group(group) => group.run(client, output),
             Self::Presence(presence) => presence.run(client, output),
             Self::Security(security) => security.run(client, output),
             Self::User(user) => user.run(client, output),
