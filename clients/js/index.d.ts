@@ -168,12 +168,21 @@ export interface TransactionResult {
   results: any[]
 }
 
-export type Handler<T = unknown> = (message: Message<T>) => unknown
+/** An event of QoS 0 has none of these members. */
+export interface ServedMessage<T = unknown> extends Message<T> {
+  /** Its position in the cluster's log, such as `0.412.0`. A repeated delivery has the same. */
+  readonly cursor?: string
+  /** The timestamp of a value, or the time at which the cluster has accepted an event. */
+  readonly timestamp?: Date
+  readonly publisher?: string
+}
+
+export type Handler<T = unknown> = (message: ServedMessage<T>) => unknown
 
 export interface ServeOptions {
   /** Each message goes to one service of this group. Without it, every service gets each. */
   group?: string
-  /** The most handlers at a time: 8. The messages of one topic are handled one after another. */
+  /** The most handlers at a time: 8. The messages of one topic, or of one key of an ordered group, are handled one after another. */
   concurrency?: number
   /** The client identifier of a persistent session, in which messages wait while the service is away. */
   session?: string

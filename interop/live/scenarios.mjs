@@ -57,6 +57,7 @@ function stepsAround({ kind: username, relay, urls, attempt }, name) {
       const messages = range(count).map((json) => ({ topic, json, retain: true }))
       while (messages.length) await admin('POST', 'publish', messages.splice(0, 256))
     },
+    policy: (policy) => admin('PUT', `groups/${name}/policy`, policy),
     keep: (filter) => admin('PUT', `histories/${name}`, { filter, keep_bytes: 2 ** 22 }),
     stored: async () =>
       (await admin('GET', `topics?prefix=${name}`)).items.map(({ topic, json, payload }) => [topic, json ?? JSON.parse(payload)]),

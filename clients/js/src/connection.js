@@ -82,7 +82,12 @@ export class Connection extends Emitter {
       ...(renews && { password: undefined }),
       clean: !worker?.sessionExpiryInterval,
       properties: {
-        userProperties: { annotate: 'on', 'banyan-annotate': 'on', 'banyan-own-properties': 'on' },
+        userProperties: {
+          annotate: 'on',
+          'banyan-annotate': 'on',
+          'banyan-own-properties': 'on',
+          ...(worker && { 'banyan-cursors': 'on' }),
+        },
         ...worker,
         ...(renews && methodOf(this.#token)),
       },

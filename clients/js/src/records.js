@@ -5,7 +5,7 @@ import { Original } from './json.js'
 import { checkTopic } from './topics.js'
 
 /** @import { IPublishPacket } from 'mqtt' */
-/** @import { Message, Properties, TopicRecord, ValueOptions } from '../index.js' */
+/** @import { Message, Properties, ServedMessage, TopicRecord, ValueOptions } from '../index.js' */
 
 /** @typedef {Omit<Message, 'value' | 'text'>} Content */
 /** @typedef {{ responseTopic?: string, correlationData?: any, payloadFormatIndicator?: boolean }} Extras further properties */
@@ -23,6 +23,9 @@ export const PROBLEM = 'application/problem+json'
 const RESERVED = /^(banyan-.*|revision|timestamp|publisher|reset(-revision)?|write-id|if-(revision|absent|present))$/
 /** A node puts this before a writer's property that has such a name. */
 const OWN = 'banyan-own-'
+/** The key of a message in an ordered group. */
+export const KEY = 'banyan-key'
+const OF_CURSORS = ['banyan-cursor', 'banyan-time', 'banyan-publisher', KEY]
 /** The limits of a node, less the properties that the library adds. A node disconnects a client that exceeds them. */
 const PROPERTIES_MAX = 27
 const METADATA_BYTES_MAX = 15_000
@@ -115,6 +118,15 @@ export function contentOf({ topic, payload, retain, properties: { contentType, u
   }
   // The payload is a part of a larger buffer, which it would keep in memory.
   return { topic, bytes: new Uint8Array(/** @type {Buffer} */ (payload)), contentType, properties }
+}
+
+/** @type {(packet: IPublishPacket) => ServedMessage<any>} for a connection with `banyan-cursors` */
+export function servedOf(packet) {
+  const content = contentOf(packet)
+  const [cursor, time, publisher] = OF_CURSORS.map((name) => annotation(packet, name))
+  const properties = Object.fromEntries(Object.entries(content.properties).filter(([name]) => !OF_CURSORS.includes(name)))
+  const timestamp = time ? new Date(Math.round(Number(time) * 1000)) : undefined
+  return withValue({ ...content, properties, cursor, timestamp, publisher })
 }
 
 /** @type {(packet: IPublishPacket) => TopicRecord | undefined} `undefined` for a deletion */

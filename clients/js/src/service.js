@@ -3,7 +3,7 @@
 import { within } from './deadline.js'
 import { check, checkOptions, IMPLEMENTATION_SPECIFIC, refusalOf, Refused } from './errors.js'
 import { Link, randomName } from './link.js'
-import { contentOf, draftOf, PROBLEM, withValue } from './records.js'
+import { annotation, draftOf, KEY, PROBLEM, servedOf } from './records.js'
 import { Emitter } from './signals.js'
 import { checkTopic, matches } from './topics.js'
 
@@ -42,7 +42,7 @@ export class Service extends Emitter {
   /** Whether the cluster sends the messages of a lost connection again. */
   #isRedelivered
   #isSubscribed = false
-  /** @type {Map<string, Job[]>} by topic; the first job is running, or its topic is `#due` */
+  /** @type {Map<string, Job[]>} by key, or else by topic; the first job is running, or its line is `#due` */
   #lines = new Map()
   /** @type {string[]} */
   #due = []
@@ -120,20 +120,20 @@ export class Service extends Emitter {
 
   /** @param {IPublishPacket} packet */
   #receive(packet) {
-    const [{ topic }, { connection }] = [packet, this.#link]
+    const [key, { connection }] = [annotation(packet, KEY) ?? packet.topic, this.#link]
     const problem = this.#problemWith(packet)
     if (problem) {
       this.#parts.report(new Refused(`${this.#filter}: ${problem}`))
       return connection?.acknowledge(packet)
     }
-    const line = this.#lines.get(topic) ?? []
-    if (!line.length) this.#due.push(topic)
+    const line = this.#lines.get(key) ?? []
+    if (!line.length) this.#due.push(key)
     line.push({
       packet,
       connection,
       expiresAt: performance.now() + (packet.properties?.messageExpiryInterval ?? Infinity) * 1000,
     })
-    this.#lines.set(topic, line)
+    this.#lines.set(key, line)
     this.#waiting++
     this.#advance()
   }
@@ -149,23 +149,25 @@ export class Service extends Emitter {
     while (this.#due.length && this.#running < this.#concurrency && !this.error) this.#work(String(this.#due.shift()))
   }
 
-  /** @param {string} topic */
-  async #work(topic) {
-    const line = this.#lines.get(topic) ?? []
+  /** @param {string} key */
+  async #work(key) {
+    const line = this.#lines.get(key) ?? []
     const [{ packet, connection, expiresAt }] = line
     const isOutdated = (connection?.isEnded && packet.qos && this.#isRedelivered) || expiresAt < performance.now()
     this.#running++
     this.#unfinished++
     const outcome = await (isOutdated ? undefined : this.#handle(packet))
+    const answered = outcome && this.#answer(packet, outcome).catch(this.#parts.report)
+    const acknowledged = Promise.resolve(answered).then(() => connection?.acknowledge(packet))
+    // If the next message of a key were acknowledged first, a crash would repeat only this older one.
+    if (annotation(packet, KEY) !== undefined) await acknowledged
     this.#running--
     this.#waiting--
     line.shift()
-    if (line.length) this.#due.push(topic)
-    else this.#lines.delete(topic)
-    const answered = outcome && this.#answer(packet, outcome).catch(this.#parts.report)
+    if (line.length) this.#due.push(key)
+    else this.#lines.delete(key)
     this.#advance()
-    await answered
-    connection?.acknowledge(packet)
+    await acknowledged
     this.#unfinished--
     this.emit('step', undefined)
   }
@@ -173,7 +175,7 @@ export class Service extends Emitter {
   /** @type {(packet: IPublishPacket) => Promise<{ value?: unknown, error?: unknown }>} */
   async #handle(packet) {
     try {
-      return { value: await this.#handler(withValue(contentOf(packet))) }
+      return { value: await this.#handler(servedOf(packet)) }
     } catch (error) {
       return { error }
     }

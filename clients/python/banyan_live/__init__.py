@@ -17,7 +17,7 @@ from ._history import Horizon, Past, Step, Version
 from ._link import Disconnect
 from ._live import Change, Live
 from ._queue import Queue, RefusedWrite
-from ._records import Message, TopicRecord
+from ._records import Message, ServedMessage, TopicRecord
 from ._service import Service
 from ._signals import Stream
 from ._writer import Written
@@ -42,6 +42,7 @@ __all__ = [
     "Queue",
     "Refused",
     "RefusedWrite",
+    "ServedMessage",
     "Service",
     "Step",
     "Stream",

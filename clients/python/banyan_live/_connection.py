@@ -128,10 +128,11 @@ class Connection(Client):
     def loop_forever(self, timeout: float = 1.0, retry_first_connection: bool = False) -> MQTTErrorCode:
         """The thread. It also connects, because paho-mqtt does not report why its own attempt has failed."""
         problem = "closed without an answer (wrong port, or no quorum)"
+        cursors = [("banyan-cursors", "on")] if self._worker.receive_maximum else []
         try:
             asked = properties_for(
                 PacketTypes.CONNECT,
-                UserProperty=[("annotate", "on"), ("banyan-annotate", "on"), ("banyan-own-properties", "on")],
+                UserProperty=[("annotate", "on"), ("banyan-annotate", "on"), ("banyan-own-properties", "on"), *cursors],
                 ReceiveMaximum=self._worker.receive_maximum,
                 SessionExpiryInterval=self._worker.session_expiry_s,
                 **self._method,

@@ -19,6 +19,9 @@ T = TypeVar("T")
 RESERVED = re.compile("banyan-.*|revision|timestamp|publisher|reset(-revision)?|write-id|if-(revision|absent|present)")
 # A node puts this before a writer's property that has such a name.
 OWN = "banyan-own-"
+# The key of a message in an ordered group.
+KEY = "banyan-key"
+OF_CURSORS = ("banyan-cursor", "banyan-time", "banyan-publisher", KEY)
 # The limits of a node, less the properties that the library adds. A node disconnects a client that exceeds them.
 PROPERTIES_MAX = 27
 METADATA_BYTES_MAX = 15_000
@@ -38,6 +41,17 @@ class Message(Generic[T]):
     @property
     def text(self) -> str:
         return self.bytes.decode(errors="replace")
+
+
+@dataclass(frozen=True, slots=True)
+class ServedMessage(Message[T]):
+    """For an event of QoS 0, these members are `None`."""
+
+    cursor: str | None
+    """Its position in the cluster's log, such as `0.412.0`. A repeated delivery has the same."""
+    timestamp: datetime | None
+    """The timestamp of a value, or the time at which the cluster has accepted an event."""
+    publisher: str | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,6 +172,17 @@ def event_of(message: Received) -> Message[Any]:
     properties = properties_of([pair for pair in message.pairs if pair[0] != "write-id"])
     value = decode(message.payload, message.content_type)
     return Message(message.topic, value, message.payload, message.content_type, properties)
+
+
+def served_of(message: Received) -> ServedMessage[Any]:
+    """For a connection with `banyan-cursors`."""
+    event = event_of(message)
+    cursor, seconds, publisher, _ = map(dict(message.pairs).get, OF_CURSORS)
+    properties = {name: value for name, value in event.properties.items() if name not in OF_CURSORS}
+    timestamp = datetime.fromtimestamp(float(seconds), UTC) if seconds else None
+    return ServedMessage(
+        event.topic, event.value, event.bytes, event.content_type, properties, cursor, timestamp, publisher
+    )
 
 
 def record_of(message: Received, annotations: dict[str, str]) -> TopicRecord[Any] | None:

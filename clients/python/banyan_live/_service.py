@@ -16,12 +16,12 @@ from ._connection import Answer, Connection, Received, Worker
 from ._errors import FAILURE_MIN, IMPLEMENTATION_SPECIFIC, BanyanError, Refused, refusal_of
 from ._link import Link
 from ._options import ConnectOptions, ServeOptions, check_options
-from ._records import PROBLEM, Message, draft_of, event_of
+from ._records import KEY, PROBLEM, ServedMessage, draft_of, served_of
 from ._requests import Publish
 from ._signals import Signal, in_thread
 from ._topics import check_topic, matches
 
-Handler = Callable[[Message[Any]], object]
+Handler = Callable[[ServedMessage[Any]], object]
 
 # A node assigns this many messages to a member of a group in any case.
 UNACKNOWLEDGED_MIN = 128
@@ -69,7 +69,7 @@ class Service:
         self._is_subscribed = False
         self._error: BanyanError | None = None
         self._lines: dict[str, deque[Job]] = {}
-        """By topic; the first job is running, or its topic is due."""
+        """By key, or else by topic; the first job is running, or its line is due."""
         self._due = deque[str]()
         self._waiting = self._running = 0
         self._tasks: set[asyncio.Task[None]] = set()
@@ -153,10 +153,11 @@ class Service:
             self._parts.report(Refused(f"{self._filter}: {problem}"))
             session.connection.acknowledge(message)
             return
-        if message.topic not in self._lines:
-            self._due.append(message.topic)
+        key = dict(message.pairs).get(KEY, message.topic)
+        if key not in self._lines:
+            self._due.append(key)
         expires_at = math.inf if message.expires_in is None else time.monotonic() + message.expires_in
-        self._lines.setdefault(message.topic, deque()).append(Job(message, session.connection, expires_at))
+        self._lines.setdefault(key, deque()).append(Job(message, session.connection, expires_at))
         self._waiting += 1
         self._advance()
 
@@ -176,27 +177,34 @@ class Service:
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
 
-    async def _work(self, topic: str) -> None:
-        line = self._lines[topic]
-        message, connection, expires_at = line[0]
+    async def _work(self, key: str) -> None:
+        message, connection, expires_at = self._lines[key][0]
         is_lost = connection.ended.done() and message.packet_id and self._is_redelivered
         is_outdated = is_lost or expires_at < time.monotonic()
-        outcome = None if is_outdated else await self._handle(event_of(message))
-        self._running, self._waiting = self._running - 1, self._waiting - 1
-        line.popleft()
-        if line:
-            self._due.append(topic)
-        else:
-            del self._lines[topic]
-        self._advance()
+        outcome = None if is_outdated else await self._handle(served_of(message))
+        # If the next message of a key were acknowledged first, a crash would repeat only this older one.
+        is_ordered = KEY in dict(message.pairs)
+        if not is_ordered:
+            self._release(key)
         try:
             if not is_outdated:
                 await self._answer(message, outcome)
         except Exception as error:  # noqa: BLE001 - also that of a handler without a caller
             self._parts.report(error)
         connection.acknowledge(message)
+        if is_ordered:
+            self._release(key)
 
-    async def _handle(self, message: Message[Any]) -> object:
+    def _release(self, key: str) -> None:
+        self._running, self._waiting = self._running - 1, self._waiting - 1
+        self._lines[key].popleft()
+        if self._lines[key]:
+            self._due.append(key)
+        else:
+            del self._lines[key]
+        self._advance()
+
+    async def _handle(self, message: ServedMessage[Any]) -> object:
         """Returns the result of the handler, or its exception. A plain function may block, so it gets a thread."""
         handler = self._handler
         try:

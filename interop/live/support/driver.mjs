@@ -11,6 +11,8 @@ let refusals
 let reports
 /** The values that the handlers of services have received. */
 let handled
+/** The last of their messages. */
+let served
 let release
 const realNow = Date.now
 
@@ -67,7 +69,8 @@ const steps = {
   serve(name, filter, options) {
     handled = []
     const released = new Promise((resolve) => (release = resolve))
-    async function handle({ value }) {
+    async function handle(message) {
+      const { value } = (served = message)
       handled.push(value)
       if (value?.hold) await released
       if (value?.fail) throw new TypeError(value.fail)
@@ -83,6 +86,7 @@ const steps = {
     await other.close()
   },
   handled: () => handled,
+  served: () => served,
   release: () => release(),
   stop: (name) => sourceOf(name).close(),
   async increment(topic, times) {

@@ -88,8 +88,9 @@ class Steps:
         return asyncio.gather(*(attempt(self, step) for step in several))
 
     def serve(self, name: str, filter: str, **options: Any) -> object:
-        async def handle(message: banyan_live.Message[Any]) -> object:
+        async def handle(message: banyan_live.ServedMessage[Any]) -> object:
             self.handled.append(message.value)
+            self.served = message
             match message.value:
                 case {"hold": _}:
                     await released.wait()
