@@ -13,9 +13,10 @@ use super::FleetOptions;
 use super::devices::{self, Connecting, Counts, Running, message};
 use crate::client::{Client, ClientError};
 use crate::compare::cpu::CpuMeter;
+use crate::compare::http;
 use crate::compare::idle::wait_until_idle;
 use crate::compare::options::Common;
-use crate::compare::system::System;
+use crate::compare::system::{Kind, System};
 use crate::connect::resident_kib;
 use crate::report::rounded;
 
@@ -23,6 +24,9 @@ use crate::report::rounded;
 const COMMANDS_AT_ONCE: u64 = 500;
 /// Interval at which the size of a backlog is checked.
 const BACKLOG_POLL: Duration = Duration::from_millis(20);
+
+/// Time for the cluster to accept the policy of a group.
+const POLICY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A kind of work, in the order in which it is done.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, ValueEnum)]
@@ -40,6 +44,8 @@ pub(super) enum Work {
     Reconnect,
     /// Each device publishes events; counts those that the workers of a shared subscription receive.
     Events,
+    /// As `events`, with a key for each device. Other systems than Banyan have no order.
+    Ordered,
     /// As `events`, after the workers have paused for twice the time of a measurement.
     Backlog,
     /// As `backlog`, with retained messages.
@@ -162,18 +168,24 @@ impl Fleet<'_> {
                 self.devices = devices.stop().await?;
                 Ok(acknowledged)
             }
-            Work::Events | Work::Backlog | Work::StateBacklog => self.share(work).await,
+            Work::Ordered if self.system.kind == Kind::Banyan => {
+                let (address, policy) = (&self.system.members[0].http, r#"{"key_levels":2}"#);
+                let set = http::fetch(address, "PUT", "/v1/groups/ordered/policy", policy, POLICY_TIMEOUT).await;
+                set.map_err(ClientError::Other)?;
+                self.share(work).await
+            }
+            Work::Events | Work::Ordered | Work::Backlog | Work::StateBacklog => self.share(work).await,
         }
     }
 
     /// Devices publish, and the workers of a shared subscription receive.
     async fn share(&mut self, work: Work) -> Result<Figure, ClientError> {
-        let filters = |_| vec![format!("$share/g/{work}/#")];
+        let filters = |_| vec![format!("$share/{work}/{work}/#")];
         let (name, count) = (format!("{work}-worker"), self.options.workers.into());
         let workers = self.connecting.all(&name, count, filters).await?;
         let counts = Rc::default();
         let devices = self.publish(&work.to_string(), work == Work::StateBacklog, &counts);
-        let pauses = work != Work::Events;
+        let pauses = matches!(work, Work::Backlog | Work::StateBacklog);
         if pauses {
             sleep(2 * self.common.seconds).await;
         }
