@@ -119,6 +119,8 @@ def main():
             fetch(f"http://{NODES[0]}/couch/home", method="PUT")
             job = {"database": "home", "remote": f"http://{NODES[1]}/couch/home"}
             fetch(f"http://{NODES[0]}/v1/sync/jobs/link", json.dumps(job).encode(), "PUT")
+            sink = {"filters": ["unused"], "to": f"http://{NODES[1]}/unused"}
+            fetch(f"http://{NODES[0]}/v1/sinks/idle?try=false", json.dumps(sink).encode(), "PUT")
             (directory / "rules.yml").write_text((OPS / "prometheus/rules.yml").read_text())
             config = (OPS / "prometheus/prometheus.yml").read_text()
             config = config.replace("15s", "1s").replace(

@@ -67,6 +67,7 @@ impl From<Problem> for CliError {
                 | ProblemKind::DefaultsNotFound
                 | ProblemKind::HistoryNotFound
                 | ProblemKind::GroupNotFound
+                | ProblemKind::SinkNotFound
                 | ProblemKind::MessageNotFound
                 | ProblemKind::PresenceOff
                 | ProblemKind::SessionNotFound

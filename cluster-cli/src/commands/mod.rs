@@ -27,6 +27,7 @@ mod put;
 mod recover;
 mod security;
 mod session;
+mod sink;
 mod snapshot;
 mod status;
 mod sync;
@@ -115,6 +116,9 @@ pub(crate) enum Command {
     /// Show the groups of shared subscriptions, and set their order, timeout and dead letters
     #[command(subcommand)]
     Group(group::Commands),
+    /// Send messages, or the latest values, to a webhook or a PostgreSQL table
+    #[command(subcommand)]
+    Sink(sink::Commands),
     /// Keep a topic for each MQTT client that shows whether it is connected
     #[command(subcommand)]
     Presence(presence::Commands),
@@ -190,6 +194,7 @@ impl Command {
             Self::Node(node) => node.run(client, output),
             Self::Session(session) => session.run(client, output),
             Self::Group(group) => group.run(client, output),
+            Self::Sink(sink) => sink.run(client, output),
             Self::Presence(presence) => presence.run(client, output),
             Self::Security(security) => security.run(client, output),
             Self::User(user) => user.run(client, output),

@@ -2,7 +2,7 @@
 
 use self::AlarmKind::{
     ClockSkew, DiskSlow, DiskSpace, Divergence, Expiring, GroupStuck, InsecurePeers, Lagging, NetworkSlow, NoQuorum,
-    OtherCluster, Takeovers, TimeAhead, Unreachable, ViewBehind, WritesRefused,
+    OtherCluster, SinkBehind, SinkGap, Takeovers, TimeAhead, Unreachable, ViewBehind, WritesRefused,
 };
 
 /// A kind of alarm, ordered by severity, the most severe first.
@@ -34,6 +34,10 @@ pub enum AlarmKind {
     InsecurePeers,
     /// A certificate or a long-lived token expires soon, or has expired.
     Expiring,
+    /// The target of a sink lacks messages that cannot be sent any more.
+    SinkGap,
+    /// An item of a sink has waited for minutes.
+    SinkBehind,
     /// The index of a view does not follow the writes.
     ViewBehind,
     /// A message of a shared subscription keeps failing, or stays unacknowledged.
@@ -44,7 +48,7 @@ pub enum AlarmKind {
 
 impl AlarmKind {
     /// Every kind.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 18] = [
         OtherCluster,
         NoQuorum,
         WritesRefused,
@@ -58,6 +62,8 @@ impl AlarmKind {
         Unreachable,
         InsecurePeers,
         Expiring,
+        SinkGap,
+        SinkBehind,
         ViewBehind,
         GroupStuck,
         Takeovers,
@@ -80,6 +86,8 @@ impl AlarmKind {
             Unreachable => "unreachable",
             InsecurePeers => "insecure-peers",
             Expiring => "expiring",
+            SinkGap => "sink-gap",
+            SinkBehind => "sink-behind",
             ViewBehind => "view-behind",
             GroupStuck => "group-stuck",
             Takeovers => "takeovers",
@@ -144,6 +152,14 @@ impl AlarmKind {
             Expiring => {
                 "A certificate or token expires soon, or has expired. New connections then fail. Open connections \
                  between nodes last, so an expired peer certificate stops the cluster only when a node restarts."
+            }
+            SinkGap => {
+                "The target of a sink lacks messages for good: retention has dropped them before they were sent, or the target has \
+                 lost them. The target gets an item of the kind gap with their revisions."
+            }
+            SinkBehind => {
+                "An item of a sink has waited for more than five minutes: the target is down, too slow, or refuses it. Messages wait \
+                 until they exceed message_keep_bytes or message_keep_s. Writes are not affected."
             }
             ViewBehind => {
                 "The node's index of a view is more than 10 s behind the writes, is paused, or was stopped: queries \
@@ -216,6 +232,14 @@ impl AlarmKind {
             Expiring => {
                 "Renew it, or remove it if it is no longer needed; nodes reload certificate files by themselves \
                  (docs/operate/production.md, Renew the certificates). The alarm then clears by itself."
+            }
+            SinkGap => {
+                "See the revisions with banyanctl sink show NAME, and repair the target. To survive longer outages, raise \
+                 message_keep_bytes. Then clear the alarm with banyanctl sink run NAME."
+            }
+            SinkBehind => {
+                "See the error and the time that is left with banyanctl sink show NAME. Repair the target, or remove a refused item \
+                 with banyanctl sink skip NAME. The alarm then clears by itself."
             }
             ViewBehind => {
                 "See banyanctl view show NAME. Narrow the filter, simplify the function, or give the node more CPU \

@@ -18,6 +18,7 @@
 //! | [`presence`] | the topics that show which clients are connected |
 //! | [`view`], [`rows`] | definitions of views; their rows and groups |
 //! | [`sync`], [`job`] | databases and conflicts; their links with other servers |
+//! | [`sink`] | webhooks and tables that receive messages |
 //! | [`messages`] | samples of messages |
 //! | [`cluster`] | members and their progress |
 //! | [`history`] | the recent load of the members |
@@ -53,6 +54,7 @@ pub mod rows;
 pub mod schema;
 pub mod security;
 pub mod session;
+pub mod sink;
 pub mod sync;
 pub mod timestamp;
 pub mod transaction;

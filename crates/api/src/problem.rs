@@ -88,6 +88,8 @@ problem_kinds! {
     DatabaseNotFound = "database-not-found", 404, "There is no such database";
     /// No job has this name.
     JobNotFound = "job-not-found", 404, "There is no such job";
+    /// No sink has this name.
+    SinkNotFound = "sink-not-found", 404, "There is no such sink";
     /// The client has no session.
     SessionNotFound = "session-not-found", 404, "The client has no session";
     /// There is no such user, role or token.
@@ -116,6 +118,8 @@ problem_kinds! {
     TooManyDatabases = "too-many-databases", 409, "No further database can be created";
     /// The cluster has as many jobs as it can have.
     TooManyJobs = "too-many-jobs", 409, "No further job can be added";
+    /// The cluster has 64 sinks, the mode of a sink would change, or its target has not refused the item to skip.
+    SinkRefused = "sink-refused", 409, "The sink cannot be changed like this";
     /// A paused job cannot be started.
     JobPaused = "job-paused", 409, "The job is paused";
     /// The document has changed, or never had this revision.
@@ -142,6 +146,8 @@ problem_kinds! {
     TimestampAhead = "timestamp-ahead", 422, "The timestamp is too far ahead";
     /// The idempotency key was sent with another request in the last ten minutes.
     KeyReused = "key-reused", 422, "The idempotency key belongs to another request";
+    /// The node has tried the target of a sink without success. Nothing was changed.
+    TargetFailed = "target-failed", 422, "The target of the sink does not work";
     /// Too many requests of this kind are in progress.
     TooManyRequests = "too-many-requests", 429, "Too many requests of this kind";
     /// A bug, or damaged data.

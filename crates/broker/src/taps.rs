@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 
 use crate::Message;
 
-/// Size of unread messages from which a tap only counts, bytes.
+/// Size of unread messages from which a sample only counts, bytes.
 const QUEUE_BYTES_MAX: usize = 256 * 1024;
 
 /// All taps of a node.
@@ -34,6 +34,7 @@ struct TapQueue {
     /// Messages up to this revision precede the tap.
     after_revision: u64,
     kept_max: u64,
+    bytes_max: usize,
     counts: TapCounts,
     /// Number of the last counted message, which several filters may match.
     counted: u64,
@@ -67,7 +68,7 @@ impl Inner {
             }
             queue.counted = self.offered;
             queue.counts.seen += 1;
-            if queue.counts.kept < queue.kept_max && queue.bytes < QUEUE_BYTES_MAX {
+            if queue.counts.kept < queue.kept_max && queue.bytes < queue.bytes_max {
                 let message = made.get_or_insert_with(|| Arc::new(make().detach()));
                 queue.counts.kept += 1;
                 queue.bytes += message.bytes();
@@ -85,8 +86,25 @@ impl Taps {
         let queue = TapQueue {
             after_revision,
             kept_max,
+            bytes_max: QUEUE_BYTES_MAX,
             ..TapQueue::default()
         };
+        self.add(filters, queue)
+    }
+
+    /// Opens a tap for the events that are not in the log. It keeps all of them until `bytes_max` are unread.
+    #[must_use]
+    pub fn open_unlogged(&self, filters: &[TopicFilter], bytes_max: usize) -> Tap {
+        let queue = TapQueue {
+            after_revision: u64::MAX,
+            kept_max: u64::MAX,
+            bytes_max,
+            ..TapQueue::default()
+        };
+        self.add(filters, queue)
+    }
+
+    fn add(&self, filters: &[TopicFilter], queue: TapQueue) -> Tap {
         let filled = Arc::clone(&queue.filled);
         let mut inner = self.0.lock();
         inner.last_id += 1;

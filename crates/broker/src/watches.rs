@@ -18,8 +18,8 @@ use crate::message::position_of;
 /// Number of positions that a watch keeps.
 const POSITIONS_MAX: usize = 256;
 
-/// The filters of a watch; `None`: all topics, also those that `#` does not match.
-type Filters = Option<Vec<TopicFilter>>;
+/// Whether a watch includes events, and its filters; `None`: all topics, also those that `#` does not match.
+type Filters = (bool, Option<Vec<TopicFilter>>);
 
 /// All watches of a node.
 #[derive(Default)]
@@ -42,6 +42,7 @@ struct Matches {
     complete_after: MessagePosition,
     changed: Arc<Notify>,
     readers: usize,
+    has_events: bool,
 }
 
 impl Matches {
@@ -64,11 +65,20 @@ impl Watches {
     /// Watches the topics that match one of `filters`; `None`: all topics.
     #[must_use]
     pub fn watch(&self, filters: Option<&[TopicFilter]>) -> ChangeWatch {
-        let filters = filters.map(<[_]>::to_vec);
+        self.open((false, filters.map(<[_]>::to_vec)))
+    }
+
+    /// As [`watch`](Self::watch), and also the events in the log.
+    #[must_use]
+    pub fn watch_messages(&self, filters: &[TopicFilter]) -> ChangeWatch {
+        self.open((true, Some(filters.to_vec())))
+    }
+
+    fn open(&self, filters: Filters) -> ChangeWatch {
         let inner = &mut *self.0.lock();
         let id = *inner.ids.entry(filters.clone()).or_insert_with(|| {
             inner.last_id += 1;
-            for filter in filters.iter().flatten() {
+            for filter in filters.1.iter().flatten() {
                 inner.trie.insert(filter, inner.last_id, ());
             }
             inner.last_id
@@ -78,6 +88,7 @@ impl Watches {
             complete_after: MessagePosition::end_of(inner.revision),
             changed: Arc::default(),
             readers: 0,
+            has_events: filters.0,
         });
         matches.readers += 1;
         ChangeWatch {
@@ -92,13 +103,16 @@ impl Watches {
     pub(crate) fn dispatch(&self, batch: &ChangeBatch) {
         let inner = &mut *self.0.lock();
         inner.revision = batch.revision;
-        if inner.ids.is_empty() {
+        // Those that include events come last.
+        let Some(((has_events, _), _)) = inner.ids.last_key_value() else {
             return;
-        }
-        let of_all_topics = inner.ids.get(&None);
-        for change in batch.changes.iter().filter(|change| !is_event(change)) {
+        };
+        let of_all_topics = inner.ids.get(&(false, None));
+        for change in batch.changes.iter().filter(|change| *has_events || !is_event(change)) {
             let mut push = |id: &u64| {
-                if let Some(matches) = inner.matches.get_mut(id) {
+                if let Some(matches) = inner.matches.get_mut(id)
+                    && (matches.has_events || !is_event(change))
+                {
                     matches.push(position_of(change));
                 }
             };
@@ -175,7 +189,7 @@ impl Drop for ChangeWatch {
         if matches.readers == 0 {
             inner.matches.remove(&self.id);
             inner.ids.remove(&self.filters);
-            for filter in self.filters.iter().flatten() {
+            for filter in self.filters.1.iter().flatten() {
                 inner.trie.remove(filter, &self.id);
             }
         }

@@ -75,6 +75,7 @@ impl Rights {
             Operation::SetDefaults(_)
             | Operation::ChangeHistory(_)
             | Operation::SetPresence(_)
+            | Operation::ChangeSink(_)
             | Operation::ChangeView(_) => self.require(ClusterRight::Admin),
             Operation::Sync(sync) => self.authorize_sync(sync),
             Operation::Kick(_) => self.require(ClusterRight::Operate),

@@ -41,7 +41,7 @@ pub const LEVELS: [LevelInfo; 5] = [
     LevelInfo {
         level: FeatureLevel(5),
         version: "0.4",
-        what: "the index of names; the work of each log entry is bounded, and filters are searched before the log; log time can be set back; presence names the cause of a disconnect; histories name the user of a change; limits of roles; a kick can spare a client that has reconnected; groups have policies, and send failing messages alone",
+        what: "the index of names; the work of each log entry is bounded, and filters are searched before the log; log time can be set back; presence names the cause of a disconnect; histories name the user of a change; limits of roles; a kick can spare a client that has reconnected; groups have policies, and send failing messages alone; sinks",
     },
 ];
 
@@ -141,6 +141,9 @@ pub const HAS_CONDITIONAL_KICKS: FeatureLevel = FeatureLevel(5);
 
 /// Groups count the deliveries of returned messages, and may have a [policy](crate::command::GroupPolicy).
 pub const HAS_GROUP_POLICIES: FeatureLevel = FeatureLevel(5);
+
+/// The state contains sinks, and stores the messages that they have not sent.
+pub const HAS_SINKS: FeatureLevel = FeatureLevel(5);
 
 /// The changes of a level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

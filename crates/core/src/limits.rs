@@ -127,7 +127,13 @@ pub const DATABASES_MAX: usize = 1_000;
 /// Maximum number of jobs.
 pub const JOBS_MAX: usize = 1_000;
 
-/// Longest name of a job, bytes.
+/// Maximum number of sinks.
+pub const SINKS_MAX: usize = 64;
+
+/// Maximum number of filters of a sink.
+pub const SINK_FILTERS_MAX: usize = 16;
+
+/// Longest name of a job or sink, bytes.
 pub const JOB_NAME_BYTES_MAX: usize = 64;
 
 /// Number of revisions of each branch whose ids are stored, as in CouchDB and PouchDB.

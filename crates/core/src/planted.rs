@@ -98,6 +98,8 @@ pub enum Bug {
     Duplicate,
     /// An ordered group gives keys to a new member while others still have messages of them.
     Handover,
+    /// A sink moves its cursor before its target has confirmed the batch.
+    Unconfirmed,
 }
 
 #[cfg(all(feature = "planted-bugs", not(debug_assertions)))]

@@ -1,7 +1,5 @@
 //! The position of a message in the total order of all messages.
 
-use crate::control::parse_whole;
-
 /// The position of a message: its revision, and its place among the messages of that revision.
 ///
 /// A cursor at a position includes everything up to and including that position.
@@ -30,16 +28,6 @@ impl MessagePosition {
             revision,
             ordinal: u32::MAX,
         }
-    }
-
-    /// The position of the message with the cursor `text`, which [`Display`](std::fmt::Display) writes.
-    #[must_use]
-    pub fn of_cursor(text: &str) -> Option<Self> {
-        let (revision, ordinal) = text.strip_prefix("0.")?.split_once('.')?;
-        Some(Self {
-            revision: parse_whole(revision)?,
-            ordinal: parse_whole(ordinal)?.try_into().ok()?,
-        })
     }
 
     /// The least position greater than this one; `None` if there is none.

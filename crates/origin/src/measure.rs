@@ -336,6 +336,7 @@ pub(crate) fn describe(operation: &Operation) -> (&'static str, String) {
         Operation::ChangeHistory(change) => ("change history", change.name.clone()),
         Operation::Revert(revert) => ("revert", revert.filter.to_string()),
         Operation::ChangeGroup(_) => ("change group", String::new()),
+        Operation::ChangeSink(change) => ("change sink", change.job.name.clone()),
         Operation::SetPresence(_) => ("set presence", String::new()),
         Operation::SetDefaults(set) => ("set defaults", set.topic.to_string()),
         Operation::Sync(sync) => ("sync", sync.topic.to_string()),

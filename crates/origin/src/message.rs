@@ -81,6 +81,7 @@ pub fn command_bytes(command: &Command) -> usize {
         Operation::SetPresence(set) => set.0.as_ref().map_or(0, |presence| presence.topic.len()),
         Operation::SetDefaults(set) => set.topic.len(),
         Operation::ChangeGroup(change) => change.bytes(),
+        Operation::ChangeSink(change) => change.bytes(),
         Operation::ChangeView(view) => match &view.change {
             ViewChange::Put { text, .. } => text.len(),
             _ => 0,

@@ -3,11 +3,15 @@
 //! | module | responsibility |
 //! |---|---|
 //! | [`jobs`] | replication with other clusters and CouchDB |
+//! | [`sinks`] | webhooks and PostgreSQL |
+//! | `supervisor` | runs the jobs and sinks that the leader has given to this node |
 //! | [`provider`] | fetching the keys of an identity provider |
-//! | `connection` | HTTP/1.1 over the node's network |
+//! | `connection` | TLS and HTTP/1.1 over the node's network |
 //! | [`spool`] | HTTP bodies of any size |
 
 mod connection;
 pub mod jobs;
 pub mod provider;
+pub mod sinks;
 pub mod spool;
+mod supervisor;

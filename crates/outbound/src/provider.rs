@@ -99,6 +99,6 @@ fn advise(error: ConnectError) -> String {
         ConnectError::Tls(error) => {
             format!("TLS: {error}; for a private CA, start the nodes with the variable SSL_CERT_FILE")
         }
-        ConnectError::Other(error) => error.to_string(),
+        other => other.with_settings_of_jobs(),
     }
 }

@@ -1,4 +1,4 @@
-//! The jobs of the cluster as every node sees them, and the leader's choice of their nodes. `banyan_outbound::jobs` runs them.
+//! The jobs of the cluster as every node sees them, and the leader's choice of nodes for them and for sinks. `banyan_outbound::jobs` runs them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -7,17 +7,18 @@ use std::time::Duration;
 use banyan_alarms::Alarms;
 use banyan_api::job::{self as api, JobProgress, JobSettings, JobState};
 use banyan_consensus::Replica;
-use banyan_core::command::{ChangeJob, ChangeSync, JobChange, SyncChange};
+use banyan_core::command::{ChangeJob, ChangeSync, JobChange, Operation, SyncChange};
 use banyan_core::keyspace::sync::Job;
 use banyan_core::state::{Jobs, Outcome};
 use banyan_runtime::metrics::Families;
 use banyan_runtime::metrics::families::Unit;
 use banyan_security::Access;
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use serde::{Deserialize, Serialize};
 
 use crate::drain::Drain;
 use crate::layers::Layers;
+use crate::sinks;
 use crate::writer::Writer;
 
 /// Interval at which the leader checks the nodes of the jobs.
@@ -62,7 +63,7 @@ pub fn describe(name: &str, job: &Job) -> api::Job {
     let settings = settings_of(job).unwrap_or_else(|error| {
         progress.error = Some(error);
         JobSettings {
-            database: job.database.to_string(),
+            database: job.source.to_string(),
             ..JobSettings::default()
         }
     });
@@ -83,7 +84,7 @@ pub fn describe(name: &str, job: &Job) -> api::Job {
 pub fn command(name: &str, job: &Job, change: JobChange) -> ChangeSync {
     let (name, revision) = (name.to_owned(), job.revision);
     ChangeSync {
-        topic: job.database.clone(),
+        topic: job.source.clone(),
         change: SyncChange::Job(ChangeJob { name, revision, change }),
     }
 }
@@ -142,16 +143,24 @@ impl Scheduler {
             tokio::time::sleep(SPREAD_INTERVAL).await;
             applied.push_back(self.replica.applied().index);
             let index_min = applied.pop_front().unwrap_or(0);
-            let jobs = self.replica.jobs();
-            if jobs.is_empty() || !self.replica.is_leader() {
+            let (jobs, sinks) = (self.replica.jobs(), self.replica.sinks());
+            if jobs.is_empty() && sinks.is_empty() || !self.replica.is_leader() {
                 continue;
             }
-            let access = Access::free();
-            let changes = assignments(&jobs, &self.ready_nodes(index_min));
-            join_all(
-                changes
-                    .into_iter()
-                    .map(|change| self.writer.change_sync(&access, change)),
+            let (access, ready) = (Access::free(), self.ready_nodes(index_min));
+            let of_jobs = assignments(&jobs, &ready, command);
+            let of_sinks = assignments(&sinks, &ready, sinks::command);
+            join(
+                join_all(
+                    of_jobs
+                        .into_iter()
+                        .map(|change| self.writer.change_sync(&access, change)),
+                ),
+                join_all(
+                    of_sinks
+                        .into_iter()
+                        .map(|change| self.writer.write(&access, Operation::from(change))),
+                ),
             )
             .await;
         }
@@ -248,7 +257,7 @@ impl Scheduler {
 }
 
 /// Moves the jobs whose node is not `ready`, or has two more than another.
-fn assignments(jobs: &Jobs, ready: &[u64]) -> Vec<ChangeSync> {
+fn assignments<S, C>(jobs: &Jobs<S>, ready: &[u64], command: fn(&str, &Job<S>, JobChange) -> C) -> Vec<C> {
     let active = || jobs.iter().filter(|(_, job)| !job.is_paused);
     let count_of = |node_id| active().filter(|(_, job)| job.node_id == node_id).count();
     let mut counts: BTreeMap<_, _> = ready.iter().map(|node_id| (*node_id, count_of(*node_id))).collect();
@@ -275,7 +284,7 @@ mod tests {
     #[test]
     fn job_with_unreadable_settings_shows_an_error() {
         let job = Job {
-            database: TopicName::parse("shop").unwrap(),
+            source: TopicName::parse("shop").unwrap(),
             revision: 1,
             pass: 1,
             node_id: 1,

@@ -13,6 +13,7 @@
 //! | [`past`] | earlier values, earlier states and reverts |
 //! | [`record`] | records as the items of all these |
 //! | [`documents`], [`jobs`] | revising the documents that clients read; the choice of a node for each job |
+//! | [`sinks`] | the items that wait for webhooks and tables |
 //! | [`clients`], [`sessions`] | MQTT clients; the messages that wait for sessions and groups |
 //! | [`connections`], [`disconnects`], [`selector`] | open and ended connections at all members; the clients that an operator selects |
 //! | `survey` | one request to several members |
@@ -59,6 +60,7 @@ pub mod readiness;
 pub mod record;
 pub mod selector;
 pub mod sessions;
+pub mod sinks;
 pub mod status;
 mod survey;
 pub mod sys_topics;
@@ -74,6 +76,7 @@ use banyan_alarms::Alarms;
 use banyan_budget::Budgets;
 pub use banyan_consensus::members::plan::MemberPlan;
 use banyan_core::control::ControlNames;
+use banyan_core::state::Retention;
 pub use banyan_origin::{Answers, Completion, ProposeError, Reply, RequestId};
 use banyan_runtime::net::Net;
 use banyan_runtime::random::Random;
@@ -108,6 +111,7 @@ use self::reader::Reader;
 pub use self::reader::{Consistency, ReadError};
 use self::readiness::{Readiness, WhileCopying};
 use self::sessions::Inspector;
+use self::sinks::Sinks;
 use self::status::Status;
 pub use self::status::{ClusterStatus, Identity, MemberRole, MemberStatus, NodeStatus};
 use self::writer::Writer;
@@ -137,6 +141,8 @@ pub struct ServiceSettings {
     pub authenticator: AuthenticatorSettings,
     /// The user properties that have a meaning.
     pub control_names: ControlNames,
+    /// The limits for messages that wait.
+    pub retention: Retention,
 }
 
 /// The service of a node; cheap to clone.
@@ -179,6 +185,8 @@ parts! {
     documents: Arc<Documents>,
     /// The jobs of sync.
     scheduler: Arc<Scheduler>,
+    /// The sinks.
+    sinks: Arc<Sinks>,
     /// MQTT clients.
     clients: Clients,
     /// The open MQTT connections at all members.
@@ -250,6 +258,7 @@ impl Service {
             feeds: Feeds::new(layers, &authenticator, &reader),
             documents: Arc::new(Documents::new(layers)),
             scheduler: Arc::new(Scheduler::new(layers, &drain)),
+            sinks: Arc::new(Sinks::new(layers, settings.retention)),
             clients: Clients::new(layers, &views, settings.write_timeout),
             connections: Connections::new(layers),
             disconnects: Disconnects::new(layers, &settings.disconnects),
@@ -299,6 +308,7 @@ impl Service {
         tasks.spawn("load history", Arc::clone(&parts.history).keep_recording());
         tasks.spawn("documents", Arc::clone(&parts.documents).wake_readers());
         tasks.spawn("job placement", Arc::clone(&parts.scheduler).spread());
+        tasks.spawn("alarms of sinks", Arc::clone(&parts.sinks).keep_watching());
         tasks.spawn("views", Arc::clone(&parts.views).run());
     }
 

@@ -53,6 +53,7 @@ impl Service {
         self.expiry().gather(families);
         self.views().gather(families);
         self.scheduler().gather(families);
+        self.sinks().gather(families);
         let bytes = Unit::Bytes;
         let help = "Changes in memory that are not in a checkpoint yet.";
         families.gauge_of("banyan_state_layer", bytes, help, &[], seen.layer_bytes as f64);

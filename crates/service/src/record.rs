@@ -1,4 +1,4 @@
-//! Records as JSON.
+//! Records and messages as JSON.
 //!
 //! No client input may cause a panic: the lints deny unwrapping and indexing here.
 #![cfg_attr(
@@ -6,7 +6,9 @@
     deny(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)
 )]
 
+use banyan_api::messages::MessageItem;
 use banyan_api::record::{Payload, Record, encode_base64};
+use banyan_broker::Message;
 use banyan_core::control::ControlNames;
 use banyan_core::keyspace::TopicRecord;
 use banyan_core::metadata::Metadata;
@@ -87,6 +89,29 @@ pub fn item(topic: &TopicName, record: &TopicRecord, shown: Shown) -> Record {
         item.publisher = Some(record.publisher().to_owned());
     }
     item
+}
+
+/// A message as JSON.
+pub fn message(message: &Message, shown: Shown) -> MessageItem {
+    let metadata = message.metadata();
+    let (payload, size) = payload(message.payload(), metadata.content_type(), shown);
+    MessageItem {
+        topic: message.topic().as_str().to_owned(),
+        revision: message.revision(),
+        timestamp: message.time_us(),
+        qos: message.qos() as u8,
+        retain: message.retain(),
+        publisher: String::from_utf8_lossy(message.publisher()).into_owned(),
+        expires_at: message.expires_at_us(),
+        content_type: metadata.content_type().map(str::to_owned),
+        payload_format: metadata.payload_format(),
+        response_topic: metadata.response_topic().map(str::to_owned),
+        correlation_data_base64: metadata.correlation_data().map(encode_base64),
+        user_properties: user_properties(metadata, shown),
+        size,
+        truncated: size.is_some(),
+        payload,
+    }
 }
 
 /// A payload as JSON, and its whole size if the preview has cut it.

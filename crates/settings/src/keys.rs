@@ -298,9 +298,9 @@ settings! {
     }
     group "Sync" {
         SYNC_REMOTES = sync_remotes, list(&[]), example ["*.example.org", "10.0.0.0/8"],
-            "Host names and networks that sync jobs may connect to; empty: all but link-local addresses";
+            "Host names and networks that sync jobs and sinks may connect to; empty: all but link-local addresses";
         SYNC_CA = sync_ca: Option<String>, text(None), example "/etc/banyan/sites-ca.crt",
-            "File with the CA certificates that sync jobs trust (PEM); if not set, those of the system";
+            "File with the CA certificates that sync jobs and sinks trust (PEM); if not set, those of the system";
         ATTACHMENT_BYTES_MAX = attachment_bytes_max: usize,
             bytes(limits::ATTACHMENT_BYTES_MAX as u64, KIB..=256 * MIB), example "16 MiB",
             "Largest attachment of a document";

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use axum::Extension;
 use banyan_outbound::jobs::JobParts;
-use banyan_outbound::{jobs, provider};
+use banyan_outbound::{jobs, provider, sinks};
 use banyan_runtime::blocking;
 use banyan_runtime::net::counted::counted;
 use banyan_runtime::tasks::Tasks;
@@ -45,7 +45,7 @@ impl Serving {
     }
 }
 
-/// Serves the clients of `listeners`, runs jobs, and publishes the status topics.
+/// Serves the clients of `listeners`, runs jobs and sinks, and publishes the status topics.
 pub(super) fn serve_clients(
     service: &Service,
     settings: &Settings,
@@ -75,7 +75,14 @@ pub(super) fn serve_clients(
             mqtt::serve_stream(stream, peer, service.clone(), settings.clone(), stop.clone(), &clients);
         })
     };
+    let sink_targets = sinks::Permitted {
+        remotes: settings.sync_remotes.clone(),
+        ca: settings.sync_ca.clone().map(Into::into),
+    };
+    let sinks = sinks::run(service.clone(), sink_targets.clone());
+    chores.spawn("sinks", blocking::spawn_aside(sinks).map(drop));
     let http_settings = HttpSettings {
+        sink_targets,
         packet_bytes_max: settings.packet_bytes_max,
         attachment_bytes_max: settings.attachment_bytes_max,
         mqtt: Some(serve_mqtt),

@@ -26,6 +26,13 @@ const TOPIC_CACHE_SHARE: u64 = 8;
 /// Longest time that a linearizable read waits.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
+const fn retention(settings: &Settings) -> Retention {
+    Retention {
+        keep_bytes: settings.message_keep_bytes,
+        keep_us: settings.message_keep_s.saturating_mul(1_000_000),
+    }
+}
+
 pub(super) fn service_settings(
     settings: &Settings,
     listeners: &ClientListeners,
@@ -41,6 +48,7 @@ pub(super) fn service_settings(
         connections: listeners.connections.clone(),
         disconnects: Arc::clone(&listeners.disconnects),
         control_names: settings.control_names,
+        retention: retention(settings),
         while_copying: match settings.entry {
             Entry::Bootstrap(_) => WhileCopying::All,
             Entry::Join(..) | Entry::None => WhileCopying::Monitoring,
@@ -158,10 +166,7 @@ pub(super) fn replica_settings(settings: &Settings, random: u64) -> ReplicaSetti
             election_max: Duration::from_millis(settings.election_timeout_max_ms),
             are_fixed: settings.timings_are_fixed,
         },
-        retention: Retention {
-            keep_bytes: settings.message_keep_bytes,
-            keep_us: settings.message_keep_s.saturating_mul(1_000_000),
-        },
+        retention: retention(settings),
         node_lost: Duration::from_secs(settings.node_lost_s),
         feature_level_max: settings.feature_level_max,
     }

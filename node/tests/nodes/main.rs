@@ -28,6 +28,7 @@ mod security;
 mod session_failover;
 mod sessions;
 mod settings;
+mod sinks;
 mod snapshot_catch_up;
 mod snapshot_restore;
 mod start;

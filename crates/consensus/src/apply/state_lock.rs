@@ -12,7 +12,7 @@
 use std::sync::Arc;
 
 use banyan_core::keyspace::OriginRow;
-use banyan_core::state::{Databases, Jobs, Members, State, StateSnapshot};
+use banyan_core::state::{Databases, Jobs, Members, Sinks, State, StateSnapshot};
 use banyan_core::store::StoreError;
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -133,6 +133,14 @@ impl StateLock {
         match &*self.slot.lock() {
             StateSlot::Present(state) => state.jobs().clone(),
             StateSlot::Lent(before) => before.snapshot.jobs().clone(),
+        }
+    }
+
+    /// The sinks.
+    pub(crate) fn sinks(&self) -> Sinks {
+        match &*self.slot.lock() {
+            StateSlot::Present(state) => state.sinks().clone(),
+            StateSlot::Lent(before) => before.snapshot.sinks().clone(),
         }
     }
 

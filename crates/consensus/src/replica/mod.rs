@@ -19,7 +19,7 @@ use banyan_core::feature::FeatureLevel;
 use banyan_core::keyspace::catalog::Catalog;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::security::Directory;
-use banyan_core::state::{Databases, Jobs, StateSnapshot};
+use banyan_core::state::{Databases, Jobs, Sinks, StateSnapshot};
 use banyan_core::store::Store;
 use banyan_peer::{DataLossCheck, Peers};
 use banyan_runtime::tasks::Tasks;
@@ -113,6 +113,12 @@ impl Replica {
     #[must_use]
     pub fn jobs(&self) -> Jobs {
         self.shared.state.jobs()
+    }
+
+    /// The sinks in that state.
+    #[must_use]
+    pub fn sinks(&self) -> Sinks {
+        self.shared.state.sinks()
     }
 
     /// Digests of the state at recent log indexes, by index. Digests at the same index are equal on all nodes, unless

@@ -228,6 +228,14 @@ fn operations() -> Vec<Operation> {
         }
         .into()
     }));
+    operations.extend(sync_changes().filter_map(|change| {
+        let SyncChange::Job(job) = change else { return None };
+        let hold = SinkHold {
+            filters: vec![crate::topic::TopicFilter::parse("a/+").unwrap()],
+            cursor: crate::position::MessagePosition::end_of(7),
+        };
+        Some(ChangeSink { job, hold }.into())
+    }));
     operations.extend(security_changes().map(|change| {
         let condition = Condition::Revision(7);
         Operation::Security(Box::new(ChangeSecurity { condition, change }))
@@ -731,6 +739,7 @@ fn an_operation_requires_its_kind_of_sender() {
             | Operation::Revert(_)
             | Operation::SetPresence(_)
             | Operation::ChangeGroup(_)
+            | Operation::ChangeSink(_)
             | Operation::ChangeView(_)
             | Operation::Sync(_) => (false, false),
             Operation::DeleteFilter(_) => (true, false),

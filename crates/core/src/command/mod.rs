@@ -21,7 +21,7 @@
 //!                                                        12 Kick, 13 Security, 14 Blind, 15 DeleteUnchanged,
 //!                                                        16 Transaction, 17 SetDefaults, 18 ChangeView, 19 Sync (see `sync.rs`), 20 Redirect,
 //!                                                        21 ChangeHistory, 22 Revert (see `history.rs`), 23 SetPresence (`presence.rs`),
-//!                                                        24 ChangeGroup (`group.rs`)
+//!                                                        24 ChangeGroup (`group.rs`), 25 ChangeSink (`job.rs`)
 //! key        0x21 u8 | id u128 | request u128
 //!            or 0x22 u8 | id u128 | request u128 | number u64, not 0: only with Put, Delete and Event, also Blind
 //! sender     0x20 u8 | fence u64 | packet_id u16         packet_id 0: none
@@ -118,7 +118,7 @@ pub use found::Found;
 pub use group::{ChangeGroup, GroupPolicy};
 pub use header::Condition;
 pub use history::{ChangeHistory, EarlierValue, HistoryDefinition, Revert};
-pub use job::{ChangeJob, JobChange};
+pub use job::{ChangeJob, ChangeSink, JobChange, SinkHold};
 pub use member::{MemberChange, MemberGoal, TokenHash};
 pub use operation::Operation;
 pub use presence::{ASSIGNED_CLIENT_ID_PREFIX, Presence, SetPresence};

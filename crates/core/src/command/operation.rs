@@ -2,14 +2,14 @@
 
 use super::header::{DELETE_FLAGS, Header, PUT_FLAGS};
 use super::{
-    CaughtUp, ChangeGroup, ChangeHistory, ChangeSecurity, ChangeSync, ChangeView, Connect, Delete, DeleteFilter,
-    Disconnect, Event, Kick, Progress, Put, Redirect, Release, Revert, SetDefaults, SetPresence, Step, Subscribe,
-    SyncChange, Transaction, Unsubscribe,
+    CaughtUp, ChangeGroup, ChangeHistory, ChangeSecurity, ChangeSink, ChangeSync, ChangeView, Connect, Delete,
+    DeleteFilter, Disconnect, Event, Kick, Progress, Put, Redirect, Release, Revert, SetDefaults, SetPresence, Step,
+    Subscribe, SyncChange, Transaction, Unsubscribe,
 };
 use crate::feature::{
     BOUNDS_WORK, DELAYS_WILLS, DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_CAUSES, HAS_CONDITIONAL_KICKS,
-    HAS_GROUP_POLICIES, HAS_GROUP_WINDOWS, HAS_HISTORY, HAS_NEVER_EXPIRES, HAS_SECURITY, HAS_TRANSACTIONS, HAS_VIEWS,
-    STORES_GAPS,
+    HAS_GROUP_POLICIES, HAS_GROUP_WINDOWS, HAS_HISTORY, HAS_NEVER_EXPIRES, HAS_SECURITY, HAS_SINKS, HAS_TRANSACTIONS,
+    HAS_VIEWS, STORES_GAPS,
 };
 use crate::wire::{DecodeError, FieldReader};
 
@@ -37,6 +37,7 @@ const CHANGE_HISTORY: u8 = 21;
 const REVERT: u8 = 22;
 const SET_PRESENCE: u8 = 23;
 const CHANGE_GROUP: u8 = 24;
+const CHANGE_SINK: u8 = 25;
 
 /// A SUBSCRIBE or UNSUBSCRIBE of this size can take milliseconds to apply, bytes.
 const MANY_FILTERS_BYTES: usize = 8 * 1024;
@@ -93,6 +94,8 @@ pub enum Operation {
     SetPresence(SetPresence),
     /// Set the policy of a group, or take a message from it.
     ChangeGroup(Box<ChangeGroup>),
+    /// Set or remove a sink, or store its progress.
+    ChangeSink(Box<ChangeSink>),
 }
 
 impl Operation {
@@ -122,6 +125,7 @@ impl Operation {
             Self::Sync(sync) => sync.feature_level(),
             Self::Redirect(_) => DELAYS_WILLS,
             Self::ChangeGroup(_) => HAS_GROUP_POLICIES,
+            Self::ChangeSink(_) => HAS_SINKS,
             Self::Unsubscribe(unsubscribe) if !unsubscribe.sending.is_empty() => HAS_GROUP_POLICIES,
             Self::ChangeHistory(_) | Self::Revert(_) | Self::SetPresence(_) => HAS_HISTORY,
             Self::DeleteFilter(delete) if delete.found.is_some() => BOUNDS_WORK,
@@ -180,6 +184,7 @@ impl Operation {
             Self::Subscribe(_)
             | Self::Unsubscribe(_)
             | Self::ChangeGroup(_)
+            | Self::ChangeSink(_)
             | Self::Release(_)
             | Self::CaughtUp(_)
             | Self::Kick(_)
@@ -283,6 +288,7 @@ impl Operation {
             Self::Revert(operation) => operation.encode(out),
             Self::SetPresence(operation) => operation.encode(out),
             Self::ChangeGroup(change) => change.encode(out),
+            Self::ChangeSink(change) => change.encode(out),
         }
     }
 
@@ -312,6 +318,7 @@ impl Operation {
             Self::Revert(_) => REVERT,
             Self::SetPresence(_) => SET_PRESENCE,
             Self::ChangeGroup(_) => CHANGE_GROUP,
+            Self::ChangeSink(_) => CHANGE_SINK,
         }
     }
 
@@ -338,6 +345,7 @@ impl Operation {
             REVERT => Revert::decode(&mut reader).map(Self::Revert),
             SET_PRESENCE => SetPresence::decode(&mut reader).map(Self::SetPresence),
             CHANGE_GROUP => ChangeGroup::decode(&mut reader).map(Self::from),
+            CHANGE_SINK => ChangeSink::decode(&mut reader).map(Self::from),
             EVENT => Event::decode(&mut reader).map(Self::Event),
             CONNECT => Connect::decode(&mut reader).map(Self::Connect),
             DISCONNECT => Disconnect::decode(&mut reader).map(Self::Disconnect),
@@ -383,6 +391,12 @@ impl From<Transaction> for Operation {
 impl From<ChangeGroup> for Operation {
     fn from(change: ChangeGroup) -> Self {
         Self::ChangeGroup(Box::new(change))
+    }
+}
+
+impl From<ChangeSink> for Operation {
+    fn from(change: ChangeSink) -> Self {
+        Self::ChangeSink(Box::new(change))
     }
 }
 

@@ -206,6 +206,7 @@ const fn is_allowed(sender: Option<Sender>, operation: &Operation) -> bool {
         | Operation::Revert(_)
         | Operation::SetPresence(_)
         | Operation::ChangeGroup(_)
+        | Operation::ChangeSink(_)
         | Operation::ChangeView(_)
         | Operation::Sync(_) => fence.is_none(),
         Operation::Disconnect(_)

@@ -56,6 +56,7 @@ fn name_of(operation: &Operation) -> &'static str {
         Operation::Sync(_) => "sync",
         Operation::Revert(_) => "revert",
         Operation::ChangeGroup(_) => "change of a group",
+        Operation::ChangeSink(_) => "change of a sink",
         Operation::Security(_)
         | Operation::SetDefaults(_)
         | Operation::ChangeView(_)

@@ -12,6 +12,7 @@ mod write;
 pub use self::sequence::{SEQUENCE, refuse_sequence, sequence_of};
 pub use self::write::{WriteProperties, both_conditions, of_write};
 use crate::metadata::Metadata;
+use crate::position::MessagePosition;
 use crate::spelling;
 use crate::timestamp::TimestampError;
 
@@ -261,6 +262,16 @@ pub enum ControlError {
     /// The first name is nearly the second with `banyan-`.
     #[error("property-invalid: `{0}` is unknown; write {PREFIX}{1}")]
     Misspelt(String, &'static str),
+}
+
+/// Parses the cursor of a message, as [`MessagePosition`] displays it.
+#[must_use]
+pub fn parse_cursor(text: &str) -> Option<MessagePosition> {
+    let (revision, ordinal) = text.strip_prefix("0.")?.split_once('.')?;
+    Some(MessagePosition {
+        revision: parse_whole(revision)?,
+        ordinal: parse_whole(ordinal)?.try_into().ok()?,
+    })
 }
 
 /// Parses a whole number that consists only of digits: no sign, no space.

@@ -17,6 +17,7 @@ use crate::feature::{FeatureLevel, UnknownLevel};
 use crate::keyspace::meta::{MEMBERSHIP_KEY, POSITION_KEY, Position};
 use crate::keyspace::origin::{origin_key, origin_of_key};
 use crate::keyspace::presence::{PRESENCE_KEY, PresenceRow};
+use crate::keyspace::sync::Table;
 use crate::keyspace::{FormatError, KeyKind, OriginRow};
 use crate::limits::TOPIC_CACHE_BYTES_DEFAULT;
 use crate::store::{Direction, FrozenLayer, Layered, SortedChanges, Store, StoreError, TakeRow, WriteBatch, batch_of};
@@ -125,7 +126,8 @@ impl State {
             defaults: super::defaults::read(&*snapshot)?,
             catalog: super::catalog::read(&*snapshot)?,
             databases: super::Databases::read(&*snapshot)?,
-            jobs: super::sync::read_jobs(&*snapshot)?,
+            jobs: super::sync::read_jobs(&*snapshot, Table::Job)?,
+            sinks: super::sync::read_jobs(&*snapshot, Table::Sink)?,
             receipts: super::receipt::read_totals(&*snapshot)?,
             stored_histories: histories.clone(),
             unwritten_changes: BTreeMap::new(),
@@ -153,6 +155,7 @@ impl State {
         state.open_sessions(&*snapshot)?;
         state.open_policies(&*snapshot)?;
         state.open_groups()?;
+        state.open_sinks();
         state.open_backlogs(&*snapshot)?;
         Ok(state)
     }

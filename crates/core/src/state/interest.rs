@@ -1,10 +1,10 @@
 //! Tracks which filters wait for a message, without a list of sessions per message.
 //!
-//! A *holder* of a filter is a subscription with QoS 1 or 2 of a persistent session, or a group that is behind. Each holder has
+//! A *holder* of a filter is a subscription with QoS 1 or 2 of a persistent session, a group that is behind, or a sink. Each holder has
 //! a position, after which it needs the filter's messages. The size of all this does not depend on the number of equal holders:
 //! 100,000 sessions with one filter and one cursor are one entry with a count.
 //!
-//! All of it is derived from the rows of sessions, groups and [backlogs](super::backlog) when a state is opened.
+//! All of it is derived from the rows of sessions, groups, sinks and [backlogs](super::backlog) when a state is opened.
 
 use std::collections::BTreeSet;
 

@@ -23,7 +23,7 @@
 //! | `receipt` | the stored outcomes of commands with an idempotency key |
 //! | `defaults` | expiry for a subtree |
 //! | `catalog` | the definitions of views |
-//! | `sync` | databases, and the revisions of their documents |
+//! | `sync` | databases, and the revisions of their documents; jobs and sinks |
 //! | `history` | earlier values, and the state at an earlier revision |
 //! | `winner` | the newest timestamp wins: the exact rule |
 //! | `time_reset` | setting log time back, and its effect on stored times |
@@ -191,7 +191,7 @@ pub use self::receiver::Receiver;
 pub use self::retries::Unacknowledged;
 pub use self::security::SecurityRefusal;
 pub use self::snapshot::{ChangeRow, StateSnapshot};
-pub use self::sync::{Databases, Jobs, SyncRefusal};
+pub use self::sync::{Databases, Jobs, Sinks, SyncRefusal};
 pub use self::topic_cache::CacheLoad;
 pub use self::transaction::{PatchError, StepResult, Transacted};
 pub use self::trim::Retention;
@@ -232,6 +232,8 @@ pub struct State {
     databases: Databases,
     /// Written like `members`.
     jobs: Jobs,
+    /// Written like `members`.
+    sinks: Sinks,
     /// Shared with snapshots.
     histories: Histories,
     /// As `histories` were last written into the layer, which is after each entry.
@@ -252,7 +254,7 @@ pub struct State {
     membership: Option<Bytes>,
     /// Which of `origins` and `membership` have changed since the last freeze.
     changed: checkpoint::Changed,
-    /// Derived from the rows of sessions, groups and backlogs.
+    /// Derived from the rows of sessions, groups, sinks and backlogs.
     interest: interest::Interest,
     appended: appended::Appended,
     fronts: expire::Fronts,

@@ -71,6 +71,7 @@ pub struct StateSnapshot {
     pub(super) catalog: Arc<Catalog>,
     pub(super) databases: super::Databases,
     pub(super) jobs: super::Jobs,
+    pub(super) sinks: super::Sinks,
     pub(super) histories: super::Histories,
     pub(super) presence: Option<Presence>,
     /// Set by [`Past::as_of`](super::Past::as_of): the topics are read from here.
@@ -156,6 +157,7 @@ impl State {
             catalog: Arc::clone(&self.catalog),
             databases: self.databases.clone(),
             jobs: self.jobs.clone(),
+            sinks: self.sinks.clone(),
             histories: self.histories.clone(),
             presence: self.presence.setting.clone(),
             earlier: None,

@@ -24,23 +24,21 @@ mod remote;
 mod runner;
 mod side;
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::Request;
 use axum::response::Response;
-use banyan_runtime::blocking;
+use banyan_core::keyspace::sync::Job;
 use banyan_service::Service;
 use banyan_settings::Remotes;
 use futures_util::future::BoxFuture;
 
 use self::runner::Runner;
+use crate::connection::excerpt;
 use crate::spool::SpoolError;
-
-/// Interval at which a node compares its running jobs with the state.
-const INTERVAL: Duration = Duration::from_millis(100);
+use crate::supervisor::supervise;
 
 /// Serves a request to this node's `/couch` with all rights, as the user with the given name.
 pub type ServeCouch = Box<dyn Fn(&str, Request) -> BoxFuture<'static, Response> + Send + Sync>;
@@ -72,27 +70,8 @@ type Result<T> = std::result::Result<T, JobError>;
 /// Runs the jobs of this node until it is dropped. If two nodes run a job for a moment, revisions are sent twice, without effect.
 pub async fn run(parts: JobParts) {
     let (service, parts) = (parts.service.clone(), Arc::new(parts));
-    let mut running = BTreeMap::new();
-    // Until then its state may be outdated, or that of a backup whose jobs are not paused yet.
-    while service.readiness().check().is_err() {
-        tokio::time::sleep(INTERVAL).await;
-    }
-    loop {
-        let mut former = std::mem::take(&mut running);
-        for (name, job) in service
-            .scheduler()
-            .jobs()
-            .iter()
-            .filter(|(_, job)| job.node_id == service.node_id() && !job.is_paused)
-        {
-            let key = (name.clone(), job.revision);
-            let start = || blocking::spawn_aside(Runner::new(Arc::clone(&parts), name, job).run());
-            let task = former.remove(&key).unwrap_or_else(start);
-            running.insert(key, task);
-        }
-        drop(former);
-        tokio::time::sleep(INTERVAL).await;
-    }
+    let start = |name: &str, job: &Job| Runner::new(Arc::clone(&parts), name, job).run();
+    supervise(&service, || service.scheduler().jobs(), start).await;
 }
 
 impl JobError {
@@ -115,12 +94,4 @@ impl From<std::io::Error> for JobError {
     fn from(error: std::io::Error) -> Self {
         Self::new(error)
     }
-}
-
-/// The start of a text from the other side, which is stored and shown.
-fn excerpt(text: &str) -> String {
-    text.chars()
-        .take(300)
-        .map(|one| if one.is_control() { ' ' } else { one })
-        .collect()
 }

@@ -68,13 +68,7 @@ impl Remote {
 
 impl From<ConnectError> for JobError {
     fn from(error: ConnectError) -> Self {
-        match error {
-            ConnectError::NotPermitted => Self::new("the setting `sync_remotes` does not permit this host"),
-            ConnectError::Tls(error) => Self::new(format!(
-                "TLS: {error}; the setting `sync_ca` names the trusted authorities"
-            )),
-            ConnectError::Other(error) => error.into(),
-        }
+        Self::new(error.with_settings_of_jobs())
     }
 }
 

@@ -111,7 +111,7 @@ impl Runner {
     async fn retry_until_done(&self) {
         let mut wait = WAITS.0;
         loop {
-            let own = Side::own(&self.parts, &self.name, &self.job.database);
+            let own = Side::own(&self.parts, &self.name, &self.job.source);
             let begun = Instant::now();
             let Err(error) = Box::pin(self.attempt(&own)).await else {
                 break;
@@ -184,7 +184,7 @@ impl Runner {
         {
             return Err(JobError::new("the job has changed"));
         }
-        if snapshot.databases().get(&self.job.database).is_none() {
+        if snapshot.databases().get(&self.job.source).is_none() {
             return Err(JobError::new(
                 "this cluster: the database was dropped; create it again, or remove the job",
             ));

@@ -2,12 +2,12 @@
 
 use std::io::Write;
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::Request;
-use axum::http::header::{ACCEPT, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER};
-use axum::http::{HeaderMap, Method};
+use axum::http::Method;
+use axum::http::header::{ACCEPT, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE};
 use axum::response::Response;
 use banyan_api::url::{RemoteUrl, encode};
 use banyan_core::topic::TopicName;
@@ -19,6 +19,7 @@ use tokio::time::Instant;
 
 use super::remote::Remote;
 use super::{JobError, JobParts, Result, excerpt};
+use crate::connection::retry_after;
 use crate::spool::{Folder, Patience, Spool, SpoolError};
 
 /// Longest silence of a side. Feeds end or send a heartbeat sooner.
@@ -27,8 +28,6 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 const BUSY_STATUSES: [u16; 4] = [429, 502, 503, 504];
 /// The first pause before such a request is repeated, and the most of all pauses together. Each is twice as long as the one before.
 const BUSY_PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
-/// Longest `Retry-After` that is observed.
-const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 /// The slowest link for which a request gets time, bytes per second.
 const RATE_MIN: u64 = 8 * 1024;
 /// Time in which a leader revises the documents that are due, even after an election.
@@ -237,17 +236,9 @@ impl Side {
             .map(|Refusal { reason }| format!("{status} {}", excerpt(&reason)));
         Err(JobError {
             status: Some(status),
-            retry_after: self.retry_after(&head.headers).unwrap_or_default().min(RETRY_AFTER_MAX),
+            retry_after: retry_after(&head.headers, &self.parts.service),
             text: refusal.unwrap_or_else(|_| head.status.to_string()),
         })
-    }
-
-    /// The header has seconds or a date (RFC 9110, section 10.2.3).
-    fn retry_after(&self, headers: &HeaderMap) -> Option<Duration> {
-        let text = headers.get(RETRY_AFTER)?.to_str().ok()?;
-        let now = UNIX_EPOCH + Duration::from_micros(self.parts.service.log_time_us());
-        let until_date = || httpdate::parse_http_date(text).ok()?.duration_since(now).ok();
-        text.parse().ok().map(Duration::from_secs).or_else(until_date)
     }
 }
 

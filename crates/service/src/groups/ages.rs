@@ -61,6 +61,12 @@ impl Ages {
         };
         by_timestamp_us.max(age.as_micros() as u64)
     }
+
+    /// Microseconds for which this node has had `revision`.
+    #[must_use]
+    pub fn of_revision(&self, revision: u64) -> u64 {
+        self.samples.age_of(revision, self.now).0.as_micros() as u64
+    }
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@
 //! | `cluster` | the cluster and its nodes |
 //! | `views` | definitions of views, their rows and feeds |
 //! | `couch`, `sync` | databases over the CouchDB protocol; their settings, conflicts and jobs |
+//! | `sinks` | webhooks and tables that receive messages |
 //! | `security` | users, roles and tokens |
 //!
 //! No client input may cause a panic: the lints deny unwrapping and indexing here.
@@ -43,6 +44,7 @@ mod respond;
 mod routes;
 mod security;
 mod sessions;
+mod sinks;
 mod sync;
 mod topics;
 mod views;
@@ -54,6 +56,7 @@ use std::time::Duration;
 use axum::Router;
 use banyan_core::limits;
 use banyan_outbound::jobs::ServeCouch;
+use banyan_outbound::sinks::Permitted;
 use banyan_runtime::net::network::Network;
 use banyan_security::sign_in::RecentSignIns;
 use banyan_service::Service;
@@ -100,6 +103,8 @@ pub struct HttpSettings {
     pub trusted_proxies: Arc<[Network]>,
     /// The page at `/console/`; `None` disables it.
     pub console: Option<Console>,
+    /// The servers that the target of a new sink may be.
+    pub sink_targets: Permitted,
 }
 
 impl Default for HttpSettings {
@@ -119,6 +124,7 @@ impl Default for HttpSettings {
             cors_origins: Arc::default(),
             trusted_proxies: Arc::default(),
             console: None,
+            sink_targets: Permitted::default(),
         }
     }
 }

@@ -282,6 +282,11 @@ fn dashboard_and_alert_rules_use_existing_metrics() {
     nodes[0].create("home", &json!({}));
     nodes[0].link(&nodes[1], json!({}));
     nodes[0].job_with("/in_sync", true);
+    let hook = crate::sinks::hook::Hook::start();
+    let sink = json!({ "filters": ["sent"], "to": hook.url });
+    wait::until("the feature level", Duration::from_secs(60), || {
+        (nodes[0].send_json("PUT", "/v1/sinks/s", &sink).status == 201).then_some(())
+    });
     nodes[0].put("a/b", "1");
     let scrapes = calm(&nodes);
     let names: BTreeSet<_> = scrapes.iter().flat_map(Scrape::names).collect();

@@ -11,6 +11,7 @@ use banyan_testing::wait::until;
 use serde_json::{Value, json};
 
 use super::{ADMIN, By, PASSWORD, ask_at, basic, login, secured_cluster};
+use crate::sinks::hook::Hook;
 
 /// Routes that write no more than single topics and documents, or nothing. All others but reads need a request in [`CHANGES`].
 const WITHOUT_LINE: [&str; 15] = [
@@ -48,6 +49,11 @@ const CHANGES: &[(&str, &str, &str, &str)] = &[
     ("PUT /v1/groups/{name}/policy", "/v1/groups/g/policy", r#"{"key_levels":2}"#, "policy of group g set: key_levels 2, ack_timeout_s none"),
     ("DELETE /v1/groups/{name}/policy", "/v1/groups/g/policy", "", "policy of group g deleted"),
     ("POST /v1/groups/{name}/skip", "/v1/groups/g/skip?cursor=0.{job}.0", "", "message 0.{job}.0 of group g skipped"),
+    ("PUT /v1/sinks/{name}", "/v1/sinks/k", r#"{"filters":["k/#"],"to":"http://{http}/none","token":"a-token","paused":true}"#, "sink k set: filters k/#, to http://127."),
+    ("POST /v1/sinks/{name}/run", "/v1/sinks/k/run", "", "paused false"),
+    ("POST /v1/sinks/{name}/pause", "/v1/sinks/k/pause", "", "paused true"),
+    ("DELETE /v1/sinks/{name}", "/v1/sinks/k", "", "sink k deleted"),
+    ("POST /v1/sinks/{name}/skip", "/v1/sinks/refusing/skip?cursor=0.{job}.0", "", "skip 0.{job}.0"),
     ("PUT /v1/views/{name}", "/v1/views/v", r#"{"filter":"v/#","key":"topic"}"#, "view v set"),
     ("DELETE /v1/views/{name}", "/v1/views/v", "", "view v deleted"),
     ("PUT /v1/sync/databases/{*name}", "/v1/sync/databases/s", "", "database s set"),
@@ -138,12 +144,24 @@ fn each_route_that_changes_something_has_one_line() {
     let _clients = Vec::from_iter(client_ids.map(|id| Client::connect_soon(cluster.mqtt(0), &login(&id, ADMIN))));
     let mut worker = Client::connect_soon(cluster.mqtt(0), &login("worker", ADMIN));
     worker.follow("$share/g/job");
+    let hook = Hook::start();
+    let sink = json!({ "filters": ["job"], "to": hook.url });
+    ask_at(http, ADMIN, "PUT", "/v1/sinks/refusing", &[], &sink).ok();
+    lines.next("the line of the sink");
+    hook.answer_always(axum::http::StatusCode::BAD_REQUEST);
     let job = ask_at(http, ADMIN, "PUT", "/v1/topics/job", &[], &json!("a payload"))
         .ok()
         .json()["revision"]
         .to_string();
-    let (mut token, mut first_revision, mut secrets) =
-        (Value::Null, None, vec!["a payload".to_owned(), PASSWORD.to_owned()]);
+    until("a refused item", ANSWER_TIMEOUT, || {
+        let sink = ask_at(http, ADMIN, "GET", "/v1/sinks/refusing", &[], &Value::Null);
+        sink.ok().json()["refused"].is_object().then_some(())
+    });
+    let (mut token, mut first_revision, mut secrets) = (
+        Value::Null,
+        None,
+        vec!["a payload".to_owned(), "a-token".to_owned(), PASSWORD.to_owned()],
+    );
     for (route, path, body, change) in CHANGES {
         let fill = |text: &str| {
             text.replace("{token}", token["id"].as_str().unwrap_or_default())
@@ -187,7 +205,7 @@ fn each_route_that_changes_something_has_one_line() {
         }
     }
     let log = cluster.log(0);
-    assert_eq!(secrets.len(), 5);
+    assert_eq!(secrets.len(), 6);
     assert!(secrets.iter().all(|secret| !log.contains(secret)), "{log}");
 }
 

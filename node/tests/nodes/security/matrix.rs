@@ -149,6 +149,13 @@ const REQUESTS: &[Request] = &[
     to("POST", "/v1/sync/conflicts/{*topic}")
         .at("/v1/sync/conflicts/{topic}")
         .with(r#"{"keep":"1-a"}"#),
+    to("GET", "/v1/sinks"),
+    to("GET", "/v1/sinks/{name}").at("/v1/sinks/none"),
+    to("PUT", "/v1/sinks/{name}").at("/v1/sinks/none"),
+    to("DELETE", "/v1/sinks/{name}").at("/v1/sinks/none"),
+    to("POST", "/v1/sinks/{name}/pause").at("/v1/sinks/none/pause"),
+    to("POST", "/v1/sinks/{name}/run").at("/v1/sinks/none/run"),
+    to("POST", "/v1/sinks/{name}/skip").at("/v1/sinks/none/skip?cursor=0.1.0"),
     to("GET", "/v1/sync/jobs"),
     to("GET", "/v1/sync/jobs/{name}").at("/v1/sync/jobs/none"),
     to("PUT", "/v1/sync/jobs/{name}").at("/v1/sync/jobs/none"),

@@ -46,7 +46,7 @@ use crate::in_process::Node;
 const SILENCE: Duration = Duration::from_millis(700);
 
 /// `node`, once it has raised its feature level, as every new cluster does within seconds.
-fn at_latest_level(node: Node) -> Node {
+pub(crate) fn at_latest_level(node: Node) -> Node {
     until("the feature level", ANSWER_TIMEOUT, || {
         (node.service().levels().current() == FeatureLevel::KNOWN).then_some(())
     });
@@ -54,7 +54,7 @@ fn at_latest_level(node: Node) -> Node {
 }
 
 /// CONNECT of a session that outlives its connection.
-fn session(client_id: &str) -> ConnectOptions {
+pub(crate) fn session(client_id: &str) -> ConnectOptions {
     let mut options = ConnectOptions::v5(client_id);
     options.connect.clean_start = false;
     options.connect.session_expiry_s = Some(3_600);
@@ -125,7 +125,7 @@ fn next_unacknowledged(client: &mut Client) -> Publish {
 
 /// Publishes `messages` of QoS 1, many at a time, and waits for their acknowledgements.
 #[track_caller]
-fn publish_all(client: &mut Client, messages: impl Iterator<Item = Publish>) {
+pub(crate) fn publish_all(client: &mut Client, messages: impl Iterator<Item = Publish>) {
     for chunk in Vec::from_iter(messages).chunks(256) {
         for message in chunk {
             let packet_id = Some(client.next_packet_id());

@@ -1,8 +1,10 @@
-//! Jobs, which link a database with another server. Apply stores their texts without reading them.
+//! Jobs, which link a database with another server, and sinks, which send messages to one. Apply stores their texts without reading them.
 //!
 //! ```text
 //! job     database | revision, pass, node id: u64 each | is paused u8 | definition | report, to the end
+//! sink    as a job, with `count u16 | filter* | cursor` in place of the database
 //! secret  key: 0x41 | name of the job; value: the header `Authorization`
+//!         key: 0x41 | `sink/` | name of the sink; value: its key, token or password
 //! ```
 //!
 //! Secrets have a kind of their own, which the digest and backups leave out.
@@ -10,15 +12,16 @@
 use bytes::Bytes;
 
 use super::Row;
+use crate::command::SinkHold;
 use crate::keyspace::KeyKind;
 use crate::topic::TopicName;
 use crate::wire::{DecodeError, FieldReader, put_field, put_numbers};
 
 /// A job.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Job {
-    /// The database on this side.
-    pub database: TopicName,
+pub struct Job<S = TopicName> {
+    /// What it reads on this side: for a job of sync, a database.
+    pub source: S,
     /// The revision that last set or started it.
     pub revision: u64,
     /// The revision at which it last had to start from the beginning.
@@ -33,15 +36,44 @@ pub struct Job {
     pub report: Bytes,
 }
 
+/// A sink.
+pub type Sink = Job<SinkHold>;
+
+/// Key of the secret of the sink `name`. The name of a job contains no `/`.
+#[must_use]
+pub fn sink_secret_key(name: &str) -> Bytes {
+    secret_key(&format!("sink/{name}"))
+}
+
 /// Key of the secret of the job `name`.
 #[must_use]
 pub fn secret_key(name: &str) -> Bytes {
     [&[KeyKind::Secret as u8], name.as_bytes()].concat().into()
 }
 
-impl Row for Job {
+impl Row for TopicName {
     fn encode(&self, out: &mut Vec<u8>) {
-        put_field(out, self.database.as_bytes());
+        put_field(out, self.as_bytes());
+    }
+
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        reader.topic()
+    }
+}
+
+impl Row for SinkHold {
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.write(out);
+    }
+
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        Self::read(reader)
+    }
+}
+
+impl<S: Row> Row for Job<S> {
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.source.encode(out);
         put_numbers(out, &[self.revision, self.pass, self.node_id]);
         out.push(self.is_paused.into());
         put_field(out, &self.definition);
@@ -50,7 +82,7 @@ impl Row for Job {
 
     fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         Ok(Self {
-            database: reader.topic()?,
+            source: S::decode(reader)?,
             revision: reader.u64()?,
             pass: reader.u64()?,
             node_id: reader.u64()?,

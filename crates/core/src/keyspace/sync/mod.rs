@@ -14,6 +14,7 @@
 //! | 10 Local | topic of a subtree, 0xFF, user (after 0xFE for a reader; only 0xFD if shared), 0xFF, id | [`Local`] | it is shared, or among the last written of its kind and database |
 //! | 11 LocalAge | topic of the database, 0xFF, serial (u64) | key of the `_local` document | that exists |
 //! | 12 Job | name | [`Job`] | it exists |
+//! | 13 Sink | name | [`Sink`] | it exists |
 //!
 //! Values with a type begin with the version 1 (u8). UTF-8 never contains 0xFD to 0xFF.
 
@@ -28,7 +29,7 @@ use bytes::Bytes;
 pub use self::blob::{Blob, blob_key, piece_key};
 pub use self::database::{Database, Phase, Subtree};
 pub use self::document::{Document, LostEdit, change_key, content_key, position_of_key};
-pub use self::job::{Job, secret_key};
+pub use self::job::{Job, Sink, secret_key, sink_secret_key};
 pub use self::local::{Local, local_age_key};
 use super::topic::{STORED_SEPARATOR, STORED_SUBTREE_END, stored_topic, topic_of_stored};
 use super::{FormatError, KeyKind, TopicRecord};
@@ -59,6 +60,7 @@ pub enum Table {
     Local = 10,
     LocalAge = 11,
     Job = 12,
+    Sink = 13,
 }
 
 impl Table {

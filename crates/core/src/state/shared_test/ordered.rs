@@ -151,7 +151,7 @@ impl Follower {
             }
             Step::Wait => {
                 for letter in w.wait(2_000_000) {
-                    let position = MessagePosition::of_cursor(letter.levels().last().unwrap()).unwrap();
+                    let position = crate::control::parse_cursor(letter.levels().last().unwrap()).unwrap();
                     self.unfinished.remove(&position).expect("finished once");
                 }
             }

@@ -11,12 +11,15 @@ use crate::state::{OpenError, Outcome, State, StateSnapshot};
 use crate::store::{Direction, StoreError, StoreSnapshot};
 use crate::topic::TopicName;
 
-/// All jobs, by name. Cheap to clone.
-pub type Jobs = OrdMap<String, Job>;
+/// All jobs of one kind, by name. Cheap to clone.
+pub type Jobs<S = TopicName> = OrdMap<String, Job<S>>;
 
-/// Reads the rows when a state is opened.
-pub(in crate::state) fn read_jobs(snapshot: &dyn StoreSnapshot) -> Result<Jobs, OpenError> {
-    let (lower, upper) = Table::Job.range();
+/// Reads the rows of `table` when a state is opened.
+pub(in crate::state) fn read_jobs<S: Row + Clone>(
+    snapshot: &dyn StoreSnapshot,
+    table: Table,
+) -> Result<Jobs<S>, OpenError> {
+    let (lower, upper) = table.range();
     let mut jobs = Jobs::new();
     for row in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
         let (key, value) = row?;
@@ -35,18 +38,31 @@ impl State {
         &self.jobs
     }
 
-    /// Fields are copied, so that they do not keep the log entry in memory.
-    pub(super) fn change_job(
-        &mut self,
-        database: &TopicName,
-        ChangeJob { name, revision, change }: ChangeJob,
-    ) -> Outcome {
+    pub(super) fn change_job(&mut self, database: &TopicName, job: ChangeJob) -> Outcome {
+        let (name, has_room) = (job.name.clone(), self.jobs.len() < JOBS_MAX);
         let old = self.jobs.get(&name).cloned();
-        if old.as_ref().map_or(0, |job| job.revision) != revision {
-            return SyncRefusal::Conflict.into();
+        match self.changed_job(old, job, has_room, &secret_key(&name), database.detach()) {
+            Ok(new) => self.store_job(name, new),
+            Err(refusal) => return refusal.into(),
         }
-        let new = match (change, old) {
-            (JobChange::Put { .. }, None) if self.jobs.len() >= JOBS_MAX => return SyncRefusal::TooManyJobs.into(),
+        Outcome::Synced
+    }
+
+    /// Returns the job `old` after a change, and stores its secret. A `Put` gives it `source`. Fields are copied, so that they do not
+    /// keep the log entry in memory.
+    pub(super) fn changed_job<S>(
+        &mut self,
+        old: Option<Job<S>>,
+        ChangeJob { revision, change, .. }: ChangeJob,
+        has_room: bool,
+        secret_key: &[u8],
+        source: S,
+    ) -> Result<Option<Job<S>>, SyncRefusal> {
+        if old.as_ref().map_or(0, |job| job.revision) != revision {
+            return Err(SyncRefusal::Conflict);
+        }
+        Ok(match (change, old) {
+            (JobChange::Put { .. }, None) if !has_room => return Err(SyncRefusal::TooManyJobs),
             (
                 JobChange::Put {
                     definition,
@@ -57,11 +73,11 @@ impl State {
                 old,
             ) => {
                 if let Some(secret) = secret {
-                    self.store_secret(&name, &secret);
+                    self.store_secret(secret_key, &secret);
                 }
                 let (revision, continued) = (self.next_revision(), old.as_ref().filter(|_| !starts_over));
                 Some(Job {
-                    database: database.detach(),
+                    source,
                     revision,
                     pass: continued.map_or(revision, |old| old.pass),
                     node_id: old.as_ref().map_or(0, |old| old.node_id),
@@ -71,7 +87,7 @@ impl State {
                 })
             }
             (JobChange::Delete, _) => {
-                self.store_secret(&name, &[]);
+                self.store_secret(secret_key, &[]);
                 None
             }
             (JobChange::Assign(node_id), Some(old)) => Some(Job { node_id, ..old }),
@@ -79,18 +95,28 @@ impl State {
                 let report = Bytes::copy_from_slice(&report);
                 Some(Job { report, ..old })
             }
-            _ => return SyncRefusal::Conflict.into(),
-        };
-        self.store_job(name, new);
-        Outcome::Synced
+            _ => return Err(SyncRefusal::Conflict),
+        })
     }
 
-    /// The copy of a cluster must not write to the partners of the original.
+    /// The copy of a cluster must not write to the partners and targets of the original.
     pub(in crate::state) fn pause_restored_jobs(&mut self) {
-        for (name, mut job) in self.jobs.clone() {
-            (job.revision, job.pass) = (self.revision(), self.revision());
-            (job.is_paused, job.node_id, job.report) = (true, 0, Bytes::new());
-            self.store_job(name, Some(job));
+        for (name, job) in self.jobs.clone() {
+            self.store_job(name, Some(self.restored(job)));
+        }
+        for (name, sink) in self.sinks.clone() {
+            self.store_sink(name, Some(self.restored(sink)));
+        }
+    }
+
+    fn restored<S>(&self, job: Job<S>) -> Job<S> {
+        Job {
+            revision: self.revision(),
+            pass: self.revision(),
+            node_id: 0,
+            is_paused: true,
+            report: Bytes::new(),
+            ..job
         }
     }
 
@@ -100,10 +126,10 @@ impl State {
         self.jobs.extend(new.map(|job| (name, job)));
     }
 
-    fn store_secret(&mut self, name: &str, secret: &[u8]) {
+    fn store_secret(&mut self, key: &[u8], secret: &[u8]) {
         match secret {
-            [] => self.layer.delete(&secret_key(name)),
-            _ => self.layer.put(&secret_key(name), Bytes::copy_from_slice(secret)),
+            [] => self.layer.delete(key),
+            _ => self.layer.put(key, Bytes::copy_from_slice(secret)),
         }
     }
 }

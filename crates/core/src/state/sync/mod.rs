@@ -10,7 +10,7 @@
 //! | `revise` | from the topic to the document |
 //! | `write` | from the document to the topic: edits, merges, resolutions |
 //! | `blobs`, `locals` | bytes of attachments; `_local` documents |
-//! | `jobs` | links with other servers |
+//! | `jobs`, `sinks` | links with other servers |
 //! | `tend` | the leader's housekeeping |
 //! | `queries` | reading from a snapshot |
 
@@ -21,6 +21,7 @@ mod jobs;
 mod locals;
 mod queries;
 mod revise;
+mod sinks;
 mod tend;
 mod write;
 
@@ -29,6 +30,7 @@ use bytes::Bytes;
 pub use self::databases::Databases;
 pub use self::jobs::Jobs;
 pub(super) use self::jobs::read_jobs;
+pub use self::sinks::Sinks;
 use super::{Applied, ApplyError, Outcome, State};
 use crate::command::{ChangeSync, SyncChange};
 use crate::keyspace::sync::Row;

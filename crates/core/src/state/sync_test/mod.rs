@@ -4,6 +4,7 @@ mod databases;
 mod mesh;
 mod others;
 mod rules;
+mod sinks;
 
 use std::collections::BTreeMap;
 

@@ -2,7 +2,7 @@
 //!
 //! | module | responsibility |
 //! |---|---|
-//! | `path` | topics in the path |
+//! | `path` | topics and names in the path |
 //! | `headers` | the metadata of a write |
 //! | `conditions` | `If-Match` and the like |
 //! | `body` | bodies of limited size |

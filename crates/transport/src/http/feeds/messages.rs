@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use axum::http::{HeaderMap, Uri};
-use banyan_api::messages::{MessageCounts, MessageItem, RATE_DEFAULT, RATE_MAX};
+use banyan_api::messages::{MessageCounts, RATE_DEFAULT, RATE_MAX};
 use banyan_api::problem::ProblemKind;
-use banyan_api::record::encode_base64;
 use banyan_budget::SMALL_BYTES_MAX;
 use banyan_core::topic::TopicFilter;
 use banyan_runtime::{blocking, tasks};
 use banyan_security::{Permissions, Readable};
-use banyan_service::feeds::{Message, Tap};
+use banyan_service::feeds::Tap;
+use banyan_service::record;
 use tokio::time::Instant;
 
 use super::feed::{self, Format};
@@ -102,7 +102,9 @@ impl MessageStream {
         let mut chunk = Vec::new();
         for message in &messages {
             let is_large = message.payload().len() > SMALL_BYTES_MAX;
-            blocking::read(is_large, || render::json_line(&item(message, self.shown), &mut chunk))?;
+            blocking::read(is_large, || {
+                render::json_line(&record::message(message, self.shown), &mut chunk)
+            })?;
         }
         if let Some(counts) = counts {
             let counts = MessageCounts {
@@ -113,27 +115,5 @@ impl MessageStream {
             render::json_line(&counts, &mut chunk)?;
         }
         Ok(chunk)
-    }
-}
-
-fn item(message: &Message, shown: Shown) -> MessageItem {
-    let metadata = message.metadata();
-    let (payload, size) = render::payload(message.payload(), metadata.content_type(), shown);
-    MessageItem {
-        topic: message.topic().as_str().to_owned(),
-        revision: message.revision(),
-        timestamp: message.time_us(),
-        qos: message.qos() as u8,
-        retain: message.retain(),
-        publisher: String::from_utf8_lossy(message.publisher()).into_owned(),
-        expires_at: message.expires_at_us(),
-        content_type: metadata.content_type().map(str::to_owned),
-        payload_format: metadata.payload_format(),
-        response_topic: metadata.response_topic().map(str::to_owned),
-        correlation_data_base64: metadata.correlation_data().map(encode_base64),
-        user_properties: render::user_properties(metadata, shown),
-        size,
-        truncated: size.is_some(),
-        payload,
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `reads`, `writes`, `history`, `views`, `sync`, `security`, `cluster`, `groups` | the parts of the table |
+//! | `reads`, `writes`, `history`, `views`, `sync`, `sinks`, `security`, `cluster`, `groups` | the parts of the table |
 //! | `input` | refuses or names the input that a route does not take |
 //! | `parameters` | parameters and headers that several routes have |
 
@@ -13,6 +13,7 @@ mod input;
 mod parameters;
 mod reads;
 mod security;
+mod sinks;
 mod sync;
 mod views;
 mod writes;
@@ -149,7 +150,7 @@ impl Checks {
 }
 
 /// All routes, by section.
-pub(super) fn table() -> [(&'static str, Vec<Route>); 11] {
+pub(super) fn table() -> [(&'static str, Vec<Route>); 12] {
     [
         ("reads", reads::topics()),
         ("feeds", reads::feeds()),
@@ -158,6 +159,7 @@ pub(super) fn table() -> [(&'static str, Vec<Route>); 11] {
         ("history", history::routes()),
         ("views", views::routes()),
         ("sync", sync::routes()),
+        ("sinks", sinks::routes()),
         ("security", security::routes()),
         ("sessions", cluster::sessions()),
         ("cluster", cluster::members()),

@@ -8,6 +8,7 @@ use banyan_api::group::{self, Skipped};
 use banyan_api::past::SettingChanged;
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{ChangeGroup, GroupPolicy};
+use banyan_core::control::parse_cursor;
 use banyan_core::feature::HAS_GROUP_POLICIES;
 use banyan_core::limits::{GROUP_POLICIES_MAX, TOPIC_LEVELS_MAX};
 use banyan_core::position::MessagePosition;
@@ -71,15 +72,12 @@ async fn set(http: &Caller, uri: &Uri, name: String, policy: Option<GroupPolicy>
 /// Makes a dead letter of one message.
 pub(crate) async fn skip(http: Caller, uri: Uri) -> Answer {
     let (name, query) = (name_of(&uri)?, Query::parse(uri.query(), &["cursor"])?);
-    let position = query
-        .get("cursor")
-        .and_then(MessagePosition::of_cursor)
-        .ok_or_else(|| {
-            Failure::parameter(
-                "cursor",
-                "write that of the message, such as 0.412.0. GET /v1/groups has that of the oldest.",
-            )
-        })?;
+    let position = query.get("cursor").and_then(parse_cursor).ok_or_else(|| {
+        Failure::parameter(
+            "cursor",
+            "write that of the message, such as 0.412.0. GET /v1/groups has that of the oldest.",
+        )
+    })?;
     require_level(&http.service, HAS_GROUP_POLICIES, "skipping a message").await?;
     let snapshot = consistency::read(&http, &query).await?.snapshot;
     let policy = snapshot.group_policy(&name).cloned().unwrap_or_default();

@@ -10,7 +10,6 @@ use banyan_api::record::encode_base64;
 use banyan_api::url::RemoteUrl;
 use banyan_core::command::{ChangeJob, ChangeSync, JobChange, SyncChange};
 use banyan_core::keyspace::sync::Job;
-use banyan_core::limits::JOB_NAME_BYTES_MAX;
 use banyan_core::state::{Jobs, Outcome, SyncRefusal};
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_service::Consistency;
@@ -20,6 +19,7 @@ use bytes::Bytes;
 use super::{databases, read};
 use crate::http::access::Caller;
 use crate::http::extract::body;
+use crate::http::extract::path::job_name;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::query::Query;
 
@@ -155,17 +155,7 @@ async fn commit(http: &Caller, change: ChangeSync) -> Result<(), Failure> {
 }
 
 fn name_of(uri: &Uri) -> Result<&str, Failure> {
-    let is_plain = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'-');
-    let is_valid = |name: &&str| {
-        (1..=JOB_NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(is_plain) && !name.starts_with(['_', '-'])
-    };
-    let advice =
-        format!("write up to {JOB_NAME_BYTES_MAX} lowercase letters and digits, with `_` or `-` after the first.");
-    uri.path()
-        .split('/')
-        .nth(4)
-        .filter(is_valid)
-        .ok_or_else(|| Failure::parameter("name", advice))
+    job_name(uri, 4)
 }
 
 fn find<'a>(jobs: &'a Jobs, name: &str) -> Result<&'a Job, Failure> {
@@ -180,7 +170,7 @@ fn show(http: &Caller, jobs: &Jobs, name: &str) -> Answer {
 /// The job as this caller may see it.
 fn visible(http: &Caller, name: &str, job: &Job) -> banyan_api::job::Job {
     let mut described = describe(name, job);
-    let documents = TopicFilter::parse(&format!("{}/#", job.database));
+    let documents = TopicFilter::parse(&format!("{}/#", job.source));
     if !documents.is_ok_and(|documents| http.access.among(&documents).is_none()) {
         described.progress.hide_documents();
     }

@@ -4,11 +4,12 @@ use std::fmt::Display;
 
 use banyan_api::job::JobSettings;
 use banyan_core::command::{
-    ChangeGroup, ChangeSync, JobChange, Operation, SecurityChange, Step, SyncChange, ViewChange,
+    ChangeGroup, ChangeJob, ChangeSync, JobChange, Operation, SecurityChange, Step, SyncChange, ViewChange,
 };
 use banyan_core::security::Bounds;
 use banyan_core::state::{Outcome, StepResult};
 use banyan_core::topic::TopicFilter;
+use banyan_service::sinks::Definition;
 
 use super::End;
 
@@ -132,6 +133,7 @@ pub(super) fn of(operation: &Operation) -> Vec<Intent> {
                 Intent::new("message skipped", text).with_filter(filter.filter())
             }
         },
+        Operation::ChangeSink(sink) => return Vec::from_iter(of_sink(&sink.job).map(setting)),
         Operation::Sync(sync) => return Vec::from_iter(of_sync(sync).map(setting)),
         _ => return Vec::new(),
     }]
@@ -179,6 +181,29 @@ fn of_sync(ChangeSync { topic, change }: &ChangeSync) -> Option<String> {
             JobChange::Assign(_) | JobChange::Report(..) => return None,
         },
         _ => return None,
+    })
+}
+
+fn of_sink(ChangeJob { name, change, .. }: &ChangeJob) -> Option<String> {
+    Some(match change {
+        JobChange::Put {
+            definition,
+            starts_over,
+            ..
+        } => {
+            let Definition { settings, skip, .. } = serde_json::from_slice(definition).unwrap_or_default();
+            format!(
+                "sink {name} set: filters {}, to {}, table {}, skip_refused {}, paused {}, from_start {starts_over}, skip {}",
+                list(&settings.filters),
+                settings.to,
+                or_none(settings.table),
+                settings.skip_refused,
+                settings.paused,
+                or_none(skip)
+            )
+        }
+        JobChange::Delete => format!("sink {name} deleted"),
+        JobChange::Assign(_) | JobChange::Report(..) => return None,
     })
 }
 

@@ -33,7 +33,7 @@ fn path(rest: &str) -> String {
 }
 
 impl Endpoint {
-    fn send_json(&self, method: &str, path: &str, body: &Value) -> Answer {
+    pub(crate) fn send_json(&self, method: &str, path: &str, body: &Value) -> Answer {
         self.call(method, path, &[], body.to_string().as_bytes())
     }
 

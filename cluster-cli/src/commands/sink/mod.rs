@@ -1,0 +1,117 @@
+//! `banyanctl sink`: webhooks and tables to which the cluster sends messages.
+
+mod add;
+mod print;
+
+use banyan_api::sink::{Sink, SinkList};
+use banyan_api::url::encode;
+use clap::{Args, Subcommand};
+use ureq::http::Method;
+
+use self::add::Add;
+use crate::client::{Call, Client};
+use crate::error::CliError;
+use crate::output::{Output, counted, printable};
+use crate::{ask, complain};
+
+/// Subcommands of `sink`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Commands {
+    /// Try a target and send to it from now on; replaces a sink of this name, which keeps its waiting messages
+    Add(Box<Add>),
+    /// List the sinks
+    List,
+    /// Show a sink with its error, its waiting items and the time that is left for them
+    Show(Named),
+    /// Stop sending; messages wait until `sink run`
+    Pause(Named),
+    /// Continue a sink that is paused or waits after an error, and clear the alarm of its gap
+    Run {
+        /// The name of the sink
+        name: String,
+        /// For a sink with --state: send all values again
+        #[arg(long)]
+        from_start: bool,
+    },
+    /// Give up the item that the target refuses; the target gets a gap instead
+    Skip(Confirmed),
+    /// Remove a sink with its waiting messages; the target keeps its data
+    Remove(Confirmed),
+}
+
+/// The argument of most subcommands.
+#[derive(Debug, Args)]
+pub(crate) struct Named {
+    /// The name of the sink
+    name: String,
+}
+
+/// The arguments of the subcommands that discard messages.
+#[derive(Debug, Args)]
+pub(crate) struct Confirmed {
+    /// The name of the sink
+    name: String,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+}
+
+impl Commands {
+    /// Executes the command.
+    pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
+        let call = |method, name: &str, rest, query| {
+            let path = &path(name, rest);
+            client.fetch::<Sink>(&Call {
+                method,
+                path,
+                query,
+                ..Call::default()
+            })
+        };
+        let fetch = |name| call(Method::GET, name, "", Vec::new());
+        let list = || client.fetch::<SinkList>(&Call::get("/v1/sinks"));
+        let (sink, result) = match self {
+            Self::List => return print::list(&list()?, output),
+            Self::Show(Named { name }) if output.is_json() => return output.json(&fetch(name)?),
+            Self::Show(Named { name }) => return print::show(&fetch(name)?, list()?.now, output),
+            Self::Add(add) => (add.send(client)?, "set; `banyanctl sink list` shows its progress"),
+            Self::Pause(Named { name }) => (call(Method::POST, name, "/pause", Vec::new())?, "paused"),
+            Self::Run { name, from_start } => {
+                let query = vec![("from_start", Some(from_start.to_string()))];
+                (call(Method::POST, name, "/run", query)?, "started")
+            }
+            Self::Skip(Confirmed { name, yes }) => {
+                let refused = fetch(name)?.progress.refused;
+                let item =
+                    refused.ok_or_else(|| CliError::Usage("the target refuses no item; nothing to skip".to_owned()))?;
+                if !yes {
+                    complain(&printable(&print::refused(&item)));
+                    ask::to_confirm("The target will never get it. Type yes to continue:", "yes")?;
+                }
+                (
+                    call(Method::POST, name, "/skip", vec![("cursor", Some(item.cursor))])?,
+                    "skips the item",
+                )
+            }
+            Self::Remove(Confirmed { name, yes }) => {
+                let waiting = fetch(name)?.waiting;
+                if waiting > 0 && !yes {
+                    let question = format!(
+                        "The target lacks {}. Type yes to remove the sink:",
+                        counted(waiting, "item")
+                    );
+                    ask::to_confirm(&question, "yes")?;
+                }
+                (call(Method::DELETE, name, "", Vec::new())?, "removed")
+            }
+        };
+        match output.is_json() {
+            true => output.json(&sink),
+            false => output.line(&printable(&format!("sink {} {result}", sink.name))),
+        }
+    }
+}
+
+fn path(name: &str, rest: &str) -> String {
+    format!("/v1/sinks/{}{rest}", encode(name))
+}

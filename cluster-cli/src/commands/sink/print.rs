@@ -1,0 +1,104 @@
+//! Sinks as text.
+
+use banyan_api::job::JobState;
+use banyan_api::sink::{GapReason, RefusedItem, Sink, SinkList, SinkMode};
+
+use crate::error::CliError;
+use crate::output::{Output, count_text, duration, or_dash, printable, shorten};
+
+pub(super) fn list(sinks: &SinkList, output: &mut Output<'_>) -> Result<(), CliError> {
+    if output.is_json() {
+        return output.json(sinks);
+    }
+    let rows = sinks.items.iter().map(|sink| {
+        let progress = &sink.progress;
+        let gap = progress.gap.map(|_| "has a gap".to_owned());
+        [
+            sink.name.clone(),
+            state(sink).to_owned(),
+            or_dash(sink.node),
+            count_text(progress.sent),
+            waiting(sink),
+            or_dash(progress.oldest_at.map(|_| duration(progress.oldest_s(sinks.now)))),
+            or_dash(progress.error.as_ref().map(|error| shorten(error, 80)).or(gap)),
+        ]
+    });
+    output.table(
+        ["SINK", "STATE", "NODE", "SENT", "WAITING", "OLDEST", "ERROR"],
+        rows.collect(),
+    )
+}
+
+pub(super) fn show(sink: &Sink, now: u64, output: &mut Output<'_>) -> Result<(), CliError> {
+    let (settings, progress) = (&sink.settings, &sink.progress);
+    let counted = |count: u64| (count > 0).then(|| count_text(count));
+    let sends = match settings.mode {
+        SinkMode::Messages => "every message",
+        SinkMode::State => "the latest values",
+    };
+    let gap = progress.gap.map(|gap| {
+        let cause = match gap.reason {
+            GapReason::Target => "the table has lost them",
+            _ => "they waited too long",
+        };
+        format!(
+            "revisions {} to {}: {cause}; `sink run` clears the alarm",
+            gap.from, gap.through
+        )
+    });
+    let lines = [
+        ("sends", Some(format!("{sends} of {}", settings.filters.join(" ")))),
+        ("to", Some(settings.to.clone())),
+        ("table", settings.table.clone()),
+        ("state", Some(state(sink).to_owned())),
+        ("node", sink.node.map(|node| node.to_string())),
+        ("error", progress.error.clone()),
+        (
+            "refused",
+            progress
+                .refused
+                .as_ref()
+                .map(|item| refused(item) + "; `sink skip` gives it up"),
+        ),
+        (
+            "next try in",
+            progress
+                .next_try_at
+                .map(|at| duration(at.saturating_sub(now).div_ceil(1_000_000))),
+        ),
+        ("waiting", Some(waiting(sink))),
+        ("oldest", progress.oldest_at.map(|_| duration(progress.oldest_s(now)))),
+        (
+            "time left",
+            sink.left_s
+                .map(|left_s| format!("about {} until messages are dropped", duration(left_s))),
+        ),
+        ("gap", gap),
+        ("sent", Some(count_text(progress.sent))),
+        ("skipped", counted(progress.skipped)),
+        ("QoS 0 sent", counted(progress.qos0_sent)),
+        ("QoS 0 dropped", counted(progress.qos0_dropped)),
+    ];
+    let mut lines = lines
+        .into_iter()
+        .filter_map(|(label, text)| Some(format!("{label:<14} {}", printable(&text?))));
+    lines.try_for_each(|line| output.line(&line))
+}
+
+pub(super) fn refused(item: &RefusedItem) -> String {
+    let topic = item.topic.as_deref().unwrap_or("a topic that you may not read");
+    format!("{topic}, cursor {}", item.cursor)
+}
+
+const fn state(sink: &Sink) -> &'static str {
+    match sink.progress.state {
+        JobState::Running | JobState::Done => "running",
+        JobState::Waiting => "waiting",
+        JobState::Paused => "paused",
+    }
+}
+
+fn waiting(sink: &Sink) -> String {
+    let at_least = if sink.waiting_is_partial { "≥ " } else { "" };
+    format!("{at_least}{}", count_text(sink.waiting))
+}

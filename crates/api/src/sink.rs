@@ -1,0 +1,198 @@
+//! `/v1/sinks`: webhooks and PostgreSQL tables to which the cluster sends messages.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::job::JobState;
+use crate::messages::MessageItem;
+
+/// Body of `PUT /v1/sinks/{name}`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SinkSettings {
+    /// 1 to 16 topic filters.
+    pub filters: Vec<String>,
+    /// The URL of a webhook, or `postgres://USER@HOST/DATABASE`; without credentials.
+    pub to: String,
+    /// For PostgreSQL: `TABLE` or `SCHEMA.TABLE`. The table is created if it is missing.
+    pub table: Option<String>,
+    /// It cannot be changed later.
+    #[serde(default)]
+    pub mode: SinkMode,
+    /// Whether an item that the target refuses is replaced by a gap at once; otherwise the sink waits.
+    #[serde(default)]
+    pub skip_refused: bool,
+    /// Whether the sink is paused. Its messages wait.
+    #[serde(default)]
+    pub paused: bool,
+    /// For a webhook: the key of signatures, `whsec_` and base64. Like `token` and `password` it is never shown again. If all three are
+    /// omitted, the former one stays as long as `to` does; an empty one removes it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub secret: Option<String>,
+    /// For a webhook: a bearer token, instead of signatures.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub token: Option<String>,
+    /// For PostgreSQL: the password of the user.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub password: Option<String>,
+}
+
+/// `messages`: each value, deletion and event from now on. `state`: all values, and then the latest change of each topic.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[expect(missing_docs, reason = "described together, which keeps the schema a plain list")]
+pub enum SinkMode {
+    #[default]
+    Messages,
+    State,
+}
+
+/// The setting that holds the credential of a sink.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[expect(missing_docs, reason = "described together, which keeps the schema a plain list")]
+pub enum SinkCredential {
+    Secret,
+    Token,
+    Password,
+}
+
+/// A sink.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Sink {
+    /// Its name.
+    pub name: String,
+    /// Its settings, without credentials.
+    #[serde(flatten)]
+    pub settings: SinkSettings,
+    /// The credential that it was given.
+    pub credential: Option<SinkCredential>,
+    /// The node that runs it.
+    pub node: Option<u64>,
+    /// Its progress, at most a second old while that node runs.
+    #[serde(flatten)]
+    pub progress: SinkProgress,
+    /// Number of items that the target has not confirmed.
+    pub waiting: u64,
+    /// Whether there may be more than were counted.
+    pub waiting_is_partial: bool,
+    /// Estimated seconds until retention drops the first of them; `null` if none has waited for 10 s, and in the mode `state`.
+    pub left_s: Option<u64>,
+}
+
+/// The progress of a sink.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SinkProgress {
+    /// Its state; never `done`.
+    pub state: JobState,
+    /// Why it is waiting.
+    pub error: Option<String>,
+    /// When it tries again, microseconds since the Unix epoch.
+    pub next_try_at: Option<u64>,
+    /// The item that the target refuses.
+    pub refused: Option<RefusedItem>,
+    /// Since when the oldest unconfirmed item waits, microseconds since the Unix epoch.
+    pub oldest_at: Option<u64>,
+    /// The revisions in which messages were lost since the sink was last told to run.
+    pub gap: Option<SinkGap>,
+    /// Number of items that the target has confirmed.
+    pub sent: u64,
+    /// Number of refused items that were replaced by a gap.
+    pub skipped: u64,
+    /// Number of the sent items that were published with QoS 0. Others of that QoS may be missing without a gap.
+    pub qos0_sent: u64,
+    /// Number of events of QoS 0 that were dropped because the target failed or was too slow.
+    pub qos0_dropped: u64,
+}
+
+/// An item that a target refuses.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RefusedItem {
+    /// Its cursor.
+    pub cursor: String,
+    /// Its topic; `null` for a client that may not read it.
+    pub topic: Option<String>,
+}
+
+/// Revisions of which a target may lack messages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SinkGap {
+    /// The first.
+    pub from: u64,
+    /// The last.
+    pub through: u64,
+    /// The cause.
+    pub reason: GapReason,
+}
+
+/// `retention`: the messages waited too long. `refused`: the target refused one, which was skipped. `target`: the table lacks
+/// messages that were confirmed, because it was restored or replaced.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[expect(missing_docs, reason = "described together, which keeps the schema a plain list")]
+pub enum GapReason {
+    Retention,
+    Refused,
+    Target,
+}
+
+/// Answer to `GET /v1/sinks`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SinkList {
+    /// The time of the cluster, microseconds since the Unix epoch.
+    pub now: u64,
+    /// The sinks, by name.
+    pub items: Vec<Sink>,
+}
+
+/// An element of the array that a webhook receives. Items ascend by pass, revision and ordinal.
+#[derive(Debug, Clone, Serialize)]
+pub struct SinkItem {
+    /// `value`, `deletion`, `event`, `gap`, `reset` or `complete`.
+    pub kind: &'static str,
+    /// `None` for an event of QoS 0.
+    pub cursor: Option<String>,
+    /// In the mode `state`, it rises with each `reset`; otherwise 0.
+    pub pass: u64,
+    /// Its place within its revision.
+    pub ordinal: Option<u32>,
+    /// The other members.
+    #[serde(flatten)]
+    pub content: SinkItemContent,
+}
+
+/// The members of a [`SinkItem`] that depend on its kind.
+#[derive(Debug, Clone, Serialize)]
+#[serde(untagged)]
+pub enum SinkItemContent {
+    /// Of a value, a deletion or an event.
+    Message(Box<MessageItem>),
+    /// Of the other kinds.
+    Notice {
+        /// That of its cursor.
+        revision: u64,
+        /// Of a gap.
+        #[serde(flatten)]
+        gap: Option<SinkGap>,
+    },
+}
+
+impl SinkGap {
+    /// The smallest gap that contains this one and `former`.
+    #[must_use]
+    pub fn with(self, former: Option<Self>) -> Self {
+        former.map_or(self, |former| Self {
+            from: self.from.min(former.from),
+            through: self.through.max(former.through),
+            ..self
+        })
+    }
+}
+
+impl SinkProgress {
+    /// Seconds at `now` for which the oldest unconfirmed item has waited.
+    #[must_use]
+    pub fn oldest_s(&self, now: u64) -> u64 {
+        self.oldest_at.map_or(0, |since| now.saturating_sub(since) / 1_000_000)
+    }
+}

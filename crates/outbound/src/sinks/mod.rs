@@ -1,0 +1,46 @@
+//! Sinks: the cluster sends the messages of some filters, or their latest values, to a webhook or a PostgreSQL table.
+//!
+//! | file | responsibility |
+//! |---|---|
+//! | this one | runs the sinks that the leader has given to this node |
+//! | `runner` | one sink: batches, retries, refused items, reports |
+//! | `target` | the choice of the target from the settings, and its errors |
+//! | `webhook` | signed requests |
+//! | `postgres` | the connection, the statements, and the values of rows |
+//!
+//! No response of a target may cause a panic: the lints deny unwrapping and indexing here.
+#![cfg_attr(
+    not(test),
+    deny(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)
+)]
+
+mod postgres;
+mod runner;
+mod target;
+mod webhook;
+
+use std::path::PathBuf;
+
+use banyan_core::keyspace::sync::Sink;
+use banyan_service::Service;
+use banyan_settings::Remotes;
+
+pub use self::target::Target;
+use crate::supervisor::supervise;
+
+/// The servers to which sinks may connect.
+#[derive(Debug, Clone, Default)]
+pub struct Permitted {
+    /// The setting `sync_remotes`.
+    pub remotes: Remotes,
+    /// The setting `sync_ca`.
+    pub ca: Option<PathBuf>,
+}
+
+/// Runs the sinks of this node until it is dropped. If two nodes run a sink for a moment, a table accepts each batch once, and a webhook
+/// gets repetitions.
+pub async fn run(service: Service, permitted: Permitted) {
+    let start =
+        |name: &str, sink: &Sink| runner::run(service.clone(), permitted.clone(), name.to_owned(), sink.clone());
+    supervise(&service, || service.sinks().all(), start).await;
+}

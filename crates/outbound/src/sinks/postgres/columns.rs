@@ -1,0 +1,96 @@
+//! A batch as one array for each column.
+
+use std::borrow::Cow;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use banyan_api::record::encode_base64;
+use banyan_service::Service;
+use banyan_service::feeds::Message;
+use banyan_service::record::{Shown, user_properties};
+use banyan_service::sinks::{Content, Item};
+use serde_json::{Map, Value, json};
+use tokio_postgres::types::Type;
+
+use super::{Parameter, jsonb};
+
+#[derive(Default)]
+pub(super) struct Columns<'a> {
+    time: Vec<SystemTime>,
+    revision: Vec<Option<i64>>,
+    ordinal: Vec<Option<i64>>,
+    topic: Vec<Option<&'a str>>,
+    kind: Vec<&'static str>,
+    publisher: Vec<Option<Cow<'a, str>>>,
+    payload: Vec<Option<Cow<'a, [u8]>>>,
+    is_json: Vec<bool>,
+    properties: Vec<Option<String>>,
+}
+
+impl<'a> Columns<'a> {
+    pub(super) fn of(items: &'a [Item], service: &Service) -> Self {
+        let (mut columns, now_us) = (Self::default(), service.log_time_us());
+        let shown = Shown::whole(service.control_names());
+        for item in items {
+            let payload = match &item.content {
+                Content::Message(message) if message.retain() && message.payload().is_empty() => None,
+                Content::Message(message) => Some(Cow::from(&**message.payload())),
+                Content::Gap(gap) => Some(Cow::from(json!(gap).to_string().into_bytes())),
+                Content::Reset | Content::Complete => None,
+            };
+            let message = item.message();
+            let time_us = message.and_then(Message::time_us).unwrap_or(now_us);
+            columns.time.push(UNIX_EPOCH + Duration::from_micros(time_us));
+            columns.revision.push(item.key.map(|key| key.revision.cast_signed()));
+            columns.ordinal.push(item.key.map(|key| key.ordinal.into()));
+            columns.topic.push(message.map(|message| message.topic().as_str()));
+            columns.kind.push(item.kind());
+            let publisher = message.map(|message| String::from_utf8_lossy(message.publisher()));
+            columns
+                .publisher
+                .push(publisher.filter(|publisher| !publisher.is_empty()));
+            columns.is_json.push(payload.as_deref().is_some_and(jsonb::can_hold));
+            columns.payload.push(payload);
+            columns
+                .properties
+                .push(message.and_then(|message| properties(message, shown)));
+        }
+        columns
+    }
+
+    pub(super) fn parameters(&self) -> [Parameter<'_>; 9] {
+        [
+            (&self.time, Type::TIMESTAMPTZ_ARRAY),
+            (&self.revision, Type::INT8_ARRAY),
+            (&self.ordinal, Type::INT8_ARRAY),
+            (&self.topic, Type::TEXT_ARRAY),
+            (&self.kind, Type::TEXT_ARRAY),
+            (&self.publisher, Type::TEXT_ARRAY),
+            (&self.payload, Type::BYTEA_ARRAY),
+            (&self.is_json, Type::BOOL_ARRAY),
+            (&self.properties, Type::TEXT_ARRAY),
+        ]
+    }
+}
+
+/// The properties that `message` has, by their names in the HTTP API; `None` if it has none.
+fn properties(message: &Message, shown: Shown) -> Option<String> {
+    let metadata = message.metadata();
+    let pairs = user_properties(metadata, shown);
+    let members = [
+        ("content_type", metadata.content_type().map(Value::from)),
+        ("payload_format", metadata.payload_format().map(Value::from)),
+        ("response_topic", metadata.response_topic().map(Value::from)),
+        (
+            "correlation_data_base64",
+            metadata.correlation_data().map(encode_base64).map(Value::from),
+        ),
+        ("expires_at", message.expires_at_us().map(Value::from)),
+        ("user_properties", (!pairs.is_empty()).then(|| json!(pairs))),
+    ];
+    let object = Map::from_iter(
+        members
+            .into_iter()
+            .filter_map(|(name, value)| Some((name.to_owned(), value?))),
+    );
+    (!object.is_empty()).then(|| Value::from(object).to_string())
+}

@@ -1,0 +1,157 @@
+//! The target of a sink, of either kind.
+
+use std::time::Duration;
+
+use banyan_api::sink::SinkCredential;
+use banyan_api::url::PostgresUrl;
+use banyan_service::Service;
+use banyan_service::sinks::{Content, Definition, Item, ItemKey};
+
+use super::Permitted;
+use super::postgres::Table;
+use super::webhook::Webhook;
+use crate::connection::{ConnectError, excerpt};
+
+/// Time for the answer to a batch, apart from its transfer.
+const ANSWER_TIME: Duration = Duration::from_secs(30);
+/// The slowest link for which a batch gets time, bytes per second.
+const RATE_MIN: usize = 64 * 1024;
+/// Time for a batch with `complete`, at which a target removes all outdated topics.
+const SWEEP_TIME: Duration = Duration::from_secs(600);
+/// Time for a trial, for which a client waits.
+const TRIAL_TIME: Duration = Duration::from_secs(8);
+
+/// Why a target has not confirmed a batch.
+#[derive(Debug, Default)]
+pub(super) struct TargetError {
+    /// For operators, with what to do.
+    pub(super) text: String,
+    /// Whether the target objects to an item, so that others may pass.
+    pub(super) is_refusal: bool,
+    /// The wait that the target demands.
+    pub(super) retry_after: Duration,
+}
+
+/// The answer to a batch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Sent {
+    Confirmed,
+    /// The table has written nothing, because its last item is this one, and not the one before the batch.
+    Elsewhere(ItemKey),
+}
+
+enum Kind {
+    Webhook(Box<Webhook>),
+    Table(Box<Table>),
+}
+
+/// A webhook or a table. It connects when it is used.
+pub struct Target {
+    kind: Kind,
+    /// Removed from errors, which may quote the request.
+    secret: Option<String>,
+}
+
+impl Target {
+    /// The target of the sink `name`, with the `secret` of the kind that `definition` names.
+    ///
+    /// # Errors
+    /// A setting is invalid; the text says what to write.
+    pub fn new(
+        service: &Service,
+        permitted: &Permitted,
+        name: &str,
+        definition: &Definition,
+        secret: Option<String>,
+    ) -> Result<Self, String> {
+        let credential = match (definition.credential, secret.as_deref()) {
+            (Some(_), None) => {
+                return Err("its credential is not in backups; add the sink again, with the credential".to_owned());
+            }
+            (credential, secret) => credential.zip(secret),
+        };
+        let kind = match (PostgresUrl::is_meant(&definition.settings.to), credential) {
+            (true, None | Some((SinkCredential::Password, _))) => {
+                let password = credential.map(|(_, password)| password);
+                Kind::Table(Table::new(service, permitted, name, definition, password)?.into())
+            }
+            (true, _) => return Err("PostgreSQL takes a password, not a secret or token".to_owned()),
+            (false, _) => Kind::Webhook(Webhook::new(service, permitted, definition, credential)?.into()),
+        };
+        Ok(Self { kind, secret })
+    }
+
+    /// Sends an empty batch.
+    ///
+    /// # Errors
+    /// The target has not accepted it; the text says what to do.
+    pub async fn try_once(mut self) -> Result<(), String> {
+        let sent = self.send_within(TRIAL_TIME, ItemKey::default(), &[]).await;
+        sent.map(drop).map_err(|error| error.text)
+    }
+
+    /// Whether it stores the key of its last item, which an empty batch compares.
+    pub(super) const fn has_cursor(&self) -> bool {
+        matches!(self.kind, Kind::Table(_))
+    }
+
+    /// Sends the `items` that follow `previous`.
+    pub(super) async fn send(&mut self, previous: ItemKey, items: &[Item]) -> Result<Sent, TargetError> {
+        let transfer = Duration::from_secs((items.iter().map(Item::bytes).sum::<usize>() / RATE_MIN) as u64);
+        let time = match items.last().map(|item| &item.content) {
+            Some(Content::Complete) if self.has_cursor() => SWEEP_TIME,
+            _ => ANSWER_TIME + transfer,
+        };
+        self.send_within(time, previous, items).await
+    }
+
+    async fn send_within(&mut self, time: Duration, previous: ItemKey, items: &[Item]) -> Result<Sent, TargetError> {
+        let sending = async {
+            match &mut self.kind {
+                Kind::Webhook(webhook) => webhook.send(items).await.map(|()| Sent::Confirmed),
+                Kind::Table(table) => table.send(previous, items).await,
+            }
+        };
+        let sent = tokio::time::timeout(time, Box::pin(sending)).await.unwrap_or_else(|_| {
+            let seconds = time.as_secs();
+            Err(TargetError::new(format!(
+                "no answer within {seconds} s; check the address, the firewall and the load of the target"
+            )))
+        });
+        sent.map_err(|error| TargetError {
+            text: match &self.secret {
+                Some(secret) => error.text.replace(secret, "(hidden)"),
+                None => error.text,
+            },
+            ..error
+        })
+    }
+}
+
+impl TargetError {
+    pub(super) fn new(text: impl std::fmt::Display) -> Self {
+        Self {
+            text: format!("{text}"),
+            ..Self::default()
+        }
+    }
+
+    /// The error of a connection that was open. The libraries' own texts leave the cause out.
+    pub(super) fn broken(error: &dyn std::error::Error) -> Self {
+        let cause = excerpt(&error.source().unwrap_or(error).to_string());
+        Self::new(format!(
+            "the connection has failed: {cause}; check the log of the target"
+        ))
+    }
+}
+
+impl From<ConnectError> for TargetError {
+    fn from(error: ConnectError) -> Self {
+        match error {
+            ConnectError::Other(error) => Self::new(format!(
+                "cannot connect: {error}; check host and port, and that the target runs"
+            )),
+            other => Self::new(other.with_settings_of_jobs()),
+        }
+    }
+}

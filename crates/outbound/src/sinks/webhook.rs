@@ -1,0 +1,212 @@
+//! Posts batches as JSON arrays, with the signature of Standard Webhooks (standardwebhooks.com) or a bearer token.
+
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::http::StatusCode;
+use axum::http::header::{AUTHORIZATION, CONTENT_TYPE, USER_AGENT};
+use banyan_api::record::{decode_base64, encode_base64};
+use banyan_api::sink::{SinkCredential, SinkItem, SinkItemContent};
+use banyan_api::url::RemoteUrl;
+use banyan_service::Service;
+use banyan_service::record::{self, Shown};
+use banyan_service::sinks::{Content, Definition, Item};
+use futures_util::StreamExt;
+use ring::hmac;
+use tokio::time::{Instant, timeout};
+use xxhash_rust::xxh3::Xxh3;
+
+use super::Permitted;
+use super::target::TargetError;
+use crate::connection::{Connection, Connector, excerpt, retry_after};
+
+/// A connection that was unused for longer is not used again. Common servers close theirs after 2 to 5 s, which could cross a request.
+const IDLE_TIME_MAX: Duration = Duration::from_millis(1_500);
+/// The most of a response that is read, bytes.
+const BODY_BYTES_MAX: usize = 16 * 1024;
+/// Time for the body of a response. The status alone decides.
+const BODY_TIME: Duration = Duration::from_secs(1);
+/// Shortest key, as the standard demands, bytes.
+const KEY_BYTES_MIN: usize = 24;
+
+enum Proof {
+    None,
+    Signature(Box<hmac::Key>),
+    Token(String),
+}
+
+pub(super) struct Webhook {
+    service: Service,
+    permitted: Permitted,
+    url: RemoteUrl,
+    sink_id: String,
+    proof: Proof,
+    /// Kept until an error, so that a retry reads the trusted authorities again.
+    connector: Option<Connector>,
+    idle: Option<(Connection, Instant)>,
+}
+
+impl Webhook {
+    pub(super) fn new(
+        service: &Service,
+        permitted: &Permitted,
+        definition: &Definition,
+        credential: Option<(SinkCredential, &str)>,
+    ) -> Result<Self, String> {
+        let url = RemoteUrl::parse_webhook(&definition.settings.to).map_err(|advice| format!("to: {advice}"))?;
+        if definition.settings.table.is_some() {
+            return Err("table: only PostgreSQL has one; omit it".to_owned());
+        }
+        let proof = match credential {
+            None => Proof::None,
+            Some((SinkCredential::Secret, secret)) => Proof::Signature(key_of(secret)?.into()),
+            Some((SinkCredential::Token, token)) if token.bytes().all(|byte| byte.is_ascii_graphic()) => {
+                Proof::Token(token.to_owned())
+            }
+            Some((SinkCredential::Token, _)) => return Err("token: write it in ASCII, without blanks".to_owned()),
+            Some((SinkCredential::Password, _)) => {
+                return Err("a webhook takes a secret or a token, not a password".to_owned());
+            }
+        };
+        Ok(Self {
+            service: service.clone(),
+            permitted: permitted.clone(),
+            url,
+            sink_id: definition.id.clone(),
+            proof,
+            connector: None,
+            idle: None,
+        })
+    }
+
+    pub(super) async fn send(&mut self, items: &[Item]) -> Result<(), TargetError> {
+        let (request, mut connection) = (self.request(items)?, self.connect().await?);
+        let response = connection
+            .send(request)
+            .await
+            .map_err(|error| TargetError::broken(&error))?;
+        let (head, body) = response.into_parts();
+        let mut text = Vec::new();
+        if timeout(BODY_TIME, read_start(body, &mut text)).await == Ok(true) {
+            self.idle = Some((connection, Instant::now()));
+        }
+        if head.status.is_success() {
+            return Ok(());
+        }
+        let mut text = String::from_utf8_lossy(&text).into_owned();
+        if let Proof::Token(token) = &self.proof {
+            // Before the text is cut.
+            text = text.replace(token, "(hidden)");
+        }
+        let quoted = Some(excerpt(text.trim())).filter(|text| !text.is_empty() && !text.starts_with('<'));
+        let quoted = quoted.map(|text| format!(" ({text})")).unwrap_or_default();
+        Err(TargetError {
+            text: format!(
+                "the webhook answers {}{quoted}; {}",
+                head.status,
+                advice(head.status, items)
+            ),
+            is_refusal: matches!(head.status.as_u16(), 400 | 413 | 422),
+            retry_after: retry_after(&head.headers, &self.service),
+        })
+    }
+
+    async fn connect(&mut self) -> Result<Connection, TargetError> {
+        if let Some((mut connection, since)) = self.idle.take()
+            && since.elapsed() < IDLE_TIME_MAX
+            && connection.is_ready().await
+        {
+            return Ok(connection);
+        }
+        let new = || Connector::new(&self.service, self.url.clone(), self.permitted.ca.as_deref());
+        let connector = self.connector.take().map_or_else(new, Ok)?;
+        let connection = connector.connect(&self.permitted.remotes).await?;
+        self.connector = Some(connector);
+        Ok(connection)
+    }
+
+    fn request(&self, items: &[Item]) -> Result<Request, TargetError> {
+        let shown = Shown::whole(self.service.control_names());
+        let items = Vec::from_iter(items.iter().map(|item| render(item, shown)));
+        let body = serde_json::to_vec(&items).map_err(TargetError::new)?;
+        // Equal only for equal batches, because receivers may discard a request whose id they have seen.
+        let mut hash = Xxh3::new();
+        hash.update(self.sink_id.as_bytes());
+        hash.update(&body);
+        let (id, time_s) = (
+            format!("msg_{:032x}", hash.digest128()),
+            self.service.now_us() / 1_000_000,
+        );
+        let request = Request::post(&self.url.path)
+            .header(CONTENT_TYPE, "application/json")
+            .header(USER_AGENT, "banyan")
+            .header("webhook-id", &id)
+            .header("webhook-timestamp", time_s);
+        let request = match &self.proof {
+            Proof::None => request,
+            Proof::Token(token) => request.header(AUTHORIZATION, format!("Bearer {token}")),
+            Proof::Signature(key) => {
+                let mut signed = hmac::Context::with_key(key);
+                signed.update(format!("{id}.{time_s}.").as_bytes());
+                signed.update(&body);
+                request.header(
+                    "webhook-signature",
+                    format!("v1,{}", encode_base64(signed.sign().as_ref())),
+                )
+            }
+        };
+        request.body(Body::from(body)).map_err(TargetError::new)
+    }
+}
+
+fn key_of(secret: &str) -> Result<hmac::Key, String> {
+    match decode_base64(secret.strip_prefix("whsec_").unwrap_or(secret)) {
+        Ok(key) if key.len() >= KEY_BYTES_MIN => Ok(hmac::Key::new(hmac::HMAC_SHA256, &key)),
+        _ => Err(format!(
+            "secret: write at least {KEY_BYTES_MIN} bytes in base64, such as the output of `echo whsec_$(openssl rand -base64 32)`"
+        )),
+    }
+}
+
+/// Returns whether `body` has ended.
+async fn read_start(body: Body, out: &mut Vec<u8>) -> bool {
+    let mut chunks = body.into_data_stream();
+    while out.len() < BODY_BYTES_MAX {
+        match chunks.next().await {
+            Some(Ok(chunk)) => out.extend_from_slice(&chunk),
+            end => return end.is_none(),
+        }
+    }
+    false
+}
+
+const fn advice(status: StatusCode, items: &[Item]) -> &'static str {
+    match status.as_u16() {
+        300..400 => "redirects are not followed, so give the final URL",
+        401 | 403 => "check the secret or token on both sides",
+        404 | 405 => "check the path of the URL, which must accept POST",
+        400 | 413 | 422 if items.is_empty() => "it must accept a JSON array, also an empty one",
+        400 | 413 | 422 => "make it accept the item, or skip that",
+        _ => "check the log of the receiver",
+    }
+}
+
+fn render(item: &Item, shown: Shown) -> SinkItem {
+    let key = item.key.unwrap_or_default();
+    let notice = |gap| SinkItemContent::Notice {
+        revision: key.revision,
+        gap,
+    };
+    SinkItem {
+        kind: item.kind(),
+        cursor: item.key.map(|key| key.position().to_string()),
+        pass: key.pass,
+        ordinal: item.key.map(|key| key.ordinal),
+        content: match &item.content {
+            Content::Message(message) => SinkItemContent::Message(record::message(message, shown).into()),
+            Content::Gap(gap) => notice(Some(*gap)),
+            Content::Reset | Content::Complete => notice(None),
+        },
+    }
+}

@@ -1,0 +1,172 @@
+//! What operators see of sinks. Alarms and metrics contain neither topics nor errors, which their readers may have no right to see.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use banyan_alarms::AlarmKind;
+use banyan_api::job::JobState;
+use banyan_api::sink::{self as api, GapReason, SinkMode};
+use banyan_core::keyspace::sync::Sink;
+use banyan_core::state::StateSnapshot;
+use banyan_core::store::StoreError;
+use banyan_runtime::metrics::Families;
+use banyan_runtime::metrics::families::Unit;
+
+use super::Sinks;
+use super::place::{ItemKey, Place};
+use super::stored::describe;
+use crate::groups::Ages;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// The wait of an item that raises the alarm, seconds.
+const BEHIND_S: u64 = 300;
+/// The wait from which the time that is left can be estimated, seconds.
+const ESTIMATE_S: u64 = 10;
+/// Batches that one request reads to count waiting items.
+const COUNTED_BATCHES: usize = 64;
+/// The backlog of a sink that matters is among so many of the largest.
+const BACKLOGS_MAX: usize = 1_024;
+
+/// A sink as the API shows it, also with a gap that its node has not seen.
+fn describe_in(snapshot: &StateSnapshot, name: &str, sink: &Sink) -> (api::Sink, Place) {
+    let (mut described, place) = describe(name, sink);
+    let dropped = snapshot.dropped_of(&sink.source).map(|mark| ItemKey::new(0, mark));
+    // A sink that runs may have sent them since its report.
+    if let Some(dropped) = dropped.filter(|_| described.progress.state != JobState::Running) {
+        let gap = place.whole.gap_through(dropped, GapReason::Retention);
+        described.progress.gap = Some(gap.with(described.progress.gap));
+    }
+    (described, place)
+}
+
+impl Sinks {
+    /// The sinks in `snapshot`, or only that with a name, with their waiting items. Blocks.
+    ///
+    /// # Errors
+    /// The store could not be read.
+    pub fn describe(
+        &self,
+        snapshot: &StateSnapshot,
+        only: Option<&str>,
+        ages: &Ages,
+    ) -> Result<Vec<api::Sink>, StoreError> {
+        let sinks = Vec::from_iter(
+            snapshot
+                .sinks()
+                .iter()
+                .filter(|(name, _)| only.is_none_or(|only| only == *name)),
+        );
+        let batches = COUNTED_BATCHES.div_ceil(sinks.len().max(1));
+        let of_sink = |(name, sink): (&String, &Sink)| {
+            let (mut described, mut place) = describe_in(snapshot, name, sink);
+            let (source, mut oldest_at) = (self.source(sink, &described.settings), None);
+            for _ in 0..batches {
+                let batch = source.read(snapshot, place, ages)?;
+                described.waiting += batch.items.len() as u64;
+                (place, described.waiting_is_partial) = (batch.next, batch.has_more);
+                oldest_at = oldest_at.or(batch.oldest_at_us);
+                if !batch.has_more {
+                    break;
+                }
+            }
+            let progress = &mut described.progress;
+            progress.oldest_at = oldest_at.or(progress.oldest_at.filter(|_| described.waiting_is_partial));
+            let oldest_s = progress.oldest_s(ages.now_us);
+            if described.settings.mode == SinkMode::Messages && oldest_s >= ESTIMATE_S {
+                described.left_s = Some(self.left_s(snapshot, sink, oldest_s));
+            }
+            Ok(described)
+        };
+        sinks.into_iter().map(of_sink).collect()
+    }
+
+    /// Seconds until retention drops a message of `sink`, if its backlog goes on growing as in the last `oldest_s`.
+    fn left_s(&self, snapshot: &StateSnapshot, sink: &Sink, oldest_s: u64) -> u64 {
+        let backlogs = snapshot.largest_backlogs().take(BACKLOGS_MAX);
+        let own = backlogs.filter(|size| {
+            size.name
+                .as_ref()
+                .is_some_and(|name| sink.source.filters.contains(name))
+        });
+        let bytes_per_s = own.map(|size| size.bytes).sum::<u64>().div_ceil(oldest_s);
+        let free_bytes = self.retention.keep_bytes.saturating_sub(snapshot.message_bytes);
+        let by_age_s = (self.retention.keep_us / 1_000_000).saturating_sub(oldest_s);
+        free_bytes.checked_div(bytes_per_s).unwrap_or(u64::MAX).min(by_age_s)
+    }
+
+    /// Never returns. All nodes find the same, so only the leader raises the alarms.
+    pub(crate) async fn keep_watching(self: Arc<Self>) {
+        let replica = &self.layers.replica;
+        loop {
+            tokio::time::sleep(INTERVAL).await;
+            let (mut behind, mut gaps) = (Vec::new(), Vec::new());
+            if replica.is_leader() && !replica.sinks().is_empty() {
+                let snapshot = replica.snapshot();
+                for (name, sink) in snapshot.sinks() {
+                    let progress = describe_in(&snapshot, name, sink).0.progress;
+                    let oldest_s = progress.oldest_s(replica.log_time_us());
+                    if !sink.is_paused && oldest_s >= BEHIND_S {
+                        behind.push(format!("an item of the sink {name} has waited {} min", oldest_s / 60));
+                    }
+                    gaps.extend(progress.gap.map(|gap| {
+                        format!(
+                            "the sink {name} has a gap in the revisions {} to {}",
+                            gap.from, gap.through
+                        )
+                    }));
+                }
+            }
+            for (kind, details) in [(AlarmKind::SinkBehind, behind), (AlarmKind::SinkGap, gaps)] {
+                let detail = details.first().map(|first| match details.len() - 1 {
+                    0 => first.clone(),
+                    others => format!("{first}; the same applies to {others} more"),
+                });
+                self.layers.alarms.set(kind, replica.node_id(), detail);
+            }
+        }
+    }
+
+    /// Adds the samples of sinks, which are the same on all nodes.
+    pub(crate) fn gather(&self, families: &mut Families) {
+        let now_us = self.layers.replica.log_time_us();
+        for (name, sink) in self.all().iter().filter(|(_, sink)| !sink.is_paused) {
+            let (progress, labels) = (describe(name, sink).0.progress, [("sink", name.as_str())]);
+            let is_waiting = progress.state == JobState::Waiting;
+            for (metric, unit, help, value) in [
+                (
+                    "banyan_sink_waiting",
+                    Unit::None,
+                    "1 while a sink waits after an error.",
+                    is_waiting.into(),
+                ),
+                (
+                    "banyan_sink_oldest",
+                    Unit::Seconds,
+                    "Age of the oldest unconfirmed item.",
+                    progress.oldest_s(now_us),
+                ),
+            ] {
+                families.gauge_of(metric, unit, help, &labels, value as f64);
+            }
+            for (metric, help, value) in [
+                (
+                    "banyan_sink_items",
+                    "Items that the target has confirmed.",
+                    progress.sent,
+                ),
+                (
+                    "banyan_sink_skipped",
+                    "Refused items that were replaced by a gap.",
+                    progress.skipped,
+                ),
+                (
+                    "banyan_sink_dropped_events",
+                    "Events of QoS 0 that a sink has dropped.",
+                    progress.qos0_dropped,
+                ),
+            ] {
+                families.counter_of(metric, Unit::None, help, &labels, value as f64);
+            }
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! The routes of sinks.
+
+use banyan_api::problem::ProblemKind::*;
+use banyan_api::sink::{Sink, SinkList, SinkSettings};
+
+use super::parameters::CONSISTENCY;
+use super::{ADMIN, DELETE, GET, OPERATE, POST, PUT, Route, route};
+use crate::http::openapi::Values::{Flag, Matching, Text};
+use crate::http::openapi::{call, path, query, schema};
+use crate::http::sinks;
+
+pub(super) fn routes() -> Vec<Route> {
+    const SINK: &str = "/v1/sinks/{name}";
+    let of_sink = |id, summary| {
+        let name = path("name", Matching("^[a-z0-9][a-z0-9_-]{0,63}$"), "The name of the sink.");
+        call(id, summary).with(&[name]).returns::<Sink>().fails(&[SinkNotFound])
+    };
+    let change = |id, summary| of_sink(id, summary).fails(&[SinkRefused, OutcomeUnknown]);
+    let list = call("list_sinks", "List the sinks")
+        .with(CONSISTENCY)
+        .returns::<SinkList>();
+    let put = change("put_sink", "Send messages to a webhook or a PostgreSQL table")
+        .explained(
+            "The node first sends the target an empty batch. A sink that is replaced keeps its waiting messages.",
+        )
+        .with(&[query("try", Flag, "`false` sets the sink without trying its target.")])
+        .body::<SinkSettings>(r#"{"filters": ["plant/+/alarm"], "to": "https://app.example/hook", "paused": true}"#)
+        .responds(201, "Created.", &[("application/json", schema::<Sink>)])
+        .fails(&[InvalidFilter, TargetFailed, UpgradeIncomplete]);
+    let run = change("run_sink", "Continue a sink now, and acknowledge its gap").with(&[query(
+        "from_start",
+        Flag,
+        "In the mode `state`: send all values again.",
+    )]);
+    let skip = change("skip_sink_item", "Replace a refused item by a gap").with(&[query(
+        "cursor",
+        Text,
+        "Required: the cursor of the refused item.",
+    )]);
+    vec![
+        route(GET, "/v1/sinks", OPERATE, sinks::list).is(list),
+        route(GET, SINK, OPERATE, sinks::get).is(of_sink("get_sink", "Show a sink").with(CONSISTENCY)),
+        route(PUT, SINK, ADMIN, sinks::put).is(put),
+        route(DELETE, SINK, ADMIN, sinks::delete).is(change("delete_sink", "Remove a sink with its waiting messages")),
+        route(POST, "/v1/sinks/{name}/pause", ADMIN, sinks::pause).is(change("pause_sink", "Pause a sink")),
+        route(POST, "/v1/sinks/{name}/run", ADMIN, sinks::run).is(run),
+        route(POST, "/v1/sinks/{name}/skip", ADMIN, sinks::skip).is(skip),
+    ]
+}

@@ -1,0 +1,201 @@
+//! `/v1/sinks`: lists, sets, controls and removes sinks.
+
+mod settings;
+
+use axum::Json;
+use axum::body::Body;
+use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::response::IntoResponse;
+use banyan_api::problem::ProblemKind;
+use banyan_api::sink::{self as api, SinkList, SinkMode};
+use banyan_core::command::{ChangeSink, JobChange};
+use banyan_core::feature::HAS_SINKS;
+use banyan_core::keyspace::sync::Sink;
+use banyan_core::limits::SINKS_MAX;
+use banyan_core::state::{Outcome, StateSnapshot, SyncRefusal};
+use banyan_core::topic::TopicName;
+use banyan_service::Consistency;
+use banyan_service::sinks::{Definition, Report, command};
+
+use self::settings::Proposal;
+use crate::http::access::Caller;
+use crate::http::extract::path::job_name;
+use crate::http::extract::{body, consistency};
+use crate::http::respond::problem::{Answer, Failure};
+use crate::request::query::Query;
+use crate::request::require_level;
+
+pub(crate) async fn list(http: Caller, uri: Uri) -> Answer {
+    let items = describe(&http, &read(&http, &uri).await?, None).await?;
+    let now = http.service.log_time_us();
+    Ok(Json(SinkList { now, items }).into_response())
+}
+
+pub(crate) async fn get(http: Caller, uri: Uri) -> Answer {
+    show(&http, &read(&http, &uri).await?, name_of(&uri)?).await
+}
+
+pub(crate) async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
+    let is_tried = Query::parse(uri.query(), &["try"])?.flag("try", true)?;
+    let (name, body) = (name_of(&uri)?, body::read_json(&http, &headers, body).await?);
+    require_level(&http.service, HAS_SINKS, "a sink").await?;
+    let proposal = Proposal::new(&http, name, &body, &latest(&http).await?)?;
+    if is_tried && !proposal.is_paused {
+        let tried = Box::pin(proposal.target.try_once()).await;
+        tried.map_err(|error| {
+            Failure::new(
+                ProblemKind::TargetFailed,
+                format!("Node {} has tried it: {error}.", http.service.node_id()),
+            )
+        })?;
+    }
+    let status = match proposal.change.job.revision {
+        0 => StatusCode::CREATED,
+        _ => StatusCode::OK,
+    };
+    commit(&http, proposal.change).await?;
+    Ok((status, show(&http, &http.service.reader().local(), name).await?).into_response())
+}
+
+/// Answers with the sink as it was.
+pub(crate) async fn delete(http: Caller, uri: Uri) -> Answer {
+    Query::parse(uri.query(), &[])?;
+    let (name, snapshot) = (name_of(&uri)?, latest(&http).await?);
+    commit(&http, command(name, find(&snapshot, name)?, JobChange::Delete)).await?;
+    show(&http, &snapshot, name).await
+}
+
+pub(crate) async fn pause(http: Caller, uri: Uri) -> Answer {
+    Query::parse(uri.query(), &[])?;
+    restart(&http, &uri, false, |_, definition| {
+        definition.settings.paused = true;
+        Ok(())
+    })
+    .await
+}
+
+pub(crate) async fn run(http: Caller, uri: Uri) -> Answer {
+    let starts_over = Query::parse(uri.query(), &["from_start"])?.flag("from_start", false)?;
+    restart(&http, &uri, starts_over, |_, definition| {
+        if starts_over && definition.settings.mode != SinkMode::State {
+            return Err(refused(
+                "Sent messages are not stored, so only a sink of the mode state can start again.",
+            ));
+        }
+        (definition.settings.paused, definition.runs) = (false, definition.runs + 1);
+        Ok(())
+    })
+    .await
+}
+
+pub(crate) async fn skip(http: Caller, uri: Uri) -> Answer {
+    let query = Query::parse(uri.query(), &["cursor"])?;
+    let cursor = query
+        .get("cursor")
+        .ok_or_else(|| Failure::parameter("cursor", "write that of the item that the sink shows as refused."))?;
+    restart(&http, &uri, false, |sink, definition| {
+        let item = Report::of(sink, definition)
+            .progress
+            .refused
+            .filter(|item| item.cursor == cursor);
+        let item = item.ok_or_else(|| refused("The target does not refuse this item now. Read the sink again."))?;
+        definition.skip = Some(item.cursor);
+        Ok(())
+    })
+    .await
+}
+
+/// Stores a changed definition, at which the node of the sink starts it again.
+async fn restart(
+    http: &Caller,
+    uri: &Uri,
+    starts_over: bool,
+    change: impl FnOnce(&Sink, &mut Definition) -> Result<(), Failure>,
+) -> Answer {
+    let (name, snapshot) = (name_of(uri)?, latest(http).await?);
+    let sink = find(&snapshot, name)?;
+    let mut definition = Definition::of(sink).map_err(refused)?;
+    // A restore pauses a sink without changing its definition.
+    (definition.settings.paused, definition.skip) = (sink.is_paused, None);
+    change(sink, &mut definition)?;
+    let put = JobChange::Put {
+        definition: definition.encode(),
+        secret: None,
+        is_paused: definition.settings.paused,
+        starts_over,
+    };
+    commit(http, command(name, sink, put)).await?;
+    show(http, &http.service.reader().local(), name).await
+}
+
+async fn commit(http: &Caller, change: ChangeSink) -> Result<(), Failure> {
+    match http.write(change).await? {
+        Outcome::Synced => Ok(()),
+        Outcome::SyncRefused(SyncRefusal::TooManyJobs) => Err(too_many()),
+        Outcome::SyncRefused(_) => Err(Failure::unavailable("Another request has changed the sink. Try again.")),
+        other => Err(Failure::of_outcome(&other)),
+    }
+}
+
+fn refused(detail: impl Into<String>) -> Failure {
+    Failure::new(ProblemKind::SinkRefused, detail)
+}
+
+fn too_many() -> Failure {
+    refused(format!(
+        "A cluster can have {SINKS_MAX} sinks. Remove one, or give one several filters."
+    ))
+}
+
+fn name_of(uri: &Uri) -> Result<&str, Failure> {
+    job_name(uri, 3)
+}
+
+async fn read(http: &Caller, uri: &Uri) -> Result<StateSnapshot, Failure> {
+    let query = Query::parse(uri.query(), &["consistency", "at_least"])?;
+    Ok(consistency::read(http, &query).await?.snapshot)
+}
+
+async fn latest(http: &Caller) -> Result<StateSnapshot, Failure> {
+    Ok(http.service.reader().read(Consistency::Linearizable).await?)
+}
+
+fn find<'a>(snapshot: &'a StateSnapshot, name: &str) -> Result<&'a Sink, Failure> {
+    let sink = snapshot.sinks().get(name);
+    sink.ok_or_else(|| {
+        Failure::new(
+            ProblemKind::SinkNotFound,
+            format!("No sink has the name {name}. GET /v1/sinks lists them."),
+        )
+    })
+}
+
+async fn show(http: &Caller, snapshot: &StateSnapshot, name: &str) -> Answer {
+    find(snapshot, name)?;
+    Ok(Json(describe(http, snapshot, Some(name.to_owned())).await?.pop()).into_response())
+}
+
+/// The sinks, or `only` one, as this caller may see them.
+async fn describe(http: &Caller, snapshot: &StateSnapshot, only: Option<String>) -> Result<Vec<api::Sink>, Failure> {
+    let (service, ages) = (http.service.clone(), http.service.groups().ages());
+    let described = http.service.inspector().run(snapshot, move |snapshot| {
+        service.sinks().describe(snapshot, only.as_deref(), &ages)
+    });
+    let mut sinks = described
+        .await
+        .map_err(|error| Failure::unavailable(&error.to_string()))?;
+    let is_hidden =
+        |topic: &mut String| !TopicName::parse(topic).is_ok_and(|topic| http.access.permissions().may_read(&topic));
+    for progress in sinks.iter_mut().map(|sink| &mut sink.progress) {
+        if progress
+            .refused
+            .as_mut()
+            .and_then(|item| item.topic.take_if(is_hidden))
+            .is_some()
+        {
+            // The answer of the target may quote the item.
+            progress.error = Some("the target refuses an item that you may not read".to_owned());
+        }
+    }
+    Ok(sinks)
+}

@@ -1,0 +1,129 @@
+//! Checks the body of `PUT /v1/sinks/{name}`, and combines it with the former settings.
+
+use banyan_api::sink::{SinkCredential, SinkMode, SinkSettings};
+use banyan_core::command::{ChangeJob, ChangeSink, JobChange, SinkHold};
+use banyan_core::limits::{SINK_FILTERS_MAX, SINKS_MAX};
+use banyan_core::state::StateSnapshot;
+use banyan_core::topic::TopicFilter;
+use banyan_outbound::sinks::Target;
+use banyan_runtime::blocking;
+use banyan_service::sinks::Definition;
+
+use super::{refused, too_many};
+use crate::http::access::Caller;
+use crate::http::respond::problem::Failure;
+
+/// Largest body, bytes.
+const BODY_BYTES_MAX: usize = 32 * 1024;
+
+/// A sink that is about to be set.
+pub(super) struct Proposal {
+    pub(super) change: ChangeSink,
+    pub(super) target: Target,
+    pub(super) is_paused: bool,
+}
+
+impl Proposal {
+    pub(super) fn new(http: &Caller, name: &str, body: &[u8], snapshot: &StateSnapshot) -> Result<Self, Failure> {
+        if body.len() > BODY_BYTES_MAX {
+            return Err(Failure::body(format!("Write at most {BODY_BYTES_MAX} bytes.")));
+        }
+        let mut settings: SinkSettings =
+            serde_json::from_slice(body).map_err(|error| Failure::body(format!("{error}.")))?;
+        let (filters, given) = (filters_of(&settings)?, take_credential(&mut settings)?);
+        let sink = snapshot.sinks().get(name);
+        let former = match sink {
+            Some(sink) => Definition::of(sink).map_err(refused)?,
+            None if snapshot.sinks().len() >= SINKS_MAX => return Err(too_many()),
+            None => Definition {
+                settings: settings.clone(),
+                id: format!("{:016x}{:016x}", http.service.random(), http.service.random()),
+                ..Definition::default()
+            },
+        };
+        if former.settings.mode != settings.mode {
+            return Err(refused(
+                "The mode of a sink cannot be changed. Choose another name, or remove this sink first.",
+            ));
+        }
+        let (credential, secret) = match (given, former.credential) {
+            (Some((credential, secret)), _) if !secret.is_empty() => (Some(credential), Some(secret)),
+            (Some(_), _) | (None, None) => (None, None),
+            // A secret never goes to another server than the one it was given for.
+            (None, Some(_)) if former.settings.to != settings.to => {
+                return Err(Failure::body(
+                    "Give the secret, token or password again with a new URL; an empty one stands for none.",
+                ));
+            }
+            (None, credential) => {
+                let stored = blocking::read(true, || snapshot.sink_secret(name));
+                let stored = stored.map_err(|error| Failure::unavailable(&error.to_string()))?;
+                (
+                    credential,
+                    stored.map(|secret| String::from_utf8_lossy(&secret).into_owned()),
+                )
+            }
+        };
+        let is_state = settings.mode == SinkMode::State;
+        let selection = |one: &SinkSettings| (one.filters.clone(), one.to.clone(), one.table.clone());
+        let starts_over = is_state && selection(&former.settings) != selection(&settings);
+        let definition = Definition {
+            settings,
+            credential,
+            skip: None,
+            ..former
+        };
+        let target = Target::new(
+            &http.service,
+            &http.settings.sink_targets,
+            name,
+            &definition,
+            secret.clone(),
+        );
+        let job = ChangeJob {
+            name: name.to_owned(),
+            revision: sink.map_or(0, |sink| sink.revision),
+            change: JobChange::Put {
+                definition: definition.encode(),
+                secret: Some(secret.unwrap_or_default().into()),
+                is_paused: definition.settings.paused,
+                starts_over,
+            },
+        };
+        let hold = SinkHold {
+            filters: if is_state { Vec::new() } else { filters },
+            ..SinkHold::default()
+        };
+        Ok(Self {
+            change: ChangeSink { job, hold },
+            target: target.map_err(|advice| Failure::body(format!("{advice}.")))?,
+            is_paused: definition.settings.paused,
+        })
+    }
+}
+
+fn filters_of(settings: &SinkSettings) -> Result<Vec<TopicFilter>, Failure> {
+    if !(1..=SINK_FILTERS_MAX).contains(&settings.filters.len()) {
+        return Err(Failure::body(format!("filters: write 1 to {SINK_FILTERS_MAX}.")));
+    }
+    if settings.filters.iter().any(|text| text.starts_with('$')) {
+        return Err(Failure::body(
+            "filters: topics that begin with $ are not in the log. Write plain filters, such as plant/#.",
+        ));
+    }
+    settings
+        .filters
+        .iter()
+        .map(|text| Ok(TopicFilter::parse(text)?))
+        .collect()
+}
+
+fn take_credential(settings: &mut SinkSettings) -> Result<Option<(SinkCredential, String)>, Failure> {
+    match (settings.secret.take(), settings.token.take(), settings.password.take()) {
+        (None, None, None) => Ok(None),
+        (Some(secret), None, None) => Ok(Some((SinkCredential::Secret, secret))),
+        (None, Some(token), None) => Ok(Some((SinkCredential::Token, token))),
+        (None, None, Some(password)) => Ok(Some((SinkCredential::Password, password))),
+        _ => Err(Failure::body("Give only one of secret, token and password.")),
+    }
+}

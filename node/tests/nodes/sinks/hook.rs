@@ -1,0 +1,102 @@
+//! A webhook that records what it confirms, and whose answers a test chooses.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::Bytes;
+use axum::extract::DefaultBodyLimit;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
+use banyan_testing::wait::until;
+use parking_lot::Mutex;
+use serde_json::Value;
+use tokio::runtime::{Builder, Runtime};
+
+use super::PATIENCE;
+
+type Answer = Box<dyn FnMut(&HeaderMap, &[Value]) -> Response + Send>;
+
+#[derive(Default)]
+struct Received {
+    answer: Option<Answer>,
+    /// Without repetitions, as the manual describes.
+    items: Vec<Value>,
+    last_key: [u64; 3],
+    request_count: usize,
+}
+
+pub(crate) struct Hook {
+    pub(crate) url: String,
+    received: Arc<Mutex<Received>>,
+    _runtime: Runtime,
+}
+
+impl Received {
+    fn take(&mut self, headers: &HeaderMap, body: &[u8]) -> Response {
+        let items: Vec<Value> = serde_json::from_slice(body).expect("a JSON array");
+        assert!(
+            items.len() <= 500 && (items.len() == 1 || body.len() < 2 << 20),
+            "{} items",
+            items.len()
+        );
+        self.request_count += 1;
+        let answer = self.answer.as_mut().map(|answer| answer(headers, &items));
+        let answer = answer.unwrap_or_else(|| StatusCode::NO_CONTENT.into_response());
+        for item in items.into_iter().filter(|_| answer.status().is_success()) {
+            let key = ["pass", "revision", "ordinal"].map(|name| item[name].as_u64().unwrap_or(0));
+            if item["cursor"].is_null() || key > self.last_key {
+                self.last_key = self.last_key.max(key);
+                self.items.push(item);
+            }
+        }
+        answer
+    }
+}
+
+impl Hook {
+    pub(crate) fn start() -> Self {
+        let runtime = Builder::new_multi_thread()
+            .worker_threads(1)
+            .enable_all()
+            .build()
+            .unwrap();
+        let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).unwrap();
+        let url = format!("http://{}/hook?of=test", listener.local_addr().unwrap());
+        let received = Arc::<Mutex<Received>>::default();
+        let shared = Arc::clone(&received);
+        let handler = move |headers: HeaderMap, body: Bytes| std::future::ready(shared.lock().take(&headers, &body));
+        let routes = Router::new()
+            .route("/hook", axum::routing::post(handler))
+            .layer(DefaultBodyLimit::disable());
+        runtime.spawn(axum::serve(listener, routes).into_future());
+        Self {
+            url,
+            received,
+            _runtime: runtime,
+        }
+    }
+
+    pub(crate) fn answer<R: IntoResponse>(&self, mut answer: impl FnMut(&HeaderMap, &[Value]) -> R + Send + 'static) {
+        self.received.lock().answer = Some(Box::new(move |headers, items| answer(headers, items).into_response()));
+    }
+
+    pub(crate) fn answer_always(&self, status: StatusCode) {
+        self.answer(move |_, _| status);
+    }
+
+    pub(crate) fn request_count(&self) -> usize {
+        self.received.lock().request_count
+    }
+
+    /// Waits for an item whose `member` is `value`, and takes all items.
+    #[track_caller]
+    pub(crate) fn take_through(&self, member: &str, value: &str) -> Vec<Value> {
+        until(&format!("an item with {member} {value}"), PATIENCE, || {
+            let items = &mut self.received.lock().items;
+            items
+                .iter()
+                .any(|item| item[member] == value)
+                .then(|| std::mem::take(items))
+        })
+    }
+}
