@@ -148,6 +148,11 @@ pub const SCENARIOS: &[Scenario] = &[
         turn: workers,
     },
     Scenario {
+        name: "sinks",
+        about: "the webhooks of two sinks fail, stall and lose their answers, and readings overflow the storage",
+        turn: sinks,
+    },
+    Scenario {
         name: "copies",
         about: "nodes return with earlier copies of their disks, and clones start beside them, with crashes and partitions",
         turn: |plan| plan.classes = [Class::Rollback, Class::Clone, Class::Crash, Class::Partition].into(),
@@ -227,6 +232,14 @@ pub(crate) fn workers(plan: &mut Plan) {
     plan.clients = ClientSet::Workers;
     // Waiting messages are dropped only if a fault stops the group for long.
     plan.knobs.message_keep_bytes *= 8;
+}
+
+/// The faults are those of [`fleet`].
+pub(crate) fn sinks(plan: &mut Plan) {
+    fleet(plan);
+    plan.clients = ClientSet::Sinks;
+    // With half of the seeds nothing is dropped, so that no gap can hide a loss.
+    plan.knobs.message_keep_bytes *= if plan.seed.is_multiple_of(2) { 1_024 } else { 2 };
 }
 
 /// Three clusters of three nodes.

@@ -85,6 +85,7 @@ impl PlantedBug {
             [bank::ID] => plan.clients = ClientSet::Bank,
             ["I-70" | "I-71" | "I-72" | "I-73" | "I-74" | "I-75", ..] => scenario::views(plan),
             [history::ID, ..] => scenario::history(plan),
+            ["I-30", "I-34"] => scenario::sinks(plan),
             ["I-30", ..] => scenario::fleet(plan),
             ["I-33", ..] => scenario::workers(plan),
             ["I-48", ..] => scenario::listed(plan),
@@ -328,6 +329,14 @@ pub const BUGS: &[PlantedBug] = &[
         what: "a new member of an ordered group gets keys of which others still have messages",
         invariants: &["I-33"],
         budget: 20,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "unconfirmed",
+        planted_in: &[PlantedIn::Code(Bug::Unconfirmed)],
+        what: "a sink moves its cursor before its target has confirmed the batch",
+        invariants: &["I-30", "I-34"],
+        budget: 10,
         needs: &[],
     },
     PlantedBug {

@@ -190,6 +190,8 @@ pub enum ClientSet {
     Fleet,
     /// Members of a group with a policy, and their publishers.
     Workers,
+    /// Two sinks with unreliable webhooks, and their publishers.
+    Sinks,
 }
 
 /// The network after the faults have ended.

@@ -13,7 +13,7 @@ use crate::invariants::coverage::{
 pub(super) enum Reader {
     /// It has so few messages that none may be dropped.
     Device(u32),
-    /// One session that reads all readings.
+    /// One session, or the webhook of a sink, that reads all readings.
     Archive,
     /// The members of a shared subscription of all readings.
     Group,
@@ -55,7 +55,7 @@ impl Ledger {
         }
     }
 
-    /// `is_exact`: it arrived with QoS 2, under an identifier that was free.
+    /// `is_exact`: it arrived with QoS 2, under an identifier that was free, or with a new cursor.
     pub(super) fn on_received(&mut self, reader: Reader, serial: Serial, is_exact: bool) {
         let account = self.accounts.entry(reader).or_default();
         account.owed.remove(&serial);
@@ -63,7 +63,7 @@ impl Ledger {
         let revision = self.revisions.get(&serial).copied().unwrap_or(last);
         account.last_revision = last.max(revision);
         let fault = match account.received.insert(serial) {
-            false if is_exact => "twice with QoS 2".to_owned(),
+            false if is_exact => "twice".to_owned(),
             true if revision < last && reader != Reader::Group => format!("after revision {last}"),
             _ => return,
         };

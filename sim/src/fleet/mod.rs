@@ -1,6 +1,6 @@
 //! The scenario `fleet`: devices sleep while commands wait for them, and readings overflow the storage for messages (I-30 to I-32).
 //!
-//! The scenario `workers` has only readings, and a group with a policy (I-30, I-33).
+//! The scenario `workers` has only readings, and a group with a policy (I-30, I-33). In `sinks`, webhooks receive them (I-30, I-32, I-34).
 //!
 //! The model of the log drops no messages, so the clients do the checks.
 //!
@@ -9,11 +9,14 @@
 //! | `ledger` | acknowledged and received messages, gaps, and the checks |
 //! | `publisher` | sends readings or commands, one at a time |
 //! | `receiver` | a persistent session that comes and goes |
+//! | `webhook`, `copy` | the targets of two sinks; the values that one of them has |
 //! | `worker` | a member of a group with a policy |
 
+mod copy;
 mod ledger;
 mod publisher;
 mod receiver;
+mod webhook;
 mod worker;
 
 use std::cell::{Cell, RefCell};
@@ -24,11 +27,17 @@ use banyan_mqtt::QoS;
 use futures_util::future::{join, join_all, join3};
 use rand::Rng;
 use rand::rngs::StdRng;
+use serde_json::Value;
+use tokio::time::sleep;
 
+use self::copy::StateCopy;
 pub(crate) use self::ledger::Ledger;
 use self::ledger::Reader;
 use self::receiver::Receiver;
+use crate::client::Login;
+use crate::client::http::HttpClient;
 use crate::cluster::links::host;
+use crate::cluster::node::http_address;
 use crate::components::net::{MQTT_PORT, SimNet, Wire};
 use crate::components::random::stream;
 
@@ -52,36 +61,61 @@ pub(crate) enum Phase {
     Ending,
 }
 
+/// The readers of a scenario.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Devices,
+    Workers,
+    Sinks,
+}
+
 /// What all clients share.
 pub(crate) struct Fleet {
     net: SimNet,
     node_count: u64,
     seed: u64,
-    /// Whether it is the scenario `workers`.
-    has_policy: bool,
+    kind: Kind,
     pub(crate) phase: Cell<Phase>,
-    /// Clients that have not subscribed, or set the policy, yet.
+    /// Clients that have not subscribed, or set the policy or a sink, yet.
     pub(crate) unsubscribed: Cell<u32>,
     pub(crate) ledger: RefCell<Ledger>,
+    pub(crate) copy: RefCell<StateCopy>,
+    /// Items that webhooks have skipped because they had them already.
+    pub(crate) repetitions: Cell<u64>,
 }
 
 impl Fleet {
-    pub(crate) fn new(wire: Arc<Wire>, node_count: u64, seed: u64, has_policy: bool) -> Self {
+    pub(crate) fn new(wire: Arc<Wire>, node_count: u64, seed: u64, kind: Kind) -> Self {
         Self {
             net: SimNet::new(wire),
             node_count,
             seed,
-            has_policy,
+            kind,
             phase: Cell::new(Phase::Setup),
-            unsubscribed: Cell::new(WORKERS + if has_policy { 2 } else { DEVICES + 1 }),
+            unsubscribed: Cell::new(match kind {
+                Kind::Devices => WORKERS + DEVICES + 1,
+                Kind::Workers => WORKERS + 2,
+                Kind::Sinks => 2,
+            }),
             ledger: RefCell::default(),
+            copy: RefCell::default(),
+            repetitions: Cell::default(),
         }
     }
 
     /// Runs until the simulation ends.
     pub(crate) async fn run(&self) {
         let publishers = (0..PUBLISHERS).map(|number| publisher::run(self, number));
-        if self.has_policy {
+        if self.kind == Kind::Sinks {
+            join3(
+                webhook::run(self, false),
+                webhook::run(self, true),
+                join_all(publishers),
+            )
+            .await;
+            return;
+        }
+        if self.kind == Kind::Workers {
             let workers = (0..=WORKERS).map(|number| worker::run(self, number));
             join3(worker::operate(self), join_all(workers), join_all(publishers)).await;
             return;
@@ -120,6 +154,17 @@ impl Fleet {
     /// Whether the policy has a key.
     const fn is_ordered(&self) -> bool {
         !self.seed.is_multiple_of(4)
+    }
+
+    /// Repeats a PUT of a setting until it succeeds.
+    async fn set_up(&self, target: &str, setting: &Value, random: &mut StdRng) {
+        loop {
+            sleep(up_to_ms(200, random)).await;
+            let mut http = HttpClient::new(Arc::new(self.net.clone()), &http_address(1), &Login::default());
+            if let Some((200 | 201, _)) = http.request("PUT", target, &[], setting, TIMEOUT).await {
+                return self.unsubscribed.update(|count| count - 1);
+            }
+        }
     }
 
     fn random(&self, client_id: &str) -> StdRng {

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::ledger::Reader;
 use super::worker::key_of;
-use super::{DEVICES, Fleet, Phase, TIMEOUT, up_to_ms};
+use super::{DEVICES, Fleet, Kind, Phase, TIMEOUT, up_to_ms};
 use crate::client::Login;
 use crate::client::mqtt::{Incoming, MqttClient, MqttError, number_property};
 use crate::history::Serial;
@@ -38,9 +38,13 @@ pub(super) async fn run(fleet: &Fleet, client: u32) {
 }
 
 async fn publish(fleet: &Fleet, mqtt: &mut MqttClient, serial: Serial, random: &mut StdRng) -> Result<(), MqttError> {
-    let is_reading = serial.client > 0 || fleet.has_policy;
+    let is_reading = serial.client > 0 || fleet.kind != Kind::Devices;
     let (topic, readers) = match random.random_range(0..=DEVICES) {
-        _ if fleet.has_policy => {
+        _ if fleet.kind == Kind::Sinks => (
+            format!("data/{}/{}", serial.client, serial.counter % 20),
+            vec![Reader::Archive],
+        ),
+        _ if fleet.kind == Kind::Workers => {
             let (client, key) = key_of(serial);
             (
                 format!("data/{client}-{key}/{}", serial.counter % 3),
@@ -51,12 +55,13 @@ async fn publish(fleet: &Fleet, mqtt: &mut MqttClient, serial: Serial, random: &
         DEVICES => ("all".to_owned(), (0..DEVICES).map(Reader::Device).collect()),
         device => (format!("cmd/{device}"), vec![Reader::Device(device)]),
     };
+    let retain = random.random_ratio(1, 3);
     let packet_id = (serial.counter % 1_000) as u16 + 1;
     mqtt.send(&Packet::Publish(Box::new(Publish {
         dup: false,
         qos: QoS::ExactlyOnce,
-        retain: random.random_ratio(1, 3),
-        topic: topic.into(),
+        retain,
+        topic: topic.clone().into(),
         packet_id: Some(packet_id),
         message_expiry_s: None,
         topic_alias: None,
@@ -76,6 +81,9 @@ async fn publish(fleet: &Fleet, mqtt: &mut MqttClient, serial: Serial, random: &
     // An event that no session stores may have no revision, but all of these have subscribers.
     let revision = number_property(&received.user_properties, "revision").expect("a revision in PUBREC");
     fleet.ledger.borrow_mut().on_acknowledged(serial, revision, &readers);
+    if retain && fleet.kind == Kind::Sinks {
+        fleet.copy.borrow_mut().on_acknowledged(topic, revision);
+    }
     mqtt.send(&Packet::PubRel(Ack {
         packet_id,
         ..Ack::default()

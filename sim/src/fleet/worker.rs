@@ -1,21 +1,17 @@
 //! The clients of the scenario `workers`: members of a group with a policy, which are slow, hang, leave and crash, and their operator.
 
-use std::sync::Arc;
-
 use banyan_mqtt::QoS;
 use banyan_mqtt::packet::{Packet, Publish, Unsubscribe};
 use rand::Rng;
 use rand::rngs::StdRng;
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::ledger::Reader;
 use super::receiver::{gap_of, subscribe};
 use super::{Fleet, Phase, TIMEOUT, WORKERS, up_to_ms};
 use crate::client::Login;
-use crate::client::http::HttpClient;
 use crate::client::mqtt::{Incoming, MqttClient, MqttError, SessionOptions, SubscribeOptions};
-use crate::cluster::node::http_address;
 use crate::history::Serial;
 
 const FILTER: &str = "$share/workers/data/#";
@@ -33,17 +29,7 @@ pub(super) const fn key_of(serial: Serial) -> (u32, u32) {
 pub(super) async fn operate(fleet: &Fleet) {
     let mut random = fleet.random("operator");
     let policy = json!({ "key_levels": fleet.is_ordered().then_some(2), "ack_timeout_s": 2, "max_deliveries": 4 });
-    loop {
-        sleep(up_to_ms(200, &mut random)).await;
-        let mut http = HttpClient::new(Arc::new(fleet.net.clone()), &http_address(1), &Login::default());
-        let answer: Option<(u16, Value)> = http
-            .request("PUT", "/v1/groups/workers/policy", &[], &policy, TIMEOUT)
-            .await;
-        if answer.is_some_and(|(status, _)| status == 200) {
-            break;
-        }
-    }
-    fleet.unsubscribed.update(|count| count - 1);
+    fleet.set_up("/v1/groups/workers/policy", &policy, &mut random).await;
     loop {
         let _ = read_dead_letters(fleet, &mut random).await;
         sleep(up_to_ms(1_000, &mut random)).await;

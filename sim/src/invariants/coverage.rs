@@ -145,6 +145,12 @@ pub const REQUIRED_OF_FLEET: &[&str] = &[FLEET_RECEIPTS, FLEET_DROPPED, FLEET_SE
 /// The same for the scenario `workers`.
 pub const REQUIRED_OF_WORKERS: &[&str] = &[WORKERS_DONE, WORKERS_DEAD_LETTERS, FLEET_GROUP_GAPS];
 
+/// The same for the scenario `sinks`.
+pub const REQUIRED_OF_SINKS: &[&str] = &[FLEET_RECEIPTS, FLEET_SESSION_GAPS, SINK_REPETITIONS];
+
+/// Items that a webhook has got more than once.
+pub const SINK_REPETITIONS: &str = "items repeated by sinks";
+
 /// Messages that members of a group with a policy have acknowledged.
 pub const WORKERS_DONE: &str = "messages done by workers";
 /// Messages that this group has given up.
@@ -540,6 +546,8 @@ impl Coverage {
             REQUIRED_OF_LISTED
         } else if self.get(FOUNDING_READS) > 0 {
             REQUIRED_OF_FOUNDING
+        } else if self.get(SINK_REPETITIONS) > 0 {
+            REQUIRED_OF_SINKS
         } else if self.get(WORKERS_DONE) > 0 {
             REQUIRED_OF_WORKERS
         } else if self.get(FLEET_RECEIPTS) > 0 {

@@ -38,6 +38,7 @@
 //! | I-31 | the traffic of others causes no gap | the same |
 //! | I-32 | also around gaps, messages arrive in order, and those of QoS 2 once | the same |
 //! | I-33 | in an ordered group, no message is done before an earlier one of its key | the scenario `workers` |
+//! | I-34 | the target of a sink in the mode `state` ends with every acknowledged value | the scenario `sinks` |
 //! | I-42 | the vote is on disk before entries of its term | every moment |
 //! | I-45 | a damaged log is refused, never treated as a shorter one | every moment, disks |
 //! | I-46 | a failed sync ends the process | every moment |

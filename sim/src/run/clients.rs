@@ -46,7 +46,7 @@ struct Shared {
 }
 
 impl Clients {
-    /// Starts the clients of `plan`. The scenarios `mesh`, `founding`, `listed`, `fleet` and `workers` start their own.
+    /// Starts the clients of `plan`. The scenarios `mesh`, `founding`, `listed`, `fleet`, `workers` and `sinks` start their own.
     pub fn start(cluster: &mut Cluster, plan: &Plan) -> Self {
         let nodes: Vec<_> = cluster.nodes().keys().map(|id| addresses(*id)).collect();
         let recorder = match cluster.bug().is_some_and(|bug| bug.is_in(Part::Answers)) {
@@ -79,7 +79,12 @@ impl Clients {
             ClientSet::Mixed => Some(workload::WorkloadPlan::draw(&mut rng)),
             ClientSet::Bank => Some(workload::WorkloadPlan::bank(TELLER_PAUSE, &mut rng)),
             ClientSet::Views | ClientSet::History => None,
-            ClientSet::Mesh(_) | ClientSet::Founding | ClientSet::Listed | ClientSet::Fleet | ClientSet::Workers => {
+            ClientSet::Mesh(_)
+            | ClientSet::Founding
+            | ClientSet::Listed
+            | ClientSet::Fleet
+            | ClientSet::Workers
+            | ClientSet::Sinks => {
                 return clients;
             }
         };

@@ -7,25 +7,31 @@ use banyan_core::feature::FeatureLevel;
 
 use super::{FAULTS_US, OBSERVE_US, Run};
 use crate::faults::plan::ClientSet;
-use crate::fleet::{Fleet, Phase};
+use crate::fleet::{Fleet, Kind, Phase};
 use crate::history::Violation;
+use crate::invariants::coverage::SINK_REPETITIONS;
 
 /// Time for publishers to get their last answers.
 const LAST_ANSWERS_US: u64 = 3_000_000;
 
 pub(super) fn whole(run: &mut Run<'_>) -> Result<(), Violation> {
     let plan = &run.config.plan;
-    let has_policy = matches!(plan.clients, ClientSet::Workers);
+    let kind = match plan.clients {
+        ClientSet::Workers => Kind::Workers,
+        ClientSet::Sinks => Kind::Sinks,
+        _ => Kind::Devices,
+    };
     let fleet = Rc::new(Fleet::new(
         Arc::clone(run.cluster.wire()),
         plan.node_count,
         plan.seed,
-        has_policy,
+        kind,
     ));
     let clients = Rc::clone(&fleet);
     run.cluster.start_clients(async move { clients.run().await });
     let result = phases(run, &fleet);
     fleet.ledger.borrow().count_in(&mut run.seen);
+    run.seen.add(SINK_REPETITIONS, fleet.repetitions.get());
     result
 }
 
@@ -55,7 +61,10 @@ fn phases(run: &mut Run<'_>, fleet: &Fleet) -> Result<(), Violation> {
                 (Some(missing), _) => run.check_time(healed_at, "I-30", &missing)?,
                 // It may be a dead letter that the operator has not read yet.
                 (None, Some(disorder)) => run.check_time(healed_at, "I-33", &disorder)?,
-                (None, None) => return Ok(()),
+                (None, None) => match fleet.copy.borrow().difference() {
+                    Some(difference) => run.check_time(healed_at, "I-34", &difference)?,
+                    None => return Ok(()),
+                },
             }
         }
     }
