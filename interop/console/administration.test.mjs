@@ -1,6 +1,9 @@
 // Views, sessions, sync and security, by the page alone. The last tests secure the cluster, and build on each other.
 
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import { text } from 'node:stream/consumers'
 import { afterEach, test } from 'node:test'
 
 import mqtt from 'mqtt'
@@ -50,6 +53,37 @@ test('a group gets a policy, and its oldest message is skipped', async () => {
   await press(dialog(page), 'Delete')
   await page.getByText('failed/workers/#').waitFor({ state: 'detached' })
   hung.end(true)
+})
+
+test('a sink is added, stopped by a refused item, paused and deleted', async () => {
+  const hook = createServer(async (request, response) => {
+    const isRefused = request.url !== '/hook' || (await text(request)).includes('alarms/bad')
+    response.writeHead(isRefused ? 422 : 204).end(isRefused ? 'no such pump' : undefined)
+  })
+  await once(hook.listen(0, '127.0.0.1'), 'listening')
+  const URL = `http://127.0.0.1:${hook.address().port}/hook`
+  const page = await open('sinks')
+  await press(page, 'New sink')
+  await enter(dialog(page), { Name: 'alerts', 'Topic filters': 'alarms/#\nplant/+/alarm', URL: `${URL}s` }, 'Save')
+  await see(page, /has tried it: the webhook answers 422/)
+  if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/sinks-form.png` })
+  await enter(dialog(page), { URL }, 'Save')
+  await see(page, 'Saved the sink alerts.')
+  await write(
+    node,
+    ['good', 'bad', 'later'].map((name) => ({ topic: `alarms/${name}`, payload: '1', qos: 1 })),
+  )
+  await see(page, 'alarms/bad')
+  if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/sinks-refused.png` })
+  await press(page, 'Skip…')
+  await press(dialog(page), 'Skip item')
+  await see(page, '3 items')
+  await press(page, 'Pause')
+  await becomes(async () => (await node.get('sinks/alerts')).state, 'paused')
+  await press(page, 'Delete…')
+  await press(dialog(page), 'Delete')
+  await see(page, 'No sinks')
+  hook.close()
 })
 
 test('a view is defined after a mistake, queried, changed and deleted', async () => {

@@ -41,6 +41,7 @@ test('the page goes on without its node, and shows its return', async () => {
     'topics/presence/lisbon-pump-1': '"online": true',
     'views/power': '["lisbon","pump-1"]',
     sync: 'No databases',
+    sinks: 'No sinks',
     sessions: 'lisbon-pump-1',
     groups: 'worker-1',
     security: 'current mode',

@@ -57,7 +57,7 @@ test('loading and empty', async () => {
   await visit(page, 'no-result', 'search?filter=a/%23&contains=fern', 'Search everywhere')
   await page.route('**/v1/sessions*', () => {})
   await go(page, 'sessions')
-  await page.getByLabel('Loading').waitFor()
+  await page.getByLabel('Loading').first().waitFor()
   await inspect(page, 'loading', 'Sessions')
   await node.kill()
 })
@@ -104,6 +104,7 @@ test('search, watch, sessions and groups', async () => {
   await visit(page, 'sessions', 'sessions', 'worker-1')
   await visit(page, 'session', 'sessions/lisbon-pump-1', '/commands', 'End session…')
   await visit(page, 'groups', 'groups', 'worker-1')
+  await visit(page, 'sinks', 'sinks', 'No sinks', 'New sink')
 })
 
 test('views and sync', async () => {

@@ -20,6 +20,7 @@ const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${node.ports.mqtt}`, { 
 const properties = { contentType: HOSTILE, responseTopic: HOSTILE, userProperties: { [HOSTILE]: HOSTILE } }
 const publish = () => client.publishAsync(HOSTILE, HOSTILE, { qos: 1, retain: true, properties })
 await client.subscribeAsync(`$share/${HOSTILE}/${HOSTILE}`, { qos: 1 })
+await call('PUT', `${node.url}/v1/sinks/hook`, { filters: [HOSTILE], to: `${node.url}/unused`, paused: true })
 await publish()
 await makeConflict(node, HOSTILE, [{ a: HOSTILE }, { b: HOSTILE }])
 await call('PUT', `${node.url}/v1/views/rows`, { filter: '#', key: 'topic', value: '$' })
@@ -43,6 +44,7 @@ test('no screen turns text into elements', async () => {
     'sessions',
     `sessions/${ENCODED}`,
     'groups',
+    'sinks',
     'views/rows',
     'views/fails?show=errors',
     'sync/conflicts',

@@ -16,6 +16,7 @@ const SCREENS = {
   history: () => import('./screens/history.js'),
   views: () => import('./screens/views.js'),
   sync: () => import('./screens/sync.js'),
+  sinks: () => import('./screens/sinks.js'),
   sessions: () => import('./screens/sessions.js'),
   groups: () => import('./screens/groups.js'),
   security: () => import('./screens/security.js'),
