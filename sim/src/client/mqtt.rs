@@ -316,6 +316,10 @@ impl MqttClient {
         }));
         let _gone_either_way = self.flush(Duration::from_secs(1)).await;
         let _closed_either_way = timeout(Duration::from_secs(1), self.writer.shutdown()).await;
+        // Closing with unread bytes would reset the connection, and discard the DISCONNECT.
+        tokio::spawn(timeout(Duration::from_secs(1), async move {
+            while self.next_packet().await.is_ok() {}
+        }));
     }
 
     async fn next_packet(&mut self) -> Result<Packet, MqttError> {
