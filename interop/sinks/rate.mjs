@@ -17,7 +17,9 @@ const STEADY_S = Math.min(OUTAGE, 15)
 const BATCH = 500
 
 const postgres = await Postgres.create()
-const nodes = await startCluster('plant', 3, undefined, [`--sync-ca=${postgres.ca}`])
+// The defaults of a machine with 2 GiB. A larger one has a larger cache, which the backlog fills when it is read.
+const memory = [`--block-cache-bytes=${64 << 20}`, `--checkpoint-bytes=${64 << 20}`]
+const nodes = await startCluster('plant', 3, undefined, [`--sync-ca=${postgres.ca}`, ...memory])
 await untilUpgraded(nodes)
 await nodes[0].ctl(
   `sink add archive bench/# --to postgres://banyan@localhost:${postgres.port}/iot --table readings --password-file pw`,
@@ -43,7 +45,7 @@ async function copyRate() {
 async function counts() {
   const metrics = await (await fetch(`${nodes[0].url}/metrics`)).text()
   const sent = Number(/^banyan_sink_items_total\S* (\S+)/m.exec(metrics)?.[1])
-  return { sent, written: (await nodes[0].get('topics?limit=1')).revision, at: performance.now() / 1000 }
+  return { sent, written: (await nodes[0].get('changes?since=now')).revision, at: performance.now() / 1000 }
 }
 
 const addresses = nodes.map(({ ports }) => `127.0.0.1:${ports.mqtt}`).join()
