@@ -118,7 +118,7 @@ impl Connector {
             }
             let name = ServerName::try_from(self.url.host.trim_matches(['[', ']']).to_owned());
             let secured = tls.connect(name.map_err(io::Error::other)?, stream).await;
-            stream = Box::new(secured.map_err(ConnectError::Tls)?) as BoxStream;
+            stream = BoxStream::new(secured.map_err(ConnectError::Tls)?);
         }
         Ok(stream)
     }

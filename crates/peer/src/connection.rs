@@ -272,7 +272,7 @@ mod tests {
             silence_max: 3 * TICK,
         };
         let end = drive(
-            Box::new(near),
+            BoxStream::new(near),
             BytesMut::new(),
             &Outbox::default(),
             &RoundTrip::default(),
@@ -321,8 +321,8 @@ mod tests {
         });
         tokio::select! {
             () = &mut relay => {}
-            end = drive(Box::new(near), BytesMut::new(), &near_outbox, &round_trip, pinging, |_| Ok(())) => panic!("{end}"),
-            end = drive(Box::new(beyond), BytesMut::new(), &far_outbox, &round_trip, answering, |_| Ok(())) => panic!("{end}"),
+            end = drive(BoxStream::new(near), BytesMut::new(), &near_outbox, &round_trip, pinging, |_| Ok(())) => panic!("{end}"),
+            end = drive(BoxStream::new(beyond), BytesMut::new(), &far_outbox, &round_trip, answering, |_| Ok(())) => panic!("{end}"),
         }
     }
 
@@ -357,8 +357,8 @@ mod tests {
         };
         tokio::select! {
             _ = finished => {}
-            end = drive(Box::new(near), BytesMut::new(), &near_outbox, &round_trip, Liveness::OPENER, |_| Ok(())) => panic!("{end}"),
-            end = drive(Box::new(far), BytesMut::new(), &far_outbox, &round_trip, Liveness::ANSWERER, take) => panic!("{end}"),
+            end = drive(BoxStream::new(near), BytesMut::new(), &near_outbox, &round_trip, Liveness::OPENER, |_| Ok(())) => panic!("{end}"),
+            end = drive(BoxStream::new(far), BytesMut::new(), &far_outbox, &round_trip, Liveness::ANSWERER, take) => panic!("{end}"),
         }
         assert_eq!(received, sizes);
     }

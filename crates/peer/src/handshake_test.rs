@@ -82,7 +82,7 @@ async fn shake_as(
     other: &Known,
 ) -> (Result<u64, HandshakeError>, Result<Hello, HandshakeError>) {
     let (near, far) = tokio::io::duplex(4096);
-    let (mut near, mut far): (BoxStream, BoxStream) = (Box::new(near), Box::new(far));
+    let (mut near, mut far) = (BoxStream::new(near), BoxStream::new(far));
     let (mut near_buffer, mut far_buffer) = (BytesMut::new(), BytesMut::new());
     let identity = ClusterIdentity::from(9);
     let (opened, answered) = tokio::join!(
@@ -189,7 +189,7 @@ async fn an_earlier_version_is_refused_once_all_members_have_left_it() {
             ..Known::default()
         };
         let (near, far) = tokio::io::duplex(4096);
-        let (mut earlier, mut own): (BoxStream, BoxStream) = (Box::new(near), Box::new(far));
+        let (mut earlier, mut own) = (BoxStream::new(near), BoxStream::new(far));
         let mut hello = HELLO.encode().body.to_vec();
         hello[HELLO_BYTES - 1] = 1;
         let welcome = Bytes::copy_from_slice(&1_u64.to_be_bytes());

@@ -7,7 +7,6 @@ use axum::Extension;
 use banyan_outbound::jobs::JobParts;
 use banyan_outbound::{jobs, provider, sinks};
 use banyan_runtime::blocking;
-use banyan_runtime::net::counted::counted;
 use banyan_runtime::tasks::Tasks;
 use banyan_security::OwnNames;
 use banyan_service::drain::ClientTransport;
@@ -71,7 +70,7 @@ pub(super) fn serve_clients(
         let (service, stop) = (service.clone(), stop.clone());
         let clients = clients.clone();
         ServeMqtt::new(move |stream, peer| {
-            let stream = counted(stream, &connections.websocket);
+            let stream = stream.counted_by(&connections.websocket);
             mqtt::serve_stream(stream, peer, service.clone(), settings.clone(), stop.clone(), &clients);
         })
     };

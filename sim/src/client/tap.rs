@@ -56,7 +56,7 @@ impl Net for TapNet {
                 seen: BTreeSet::new(),
                 found: Arc::clone(&self.found),
             };
-            Ok(Box::new(stream) as BoxStream)
+            Ok(BoxStream::new(stream))
         })
     }
 }

@@ -160,7 +160,7 @@ impl SimNet {
     }
 
     fn stream(&self, stream: TcpStream, between_nodes: bool, is_of_job: bool) -> BoxStream {
-        Box::new(SimStream {
+        BoxStream::new(SimStream {
             stream,
             wire: Arc::clone(&self.wire),
             between_nodes,

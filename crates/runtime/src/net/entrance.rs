@@ -123,7 +123,7 @@ impl Entrance {
                 let certificates = encrypted.get_ref().1.peer_certificates();
                 client.is_exposed = false;
                 client.certificate = certificates.and_then(ClientCertificate::of);
-                Ok(Box::new(Settled::new(encrypted)))
+                Ok(BoxStream::new(Settled::new(encrypted)))
             }
         }
     }
@@ -234,7 +234,7 @@ mod tests {
         fn accept(&mut self) -> BoxFuture<'_, io::Result<(BoxStream, Peer)>> {
             Box::pin(async {
                 match self.0.recv().await {
-                    Some(stream) => Ok((Box::new(stream) as BoxStream, somewhere().into())),
+                    Some(stream) => Ok((BoxStream::new(stream), somewhere().into())),
                     None => std::future::pending().await,
                 }
             })

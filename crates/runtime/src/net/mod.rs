@@ -7,6 +7,7 @@
 //! | [`open_files`] | keeps file descriptors free for the node itself |
 //! | [`proxy`] | the header of the PROXY protocol |
 //! | [`rarely`] | waits for rare events at no cost to frequent ones |
+//! | `stream` | the byte stream of a connection |
 //! | [`throttle`] | lets other tasks run while many clients send |
 //! | [`tls`] | certificates from files, reloaded when they change; mutual TLS between nodes |
 //! | [`settled`] | layers over TCP that need no flushing |
@@ -21,6 +22,7 @@ pub mod proxies;
 pub mod proxy;
 pub mod rarely;
 pub mod settled;
+mod stream;
 pub mod throttle;
 pub mod tls;
 
@@ -29,12 +31,8 @@ use std::sync::Arc;
 use std::{fmt, io};
 
 use futures_util::future::BoxFuture;
-use tokio::io::{AsyncRead, AsyncWrite};
 
-/// A byte stream between two programs.
-pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+pub use self::stream::BoxStream;
 
 /// The other end of an accepted connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,9 +68,6 @@ impl fmt::Display for Peer {
         self.address.fmt(f)
     }
 }
-
-/// A boxed byte stream of any kind.
-pub type BoxStream = Box<dyn Stream>;
 
 /// A read error: a message of the underlying protocol is larger than the largest packet.
 #[derive(Debug, thiserror::Error)]
@@ -130,7 +125,7 @@ impl Listener for TcpListener {
             stream.set_nodelay(true)?;
             #[cfg(target_os = "linux")]
             socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX)?;
-            Ok((Box::new(stream) as BoxStream, peer.into()))
+            Ok((BoxStream::new(stream), peer.into()))
         })
     }
 }
@@ -147,7 +142,7 @@ impl Net for Tcp {
         Box::pin(async move {
             let stream = tokio::net::TcpStream::connect(address).await?;
             stream.set_nodelay(true)?;
-            Ok(Box::new(stream) as BoxStream)
+            Ok(BoxStream::new(stream))
         })
     }
 }

@@ -11,7 +11,6 @@ use parking_lot::Mutex;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::time::Instant;
 
-use super::counted::counted;
 use super::{BoxStream, Listener, Peer};
 use crate::log_limit::LogLimit;
 use crate::metrics::Gauge;
@@ -127,7 +126,7 @@ impl Listener for Guarded {
                 tokio::time::sleep(FULL_PAUSE).await;
             }
             let (stream, peer) = self.listener.accept().await?;
-            Ok((counted(stream, &files.connections), peer))
+            Ok((stream.counted_by(&files.connections), peer))
         })
     }
 }

@@ -3,13 +3,12 @@
 //! Clients and consensus share threads, and each ready task may read megabytes before it yields. A thousand clients that
 //! send at once would delay every heartbeat by seconds. The throttle adds no idle time: it only lets other tasks in.
 
-use std::io::{self, IoSlice};
+use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use futures_util::future::BoxFuture;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::{mpsc, oneshot};
 
 use super::{BoxStream, Listener, Peer};
@@ -94,50 +93,8 @@ impl Listener for ThrottledListener {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(BoxStream, Peer)>> {
         Box::pin(async {
             let (stream, peer) = self.0.accept().await?;
-            let share = self.1.share();
-            Ok((Box::new(ThrottledStream { stream, share }) as BoxStream, peer))
+            Ok((stream.throttled(self.1.share()), peer))
         })
-    }
-}
-
-struct ThrottledStream {
-    stream: BoxStream,
-    share: Share,
-}
-
-impl AsyncRead for ThrottledStream {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        ready!(self.share.poll_ready(cx));
-        let filled = buffer.filled().len();
-        ready!(Pin::new(&mut self.stream).poll_read(cx, buffer))?;
-        self.share.spend(buffer.filled().len() - filled);
-        Poll::Ready(Ok(()))
-    }
-}
-
-impl AsyncWrite for ThrottledStream {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, bytes)
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buffers: &[IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(cx, buffers)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
     }
 }
 

@@ -166,10 +166,10 @@ impl Kind {
         };
         let stream = socket.connect(address).await?;
         if !self.has_tls {
-            return Ok(Box::new(stream));
+            return Ok(BoxStream::new(stream));
         }
         let name = "localhost".try_into().expect("a name");
-        Ok(Box::new(
+        Ok(BoxStream::new(
             TlsConnector::from(target.tls.clone()).connect(name, stream).await?,
         ))
     }

@@ -182,7 +182,7 @@ fn partial_socket_writes_complete_without_flush() {
         ..Entrance::default()
     };
     let (near, far) = tokio::io::duplex(1024);
-    let mut listener = entrance.guard(Box::new(One(Some(Box::new(far)))));
+    let mut listener = entrance.guard(Box::new(One(Some(BoxStream::new(far)))));
     let serve = async {
         let (mut stream, _) = listener.accept().await.unwrap();
         stream.write_all(&[7; 100_000]).await.unwrap();

@@ -102,7 +102,7 @@ impl Net for SecuredNet {
             let name = ServerName::try_from(ANY_NODE).map_err(io::Error::other)?;
             let connector = TlsConnector::from(Arc::clone(&self.configs.current().client));
             let encrypted = connector.connect(name, stream).await?;
-            Ok(Box::new(Settled::new(encrypted)) as BoxStream)
+            Ok(BoxStream::new(Settled::new(encrypted)))
         })
     }
 }

@@ -156,7 +156,7 @@ mod tests {
         let (near, far) = duplex(CHUNK_BYTES);
         let unread = Unread::default();
         unread.set(is_unread);
-        let mut stream = LingeringStream::new(Box::new(near), unread, Throttle::start(1));
+        let mut stream = LingeringStream::new(BoxStream::new(near), unread, Throttle::start(1));
         let shutdown = tokio::spawn(async move {
             let begun = Instant::now();
             stream.shutdown().await.unwrap();

@@ -88,7 +88,7 @@ pub(crate) async fn upgrade(
         };
         match on_upgrade.await {
             Ok(socket) => serve(
-                Box::new(ByteStream::new(Box::new(TokioIo::new(socket)), message_bytes_max)),
+                BoxStream::new(ByteStream::new(BoxStream::new(TokioIo::new(socket)), message_bytes_max)),
                 peer,
             ),
             Err(error) => tracing::debug!(address = %peer.address, %error, "WebSocket upgrade failed"),
