@@ -2,6 +2,7 @@
 //! not the client of `banyan-testing`, which blocks its thread.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_mqtt::packet::{
@@ -10,6 +11,7 @@ use banyan_mqtt::packet::{
 };
 use banyan_mqtt::{DecodeError, DecodeLimits, ReasonCode, decode_as_client, encode};
 use bytes::{Bytes, BytesMut};
+use rustls::ClientConfig;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -72,7 +74,7 @@ pub(crate) struct Session {
 
 impl Session {
     /// A session that ends with its connection.
-    const CLEAN: Self = Self {
+    pub(crate) const CLEAN: Self = Self {
         clean_start: true,
         expiry_s: None,
         receive_maximum: None,
@@ -92,7 +94,18 @@ impl Client {
         client_id: &str,
         session: Session,
     ) -> Result<Self, ClientError> {
-        let handshake = Self::handshake(address, connect_packet(version, client_id, session));
+        Self::connect_over(address, None, version, client_id, session).await
+    }
+
+    /// As [`connect_session`](Self::connect_session), over `tls` if there is any.
+    pub(crate) async fn connect_over(
+        address: &str,
+        tls: Option<Arc<ClientConfig>>,
+        version: ProtocolVersion,
+        client_id: &str,
+        session: Session,
+    ) -> Result<Self, ClientError> {
+        let handshake = Self::handshake(address, tls, connect_packet(version, client_id, session));
         timeout(CONNECT_TIMEOUT, handshake)
             .await
             .map_err(|_| ClientError::Timeout)?
@@ -105,7 +118,7 @@ impl Client {
             password: login.password,
             ..connect_packet(ProtocolVersion::V5, client_id, Session::CLEAN)
         };
-        Self::handshake(address, connect).await
+        Self::handshake(address, None, connect).await
     }
 
     /// As [`connect_session`](Self::connect_session) with MQTT 5.0 and `will`; waits as long as it takes.
@@ -116,16 +129,19 @@ impl Client {
         will: Option<Will>,
     ) -> Result<Self, ClientError> {
         let connect = connect_packet(ProtocolVersion::V5, client_id, session);
-        Self::handshake(address, Connect { will, ..connect }).await
+        Self::handshake(address, None, Connect { will, ..connect }).await
     }
 
-    async fn handshake(address: &str, connect: Connect) -> Result<Self, ClientError> {
+    async fn handshake(address: &str, tls: Option<Arc<ClientConfig>>, connect: Connect) -> Result<Self, ClientError> {
         let mut client = Self {
             socket: Socket::connect(address).await?,
             version: connect.version,
             receive_maximum: u16::MAX,
             session_present: false,
         };
+        if let Some(tls) = tls {
+            client.socket.start_tls(tls)?;
+        }
         client.send(&Packet::Connect(Box::new(connect)));
         loop {
             client.flush()?;

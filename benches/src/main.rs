@@ -13,7 +13,7 @@
 //! | `publisher` | the loop of one connection: window, latencies, reconnecting |
 //! | `target` | what a publisher needs of a system and of a connection to it; MQTT |
 //! | `client` | one MQTT connection: handshake, packets in and out |
-//! | `socket` | the byte stream below it |
+//! | `socket`, `tls` | the byte stream below it |
 //! | `message` | writes, encoded once and patched |
 //! | `record` | the measurements |
 //! | `report` | output as a table or JSON |
@@ -40,6 +40,7 @@ mod record;
 mod report;
 mod socket;
 mod target;
+mod tls;
 mod write;
 
 use std::io::Write;

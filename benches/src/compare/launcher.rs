@@ -1,19 +1,18 @@
 //! Starts the servers of each system, with durable writes and otherwise default settings.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use banyan_testing::launcher::NodeSettings;
 use banyan_testing::ports::ReservedPort;
 
+use super::options::Candidate;
 use super::process::{Process, write_file};
 use super::system::{Kind, Member, System};
+use crate::tls::Certificate;
 
 /// The names of NATS servers, before their id.
 pub(super) const NATS_NAME: &str = "bench-";
-
-/// Number of members of each cluster.
-const MEMBERS: usize = 3;
 
 /// Starts servers in folders below `dir`.
 pub(super) struct Launcher {
@@ -22,14 +21,13 @@ pub(super) struct Launcher {
 }
 
 impl Launcher {
-    /// Starts `program` as a system of `kind` and waits until every member accepts writes.
-    pub(super) async fn start(&mut self, kind: Kind, label: &str, program: &Path) -> Result<System, String> {
-        let count = match kind {
-            Kind::Mosquitto | Kind::Redis => 1,
-            Kind::Banyan | Kind::Nats | Kind::Etcd => MEMBERS,
-        };
-        let plans: Vec<Plan> = (1..=count)
-            .map(|id| self.plan(label, id))
+    /// Starts `candidate` and waits until every member accepts writes.
+    pub(super) async fn start(&mut self, candidate: &Candidate) -> Result<System, String> {
+        let (kind, label, program) = (candidate.kind, &candidate.label, &candidate.program);
+        let certificate = candidate.has_tls.then(Certificate::generate).transpose();
+        let certificate = certificate.map_err(|error| format!("cannot make a certificate: {error}"))?;
+        let plans: Vec<Plan> = (1..=candidate.members.into())
+            .map(|id| self.plan(label, id, certificate.as_ref()))
             .collect::<Result<_, String>>()?;
         let mut members = Vec::new();
         for plan in &plans {
@@ -45,14 +43,16 @@ impl Launcher {
             members.push(Member {
                 process,
                 address: address(plan.client),
+                mqtts: address(plan.mqtts),
                 http: address(plan.http),
                 dir: plan.dir.clone(),
             });
         }
         let mut system = System {
-            label: label.to_owned(),
+            label: label.clone(),
             kind,
             members,
+            tls: certificate.map(|certificate| certificate.client),
         };
         system.wait_until_ready().await?;
         Ok(system)
@@ -62,12 +62,24 @@ impl Launcher {
         self.ports.push_mut(ReservedPort::new()).number()
     }
 
-    fn plan(&mut self, label: &str, id: usize) -> Result<Plan, String> {
+    fn plan(&mut self, label: &str, id: usize, certificate: Option<&Certificate>) -> Result<Plan, String> {
         let dir = self.dir.join(format!("{label}-{id}"));
         std::fs::create_dir_all(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
+        let write = |name, text| {
+            let file = dir.join(name);
+            write_file(&file, text).map(|()| file.display().to_string())
+        };
+        let tls_files = match certificate {
+            Some(Certificate { pem, key_pem, .. }) => {
+                Some((write("certificate.pem", pem)?, write("key.pem", key_pem)?))
+            }
+            None => None,
+        };
         Ok(Plan {
             id,
             dir,
+            tls_files,
+            mqtts: self.reserve_port(),
             client: self.reserve_port(),
             http: self.reserve_port(),
             peer: self.reserve_port(),
@@ -79,6 +91,9 @@ impl Launcher {
 struct Plan {
     id: usize,
     dir: PathBuf,
+    /// Certificate and key, if it listens at `mqtts`.
+    tls_files: Option<(String, String)>,
+    mqtts: u16,
     client: u16,
     http: u16,
     peer: u16,
@@ -112,15 +127,33 @@ fn banyan(plan: &Plan, all: &[Plan]) -> Vec<String> {
         http: at(plan.http),
         peer: address(plan.peer),
     };
-    settings.arguments(all.iter().map(|plan| at(plan.peer)))
+    let mut arguments = settings.arguments(all.iter().map(|plan| at(plan.peer)));
+    if let Some((certificate, key)) = &plan.tls_files {
+        let mqtts = address(plan.mqtts);
+        arguments.extend(owned([
+            "--mqtts",
+            &mqtts,
+            "--tls-certificate",
+            certificate,
+            "--tls-key",
+            key,
+        ]));
+    }
+    arguments
 }
 
 /// Nothing is stored, and no limit on messages in flight or queued slows it down. `user` applies only to root: another
 /// user would make it outlive a killed comparison.
 fn mosquitto(plan: &Plan) -> Result<Vec<String>, String> {
+    let secure = plan.tls_files.as_ref().map_or(String::new(), |(certificate, key)| {
+        format!(
+            "listener {} 127.0.0.1\ncertfile {certificate}\nkeyfile {key}\n",
+            plan.mqtts
+        )
+    });
     let settings = format!(
         "listener {} 127.0.0.1\nallow_anonymous true\nuser root\npersistence false\nset_tcp_nodelay true\n\
-         max_inflight_messages 0\nmax_queued_messages 0\n",
+         max_inflight_messages 0\nmax_queued_messages 0\n{secure}",
         plan.client
     );
     let file = plan.dir.join("mosquitto.conf");

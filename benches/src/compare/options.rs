@@ -117,6 +117,10 @@ pub(super) struct Candidate {
     pub(super) kind: Kind,
     pub(super) label: String,
     pub(super) program: PathBuf,
+    /// Number of its servers.
+    pub(super) members: u8,
+    /// Whether they also accept MQTT over TLS.
+    pub(super) has_tls: bool,
 }
 
 impl Common {
@@ -173,6 +177,8 @@ impl Common {
                 kind,
                 label: label.to_owned(),
                 program: program.to_owned(),
+                members: kind.members(),
+                has_tls: false,
             };
             match kind {
                 Kind::Banyan if self.banyan.is_empty() => candidates.push(candidate("banyan", &own_build()?)),

@@ -43,7 +43,7 @@ impl Session {
         for candidate in candidates {
             eprintln!("starting {}", candidate.label);
             let started = tokio::select! {
-                started = launcher.start(candidate.kind, &candidate.label, &candidate.program) => started?,
+                started = launcher.start(candidate) => started?,
                 () = interruption.wait() => return Err("interrupted".to_owned()),
             };
             systems.push(started);

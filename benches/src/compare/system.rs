@@ -1,9 +1,11 @@
 //! The systems under comparison: how each is written to, and who leads it.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use banyan_mqtt::packet::ProtocolVersion;
+use rustls::ClientConfig;
 use tokio::time::{sleep, timeout};
 
 use super::etcd::Etcd;
@@ -54,6 +56,14 @@ impl Kind {
         }
     }
 
+    /// The usual number of its servers.
+    pub(super) fn members(self) -> u8 {
+        match self {
+            Self::Mosquitto | Self::Redis => 1,
+            Self::Banyan | Self::Nats | Self::Etcd => 3,
+        }
+    }
+
     /// Its server program, and the Debian package that contains it. Banyan's program is an option instead.
     pub(super) fn program(self) -> (&'static str, &'static str) {
         match self {
@@ -73,6 +83,8 @@ pub(super) struct System {
     pub(super) label: String,
     pub(super) kind: Kind,
     pub(super) members: Vec<Member>,
+    /// For clients of [`Member::mqtts`], if the members listen there.
+    pub(super) tls: Option<Arc<ClientConfig>>,
 }
 
 /// One server process.
@@ -81,6 +93,8 @@ pub(super) struct Member {
     pub(super) process: Process,
     /// Address for clients.
     pub(super) address: String,
+    /// Address for MQTT over TLS.
+    pub(super) mqtts: String,
     /// HTTP address, of Banyan nodes.
     pub(super) http: String,
     /// Folder of its settings, log and data.

@@ -3,16 +3,19 @@
 use std::cell::Cell;
 use std::pin::pin;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_core::metadata::Metadata;
 use banyan_mqtt::packet::{Packet, ProtocolVersion, Publish, QoS};
+use rustls::ClientConfig;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::client::{Client, ClientError, Session, answer};
 use crate::compare::measurement::PAYLOAD_BYTES;
+use crate::compare::system::{Member, System};
 use crate::noise;
 
 /// Clients that connect at a time: fewer than the backlog of Mosquitto's listener.
@@ -25,11 +28,28 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(15);
 /// How clients connect.
 #[derive(Clone)]
 pub(super) struct Connecting {
-    pub(super) addresses: Vec<String>,
-    pub(super) is_persistent: bool,
+    addresses: Vec<String>,
+    tls: Option<Arc<ClientConfig>>,
+    is_persistent: bool,
 }
 
 impl Connecting {
+    /// To all members of `system`, with TLS if it has that.
+    pub(super) fn to(system: &System, is_persistent: bool) -> Self {
+        let address = |member: &Member| system.tls.as_ref().map_or(&member.address, |_| &member.mqtts).clone();
+        Self {
+            addresses: system.members.iter().map(address).collect(),
+            tls: system.tls.clone(),
+            is_persistent,
+        }
+    }
+
+    /// Connects the back end, which has a clean session at the first member.
+    pub(super) async fn back_end(&self) -> Result<Client, ClientError> {
+        let (address, tls) = (&self.addresses[0], self.tls.clone());
+        Client::connect_over(address, tls, ProtocolVersion::V5, "back-end", Session::CLEAN).await
+    }
+
     /// Connects `count` clients named `NAME-NUMBER`. Each subscribes to its `filters` unless its session is present.
     pub(super) async fn all(
         &self,
@@ -48,10 +68,10 @@ impl Connecting {
                 self.addresses[number % self.addresses.len()].clone(),
                 Rc::clone(&places),
             );
-            let (client_id, filters) = (format!("{name}-{number}"), filters(number));
+            let (client_id, filters, tls) = (format!("{name}-{number}"), filters(number), self.tls.clone());
             tasks.spawn_local(async move {
                 let _place = places.acquire().await;
-                let mut client = Client::connect_session(&address, ProtocolVersion::V5, &client_id, session).await?;
+                let mut client = Client::connect_over(&address, tls, ProtocolVersion::V5, &client_id, session).await?;
                 if !client.session_present {
                     for filter in filters {
                         client.subscribe(&filter, QoS::AtLeastOnce, Vec::new()).await?;

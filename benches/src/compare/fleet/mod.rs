@@ -35,6 +35,22 @@ pub(super) struct FleetOptions {
     /// Kinds of work after `connect`, separated by commas [default: all].
     #[arg(long, value_delimiter = ',', value_enum)]
     work: Vec<Work>,
+    /// Numbers of nodes, separated by commas. Each build of Banyan is measured with each of them.
+    #[arg(long, value_delimiter = ',', default_value = "3", value_parser = clap::value_parser!(u8).range(1..=7))]
+    nodes: Vec<u8>,
+    /// Kinds of sessions, separated by commas.
+    #[arg(long, value_delimiter = ',', value_enum, default_value = "clean,persistent")]
+    sessions: Vec<Sessions>,
+    /// All clients connect with TLS 1.3.
+    #[arg(long)]
+    tls: bool,
+}
+
+/// The sessions of all clients.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Sessions {
+    Clean,
+    Persistent,
 }
 
 impl FleetOptions {
@@ -44,6 +60,25 @@ impl FleetOptions {
             false => &self.work,
         };
         chosen.iter().copied().chain([Work::Connect]).collect()
+    }
+
+    /// Each form in which `candidate` is measured.
+    fn forms(&self, candidate: &Candidate) -> Vec<Candidate> {
+        let usual = candidate.members;
+        let counts = match candidate.kind {
+            Kind::Banyan => self.nodes.clone(),
+            _ => vec![usual],
+        };
+        let form = |members| Candidate {
+            label: match members == usual {
+                true => candidate.label.clone(),
+                false => format!("{}-of-{members}", candidate.label),
+            },
+            members,
+            has_tls: self.tls,
+            ..candidate.clone()
+        };
+        counts.into_iter().map(form).collect()
     }
 }
 
@@ -62,22 +97,21 @@ struct Series {
 pub(super) struct Report {
     devices: u32,
     workers: u16,
+    tls: bool,
     series: Vec<Series>,
 }
 
 /// Measures all systems in turns.
 pub(super) async fn run(common: &Common, systems: &[Candidate], options: &FleetOptions) -> Result<Report, String> {
     raise_open_files(u64::from(options.devices) + SPARE_FILES)?;
-    let is_persistent = |index: usize| index >= systems.len();
+    let systems: Vec<Candidate> = systems.iter().flat_map(|system| options.forms(system)).collect();
+    let is_persistent = |index: usize| options.sessions[index / systems.len()] == Sessions::Persistent;
     let measure = async |index: usize| {
         let session = Session::start(common, std::slice::from_ref(&systems[index % systems.len()])).await?;
         work::measure(&session.systems[0], is_persistent(index), options, common).await
     };
-    let interruption = Interruption::watch()?;
-    let results = alternate(2 * systems.len(), common.rounds(), &interruption, measure, |_, _| {
-        String::new()
-    })
-    .await?;
+    let (interruption, count) = (Interruption::watch()?, options.sessions.len() * systems.len());
+    let results = alternate(count, common.rounds(), &interruption, measure, |_, _| String::new()).await?;
     let reference = systems.iter().position(|system| system.kind == Kind::Mosquitto);
     let series = results.into_iter().enumerate().map(|(index, rounds)| Series {
         system: systems[index % systems.len()].label.clone(),
@@ -88,6 +122,7 @@ pub(super) async fn run(common: &Common, systems: &[Candidate], options: &FleetO
     Ok(Report {
         devices: options.devices,
         workers: options.workers,
+        tls: options.tls,
         series: series.collect(),
     })
 }
@@ -106,10 +141,6 @@ fn raise_open_files(needed: u64) -> Result<(), String> {
 }
 
 impl Series {
-    fn rates(&self, work: Work) -> Vec<f64> {
-        self.rounds.iter().map(|round| round.work[&work].per_s).collect()
-    }
-
     /// Empty for work without workers.
     fn published(&self, work: Work) -> String {
         if self
@@ -128,6 +159,14 @@ impl Series {
     }
 }
 
+impl Report {
+    /// The `value` of `series`, as a ratio to that of its reference.
+    fn ratio(&self, series: &Series, value: impl Fn(&Figures) -> f64) -> String {
+        let values = |series: &Series| series.rounds.iter().map(&value).collect::<Vec<_>>();
+        Spread::of_ratios(&values(series), &values(&self.series[series.reference])).to_string()
+    }
+}
+
 impl std::fmt::Display for Report {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Some(first) = self.series.first() else {
@@ -135,9 +174,10 @@ impl std::fmt::Display for Report {
         };
         writeln!(
             out,
-            "{} devices, {} workers, QoS 1, {PAYLOAD_BYTES} bytes; medians of {} rounds\n",
+            "{} devices, {} workers, QoS 1, {PAYLOAD_BYTES} bytes{}; medians of {} rounds\n",
             readable(self.devices.into()),
             self.workers,
+            if self.tls { ", TLS" } else { "" },
             first.rounds.len()
         )?;
         let reference = format!("/ {}", self.series[first.reference].system);
@@ -148,6 +188,7 @@ impl std::fmt::Display for Report {
             "per second",
             &reference,
             "CPU µs each",
+            &reference,
             "published/s",
         ];
         let works = first.rounds.iter().take(1).flat_map(|round| round.work.keys());
@@ -158,8 +199,9 @@ impl std::fmt::Display for Report {
                     series.sessions.to_owned(),
                     series.system.clone(),
                     series.median(|round| round.work[work].per_s),
-                    Spread::of_ratios(&series.rates(*work), &self.series[series.reference].rates(*work)).to_string(),
+                    self.ratio(series, |round| round.work[work].per_s),
                     series.median(|round| round.work[work].cpu_us),
+                    self.ratio(series, |round| round.work[work].cpu_us),
                     series.published(*work),
                 ]
             })

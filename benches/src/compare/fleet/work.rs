@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use banyan_mqtt::packet::ProtocolVersion;
 use clap::ValueEnum;
 use serde::Serialize;
 use tokio::time::{sleep, timeout};
@@ -124,10 +123,7 @@ pub(super) async fn measure(
         system,
         common,
         options,
-        connecting: Connecting {
-            addresses: system.addresses(),
-            is_persistent,
-        },
+        connecting: Connecting::to(system, is_persistent),
         devices: Vec::new(),
         figures: Figures::default(),
     };
@@ -229,7 +225,7 @@ impl Fleet<'_> {
         received: u64,
         topic: impl Fn(u64) -> String,
     ) -> Result<Figure, ClientError> {
-        let mut back_end = Client::connect(&self.connecting.addresses[0], ProtocolVersion::V5, "back-end").await?;
+        let mut back_end = self.connecting.back_end().await?;
         let counts = Rc::default();
         let devices = Running::start(std::mem::take(&mut self.devices), |_| None, &counts);
         let mut steps = 0;
