@@ -20,7 +20,8 @@
 //! under the lock that the dispatcher matches with, so no message is missing or sent twice.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+use std::task::Waker;
 
 use banyan_budget::Budget;
 use banyan_core::gap::Gap;
@@ -138,7 +139,7 @@ pub struct Outbox {
     /// Wakes the task that fills this outbox while it is behind.
     backlog: Arc<Notify>,
     queue: Mutex<Queue>,
-    wake: Notify,
+    waker: OnceLock<Waker>,
     activity: Mutex<Activity>,
 }
 
@@ -390,7 +391,7 @@ impl Outbox {
             access: Arc::clone(access),
             backlog,
             queue: Mutex::new(queue),
-            wake: Notify::new(),
+            waker: OnceLock::new(),
             activity: Mutex::default(),
         })
     }
@@ -410,6 +411,13 @@ impl Outbox {
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.queue.lock().bytes
+    }
+
+    /// Whether nothing waits in it.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        let queue = self.queue.lock();
+        queue.items.is_empty() && queue.aside.is_empty()
     }
 
     /// The connection.
@@ -446,7 +454,9 @@ impl Outbox {
 
     /// Wakes the connection, so that it notices other rules, or messages of views.
     pub fn wake(&self) {
-        self.wake.notify_one();
+        if let Some(waker) = self.waker.get() {
+            waker.wake_by_ref();
+        }
     }
 
     /// Whether its session outlives the connection.
@@ -512,7 +522,7 @@ impl Outbox {
         let wake = wake || queue.close.is_some();
         drop(queue);
         if wake {
-            self.wake.notify_one();
+            self.wake();
         }
         pushed
     }
@@ -528,7 +538,7 @@ impl Outbox {
         let closes = queue.close.is_some();
         drop(queue);
         if closes {
-            self.wake.notify_one();
+            self.wake();
         }
         dropped
     }
@@ -544,7 +554,7 @@ impl Outbox {
             Some(_) => {}
         }
         drop(queue);
-        self.wake.notify_one();
+        self.wake();
         is_dropped
     }
 
@@ -561,7 +571,7 @@ impl Outbox {
     /// Records that this node has skipped log entries, which may have assigned messages to the connection.
     pub fn miss_assigned(&self) {
         self.queue.lock().missed_assigned = true;
-        self.wake.notify_one();
+        self.wake();
     }
 
     /// Whether the messages assigned by shared subscriptions are to be read from the state again: since
@@ -596,7 +606,7 @@ impl Outbox {
             queue.push_assigned(delivery, self.bytes_max);
         }
         drop(queue);
-        self.wake.notify_one();
+        self.wake();
     }
 
     /// Adds a replay after all messages up to `position`, including those that are still to be added from storage.
@@ -607,7 +617,7 @@ impl Outbox {
         } else {
             queue.items.push_back(Item::Replay(replay));
             drop(queue);
-            self.wake.notify_one();
+            self.wake();
         }
     }
 
@@ -673,7 +683,7 @@ impl Outbox {
         }
         drop(queue);
         if wake {
-            self.wake.notify_one();
+            self.wake();
         }
         filled
     }
@@ -702,7 +712,7 @@ impl Outbox {
             _ => queue.items.push_back(Item::Gap(gap)),
         }
         drop(queue);
-        self.wake.notify_one();
+        self.wake();
     }
 
     /// Whether a gap was ever added.
@@ -722,7 +732,7 @@ impl Outbox {
         queue.push_replays_up_to(through);
         queue.check_invariants();
         drop(queue);
-        self.wake.notify_one();
+        self.wake();
         missed_status
     }
 
@@ -773,7 +783,7 @@ impl Outbox {
             queue.assigned_bytes -= delivery.assigned_bytes();
             self.wake_backlog(&queue, needed_refill);
             if queue.has_left_assigned && queue.assigned_bytes == 0 {
-                self.wake.notify_one();
+                self.wake();
             }
         }
         Some(item)
@@ -787,7 +797,7 @@ impl Outbox {
     /// Requests that the connection closes with `reason`. Only the first reason counts.
     pub fn close(&self, reason: ReasonCode) {
         self.queue.lock().close.get_or_insert(reason);
-        self.wake.notify_one();
+        self.wake();
     }
 
     /// As [`close`](Self::close), with the reason code that is nearest to `closing`.
@@ -801,7 +811,7 @@ impl Outbox {
             (queue.close, queue.closing) = (Some(reason), Some(closing));
         }
         drop(queue);
-        self.wake.notify_one();
+        self.wake();
     }
 
     /// The cause for which [`close_for`](Self::close_for) has closed the connection, if it has.
@@ -813,7 +823,7 @@ impl Outbox {
     /// Requests that the connection redirects its client to another node once its requests are answered.
     pub fn hand_over(&self) {
         self.queue.lock().handed_over = true;
-        self.wake.notify_one();
+        self.wake();
     }
 
     /// Whether [`hand_over`](Self::hand_over) was called.
@@ -828,8 +838,9 @@ impl Outbox {
         self.queue.lock().close
     }
 
-    /// Waits until the outbox is no longer empty or the connection must close. May also return without a reason.
-    pub async fn wait(&self) {
-        self.wake.notified().await;
+    /// Uses `waker` from now on, whenever the outbox is no longer empty or the connection must close, and sometimes without a
+    /// reason. Only the first call counts.
+    pub fn wake_with(&self, waker: Waker) {
+        self.waker.get_or_init(|| waker);
     }
 }

@@ -201,6 +201,18 @@ impl Driver {
             .min()
     }
 
+    /// After [`count_output`](Self::count_output): whether [`pump`](Self::pump) has nothing to do before the
+    /// [deadline](Self::deadline), unless the outbox wakes the connection, or another method changes the driver.
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        self.room.is_idle()
+            && self.resends.is_empty()
+            && self.views.is_empty()
+            && self.replay_count() == 0
+            && !self.owes_gap_notice()
+            && self.outbox.is_empty()
+    }
+
     fn check_invariants(&self) {
         debug_assert!(
             self.acknowledged_at.is_some() || self.acknowledged == Progress::default(),

@@ -2,7 +2,9 @@
 //!
 //! A large message is encoded only when the output budget has room for the copy. Small ones are counted afterwards.
 
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 
 use banyan_budget::{Budget, Budgets, Pace, Reservation, SMALL_BYTES_MAX, TINY_BYTES_MAX, Waiting};
 use tokio::time::Instant;
@@ -22,7 +24,7 @@ pub(crate) struct Room {
     granted: Option<Reservation>,
     turn: Option<Reservation>,
     waiting: Option<(Awaited, Waiting)>,
-    /// Set while messages wait for the client.
+    /// Set while more than a few bytes of messages wait for the client.
     pace: Option<Pace>,
 }
 
@@ -47,6 +49,11 @@ impl Room {
 
     pub(crate) const fn is_waiting(&self) -> bool {
         self.waiting.is_some()
+    }
+
+    /// Whether it neither waits for room, nor watches the pace of the client.
+    pub(crate) const fn is_idle(&self) -> bool {
+        self.waiting.is_none() && self.pace.is_none()
     }
 
     /// Whether a message of `bytes` can be encoded now, after a condition if it `is_tested`. If not, the connection joins
@@ -79,22 +86,20 @@ impl Room {
 }
 
 impl Driver {
-    /// Waits until [`pump`](Self::pump) may have more to send: new messages, or room for them. Cancel safe.
-    pub async fn wait(&mut self) {
+    /// Ready once there is the room that [`pump`](Self::pump) has lacked. New messages [wake](banyan_broker::Outbox::wake_with) the
+    /// connection through its outbox.
+    pub fn poll_room(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let room = &mut self.room;
         let Some((awaited, waiting)) = &mut room.waiting else {
-            return self.outbox.wait().await;
+            return Poll::Pending;
         };
-        let reservation = tokio::select! {
-            biased;
-            reservation = waiting => reservation,
-            () = self.outbox.wait() => return,
-        };
+        let reservation = ready!(Pin::new(waiting).poll(cx));
         match awaited {
             Awaited::Bytes => room.granted = Some(reservation),
             Awaited::Turn => room.turn = Some(reservation),
         }
         room.waiting = None;
+        Poll::Ready(())
     }
 
     /// Counts what the connection holds after [`pump`](Self::pump), with a write buffer of `buffer_bytes`.
@@ -108,7 +113,7 @@ impl Driver {
         if room.waiting.is_none() {
             room.granted = None;
         }
-        match buffer_bytes > 0 || owes_acknowledgements {
+        match buffer_bytes > 0 && bytes > TINY_BYTES_MAX || owes_acknowledgements {
             true => _ = room.pace.get_or_insert_with(Pace::start),
             false => room.pace = None,
         }

@@ -109,6 +109,8 @@ impl Completion {
 
 impl Drop for Completion {
     fn drop(&mut self) {
-        self.send(Err(ProposeError::Unknown("the node is stopping".to_owned())));
+        if self.target.is_some() {
+            self.send(Err(ProposeError::Unknown("the node is stopping".to_owned())));
+        }
     }
 }

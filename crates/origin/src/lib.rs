@@ -56,13 +56,15 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
 
-pub use self::answers::Answers;
+pub use self::answers::{Answers, News};
 pub use self::completion::{Completion, ProposeError, Reply, RequestId};
 use self::measure::WriteCounts;
 use self::stream::{Queued, Reserved, Stream};
 
 /// Maximum bytes of commands that wait to be packed; further commands are refused at once.
 const QUEUE_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// Number of commands for which a list of arrived ones keeps its memory.
+const ARRIVED_KEPT_MAX: usize = 1_024;
 /// After a rejection an origin waits this long before it resends, so that it does not overload the leader.
 const RESEND_DELAY: Duration = Duration::from_millis(10);
 /// How often other tasks run before a batch is sealed, so that clients whose messages have just arrived share it.
@@ -234,8 +236,9 @@ impl Origin {
         self.shared.queue.lock().closed = true;
     }
 
-    fn take_queue(&self) -> Vec<Queued> {
-        std::mem::take(&mut self.shared.queue.lock().waiting)
+    /// Takes the waiting commands in exchange for an empty list.
+    fn swap_queue(&self, empty: &mut Vec<Queued>) {
+        std::mem::swap(&mut self.shared.queue.lock().waiting, empty);
     }
 
     /// Accepts only the end of these connections from now on.
@@ -286,6 +289,7 @@ impl Pending {
             directory: replica.follow_directory(),
             replica,
             peers,
+            arrived: Vec::new(),
             opening_since: None,
             random: Arc::clone(random),
         };
@@ -301,6 +305,8 @@ struct Driver {
     leadership: watch::Receiver<Leadership>,
     directory: watch::Receiver<Arc<Directory>>,
     stream: Stream,
+    /// Empty. It keeps its memory, because a growing list would copy each command several times.
+    arrived: Vec<Queued>,
     opening_since: Option<Instant>,
 }
 
@@ -371,11 +377,12 @@ impl Driver {
     /// Moves waiting commands into the stream, except those that members at the cluster's feature level cannot read.
     fn enqueue(&mut self) {
         let level = self.replica.feature_level();
-        let mut queue = self.origin.take_queue();
-        for queued in &mut queue {
+        self.origin.swap_queue(&mut self.arrived);
+        for queued in &mut self.arrived {
             queued.command.operation.lower_to(level);
         }
-        self.stream.enqueue(queue);
+        self.stream.enqueue(self.arrived.drain(..));
+        self.arrived.shrink_to(ARRIVED_KEPT_MAX);
     }
 
     /// Completes all commands whose deadline has passed.

@@ -226,7 +226,7 @@ impl Stream {
     /// A busy subscriber has one `Progress` under way, and gets its next messages only after that. Behind the writes of thousands of
     /// publishers it would receive less, the more they publish. So it goes ahead, but never of a command of its own connection: a
     /// worker's acknowledgement must not take effect without the result that it has published before.
-    pub fn enqueue(&mut self, commands: Vec<Queued>) {
+    pub fn enqueue(&mut self, commands: impl IntoIterator<Item = Queued>) {
         for mut queued in commands {
             let has_room = self.overtaking_bytes < OVERTAKING_BYTES_MAX;
             let Some(bytes) = queued.overtaking_bytes().filter(|_| has_room) else {

@@ -339,7 +339,7 @@ fn writes_advance_beside_any_number_of_busy_subscribers() {
     let (mut stream, deadline) = (open_stream(), later());
     for count in [32, 1_000] {
         stream.enqueue(vec![sent_by(1, command(deadline).0.command.operation, deadline).0]);
-        stream.enqueue((2..1_000).map(|fence| progress_of(fence, count, deadline)).collect());
+        stream.enqueue((2..1_000).map(|fence| progress_of(fence, count, deadline)));
         let is_sent = (0..IN_FLIGHT_MAX).any(|_| next_senders(&mut stream).contains(&1));
         assert!(is_sent, "{count} messages each");
         stream = open_stream();
@@ -351,7 +351,7 @@ fn members_with_full_windows_overtake_together_and_then_one_for_each_batch() {
     let (mut stream, deadline) = (open_stream(), later());
     for expected in [[5, 4, 3, 2, 1, 6], [2, 1, 3, 4, 5, 6]] {
         stream.enqueue(vec![sent_by(1, command(deadline).0.command.operation, deadline).0]);
-        stream.enqueue((2..=6).map(|fence| progress_of(fence, 4_096, deadline)).collect());
+        stream.enqueue((2..=6).map(|fence| progress_of(fence, 4_096, deadline)));
         assert_eq!(next_senders(&mut stream), expected);
     }
 }

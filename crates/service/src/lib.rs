@@ -77,7 +77,7 @@ use banyan_budget::Budgets;
 pub use banyan_consensus::members::plan::MemberPlan;
 use banyan_core::control::ControlNames;
 use banyan_core::state::Retention;
-pub use banyan_origin::{Answers, Completion, ProposeError, Reply, RequestId};
+pub use banyan_origin::{Answers, Completion, News, ProposeError, Reply, RequestId};
 use banyan_runtime::net::Net;
 use banyan_runtime::random::Random;
 use banyan_runtime::tasks::Tasks;

@@ -252,9 +252,9 @@ impl Registry {
         loop {
             tokio::select! {
                 () = self.0.arrived.notified() => {}
-                answers = answers.take() => {
+                news = answers.take() => {
                     let mut departures = self.0.departures.lock();
-                    for (id, reply) in answers {
+                    for (id, reply) in news.results {
                         let RequestId::Session(fence) = id else { continue };
                         let disconnect = departures.under_way.remove(&fence);
                         if let (Err(_), Some(disconnect)) = (&reply, disconnect) {

@@ -45,32 +45,28 @@ fn poll_read(
 }
 
 /// The result of a write or a read; `None` if the stream was not ready for it.
-type Transferred = Option<io::Result<usize>>;
+pub(super) type Transferred = Option<io::Result<usize>>;
 
-/// Writes from `from` and [reads](read) into `to`, until one of them or both have a result. Cancelling loses nothing.
-pub(super) fn exchange(
+/// Writes from `from` and [reads](read) into `to`. Ready if one of them or both have a result.
+pub(super) fn poll_exchange(
     stream: &mut BoxStream,
     from: &mut BytesMut,
-    mut to: Option<&mut BytesMut>,
-) -> impl Future<Output = (Transferred, Transferred)> {
-    let result_of = |poll| {
-        if let Poll::Ready(result) = poll {
-            Some(result)
-        } else {
-            None
-        }
+    to: Option<&mut BytesMut>,
+    cx: &mut Context<'_>,
+) -> Poll<(Transferred, Transferred)> {
+    let result_of = |poll| match poll {
+        Poll::Ready(result) => Some(result),
+        Poll::Pending => None,
     };
-    poll_fn(move |cx| {
-        let written = (!from.is_empty()).then(|| Pin::new(&mut *stream).poll_write(cx, from));
-        let written = written.and_then(result_of);
-        if let Some(Ok(count)) = written {
-            from.advance(count);
-        }
-        match (written, to.as_mut().and_then(|to| result_of(poll_read(stream, to, cx)))) {
-            (None, None) => Poll::Pending,
-            results => Poll::Ready(results),
-        }
-    })
+    let written = (!from.is_empty()).then(|| Pin::new(&mut *stream).poll_write(cx, from));
+    let written = written.and_then(result_of);
+    if let Some(Ok(count)) = written {
+        from.advance(count);
+    }
+    match (written, to.and_then(|to| result_of(poll_read(stream, to, cx)))) {
+        (None, None) => Poll::Pending,
+        results => Poll::Ready(results),
+    }
 }
 
 /// Allocates capacity for `buffer`, if it has none.

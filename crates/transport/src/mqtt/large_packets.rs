@@ -3,8 +3,11 @@
 //! A packet is kept in memory until it is complete, even if a client sends it slowly or never finishes it. So it reserves
 //! its size first, and the node does not read from the client while it waits for that.
 
+use std::task::{Context, Poll, ready};
+
 use banyan_budget::{Budget, Pace, Reservation, Waiting};
 use banyan_core::limits::PACKET_BYTES_LIMIT;
+use futures_util::FutureExt;
 use tokio::time::Instant;
 
 use super::buffers::READ_BYTES;
@@ -38,13 +41,14 @@ impl LargePacket {
         matches!(self, Self::Waiting(_))
     }
 
-    /// Waits for the reservation; never returns if there is none to wait for. If cancelled, the connection keeps its
-    /// place in the queue.
-    pub(super) async fn granted(&mut self) {
+    /// Waits for the reservation; never ready if there is none to wait for.
+    pub(super) fn poll_granted(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let Self::Waiting(waiting) = self else {
-            return std::future::pending().await;
+            return Poll::Pending;
         };
-        *self = Self::Granted(Box::new((waiting.await, Pace::start())));
+        let reservation = ready!(waiting.poll_unpin(cx));
+        *self = Self::Granted(Box::new((reservation, Pace::start())));
+        Poll::Ready(())
     }
 
     /// Counts `bytes` from the client.
@@ -105,7 +109,7 @@ mod tests {
         assert!(!stalls(&mut silent, true, &input).await, "the node does not read");
         assert!(stalls(&mut silent, false, &input).await);
         drop(silent);
-        next.granted().await;
+        std::future::poll_fn(|cx| next.poll_granted(cx)).await;
         assert!(!next.is_waiting());
     }
 }

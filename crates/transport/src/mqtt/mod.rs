@@ -4,7 +4,8 @@
 //! | module | responsibility |
 //! |---|---|
 //! | `admission` | limits for the number and rate of connections |
-//! | `task` | one connection: socket, timers, events |
+//! | `task` | one connection: its socket, timers and state |
+//! | `events` | what it waits for |
 //! | `requests` | its requests to the cluster, from CONNECT to its end |
 //! | `ending` | the cause of its end |
 //! | `held` | CONNECTs that wait for a leader |
@@ -19,6 +20,7 @@
 mod admission;
 mod buffers;
 mod ending;
+mod events;
 mod held;
 mod large_packets;
 mod refusals;

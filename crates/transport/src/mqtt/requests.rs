@@ -41,6 +41,12 @@ impl Task {
         buffers::lend(&mut self.write);
         let mut effects = std::mem::take(&mut self.effects);
         for effect in effects.drain(..) {
+            if !matches!(
+                effect,
+                Effect::Send(_) | Effect::Propose { .. } | Effect::PublishEvent(_)
+            ) {
+                self.rouse_driver();
+            }
             match effect {
                 Effect::Send(packet) => codec::encode(&packet, self.connection.version(), &mut self.write),
                 Effect::Authenticated(authenticated) => self.connect(authenticated),
@@ -396,6 +402,7 @@ impl Task {
             .attach(fence, session_present, authenticated, &self.access, settings);
         let attached = attached.map_err(|error| io::Error::other(error.to_string()))?;
         Ok(attached.map(|(driver, registered)| {
+            driver.outbox().wake_with(self.bell.clone());
             self.driver = Some(Box::new(driver));
             Registered {
                 cluster_id: self.service.cluster_id(),

@@ -1,15 +1,20 @@
 //! The task of one connection: socket, timers and events.
 //!
 //! It owns the socket and the state machine. In each iteration it moves the messages that can be sent into the write
-//! buffer, then waits for the first event: received bytes, room in the socket, results of writes, responses of the
-//! cluster, new deliveries, or a deadline. Everything that became ready is sent with one write.
+//! buffer, then waits for the first [event](super::events): received bytes, room in the socket, results of writes, responses
+//! of the cluster, new deliveries, or a deadline. Everything that became ready is sent with one write.
+//!
+//! The driver is left alone while it is [idle](Delivering::Idle), so a client that only publishes does not pay for it.
 
 use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::io;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::task::{Context, Waker};
 use std::time::Duration;
 
+use banyan_budget::TINY_BYTES_MAX;
 use banyan_core::cause::Cause;
 use banyan_mqtt::codec;
 use banyan_mqtt::connection::effect::Effect;
@@ -17,14 +22,13 @@ use banyan_mqtt::connection::{Connection, Counters, FilterLimit};
 use banyan_mqtt::packet::QoS;
 use banyan_mqtt::reason::ReasonCode;
 use banyan_runtime::net::rarely::Rarely;
-use banyan_runtime::net::{BoxStream, MessageTooLarge, Peer};
+use banyan_runtime::net::{BoxStream, Peer};
 use banyan_runtime::simulation;
 use banyan_security::{Access, Permissions};
 use banyan_service::clients::{Driver, LOST};
-use banyan_service::{Answers, RequestId, Service};
+use banyan_service::{Answers, News, RequestId, Service};
 use bytes::BytesMut;
-use futures_util::StreamExt;
-use futures_util::future::OptionFuture;
+use futures_util::FutureExt;
 use futures_util::stream::FuturesUnordered;
 use tokio::io::AsyncWriteExt;
 use tokio::time::Instant;
@@ -32,6 +36,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::admission::AdmissionPermit;
 use super::ending::Insight;
+use super::events::Event;
 use super::held::Held;
 use super::large_packets::LargePacket;
 use super::requests::SessionRequest;
@@ -68,6 +73,7 @@ pub(super) fn run(
     permit: AdmissionPermit,
 ) -> impl Future<Output = ()> {
     let connection = Connection::new(Arc::clone(&settings.connection), service.random(), 0);
+    let answers = Arc::<Answers>::default();
     let mut task = Task {
         stream,
         connection,
@@ -85,12 +91,13 @@ pub(super) fn run(
         write: BytesMut::new(),
         write_bytes: 0,
         effects: Vec::new(),
-        answers: Arc::default(),
+        bell: Waker::from(Arc::clone(&answers)),
+        answers,
         session_requests: BTreeMap::new(),
         waiting_progress: None,
         asked_count: 0,
         subscribing: None,
-        yielded: false,
+        delivering: Delivering::Active,
         closing: false,
         insight: None,
     };
@@ -103,7 +110,7 @@ pub(super) fn run(
 }
 
 pub(super) struct Task {
-    stream: BoxStream,
+    pub(super) stream: BoxStream,
     pub(super) connection: Connection,
     /// The address of the client.
     pub(super) peer: Peer,
@@ -120,24 +127,43 @@ pub(super) struct Task {
     pub(super) transaction: Option<RunningTransaction>,
     /// Sends messages to the client, from CONNACK until the connection is known to end.
     pub(super) driver: Option<Box<Driver>>,
-    read: BytesMut,
+    delivering: Delivering,
+    pub(super) read: BytesMut,
     /// Reservation for the packet at the start of `read`.
-    large_packet: LargePacket,
+    pub(super) large_packet: LargePacket,
     pub(super) write: BytesMut,
     /// Memory of `write`: it keeps the size that it has reached until it is empty.
     write_bytes: u32,
     pub(super) effects: Vec<Effect>,
     /// Results for messages published by the client, and for `session_requests`.
     pub(super) answers: Arc<Answers>,
+    /// Rings at `answers`.
+    pub(super) bell: Waker,
     pub(super) session_requests: BTreeMap<u64, SessionRequest>,
     pub(super) waiting_progress: Option<Box<WaitingProgress>>,
     pub(super) asked_count: u64,
     /// `None` while there are none: an empty set owns memory.
     pub(super) subscribing: Option<FuturesUnordered<Subscribing>>,
-    /// A replay has more to read after other tasks have run.
-    yielded: bool,
     pub(super) closing: bool,
     pub(super) insight: Option<Box<Insight>>,
+}
+
+/// Whether the driver needs attention.
+#[derive(Clone, Copy)]
+enum Delivering {
+    /// It is pumped after every event.
+    Active,
+    /// It has nothing to do before this deadline, unless its outbox rings, or the client or the cluster answers it.
+    Idle(Option<Instant>),
+}
+
+/// The times at which the phases of an orderly end are over.
+#[derive(Default)]
+struct Leaving {
+    /// The client is being redirected: it gets no new messages, and may acknowledge earlier ones.
+    settling: Option<Instant>,
+    /// Nothing more is read, and pending writes are acknowledged.
+    draining: Option<Instant>,
 }
 
 impl Task {
@@ -146,27 +172,12 @@ impl Task {
         let mut stopped = Rarely::new(stopped);
         // Postponing a timer is cheaper than making a new one, and each packet postpones the keep alive.
         let mut timer = pin!(tokio::time::sleep_until(self.start));
-        let mut draining: Option<Instant> = None;
-        let mut settling: Option<Instant> = None;
+        let mut leaving = Leaving::default();
+        // The stop must be polled once before it can ring.
+        self.bell.wake_by_ref();
         loop {
             if !self.closing {
-                if draining.is_none() && self.is_handed_over() {
-                    let until = *settling.get_or_insert_with(|| {
-                        self.delay_will();
-                        Instant::now() + SETTLE
-                    });
-                    if self.is_settled() || Instant::now() >= until {
-                        draining = Some(Instant::now() + DRAIN);
-                    }
-                }
-                self.check_close(draining);
-                if draining.is_none() {
-                    // Handle bytes that were left unread while the client had too much unsent data.
-                    self.take_bytes();
-                }
-                // A client being redirected gets no new messages.
-                self.pump(if settling.is_some() { 0 } else { WRITE_BYTES_TARGET })
-                    .inspect_err(|_| self.insight().cause = Some(Cause::Unavailable))?;
+                self.advance(&mut leaving)?;
             }
             if self.closing {
                 return Box::pin(self.finish()).await;
@@ -174,135 +185,94 @@ impl Task {
             // While a CONNECT is held, read only to detect that the client has disconnected: it may have reconnected by
             // then.
             let is_watched = self.held.is_some() && self.read.is_empty();
-            let wants_read = (self.wants_read() || is_watched) && draining.is_none();
-            self.count();
-            self.rest();
-            let deadline = self.deadline(draining.or(settling));
+            let wants_read = (self.wants_read() || is_watched) && leaving.draining.is_none();
+            // A pending write is counted with its answer.
+            if !self.write.is_empty() || !self.connection.has_pending_writes() {
+                self.count();
+            }
+            self.rest(&leaving);
+            let deadline = self.deadline(leaving.draining.or(leaving.settling));
             if let Some(deadline) = deadline.filter(|deadline| *deadline != timer.deadline()) {
                 timer.as_mut().reset(deadline);
             }
-            let driver = &mut self.driver;
-            let wait_delivery = async {
-                match driver {
-                    Some(driver) => driver.wait().await,
-                    None => std::future::pending().await,
-                }
-            };
-            let held = &mut self.held;
-            let wait_held = async {
-                match held {
-                    Some(held) => held.await,
-                    None => std::future::pending().await,
-                }
-            };
-            tokio::select! {
-                (written, read) = buffers::exchange(&mut self.stream, &mut self.write, wants_read.then_some(&mut self.read)) => {
-                    // A failed write fails again. First handle what the client has sent: a DISCONNECT cancels its will.
-                    let written = written.filter(|written| written.is_ok() || read.is_none());
-                    if let Some(written) = written.transpose()? {
-                        self.count_sent(written)?;
-                    }
-                    if let Some(count) = read.transpose().inspect_err(|error| self.report_too_large(error))? {
-                        if count == 0 {
-                            return Ok(());
+            let mut armed = deadline.map(|_| timer.as_mut());
+            match poll_fn(|cx| self.poll_event(armed.as_mut().map(Pin::as_mut), wants_read, cx)).await {
+                Event::News(News { results, has_rung }) => {
+                    if has_rung {
+                        self.rouse_driver();
+                        let mut ringing = Context::from_waker(&self.bell);
+                        if leaving.draining.is_none() && stopped.poll_unpin(&mut ringing).is_ready() {
+                            self.delay_will();
+                            leaving.draining = Some(Instant::now() + DRAIN);
                         }
-                        self.connection.count_bytes(count, 0);
-                        self.large_packet.received(count);
                     }
-                }
-                answers = self.answers.take() => {
-                    let is_late = answers.iter().any(|(id, _)| matches!(id, RequestId::Packet(_)));
+                    let is_late = results.iter().any(|(id, _)| matches!(id, RequestId::Packet(_)));
                     if is_late && let Some(late) = simulation::late_answer() {
-                        tokio::time::sleep(late).await;
+                        Box::pin(tokio::time::sleep(late)).await;
                     }
-                    for (id, reply) in answers {
-                        match id {
-                            RequestId::Packet(token) => self.on_outcome(token, reply),
-                            RequestId::Session(number) => {
-                                // Flush pending packets first to preserve their order.
-                                self.carry_out();
-                                self.on_answer(number, reply)
-                                    .inspect_err(|_| self.insight().cause = Some(Cause::Unavailable))?;
-                            }
-                        }
+                    if !results.is_empty() {
+                        results
+                            .into_iter()
+                            .try_for_each(|(id, reply)| self.on_result(id, reply))?;
+                        self.take_bytes();
                     }
+                }
+                Event::Continued => {
+                    self.rouse_driver();
                     self.take_bytes();
                 }
-                () = self.large_packet.granted(), if self.large_packet.is_waiting() => {}
-                () = tokio::task::yield_now(), if self.yielded => {}
-                Some(Some(prepared)) = OptionFuture::from(self.subscribing.as_mut().map(StreamExt::next)) => {
-                    self.subscribe_prepared(*prepared);
-                    self.take_bytes();
-                }
-                Some(turn) = OptionFuture::from(self.waiting_progress.as_mut().map(|waiting| &mut waiting.turn)) => {
-                    self.release_progress(Some(turn));
-                }
-                decided = wait_held => {
-                    self.decided(decided);
-                    self.take_bytes();
-                }
-                Some((token, ended)) = OptionFuture::from(self.transaction.as_mut()) => {
-                    self.end_transaction(token, ended);
-                    self.take_bytes();
-                }
-                () = wait_delivery => {}
-                () = &mut timer, if deadline.is_some() => {
-                    if let Some(driver) = &mut self.driver {
-                        driver.end_leases(Instant::now());
+                Event::Transferred(written, read) => {
+                    if self.on_transferred(written, read)?.is_break() {
+                        return Ok(());
                     }
-                    if self.large_packet.is_waiting() {
-                        self.connection.on_stall();
-                    }
-                    let now_ms = self.now_ms();
-                    self.connection.on_tick(now_ms, &mut self.effects);
-                    self.check_stalled()?;
-                    self.carry_out();
                 }
-                () = &mut stopped, if draining.is_none() => {
-                    self.delay_will();
-                    draining = Some(Instant::now() + DRAIN);
-                }
+                Event::Deadline => self.on_deadline()?,
             }
         }
     }
 
-    fn count_sent(&mut self, written: usize) -> io::Result<()> {
-        if written == 0 {
-            return Err(io::ErrorKind::WriteZero.into());
+    /// Does all that needs no waiting.
+    fn advance(&mut self, leaving: &mut Leaving) -> io::Result<()> {
+        if self.is_driver_active() {
+            if leaving.draining.is_none() && self.is_handed_over() {
+                let until = *leaving.settling.get_or_insert_with(|| {
+                    self.delay_will();
+                    Instant::now() + SETTLE
+                });
+                if self.is_settled() || Instant::now() >= until {
+                    leaving.draining = Some(Instant::now() + DRAIN);
+                }
+            }
+            self.check_close(leaving.draining);
         }
-        self.connection.count_bytes(0, written);
-        if let Some(driver) = &mut self.driver {
-            driver.count_sent(written);
+        if leaving.draining.is_none() && (self.is_driver_active() || !self.read.is_empty()) {
+            // Also handles bytes that were left unread while the client had too much unsent data.
+            self.take_bytes();
+        }
+        if self.is_driver_active() {
+            self.pump(leaving.settling.map_or(WRITE_BYTES_TARGET, |_| 0))
+                .inspect_err(|_| self.insight().cause = Some(Cause::Unavailable))?;
         }
         Ok(())
     }
 
-    /// Ends the connection if the client holds memory that others wait for, and does not transfer it.
-    fn check_stalled(&mut self) -> io::Result<()> {
-        let budgets = self.service.budgets();
-        let is_pausing = !self.connection.wants_read();
-        let text = if self.large_packet.is_stalled(is_pausing, &budgets.input) {
-            budgets.log_stalled(self.peer.address, "input");
-            (self.read, self.large_packet) = (BytesMut::new(), LargePacket::None);
-            "the packet arrived too slowly while other clients waited to send theirs"
-        } else if self.driver.as_mut().is_some_and(|driver| driver.is_stalled()) {
-            budgets.log_stalled(self.peer.address, "output");
-            "messages were taken too slowly while other clients waited for theirs"
-        } else {
-            return Ok(());
-        };
-        // A DISCONNECT would wait behind the unsent bytes, and keep their memory.
-        if !self.write.is_empty() {
-            self.insight().cause = Some(Cause::Limit);
-            return Err(io::Error::other(text));
-        }
-        self.connection
-            .on_shutdown(ReasonCode::QuotaExceeded, text, &mut self.effects);
-        Ok(())
+    /// Makes the driver [active](Delivering::Active), after something that may concern it.
+    pub(super) const fn rouse_driver(&mut self) {
+        self.delivering = Delivering::Active;
+    }
+
+    /// Also true while there is no driver.
+    const fn is_driver_active(&self) -> bool {
+        matches!(self.delivering, Delivering::Active)
+    }
+
+    pub(super) fn active_driver(&mut self) -> Option<&mut Driver> {
+        let is_active = self.is_driver_active();
+        self.driver.as_deref_mut().filter(|_| is_active)
     }
 
     /// Frees buffers and collections that are empty, and counts the others.
-    fn rest(&mut self) {
+    fn rest(&mut self, leaving: &Leaving) {
         if self.read.is_empty() {
             self.read = BytesMut::new();
         }
@@ -317,11 +287,16 @@ impl Task {
             true => 0,
             false => self.write_bytes.max(self.write.len() as u32),
         };
-        if let Some(driver) = &mut self.driver {
-            driver.count_output(
-                self.write_bytes as usize,
-                !self.connection.can_deliver(QoS::AtLeastOnce),
-            );
+        let write_bytes = self.write_bytes as usize;
+        if write_bytes > TINY_BYTES_MAX {
+            self.rouse_driver();
+        }
+        let is_window_full = !self.connection.can_deliver(QoS::AtLeastOnce);
+        if let Some(driver) = self.active_driver() {
+            driver.count_output(write_bytes, is_window_full);
+            if driver.is_idle() && leaving.settling.or(leaving.draining).is_none() {
+                self.delivering = Delivering::Idle(driver.deadline());
+            }
         }
     }
 
@@ -339,7 +314,8 @@ impl Task {
 
     /// Number of replays and requests to the cluster that are not finished.
     fn replay_count(&self) -> usize {
-        let replays = self.driver.as_ref().map_or(0, |driver| driver.replay_count());
+        let active = self.driver.as_ref().filter(|_| self.is_driver_active());
+        let replays = active.map_or(0, |driver| driver.replay_count());
         replays + self.subscribing.as_ref().map_or(0, FuturesUnordered::len) + self.session_requests.len()
     }
 
@@ -352,7 +328,10 @@ impl Task {
             .connection
             .deadline_ms()
             .map(|ms| self.start + Duration::from_millis(ms));
-        let delivery = self.driver.as_ref().and_then(|driver| driver.deadline());
+        let delivery = match self.delivering {
+            Delivering::Active => self.driver.as_ref().and_then(|driver| driver.deadline()),
+            Delivering::Idle(deadline) => deadline,
+        };
         [timer, draining, delivery, self.large_packet.deadline()]
             .into_iter()
             .flatten()
@@ -473,11 +452,13 @@ impl Task {
     }
 
     fn handle_bytes(&mut self) {
-        self.follow_rules();
+        if self.is_driver_active() || !self.read.is_empty() {
+            self.follow_rules();
+        }
         loop {
-            let now_ms = self.now_ms();
             let before = self.read.len();
-            if self.wants_read() && before > 0 {
+            if before > 0 && self.wants_read() {
+                let now_ms = self.now_ms();
                 self.connection.on_bytes(&mut self.read, now_ms, &mut self.effects);
             }
             if self.effects.is_empty() {
@@ -507,17 +488,6 @@ impl Task {
         }
     }
 
-    /// Logs `error` if it reports a message of the underlying protocol that exceeds the largest packet.
-    fn report_too_large(&mut self, error: &io::Error) {
-        let source = error.get_ref();
-        if let Some(MessageTooLarge { bytes }) = source.and_then(|source| source.downcast_ref()) {
-            let bytes_max = self.settings.connection.packet_bytes_max;
-            let client_id = self.connection.client_id();
-            self.settings.refusals.packet(client_id, *bytes, bytes_max);
-            self.insight().cause = Some(Cause::Limit);
-        }
-    }
-
     /// Ends all work for the client except sending the write buffer.
     pub(super) fn close(&mut self) {
         self.closing = true;
@@ -525,7 +495,6 @@ impl Task {
 
     /// Writes the messages that can be sent now to the write buffer, up to `bytes_target`.
     fn pump(&mut self, bytes_target: usize) -> io::Result<()> {
-        self.yielded = false;
         let Some(driver) = &mut self.driver else {
             return Ok(());
         };
@@ -536,7 +505,10 @@ impl Task {
         buffers::lend(&mut self.write);
         let pumped = driver.pump(&mut self.connection, &mut self.write, bytes_target);
         let step = pumped.map_err(|error| io::Error::other(error.to_string()))?;
-        self.yielded = step.yields;
+        if step.yields {
+            // Rings once other tasks have run.
+            let _ = pin!(tokio::task::yield_now()).poll(&mut Context::from_waker(&self.bell));
+        }
         // Before the progress, which records that they were read by these rules.
         if !step.grown.is_empty() {
             self.subscribe_anew(step.grown);
