@@ -10,10 +10,9 @@ use axum::body::{Body, BodyDataStream, HttpBody};
 use axum::extract::Request;
 use axum::http::header::CONTENT_ENCODING;
 use axum::http::{HeaderName, HeaderValue};
-use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use banyan_api::problem::ProblemKind;
-use banyan_budget::{Budget, Busy, Pace, Reservation, SMALL_BYTES_MAX, TINY_BYTES_MAX, WAIT_MAX};
+use banyan_budget::{Budget, Budgets, Busy, Pace, Reservation, SMALL_BYTES_MAX, TINY_BYTES_MAX, WAIT_MAX};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use hyper::body::{Frame, SizeHint};
@@ -23,6 +22,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::Http;
 use super::connection::activity::Activity;
+use super::layers::Endpoint;
 use super::respond::problem::{Answer, Failure};
 
 /// Most bytes of one request body that a route keeps in memory: a packet, or a spool before it continues in a file.
@@ -53,14 +53,14 @@ impl Default for WaitingPlace {
 }
 
 /// Calls the route.
-pub(super) async fn apply(http: &Http, request: Request, next: Next) -> Response {
+pub(super) async fn apply(http: &Http, request: Request, endpoint: &Endpoint) -> Response {
     let budgets = http.service.budgets();
     if let Some(activity) = request.extensions().get::<Activity>() {
         activity.share(budgets);
     }
     let answer = match request.method().is_safe() && request.body().is_end_stream() {
-        true => repeat_until_room(&budgets.output, request, next).await,
-        false => call_once(&budgets.input, &budgets.output, request, next).await,
+        true => repeat_until_room(http, request, endpoint).await,
+        false => Box::pin(call_once(http, request, endpoint)).await,
     };
     let mut response = answer.into_response();
     if response.body().size_hint().exact().is_none() {
@@ -71,13 +71,14 @@ pub(super) async fn apply(http: &Http, request: Request, next: Next) -> Response
 }
 
 /// Answers a read. A response without room is discarded, so that the request waits without it, and is made again.
-async fn repeat_until_room(output: &Budget, request: Request, next: Next) -> Answer {
+async fn repeat_until_room(http: &Http, request: Request, endpoint: &Endpoint) -> Answer {
+    let output = &http.service.budgets().output;
     let (parts, _) = request.into_parts();
     let (mut deadline, mut room) = (None, None::<Reservation>);
     loop {
-        let mut responding = pin!(next.clone().run(Request::from_parts(parts.clone(), Body::empty())));
+        let mut responding = pin!(endpoint.respond(http, Request::from_parts(parts.clone(), Body::empty())));
         let response = match room.is_some() {
-            true => match timeout(REPETITION_TIME_MAX, &mut responding).await {
+            true => match Box::pin(timeout(REPETITION_TIME_MAX, &mut responding)).await {
                 Ok(response) => response,
                 Err(_) => {
                     room = None;
@@ -94,14 +95,19 @@ async fn repeat_until_room(output: &Budget, request: Request, next: Next) -> Ans
         }
         drop(response);
         let deadline = *deadline.get_or_insert_with(|| Instant::now() + WAIT_MAX);
-        room = Some(timeout_at(deadline, output.reserve(bytes)).await.map_err(|_| Busy)?);
+        room = Some(
+            Box::pin(timeout_at(deadline, output.reserve(bytes)))
+                .await
+                .map_err(|_| Busy)?,
+        );
     }
 }
 
 /// Answers a request that has a body or an effect. The body counts until the route has responded.
-async fn call_once(input: &Budget, output: &Budget, request: Request, next: Next) -> Answer {
+async fn call_once(http: &Http, request: Request, endpoint: &Endpoint) -> Answer {
+    let Budgets { input, output, .. } = &**http.service.budgets();
     let (request, progress) = Upload::wrap(request, input);
-    let response = next.run(request).await;
+    let response = endpoint.respond(http, request).await;
     if let Some(failure) = progress.and_then(|progress| progress.lock().failure.take()) {
         return Err(failure);
     }

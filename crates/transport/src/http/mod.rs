@@ -67,6 +67,7 @@ use tokio_util::sync::CancellationToken;
 pub use self::connection::serve::serve;
 pub use self::connection::websocket::ServeMqtt;
 pub use self::console::Console;
+use self::layers::{AnyHandler, Endpoint};
 pub use self::routes::routes;
 
 /// Attachments that are decoded and stored at a time.
@@ -182,10 +183,9 @@ impl Http {
 /// Cancelling `shutdown` ends streams and feeds, which would otherwise keep their connections open.
 pub fn router(service: Service, settings: HttpSettings, shutdown: CancellationToken) -> Router {
     let http = Http::new(service, settings, shutdown);
-    routes::router(&http)
-        .fallback(fallback::path)
-        .method_not_allowed_fallback(fallback::method)
-        .layer(axum::middleware::from_fn_with_state(http.clone(), layers::apply))
+    routes::router()
+        .fallback(Endpoint::new(None, AnyHandler::of(fallback::path)))
+        .method_not_allowed_fallback(Endpoint::new(None, AnyHandler::of(fallback::method)))
         .with_state(http)
 }
 

@@ -19,13 +19,11 @@ mod views;
 mod writes;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::handler::Handler;
 use axum::http::Method;
-use axum::middleware::{Next, from_fn_with_state};
 use axum::routing::{MethodFilter, MethodRouter, on};
 use banyan_core::security::ClusterRight;
 
@@ -33,6 +31,7 @@ use super::Http;
 use super::access::{Needs, Streaming, authorize};
 use super::extract::headers::name_ignored;
 use super::extract::{conditions, idempotency};
+use super::layers::{AnyHandler, Endpoint, Responding};
 use super::openapi::Description;
 use super::respond::problem::Answer;
 
@@ -46,7 +45,8 @@ pub(super) struct Route {
     /// Whether the handler deals with `If-Match` and `If-None-Match`. Other routes refuse them.
     has_entity_tags: bool,
     streaming: Streaming,
-    handler: MethodRouter<Http>,
+    filter: MethodFilter,
+    handler: AnyHandler,
 }
 
 /// A method in both of the forms that axum has.
@@ -67,7 +67,7 @@ fn route<T: 'static>(
     Verb(method, filter): Verb,
     path: &'static str,
     needs: Needs,
-    handler: impl Handler<T, Http>,
+    handler: impl Handler<T, Http, Future = Responding>,
 ) -> Route {
     Route {
         method,
@@ -76,7 +76,8 @@ fn route<T: 'static>(
         description: None,
         has_entity_tags: false,
         streaming: Streaming::Plain,
-        handler: on(filter, handler),
+        filter,
+        handler: AnyHandler::of(handler),
     }
 }
 
@@ -97,26 +98,23 @@ impl Route {
     }
 
     /// The handler behind the checks that apply to it.
-    fn guarded(self, http: &Http) -> MethodRouter<Http> {
+    fn guarded(self) -> MethodRouter<Http> {
         let has_entity_tags = self.has_entity_tags;
         let description = self.description.as_ref();
         let of_write = description.filter(|_| !self.method.is_safe());
         let checks = Checks {
-            http: http.clone(),
             needs: self.needs,
             streaming: self.streaming,
             has_entity_tags,
             input: of_write.map(|description| input::Taken::of(self.path, description, has_entity_tags)),
             takes_key: description.is_some_and(|description| description.takes(&parameters::IDEMPOTENCY_KEY)),
         };
-        self.handler
-            .route_layer(from_fn_with_state(Arc::new(checks), Checks::apply))
+        on(self.filter, Endpoint::new(Some(checks), self.handler))
     }
 }
 
-/// The checks of one route, in their order. They are one layer for the reason given in [`super::layers`].
-struct Checks {
-    http: Http,
+/// The checks of one route, in their order.
+pub(super) struct Checks {
     needs: Needs,
     streaming: Streaming,
     has_entity_tags: bool,
@@ -125,20 +123,20 @@ struct Checks {
 }
 
 impl Checks {
-    async fn apply(State(checks): State<Arc<Self>>, mut request: Request, next: Next) -> Answer {
-        let authorized = authorize(&checks.http, checks.needs, checks.streaming, &mut request).await?;
+    pub(super) async fn apply(&self, http: &Http, mut request: Request, handler: &AnyHandler) -> Answer {
+        let authorized = authorize(http, self.needs, self.streaming, &mut request).await?;
         let (mut parts, mut body) = request.into_parts();
-        if !checks.has_entity_tags {
+        if !self.has_entity_tags {
             conditions::refuse_tags(&parts.headers)?;
         }
-        let ignored = match &checks.input {
-            Some(taken) => input::check(taken, &checks.http, &parts, &mut body).await?,
+        let ignored = match &self.input {
+            Some(taken) => Box::pin(input::check(taken, http, &parts, &mut body)).await?,
             None => Vec::new(),
         };
-        if checks.takes_key {
-            idempotency::attach_key(&checks.http, &mut parts, &mut body).await?;
+        if self.takes_key {
+            Box::pin(idempotency::attach_key(http, &mut parts, &mut body)).await?;
         }
-        let mut response = next.run(Request::from_parts(parts, body)).await;
+        let mut response = handler.call(http, Request::from_parts(parts, body)).await;
         if response.status().is_success() {
             name_ignored(response.headers_mut(), ignored.iter().map(String::as_str));
         }
@@ -177,11 +175,11 @@ pub fn routes() -> impl Iterator<Item = (Method, &'static str)> {
 }
 
 /// The router of all routes.
-pub(super) fn router(http: &Http) -> Router<Http> {
+pub(super) fn router() -> Router<Http> {
     let mut paths: BTreeMap<&str, MethodRouter<Http>> = BTreeMap::new();
     for route in all() {
         let methods = paths.entry(route.path).or_default();
-        *methods = std::mem::take(methods).merge(route.guarded(http));
+        *methods = std::mem::take(methods).merge(route.guarded());
     }
     paths
         .into_iter()

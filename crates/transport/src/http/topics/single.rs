@@ -86,11 +86,8 @@ pub(crate) async fn read(http: &Caller, topic: &TopicName, query: &Query, reques
     let may_show_document = matches!(form, Form::Record) && moment.is_none();
     if may_show_document && read.is_linearizable && read.snapshot.needs_revising(topic)? {
         // If this fails, the record has no `rev`.
-        let revised = http
-            .service
-            .documents()
-            .revise(read.snapshot.clone(), std::slice::from_ref(topic))
-            .await;
+        let topics = std::slice::from_ref(topic);
+        let revised = Box::pin(http.service.documents().revise(read.snapshot.clone(), topics)).await;
         read.snapshot = revised.unwrap_or(read.snapshot);
     }
     // A large record as JSON is as much work as a page, and so can be the search in a history.
@@ -98,7 +95,7 @@ pub(crate) async fn read(http: &Caller, topic: &TopicName, query: &Query, reques
     let is_large = |record: TopicRecord| record.as_bytes().len() > SMALL_BYTES_MAX;
     let turn = match moment.is_some() || matches!(form, Form::Record) && read.snapshot.get(topic)?.is_some_and(is_large)
     {
-        true => Some(http.service.budgets().pages.take_soon().await?),
+        true => Some(Box::pin(http.service.budgets().pages.take_soon()).await?),
         false => None,
     };
     // It may have waited for a later state.
