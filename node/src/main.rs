@@ -185,8 +185,8 @@ fn run_node(matches: &ArgMatches) -> Result<(), Failure> {
     // without `tokio_unstable`.
     #[cfg(tokio_unstable)]
     runtime.disable_lifo_slot();
-    // The log, checkpoints and hashes have threads of their own, and a task that moves between cores costs more than it gains: with
-    // a core less, two cores give a sixth more writes per second, and a third more deliveries.
+    // The log, checkpoints and hashes have threads of their own, and a task that moves between cores costs more: on two cores, a
+    // second worker makes each message of a fleet a fifth more expensive.
     if std::env::var_os(WORKER_THREADS).is_none() {
         let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
         runtime.worker_threads(cores.saturating_sub(1).max(1));
