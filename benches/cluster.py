@@ -1,4 +1,4 @@
-"""Three nodes on loopback, for the scripts in this folder."""
+"""Nodes on loopback, usually three, for the scripts in this folder."""
 
 import json
 import os
@@ -31,13 +31,21 @@ class Cluster:
     variables: dict[str, str]
     offset: int
     cgroups: Sequence[Path]
+    size: int
+    # The command that runs each node's program.
+    wrapper: Sequence[str]
     nodes: dict[int, subprocess.Popen[bytes]] = field(default_factory=dict)
 
     def start(self, *nodes: int) -> float:
         """Returns the seconds until they are ready."""
-        members = ",".join(f"{member + 1}@127.0.0.1:{PEER + self.offset + member}" for member in NODES)
+        members = ",".join(f"{member + 1}@127.0.0.1:{PEER + self.offset + member}" for member in range(self.size))
         for node in nodes:
-            command = [program("banyan"), f"--data-dir={self.directory / str(node)}", f"--node-id={node + 1}"]
+            command = [
+                *self.wrapper,
+                program("banyan"),
+                f"--data-dir={self.directory / str(node)}",
+                f"--node-id={node + 1}",
+            ]
             command += ["--bootstrap", f"--members={members}", "--disk-reserve-bytes=0"]
             for listener, port in ("mqtt", MQTT), ("http", HTTP), ("peer", PEER):
                 command.append(f"--{listener}=127.0.0.1:{port + self.offset + node}")
@@ -94,13 +102,17 @@ class Cluster:
 
 @contextmanager
 def started(
-    variables: dict[str, str] | None = None, offset: int = 0, cgroups: Sequence[Path] = ()
+    variables: dict[str, str] | None = None,
+    offset: int = 0,
+    cgroups: Sequence[Path] = (),
+    size: int = len(NODES),
+    wrapper: Sequence[str] = (),
 ) -> Iterator[Cluster]:
     """A new cluster, which ends with the block."""
     with tempfile.TemporaryDirectory(prefix="banyan-bench-") as name:
-        cluster = Cluster(Path(name), variables or {}, offset, cgroups)
+        cluster = Cluster(Path(name), variables or {}, offset, cgroups, size, wrapper)
         try:
-            cluster.start(*NODES)
+            cluster.start(*range(size))
             until(cluster.has_latest_level)
             yield cluster
         except BaseException:

@@ -15,6 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 
 from cluster import DIVIDED_CORES, MQTT, NODES, URL, addresses, call, metric, started, until
+from packets import packet, text
 from script import heading, new_parser, program, report, sized
 
 from clients import lasting, write
@@ -124,15 +125,6 @@ def flooding(token: str) -> Iterator[None]:
                 connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
                 connection.shutdown(socket.SHUT_RDWR)
                 connection.close()
-
-
-def packet(first: int, body: bytes) -> bytes:
-    """For a body of less than 128 bytes."""
-    return bytes([first, len(body)]) + body
-
-
-def text(content: str) -> bytes:
-    return len(content).to_bytes(2) + content.encode()
 
 
 if __name__ == "__main__":
