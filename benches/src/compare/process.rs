@@ -1,5 +1,6 @@
 //! Server processes: started with a log file, killed when they are dropped.
 
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -106,7 +107,8 @@ pub(super) fn find(name: &str) -> Option<PathBuf> {
         .find(|program| program.is_file())
 }
 
-/// Writes a settings file.
+/// Writes a settings file or a key, which only this user may read.
 pub(super) fn write_file(path: &Path, text: &str) -> Result<(), String> {
-    fs::write(path, text).map_err(|error| format!("{}: {error}", path.display()))
+    let written = fs::write(path, text).and_then(|()| fs::set_permissions(path, fs::Permissions::from_mode(0o600)));
+    written.map_err(|error| format!("{}: {error}", path.display()))
 }
