@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Counts what one message costs a single node with 1,000 devices. Unlike times, these counts repeat on a busy machine.
+"""Counts what one message costs a single node with 1,000 devices.
 
 The node runs in Valgrind's Callgrind, which simulates a cache of 1 MiB. It is paused while the devices send, so that it finds the
 same batches in each run. Takes three minutes.
@@ -33,8 +33,8 @@ AT_ONCE = sized(100, 10)
 ROUNDS = sized(4, 1)
 RECORDED = ROOT / "benches/counts.json"
 RISE_MAX = 1.1
-# A node records an acknowledgement within this time, in seconds.
-ACK_DELAY = 1
+# Within this time, a node has recorded the acknowledgements and the cursors of idle sessions.
+RECORDING_SECONDS = sized(8, 0)
 
 CALLGRIND = "valgrind --quiet --tool=callgrind --instr-atstart=no --collect-systime=yes --compress-strings=no --separate-threads=yes"
 CACHES = "--cache-sim=yes --I1=32768,8,64 --D1=32768,8,64 --LL=1048576,16,64"
@@ -153,10 +153,10 @@ class Fleet:
         self.persistent_devices = self.add_devices("persistent", is_persistent=True)
 
     def broadcast(self) -> None:
-        """one delivery to a persistent session"""
+        """one delivery to a persistent session, and the records of its acknowledgement and cursor"""
         self.send(["persistent/all"], self.persistent_devices)
         settle(self.cluster)
-        time.sleep(ACK_DELAY)
+        time.sleep(RECORDING_SECONDS)
 
     def send(self, topics: list[str], devices: list[Client]) -> None:
         with self.cluster.paused():
@@ -261,7 +261,7 @@ def measure(folder: Path) -> dict[str, Counts]:
         callgrind("instrumentation on")
         for work in fleet.state, fleet.get, fleet.event, fleet.command, fleet.connect, fleet.broadcast:
             heading(work)
-            rounds = [count(work) for _ in range(1 if work == fleet.connect else ROUNDS)]
+            rounds = [count(work) for _ in range(1 if work in (fleet.connect, fleet.broadcast) else ROUNDS)]
             measured[work.__name__] = {name: min(counts[name] for counts in rounds) for name in rounds[0]}
             for name, least in measured[work.__name__].items():
                 report(name, least)
