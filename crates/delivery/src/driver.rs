@@ -215,7 +215,7 @@ impl Driver {
 
     fn check_invariants(&self) {
         debug_assert!(
-            self.acknowledged_at.is_some() || self.acknowledged == Progress::default(),
+            self.acknowledged_at.is_some() || self.acknowledged.is_empty(),
             "an acknowledgement without a deadline would never be recorded"
         );
         debug_assert!(
@@ -301,7 +301,7 @@ impl Driver {
             replayed: self.take_view_positions(true),
             ..self.take_acknowledged().unwrap_or_default()
         };
-        (progress != Progress::default()).then_some(progress)
+        (!progress.is_empty()).then_some(progress)
     }
 
     fn take_acknowledged(&mut self) -> Option<Progress> {
@@ -351,19 +351,16 @@ impl Driver {
         }
         let mut positions = self.take_view_positions(false);
         self.next.progress.replayed.append(&mut positions);
-        let Batch {
-            mut progress,
-            messages,
-            bytes,
-        } = std::mem::take(&mut self.next);
         // A `Progress` of acknowledgements alone would keep the next messages waiting for its commit. They can be collected as soon
         // as the socket has taken the last ones.
         let awaits_socket = self.recording == Recording::All && out.len() >= bytes_target;
         let is_urgent = !self.acknowledged.received.is_empty()
             || self.member.is_some() && finished_count(&self.acknowledged) >= URGENT_COUNT && !awaits_socket
             || self.acknowledgements_due().is_some_and(|due| Instant::now() >= due);
-        if progress == Progress::default() && !is_urgent {
+        if self.next.progress.is_empty() && !is_urgent {
             // Without a `Progress`, the batch contains only messages that are not in the log.
+            let messages = std::mem::take(&mut self.next.messages);
+            self.next.bytes = 0;
             self.send(messages, connection, out);
             if self.outbox.is_persistent()
                 && self.resends.is_empty()
@@ -374,6 +371,11 @@ impl Driver {
             }
             return Ok(step);
         }
+        let Batch {
+            mut progress,
+            messages,
+            bytes,
+        } = std::mem::take(&mut self.next);
         if let Some(Progress {
             done,
             received,

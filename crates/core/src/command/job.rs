@@ -117,9 +117,7 @@ pub struct SinkHold {
 impl SinkHold {
     pub(crate) fn write(&self, out: &mut Vec<u8>) {
         put_count(out, self.filters.len());
-        self.filters
-            .iter()
-            .for_each(|filter| put_field(out, filter.as_str().as_bytes()));
+        self.filters.iter().for_each(|filter| put_field(out, filter.as_bytes()));
         put_position(out, self.cursor);
     }
 

@@ -61,6 +61,27 @@ pub struct Sent {
 }
 
 impl Progress {
+    /// Whether it records nothing. Much faster than comparing it with the default, which calls `memcmp` for the empty lists.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        matches!(
+            self,
+            Self {
+                cursor: None,
+                reads: None,
+                credential: None,
+                window: None,
+                noticed: None,
+                gap: None,
+                done,
+                received,
+                settled,
+                sent,
+                replayed,
+            } if done.is_empty() && received.is_empty() && settled.is_empty() && sent.is_empty() && replayed.is_empty()
+        )
+    }
+
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         let flag = |set: bool, flag: u8| if set { flag } else { 0 };
         out.push(
@@ -93,7 +114,7 @@ impl Progress {
         self.sent.iter().for_each(|sent| sent.encode(out));
         put_count(out, self.replayed.len());
         for (filter, replay) in &self.replayed {
-            put_field(out, filter.as_str().as_bytes());
+            put_field(out, filter.as_bytes());
             out.push(replay_kind(replay.as_ref()));
             encode_replay(replay.as_ref(), out);
         }

@@ -105,7 +105,7 @@ impl SessionSubscription {
                 | flag(self.subscription_id.is_some(), ID)
                 | replay_kind(self.replay.as_ref()) << REPLAY_SHIFT,
         );
-        put_field(out, self.filter.as_str().as_bytes());
+        put_field(out, self.filter.as_bytes());
         if let Some(subscription_id) = self.subscription_id {
             out.extend_from_slice(&subscription_id.to_be_bytes());
         }
@@ -186,9 +186,7 @@ pub struct Unsubscribe {
 impl Unsubscribe {
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         put_count(out, self.filters.len());
-        self.filters
-            .iter()
-            .for_each(|filter| put_field(out, filter.as_str().as_bytes()));
+        self.filters.iter().for_each(|filter| put_field(out, filter.as_bytes()));
         if !self.sending.is_empty() {
             put_count(out, self.sending.len());
             self.sending.iter().for_each(|position| put_position(out, *position));

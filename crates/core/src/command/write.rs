@@ -174,7 +174,7 @@ impl DeleteFilter {
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         out.extend(self.unchanged_since.into_iter().flat_map(u64::to_be_bytes));
         out.extend_from_slice(&self.limit.to_be_bytes());
-        put_field(out, self.filter.as_str().as_bytes());
+        put_field(out, self.filter.as_bytes());
         put_field(out, &self.publisher);
         self.found.iter().for_each(|found| found.encode(out));
     }

@@ -185,6 +185,23 @@ impl Session {
         in_flight.chain(self.assigned.keys().map(|(_, text)| text))
     }
 
+    /// The number of unfinished messages of each shared subscription.
+    pub(crate) fn shared_counts(&self) -> BTreeMap<&Bytes, u32> {
+        let (mut counts, mut texts) = (BTreeMap::new(), self.shared_texts().peekable());
+        while let Some(text) = texts.next() {
+            let count = counts.entry(text).or_insert(0);
+            *count += 1;
+            // Most sessions have one such subscription, and may have thousands of messages that share its text.
+            while texts
+                .next_if(|other| std::ptr::eq(other.as_ref(), text.as_ref()))
+                .is_some()
+            {
+                *count += 1;
+            }
+        }
+        counts
+    }
+
     /// The unfinished messages of the shared subscription with this text.
     pub fn positions_of<'a>(&'a self, text: &'a [u8]) -> impl Iterator<Item = MessagePosition> {
         let in_flight = self
@@ -209,7 +226,7 @@ impl Session {
     /// If the session is neither connected nor disconnected, or has more than 65,535 messages in flight.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let mut out = Vec::with_capacity(64 + 17 * self.in_flight.len() + 15 * self.assigned.len());
+        let mut out = Vec::with_capacity(128 + 17 * self.in_flight.len() + 15 * self.assigned.len());
         let flag = |set: bool, flag: u8| if set { flag } else { 0 };
         let flags = flag(self.connection.is_some(), CONNECTED)
             | flag(self.has_will, HAS_WILL)
@@ -379,12 +396,7 @@ struct SharedTexts<'a>(Vec<&'a Bytes>);
 
 impl<'a> SharedTexts<'a> {
     fn of(session: &'a Session) -> Self {
-        let mut texts: Vec<_> = session.shared_texts().collect();
-        // Most sessions have one such subscription, and may have thousands of its messages.
-        texts.dedup();
-        texts.sort_unstable();
-        texts.dedup();
-        Self(texts)
+        Self(session.shared_counts().into_keys().collect())
     }
 
     fn encode(&self, out: &mut Vec<u8>) {

@@ -11,7 +11,6 @@ use bytes::Bytes;
 use super::KeyKind;
 use super::record::FormatError;
 use crate::command::SessionSubscription;
-use crate::topic::SubscriptionFilter;
 use crate::wire::FieldReader;
 
 const VERSION: u8 = 1;
@@ -29,10 +28,7 @@ impl SubscriptionRow {
     /// The text of its filter.
     #[must_use]
     pub fn text(&self) -> &Bytes {
-        match &self.subscription.filter {
-            SubscriptionFilter::Plain(filter) => filter.as_bytes(),
-            SubscriptionFilter::Shared(shared) => shared.as_bytes(),
-        }
+        self.subscription.filter.as_bytes()
     }
 
     /// The stored form.
@@ -87,6 +83,7 @@ pub fn subscription_of_key(key: &Bytes) -> Result<(Bytes, Bytes), FormatError> {
 mod tests {
     use super::*;
     use crate::command::{ReplayFrom, StoredOptions};
+    use crate::topic::SubscriptionFilter;
 
     fn row() -> SubscriptionRow {
         let options = StoredOptions {

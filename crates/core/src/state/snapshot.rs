@@ -26,7 +26,7 @@ use crate::keyspace::topic::stored_topic;
 use crate::keyspace::{KeyKind, OriginRow, Tombstone, TopicRecord, topic_key};
 use crate::position::MessagePosition;
 use crate::security::{Credential, Directory};
-use crate::store::{Direction, LayeredSnapshot, StoreError, StoreSnapshot};
+use crate::store::{Direction, LayeredSnapshot, SearchKey, StoreError, StoreSnapshot, TreeKey};
 use crate::topic::TopicName;
 
 /// Reading the changes of this many revisions takes a few milliseconds, if they are in memory.
@@ -79,7 +79,7 @@ pub struct StateSnapshot {
     /// Whether the index of names contains every topic that scans return.
     pub(super) has_names: bool,
     pub(super) membership: Option<Bytes>,
-    pub(super) sessions: OrdMap<Bytes, Kept>,
+    pub(super) sessions: OrdMap<TreeKey, Kept>,
     pub(super) sessions_by_user: OrdMap<u128, u64>,
     pub(super) groups: Groups,
     pub(super) backlogs: BacklogIndex,
@@ -340,18 +340,18 @@ impl StateSnapshot {
     /// The session of the client.
     #[must_use]
     pub fn session(&self, client_id: &[u8]) -> Option<Arc<Session>> {
-        let (client_id, kept) = self.sessions.get_key_value(client_id)?;
-        Some(kept.session(client_id))
+        let (client_id, kept) = self.sessions.get_key_value(&SearchKey::new(client_id))?;
+        Some(kept.session(client_id.as_bytes()))
     }
 
     /// Up to `count` sessions after `after`, in the order of client identifiers.
     #[must_use]
     pub fn sessions_after(&self, after: Option<&[u8]>, count: usize) -> Vec<Arc<Session>> {
-        let lower = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let sessions = self.sessions.range::<_, [u8]>((lower, Bound::Unbounded));
+        let lower = after.map(SearchKey::new).map_or(Bound::Unbounded, Bound::Excluded);
+        let sessions = self.sessions.range((lower, Bound::Unbounded));
         sessions
             .take(count)
-            .map(|(client_id, kept)| kept.session(client_id))
+            .map(|(client_id, kept)| kept.session(client_id.as_bytes()))
             .collect()
     }
 

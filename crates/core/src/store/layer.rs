@@ -9,8 +9,9 @@ use imbl::ordset::RangedIter;
 use imbl::shared_ptr::DefaultSharedPtr;
 
 use super::Direction;
+use super::head::SearchKey;
 use super::hot::{HotRow, RowsInOrder, SealedRows};
-use super::ordered_row::{OrderedRow, SearchKey};
+use super::ordered_row::OrderedRow;
 use super::strips::{StripRow, StripRows, Strips};
 use super::unsorted::{KeyChange, KeyChanges, UnsortedKeys};
 

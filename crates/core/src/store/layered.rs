@@ -36,11 +36,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::counted::ReadCount;
+use super::head::SearchKey;
 use super::hot::{HotRows, SealedRows, hash_of_key};
 use super::layer::{Layer, LayerRow, OrderedRows};
 use super::merge::{LayerRows, Merge};
 use super::notes::Notes;
-use super::ordered_row::{OrderedRow, RowState, SEPARATE_OVERHEAD_BYTES, SearchKey};
+use super::ordered_row::{OrderedRow, RowState, SEPARATE_OVERHEAD_BYTES};
 use super::strips::{Strip, Strips};
 use super::unsorted::UnsortedKeys;
 use super::{Direction, MemoryStore, RangeIter, Store, StoreError, StoreSnapshot, WriteBatch, preloaded};

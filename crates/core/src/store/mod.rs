@@ -7,6 +7,7 @@
 //! Every error is final: after a failure the store is not used again, and the node stops.
 
 mod counted;
+mod head;
 mod hot;
 mod layer;
 mod layered;
@@ -23,6 +24,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+pub(crate) use self::head::{SearchKey, TreeKey};
 pub use self::hot::{hash_of_key, seed_key_hashes};
 pub use self::layered::{FrozenLayer, Layered, LayeredSnapshot};
 pub use self::memory::MemoryStore;

@@ -1,8 +1,7 @@
 //! The rows of an ordered layer, in little memory.
 //!
-//! A search compares some twenty keys, and each lies elsewhere in memory. So the first bytes of a key are copied into the node of the
-//! tree. They contain the whole key of a message. Beside them the node has only a pointer: nodes are often half empty, and are copied
-//! after each snapshot.
+//! The [head](super::head) of a row contains the whole key of a message. Beside it the node of the tree has only a pointer: nodes are
+//! often half empty, and are copied after each snapshot.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -10,7 +9,8 @@ use std::sync::Arc;
 use bytes::{Buf, Bytes};
 use equivalent::{Comparable, Equivalent};
 
-const HEAD_BYTES: usize = 16;
+use super::head::{Head, SearchKey, head_of};
+
 /// A key and a value of up to this size together are copied into one allocation.
 pub(super) const PACKED_BYTES_MAX: usize = 512;
 /// The [`RowState`] and the length of the key (u16).
@@ -37,9 +37,6 @@ pub(crate) struct OrderedRow {
     head: Head,
     body: Body,
 }
-
-/// The first bytes of a key as big-endian numbers, padded with zeros. Unlike a `u128`, they add no padding to the rows.
-type Head = (u64, u64);
 
 #[derive(Debug, Clone)]
 enum Body {
@@ -137,13 +134,6 @@ impl OrderedRow {
     }
 }
 
-fn head_of(key: &[u8]) -> Head {
-    let (mut head, length) = ([0; HEAD_BYTES], key.len().min(HEAD_BYTES));
-    head[..length].copy_from_slice(&key[..length]);
-    let head = u128::from_be_bytes(head);
-    ((head >> u64::BITS) as u64, head as u64)
-}
-
 impl Ord for OrderedRow {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
@@ -165,19 +155,6 @@ impl PartialEq for OrderedRow {
 
 impl Eq for OrderedRow {}
 
-/// A key to search for.
-pub(super) struct SearchKey<'a> {
-    head: Head,
-    key: &'a [u8],
-}
-
-impl<'a> SearchKey<'a> {
-    pub(super) fn new(key: &'a [u8]) -> Self {
-        let head = head_of(key);
-        Self { head, key }
-    }
-}
-
 impl Equivalent<OrderedRow> for SearchKey<'_> {
     fn equivalent(&self, row: &OrderedRow) -> bool {
         self.compare(row).is_eq()
@@ -196,17 +173,21 @@ const _: () = assert!(size_of::<OrderedRow>() <= 32 && PACKED_BYTES_MAX <= u16::
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::store::head::{HEAD_BYTES, TreeKey};
 
     #[test]
-    fn rows_have_the_order_of_their_keys() {
+    fn heads_keep_the_order_of_their_keys() {
         let ends: [&[u8]; 5] = [b"", b"\x01", b"\x01\0", b"\x01\xFF", b"\xFF"];
         let lengths = (0..=HEAD_BYTES + 1).chain([PACKED_BYTES_MAX - 1]);
         let keys: Vec<_> = (lengths.flat_map(|zeros| ends.map(|end| [&vec![0; zeros], end].concat()))).collect();
         let row = |key: &[u8]| OrderedRow::new(key, RowState::Value, &Bytes::from_static(b"\x01"));
+        let tree_key = |key: &[u8]| TreeKey::new(Bytes::copy_from_slice(key));
         for one in &keys {
             for other in &keys {
                 assert_eq!(row(one).cmp(&row(other)), one.cmp(other));
                 assert_eq!(SearchKey::new(one).compare(&row(other)), one.cmp(other));
+                assert_eq!(tree_key(one).cmp(&tree_key(other)), one.cmp(other));
+                assert_eq!(SearchKey::new(one).compare(&tree_key(other)), one.cmp(other));
             }
         }
     }

@@ -5,6 +5,8 @@ use std::fmt;
 use bytes::Bytes;
 
 use super::character::{self, BadCharacter};
+use super::name::is_plain;
+use super::shared::is_shared;
 use super::{LEVEL_SEPARATOR, TopicName};
 use crate::limits::{TOPIC_BYTES_MAX, TOPIC_LEVELS_MAX};
 
@@ -84,7 +86,9 @@ impl TopicFilter {
     /// # Errors
     /// `Utf8`, or the first rule that the text breaks.
     pub fn from_utf8(bytes: Bytes) -> Result<Self, TopicFilterError> {
-        check(utf8(&bytes)?)?;
+        if bytes.len() > TOPIC_BYTES_MAX || is_shared(&bytes) || !is_plain(&bytes) {
+            check(utf8(&bytes)?)?;
+        }
         Ok(Self(bytes))
     }
 
@@ -183,7 +187,7 @@ impl std::str::FromStr for TopicFilter {
     }
 }
 
-fn is_separator(byte: &u8) -> bool {
+pub(super) fn is_separator(byte: &u8) -> bool {
     *byte == b'/'
 }
 
@@ -211,7 +215,7 @@ pub(super) fn check_text(text: &str) -> Result<(), TopicFilterError> {
 
 fn check(text: &str) -> Result<(), TopicFilterError> {
     check_text(text)?;
-    if text.starts_with(super::shared::PREFIX) {
+    if is_shared(text.as_bytes()) {
         return Err(TopicFilterError::Shared);
     }
     let mut levels = 0;

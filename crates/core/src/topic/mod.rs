@@ -15,6 +15,7 @@
 
 mod character;
 mod filter;
+mod level_map;
 mod name;
 mod shared;
 mod trie;

@@ -170,7 +170,7 @@ impl std::str::FromStr for TopicName {
 
 /// Whether `bytes` are printable ASCII without wildcards, in few enough levels. Most names are, and each is checked once by its node, once
 /// by the leader and again by every member: this takes one pass without branches.
-fn is_plain(bytes: &[u8]) -> bool {
+pub(super) fn is_plain(bytes: &[u8]) -> bool {
     let (mut is_plain, mut separators) = (!bytes.is_empty(), 0_usize);
     for byte in bytes {
         is_plain &= matches!(byte, b' '..=b'~') & !matches!(byte, b'+' | b'#');

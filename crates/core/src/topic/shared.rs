@@ -7,6 +7,10 @@ use super::filter::{TopicFilter, TopicFilterError, check_text, utf8};
 /// Prefix of a shared subscription [MQTT-4.8.2-1].
 pub(crate) const PREFIX: &str = "$share/";
 
+pub(super) fn is_shared(text: &[u8]) -> bool {
+    text.starts_with(PREFIX.as_bytes())
+}
+
 /// A shared subscription: `$share/GROUP/FILTER`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SharedFilter {
@@ -63,12 +67,12 @@ impl SubscriptionFilter {
     /// # Errors
     /// As [`SubscriptionFilter::parse`], and `Utf8`.
     pub fn from_utf8(bytes: Bytes) -> Result<Self, TopicFilterError> {
-        let text = utf8(&bytes)?;
-        let Some(rest) = text.strip_prefix(PREFIX) else {
+        if !is_shared(&bytes) {
             return TopicFilter::from_utf8(bytes).map(Self::Plain);
-        };
+        }
+        let text = utf8(&bytes)?;
         check_text(text)?;
-        let (group, filter) = rest
+        let (group, filter) = text[PREFIX.len()..]
             .split_once(super::LEVEL_SEPARATOR)
             .ok_or(TopicFilterError::ShareName)?;
         if group.is_empty() || group.contains(['+', '#']) || filter.is_empty() {
@@ -88,6 +92,14 @@ impl SubscriptionFilter {
         match self {
             Self::Plain(filter) => filter,
             Self::Shared(shared) => shared.filter(),
+        }
+    }
+
+    /// The whole text, as bytes.
+    pub fn as_bytes(&self) -> &Bytes {
+        match self {
+            Self::Plain(filter) => filter.as_bytes(),
+            Self::Shared(shared) => shared.as_bytes(),
         }
     }
 

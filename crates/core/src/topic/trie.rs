@@ -1,6 +1,8 @@
 //! A set of topic filters, searched for those that match a topic.
 
-use super::{FilterLevel, LEVEL_SEPARATOR, TopicFilter, TopicName};
+use super::filter::is_separator;
+use super::level_map::LevelMap;
+use super::{TopicFilter, TopicName};
 use crate::small_map::SmallMap;
 
 /// Topic filters as a tree of levels, each with its subscribers (`K`) and their data (`T`).
@@ -16,7 +18,7 @@ pub struct FilterTrie<K: Ord + Clone, T> {
 /// The subtree below one sequence of filter levels.
 #[derive(Debug, Clone)]
 struct Branch<K, T> {
-    literals: SmallMap<Box<str>, Branch<K, T>>,
+    literals: LevelMap<Branch<K, T>>,
     /// Filters that end here.
     here: SmallMap<K, T>,
     /// `None` while there are none, as in the branches of most devices.
@@ -35,7 +37,7 @@ struct Wildcards<K, T> {
 impl<K, T> Branch<K, T> {
     fn new() -> Self {
         Self {
-            literals: SmallMap::default(),
+            literals: LevelMap::default(),
             here: SmallMap::default(),
             wildcards: None,
         }
@@ -68,16 +70,11 @@ impl<K: Ord + Clone, T> FilterTrie<K, T> {
     pub fn insert(&mut self, filter: &TopicFilter, key: K, value: T) -> Option<T> {
         let mut branch = &mut self.root;
         let mut multi = false;
-        for level in filter.levels() {
+        for level in levels(filter) {
             match level {
-                FilterLevel::Single => branch = &mut branch.wildcards_or_insert().single,
-                FilterLevel::Multi => multi = true,
-                FilterLevel::Literal(text) => {
-                    if branch.literals.get(text).is_none() {
-                        branch.literals.insert(text.into(), Branch::new());
-                    }
-                    branch = branch.literals.get_mut(text).expect("it was just inserted");
-                }
+                b"+" => branch = &mut branch.wildcards_or_insert().single,
+                b"#" => multi = true,
+                text => branch = branch.literals.get_or_insert_with(text, Branch::new),
             }
         }
         let subscribers = match multi {
@@ -91,7 +88,7 @@ impl<K: Ord + Clone, T> FilterTrie<K, T> {
 
     /// Removes the subscription of `key` to the identical filter [MQTT-3.10.4-1], and returns its data.
     pub fn remove(&mut self, filter: &TopicFilter, key: &K) -> Option<T> {
-        let removed = remove_below(&mut self.root, &mut filter.levels(), key);
+        let removed = remove_below(&mut self.root, &mut levels(filter), key);
         self.len -= usize::from(removed.is_some());
         removed
     }
@@ -103,30 +100,30 @@ impl<K: Ord + Clone, T> FilterTrie<K, T> {
             visit(key, value);
             false
         };
-        any_below(&self.root, Some(topic.as_str()), topic.is_reserved(), &mut visit_all);
+        any_below(&self.root, Some(topic.as_bytes()), topic.is_reserved(), &mut visit_all);
     }
 
     /// Whether `accept` returns true for a subscription whose filter matches `topic`. The first such result ends the
     /// search.
     pub fn any_match(&self, topic: &TopicName, accept: &mut dyn FnMut(&K, &T) -> bool) -> bool {
-        any_below(&self.root, Some(topic.as_str()), topic.is_reserved(), accept)
+        any_below(&self.root, Some(topic.as_bytes()), topic.is_reserved(), accept)
     }
 
     /// Whether `accept` returns true for a subscription that matches every topic that `filter` matches. The first such
     /// result ends the search. `+/#` counts as narrower than `#`, although both match the same topics.
     pub fn any_covering(&self, filter: &TopicFilter, accept: &mut dyn FnMut(&K, &T) -> bool) -> bool {
-        let levels: Vec<_> = filter.as_str().split(LEVEL_SEPARATOR).collect();
+        let levels: Vec<_> = levels(filter).collect();
         any_covering_below(&self.root, &levels, filter.is_reserved(), accept)
     }
 
     /// The data of `key` for the identical filter.
     pub fn get(&self, filter: &TopicFilter, key: &K) -> Option<&T> {
         let mut branch = &self.root;
-        for level in filter.levels() {
+        for level in levels(filter) {
             branch = match level {
-                FilterLevel::Multi => return branch.wildcards.as_ref()?.multi.get(key),
-                FilterLevel::Single => &branch.wildcards.as_ref()?.single,
-                FilterLevel::Literal(text) => branch.literals.get(text)?,
+                b"#" => return branch.wildcards.as_ref()?.multi.get(key),
+                b"+" => &branch.wildcards.as_ref()?.single,
+                text => branch.literals.get(text)?,
             };
         }
         branch.here.get(key)
@@ -135,11 +132,11 @@ impl<K: Ord + Clone, T> FilterTrie<K, T> {
     /// As [`get`](Self::get), to change it.
     pub fn get_mut(&mut self, filter: &TopicFilter, key: &K) -> Option<&mut T> {
         let mut branch = &mut self.root;
-        for level in filter.levels() {
+        for level in levels(filter) {
             branch = match level {
-                FilterLevel::Multi => return branch.wildcards.as_mut()?.multi.get_mut(key),
-                FilterLevel::Single => &mut branch.wildcards.as_mut()?.single,
-                FilterLevel::Literal(text) => branch.literals.get_mut(text)?,
+                b"#" => return branch.wildcards.as_mut()?.multi.get_mut(key),
+                b"+" => &mut branch.wildcards.as_mut()?.single,
+                text => branch.literals.get_mut(text)?,
             };
         }
         branch.here.get_mut(key)
@@ -162,19 +159,20 @@ impl<K: Ord + Clone, T> Default for FilterTrie<K, T> {
     }
 }
 
+/// As [`TopicFilter::levels`], without checking the text for UTF-8 again.
+fn levels(filter: &TopicFilter) -> impl Iterator<Item = &[u8]> {
+    filter.as_bytes().split(is_separator)
+}
+
 /// Removes a subscription, and prunes empty branches. The recursion depth is the number of filter levels, which is
 /// bounded.
-fn remove_below<'a, K: Ord, T>(
-    branch: &mut Branch<K, T>,
-    levels: &mut dyn Iterator<Item = FilterLevel<'a>>,
-    key: &K,
-) -> Option<T> {
+fn remove_below<K: Ord, T>(branch: &mut Branch<K, T>, levels: &mut dyn Iterator<Item = &[u8]>, key: &K) -> Option<T> {
     match levels.next() {
         None => branch.here.remove(key),
-        Some(wildcard @ (FilterLevel::Multi | FilterLevel::Single)) => {
+        Some(wildcard @ (b"#" | b"+")) => {
             let Wildcards { single, multi } = branch.wildcards.as_deref_mut()?;
             let removed = match wildcard {
-                FilterLevel::Multi => multi.remove(key),
+                b"#" => multi.remove(key),
                 _ => remove_below(single, levels, key),
             };
             if single.is_empty() && multi.is_empty() {
@@ -182,7 +180,7 @@ fn remove_below<'a, K: Ord, T>(
             }
             removed
         }
-        Some(FilterLevel::Literal(text)) => {
+        Some(text) => {
             let next = branch.literals.get_mut(text)?;
             let removed = remove_below(next, levels, key);
             if next.is_empty() {
@@ -200,7 +198,7 @@ fn remove_below<'a, K: Ord, T>(
 /// which is bounded.
 fn any_below<K, T>(
     branch: &Branch<K, T>,
-    rest: Option<&str>,
+    rest: Option<&[u8]>,
     reserved: bool,
     accept: &mut dyn FnMut(&K, &T) -> bool,
 ) -> bool {
@@ -212,8 +210,7 @@ fn any_below<K, T>(
     let Some(rest) = rest else {
         return branch.here.any(&mut *accept);
     };
-    // Levels are too short for the search of `split_once`.
-    let (level, below) = match rest.bytes().position(|byte| char::from(byte) == LEVEL_SEPARATOR) {
+    let (level, below) = match rest.iter().position(is_separator) {
         Some(at) => (&rest[..at], Some(&rest[at + 1..])),
         None => (rest, None),
     };
@@ -229,7 +226,7 @@ fn any_below<K, T>(
 /// is as in [`any_below`].
 fn any_covering_below<K, T>(
     branch: &Branch<K, T>,
-    levels: &[&str],
+    levels: &[&[u8]],
     reserved: bool,
     accept: &mut dyn FnMut(&K, &T) -> bool,
 ) -> bool {
@@ -240,10 +237,10 @@ fn any_covering_below<K, T>(
     let [level, rest @ ..] = levels else {
         return branch.here.any(&mut *accept);
     };
-    if *level == "#" {
+    if *level == b"#" {
         return false;
     }
-    if let Some(next) = branch.literals.get(*level)
+    if let Some(next) = branch.literals.get(level)
         && any_covering_below(next, rest, false, accept)
     {
         return true;

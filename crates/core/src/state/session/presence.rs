@@ -17,6 +17,7 @@ use crate::metadata::{Metadata, MetadataBuilder};
 use crate::security::Credential;
 use crate::state::history::Author;
 use crate::state::{Applied, ApplyError, HistoryRefusal, Outcome, State, StateSnapshot};
+use crate::store::SearchKey;
 
 /// The properties of every value.
 static JSON: LazyLock<Metadata> = LazyLock::new(|| {
@@ -95,8 +96,9 @@ impl State {
             return Ok(());
         };
         let sessions = self.sessions.by_client();
-        let next = sessions.range::<_, [u8]>((Bound::Excluded(after.as_bytes()), Bound::Unbounded));
+        let next = sessions.range((Bound::Excluded(SearchKey::new(after.as_bytes())), Bound::Unbounded));
         for (count, (client_id, kept)) in (1..=SESSION_CHUNK_MAX).zip(next) {
+            let client_id = client_id.as_bytes();
             let session = kept.session(client_id);
             if session.connection.is_some() {
                 let (credential, took_over) = (session.credential.as_ref(), false);

@@ -46,7 +46,7 @@ impl State {
                 session.cursor = session.cursor.max(cursor.min(end));
             }
             for (filter, replay) in &progress.replayed {
-                let filter = filter.as_str().as_bytes();
+                let filter = filter.as_bytes();
                 if let Some(row) = session.subscriptions.get(filter) {
                     let mut row = row.clone();
                     row.subscription.replay.clone_from(replay);

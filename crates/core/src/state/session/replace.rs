@@ -84,7 +84,7 @@ impl State {
             Some(old) if !returned.is_empty() && self.continued(Some(old), new).is_none() => self.failing(old),
             _ => BTreeSet::new(),
         };
-        let mut unreturned = unacknowledged(old);
+        let mut unreturned = old.map(Session::shared_counts).unwrap_or_default();
         for message in returned {
             let (position, text) = &message;
             if let Some(count) = unreturned.get_mut(text) {
@@ -92,14 +92,14 @@ impl State {
             }
             self.group_return(text, client_id, *position, failing.contains(&message))?;
         }
-        let remaining = unacknowledged(new);
+        let remaining = new.map(Session::shared_counts).unwrap_or_default();
         for (text, count) in unreturned {
-            let remaining = remaining.get(&text).copied().unwrap_or(0);
+            let remaining = remaining.get(text).copied().unwrap_or(0);
             if let Some(old) = old.filter(|_| count > remaining) {
-                self.group_acknowledged(&text, client_id, count - remaining);
-                self.end_retries(&text, old, new);
+                self.group_acknowledged(text, client_id, count - remaining);
+                self.end_retries(text, old, new);
             }
-            self.note_leaver(&text, client_id, new.filter(|_| remaining > 0));
+            self.note_leaver(text, client_id, new.filter(|_| remaining > 0));
         }
         let mut left = Vec::new();
         for_each_difference(old, new, |text, _, row| match row.map(|row| &row.subscription) {
@@ -187,16 +187,6 @@ fn returned(old: Option<&Session>, connected: Option<&Session>) -> Vec<(MessageP
         .filter(|message| connected.is_none() && message.qos == 1);
     let in_flight = in_flight.filter_map(|message| Some((message.position, message.shared.clone()?)));
     assigned.cloned().chain(in_flight).collect()
-}
-
-/// The number of unacknowledged messages of each shared subscription.
-fn unacknowledged(session: Option<&Session>) -> BTreeMap<Bytes, u32> {
-    let texts: Vec<_> = session.into_iter().flat_map(Session::shared_texts).collect();
-    let mut counts = BTreeMap::new();
-    for run in texts.chunk_by(|one, other| one == other) {
-        *counts.entry(run[0].clone()).or_insert(0) += run.len() as u32;
-    }
-    counts
 }
 
 /// Calls `visit` for each filter whose subscription differs, with the text of the filter and both subscriptions.

@@ -39,7 +39,7 @@ impl State {
         client_id: &Bytes,
         unsubscribe: &Unsubscribe,
     ) -> Result<Outcome, ApplyError> {
-        let filters = BTreeSet::from_iter(unsubscribe.filters.iter().map(|filter| filter.as_str().as_bytes()));
+        let filters = BTreeSet::from_iter(unsubscribe.filters.iter().map(|filter| &filter.as_bytes()[..]));
         let ordered = BTreeSet::from_iter(filters.iter().copied().filter(|text| self.is_ordered(text)));
         self.change_session(client_id, Outcome::SessionChanged, |session| {
             for filter in &filters {
@@ -91,7 +91,7 @@ fn add_subscription(
     subscription: &SessionSubscription,
     revision: u64,
 ) -> Result<bool, ApplyError> {
-    let filter = subscription.filter.as_str().as_bytes();
+    let filter = subscription.filter.as_bytes();
     let since = session
         .subscriptions
         .get(filter)

@@ -10,12 +10,13 @@ use imbl::OrdMap;
 use super::Kept;
 use crate::keyspace::Session;
 use crate::security::Credential;
+use crate::store::{SearchKey, TreeKey};
 
 /// The sessions in memory. All indexes are derived from the sessions.
 #[derive(Debug, Default)]
 pub(in crate::state) struct Sessions {
     /// By client identifier. Shared with snapshots.
-    by_client: OrdMap<Bytes, Kept>,
+    by_client: OrdMap<TreeKey, Kept>,
     /// Fences of current connections, with their clients: looked up for every message.
     by_fence: HashTable<(u64, Bytes)>,
     /// Fences from which only the end of the connection is still accepted.
@@ -35,7 +36,7 @@ const fn hash(fence: u64) -> u64 {
 
 impl Sessions {
     /// All sessions, by client identifier. O(1).
-    pub(in crate::state) fn by_client(&self) -> OrdMap<Bytes, Kept> {
+    pub(in crate::state) fn by_client(&self) -> OrdMap<TreeKey, Kept> {
         self.by_client.clone()
     }
 
@@ -45,13 +46,13 @@ impl Sessions {
     }
 
     pub(in crate::state) fn get(&self, client_id: &[u8]) -> Option<Arc<Session>> {
-        let (client_id, kept) = self.by_client.get_key_value(client_id)?;
-        Some(kept.session(client_id))
+        let (client_id, kept) = self.by_client.get_key_value(&SearchKey::new(client_id))?;
+        Some(kept.session(client_id.as_bytes()))
     }
 
     /// For changes that do not affect the indexes.
     pub(super) fn get_mut(&mut self, client_id: &Bytes) -> Option<&mut Session> {
-        let kept = self.by_client.get_mut(client_id)?;
+        let kept = self.by_client.get_mut(&SearchKey::new(client_id))?;
         if let Kept::Packed(_) = kept {
             *kept = Kept::Open(kept.session(client_id));
         }
@@ -99,8 +100,14 @@ impl Sessions {
         self.replace_connection(old, new.map(Arc::as_ref));
         self.replace_user(old, new.map(Arc::as_ref));
         match (old, new) {
-            (_, Some(new)) => drop(self.by_client.insert(new.client_id.clone(), Kept::of(new))),
-            (Some(old), None) => drop(self.by_client.remove(&old.client_id)),
+            (Some(_), Some(new)) if let Some(kept) = self.by_client.get_mut(&SearchKey::new(&new.client_id)) => {
+                *kept = Kept::of(new);
+            }
+            (_, Some(new)) => drop(
+                self.by_client
+                    .insert(TreeKey::new(new.client_id.clone()), Kept::of(new)),
+            ),
+            (Some(old), None) => drop(self.by_client.remove(&SearchKey::new(&old.client_id))),
             (None, None) => {}
         }
     }
@@ -158,7 +165,7 @@ impl Sessions {
         (
             self.by_client
                 .iter()
-                .map(|(client_id, kept)| Session::clone(&kept.session(client_id)))
+                .map(|(client_id, kept)| Session::clone(&kept.session(client_id.as_bytes())))
                 .collect::<Vec<_>>(),
             by_fence,
             self.late.clone(),

@@ -61,7 +61,7 @@ impl Places {
     fn of(w: &World) -> Self {
         let mut places = Self::default();
         for (client_id, kept) in &w.h.state.sessions.by_client() {
-            let session = kept.session(client_id);
+            let session = kept.session(client_id.as_bytes());
             for (position, text) in session.assigned.keys() {
                 places.put(*position, text, "assigned");
             }
