@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_broker::Broker;
-pub use banyan_broker::{ClientInfo, Closing, Traffic, TrafficCounts};
+pub use banyan_broker::{ClientInfo, Closing, Outbox, Traffic, TrafficCounts};
 use banyan_consensus::Replica;
 use banyan_core::command::Disconnect;
 use banyan_core::store::StoreError;

@@ -370,16 +370,16 @@ fn event(topic: TopicName, publish: &Publish, publisher: Bytes) -> Operation {
 /// Whether clients must not write the topic: all that begin with `$`, except the one in which a bridge publishes its
 /// connection state (`notifications` in mosquitto.conf, on by default, also as a will).
 pub(super) fn is_read_only(topic: &TopicName) -> bool {
-    let bridge = topic.as_str().strip_prefix("$SYS/broker/connection/");
+    let bridge = topic.as_bytes().strip_prefix(b"$SYS/broker/connection/");
     let is_bridge_state = bridge
-        .and_then(|rest| rest.strip_suffix("/state"))
+        .and_then(|rest| rest.strip_suffix(b"/state"))
         .is_some_and(|client_id| !client_id.is_empty());
     topic.is_reserved() && !is_bridge_state
 }
 
 /// Parses the topic name into its own buffer.
 fn own_topic(publish: &Publish) -> Result<TopicName, TopicNameError> {
-    TopicName::from_utf8(publish.topic.clone()).map(|topic| topic.detach())
+    TopicName::from_utf8(Bytes::copy_from_slice(&publish.topic))
 }
 
 fn refused_topic(error: &TopicNameError) -> Refusal {

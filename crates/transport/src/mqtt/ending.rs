@@ -52,6 +52,7 @@ impl Task {
         if let Some(progress) = self.driver.as_mut().and_then(|driver| driver.final_progress()) {
             self.request(Operation::Progress(progress), SessionRequest::Progress(None));
         }
+        self.outbox = None;
         if let Some(driver) = self.driver.take() {
             let disconnect = Disconnect { cause, ..disconnect };
             self.service.clients().depart(driver.outbox().id(), disconnect);

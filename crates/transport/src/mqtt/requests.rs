@@ -1,6 +1,7 @@
 //! Commands that a connection proposes to the cluster, and how it handles the results.
 
 use std::io;
+use std::sync::Arc;
 
 use banyan_core::cause::Cause;
 use banyan_core::command::{Command, Connect, Event, Operation, Redirect, Sender};
@@ -121,7 +122,7 @@ impl Task {
     /// Proposes `operation` on behalf of this connection.
     pub(super) fn request(&mut self, operation: Operation, request: SessionRequest) {
         self.release_progress(None);
-        let fence = self.driver.as_ref().map(|driver| driver.outbox().id());
+        let fence = self.outbox.as_ref().map(|outbox| outbox.id());
         let command = Command {
             sender: fence.map(|fence| Sender { fence, packet_id: None }),
             operation,
@@ -403,6 +404,7 @@ impl Task {
         let attached = attached.map_err(|error| io::Error::other(error.to_string()))?;
         Ok(attached.map(|(driver, registered)| {
             driver.outbox().wake_with(self.bell.clone());
+            self.outbox = Some(Arc::clone(driver.outbox()));
             self.driver = Some(Box::new(driver));
             Registered {
                 cluster_id: self.service.cluster_id(),

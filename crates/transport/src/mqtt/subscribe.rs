@@ -138,7 +138,7 @@ impl Task {
     /// Subscribes as if the client had sent a SUBSCRIBE: by now it may read more, and gets the retained messages.
     pub(super) fn subscribe_anew(&mut self, mut subscriptions: Vec<NewSubscription>) {
         // A SUBSCRIBE that is on its way replays by the new rights, with its own options.
-        let pending = self.session_requests.values().filter_map(|request| match request {
+        let pending = self.session_requests.iter().filter_map(|(_, request)| match request {
             SessionRequest::Subscribe(request, _) => Some(&request.subscriptions),
             _ => None,
         });

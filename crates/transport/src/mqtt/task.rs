@@ -6,7 +6,6 @@
 //!
 //! The driver is left alone while it is [idle](Delivering::Idle), so a client that only publishes does not pay for it.
 
-use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::io;
 use std::pin::{Pin, pin};
@@ -16,6 +15,7 @@ use std::time::Duration;
 
 use banyan_budget::TINY_BYTES_MAX;
 use banyan_core::cause::Cause;
+use banyan_core::small_map::SmallMap;
 use banyan_mqtt::codec;
 use banyan_mqtt::connection::effect::Effect;
 use banyan_mqtt::connection::{Connection, Counters, FilterLimit};
@@ -25,7 +25,7 @@ use banyan_runtime::net::rarely::Rarely;
 use banyan_runtime::net::{BoxStream, Peer};
 use banyan_runtime::simulation;
 use banyan_security::{Access, Permissions};
-use banyan_service::clients::{Driver, LOST};
+use banyan_service::clients::{Driver, LOST, Outbox};
 use banyan_service::{Answers, News, RequestId, Service};
 use bytes::BytesMut;
 use futures_util::FutureExt;
@@ -86,6 +86,7 @@ pub(super) fn run(
         held: None,
         transaction: None,
         driver: None,
+        outbox: None,
         read: BytesMut::new(),
         large_packet: LargePacket::None,
         write: BytesMut::new(),
@@ -93,7 +94,7 @@ pub(super) fn run(
         effects: Vec::new(),
         bell: Waker::from(Arc::clone(&answers)),
         answers,
-        session_requests: BTreeMap::new(),
+        session_requests: SmallMap::default(),
         waiting_progress: None,
         asked_count: 0,
         subscribing: None,
@@ -127,6 +128,8 @@ pub(super) struct Task {
     pub(super) transaction: Option<RunningTransaction>,
     /// Sends messages to the client, from CONNACK until the connection is known to end.
     pub(super) driver: Option<Box<Driver>>,
+    /// That of `driver`, reached without loading the driver.
+    pub(super) outbox: Option<Arc<Outbox>>,
     delivering: Delivering,
     pub(super) read: BytesMut,
     /// Reservation for the packet at the start of `read`.
@@ -139,7 +142,7 @@ pub(super) struct Task {
     pub(super) answers: Arc<Answers>,
     /// Rings at `answers`.
     pub(super) bell: Waker,
-    pub(super) session_requests: BTreeMap<u64, SessionRequest>,
+    pub(super) session_requests: SmallMap<u64, SessionRequest>,
     pub(super) waiting_progress: Option<Box<WaitingProgress>>,
     pub(super) asked_count: u64,
     /// `None` while there are none: an empty set owns memory.
@@ -276,10 +279,6 @@ impl Task {
         if self.read.is_empty() {
             self.read = BytesMut::new();
         }
-        if self.session_requests.is_empty() {
-            // An empty `BTreeMap` that was used before still owns memory.
-            self.session_requests = BTreeMap::new();
-        }
         self.subscribing.take_if(|subscribing| subscribing.is_empty());
         self.effects = Vec::new();
         buffers::give_back(&mut self.write);
@@ -340,9 +339,7 @@ impl Task {
 
     /// Whether the client is to be redirected to another node.
     fn is_handed_over(&self) -> bool {
-        self.driver
-            .as_ref()
-            .is_some_and(|driver| driver.outbox().is_handed_over())
+        self.outbox.as_ref().is_some_and(|outbox| outbox.is_handed_over())
     }
 
     /// Whether the client has acknowledged all messages and has no pending requests to the cluster.
@@ -356,11 +353,11 @@ impl Task {
 
     /// Ends the connection if the cluster, the broker or the node requests it.
     fn check_close(&mut self, draining: Option<Instant>) {
-        let asked = self.driver.as_ref().and_then(|driver| driver.outbox().close_reason());
+        let asked = self.outbox.as_ref().and_then(|outbox| outbox.close_reason());
         let is_waiting = self.connection.has_pending_writes() || self.has_session_requests();
         let drained = draining.is_some_and(|until| !is_waiting || Instant::now() >= until);
         let (reason, text) = match asked {
-            Some(reason) if let Some(closing) = self.driver.as_ref().and_then(|driver| driver.outbox().closing()) => {
+            Some(reason) if let Some(closing) = self.outbox.as_ref().and_then(|outbox| outbox.closing()) => {
                 (reason, self.explain_closing(closing))
             }
             Some(reason) => {
@@ -397,8 +394,8 @@ impl Task {
         }
         let counters = self.connection.take_counters();
         self.service.clients().traffic().add(&counters);
-        if let Some(driver) = &self.driver {
-            driver.outbox().activity().add(&counters);
+        if let Some(outbox) = &self.outbox {
+            outbox.activity().add(&counters);
         }
     }
 
