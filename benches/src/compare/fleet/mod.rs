@@ -104,7 +104,9 @@ pub(super) struct Report {
 /// Measures all systems in turns.
 pub(super) async fn run(common: &Common, systems: &[Candidate], options: &FleetOptions) -> Result<Report, String> {
     raise_open_files(u64::from(options.devices) + SPARE_FILES)?;
-    let systems: Vec<Candidate> = systems.iter().flat_map(|system| options.forms(system)).collect();
+    let mut systems: Vec<Candidate> = systems.iter().flat_map(|system| options.forms(system)).collect();
+    // The speed of a shared machine changes within seconds, so builds of the same size are measured one after another.
+    systems.sort_by_key(|system| std::cmp::Reverse(system.members));
     let is_persistent = |index: usize| options.sessions[index / systems.len()] == Sessions::Persistent;
     let measure = async |index: usize| {
         let session = Session::start(common, std::slice::from_ref(&systems[index % systems.len()])).await?;
