@@ -50,9 +50,13 @@ def before_call(context: schemathesis.HookContext, case: Any, kwargs: dict[str, 
 
 
 def filter_failure(context: schemathesis.HookContext, failure: Any, case: Any, response: Any) -> bool:
-    """Messages in an array are refused one by one, within an answer of status 200."""
-    is_accepted = case.path == "/v1/publish" and type(failure).__name__ == "AcceptedNegativeData"
-    return not (is_accepted and isinstance(case.body, list) and any("status" in result for result in response.json()))
+    if type(failure).__name__ != "AcceptedNegativeData" or not isinstance(case.body, list):
+        return True
+    if case.path == "/v1/publish":
+        # Messages in an array are refused one by one, within an answer of status 200.
+        return not any("status" in result for result in response.json())
+    # An empty array stands for an empty object.
+    return bool(case.body)
 
 
 schemathesis.hook(before_call)

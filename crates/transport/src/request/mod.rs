@@ -101,3 +101,14 @@ pub(crate) fn json_text(body: &[u8]) -> Result<&str, Failure> {
 pub(crate) fn unmarked(json: &[u8]) -> &[u8] {
     json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json)
 }
+
+/// Refuses an array in the place of a request's object: serde would assign its elements to the members by position. An
+/// empty array passes, because PHP and Lua write an empty object that way.
+pub(crate) fn refuse_array(json: &[u8]) -> Result<(), Failure> {
+    match json.trim_ascii() {
+        [b'[', elements @ .., b']'] if !elements.trim_ascii().is_empty() => Err(Failure::body(
+            r#"The body is an array. Write one object, as in {"name":value}."#,
+        )),
+        _ => Ok(()),
+    }
+}

@@ -311,6 +311,24 @@ fn operations_of_a_transaction_take_details_and_refuse_conditions() {
 }
 
 #[test]
+fn an_array_is_not_read_as_an_object() {
+    let node = Node::start();
+    for (method, path, array) in [
+        ("PUT", "/v1/groups/workers/policy", "[2,30]"),
+        ("PUT", "/v1/defaults/t", "\u{feff} [5]\n"),
+        ("POST", "/v1/transactions", r#"[[],[{"put":{"topic":"t","json":1}}]]"#),
+        ("POST", "/couch/_dbs_info", r#"[["home"]]"#),
+    ] {
+        let answer = node.call(method, path, &[("Content-Type", "application/json")], array.as_bytes());
+        assert!(
+            answer.status == 400 && answer.text().contains("is an array"),
+            "{answer:?}"
+        );
+    }
+    assert_eq!(node.call("PUT", "/v1/groups/workers/policy", &[], b"[ ]").status, 200);
+}
+
+#[test]
 fn a_json_patch_is_refused() {
     let node = Node::start();
     node.put("t", r#"{"a":1}"#);

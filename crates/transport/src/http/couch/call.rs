@@ -16,6 +16,7 @@ use super::scope::Scope;
 use crate::http::Http;
 use crate::http::respond::problem::Failure;
 use crate::request::query::{NOT_DECODABLE, Query, percent_decode};
+use crate::request::refuse_array;
 
 /// The one method of CouchDB that HTTP lacks.
 pub(super) const COPY: &str = "COPY";
@@ -165,6 +166,7 @@ impl Call {
         if values >= VALUES_MAX {
             return Err(too_large.into());
         }
+        refuse_array(&bytes)?;
         let memory = reserve(http, bytes.len() + values * VALUE_BYTES)?;
         match serde_json::from_slice(if bytes.is_empty() { b"{}" } else { &bytes }) {
             Ok(parsed) => Ok((parsed, memory)),

@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use crate::http::Http;
 use crate::http::respond::problem::Failure;
 use crate::request::failure::too_large;
-use crate::request::unmarked;
+use crate::request::{refuse_array, unmarked};
 
 /// Largest part of an unwanted body that is read before the response is sent, so that the connection can be reused,
 /// bytes.
@@ -42,6 +42,13 @@ pub(crate) async fn read(http: &Http, headers: &HeaderMap, body: Body) -> Result
 pub(crate) async fn read_json(http: &Http, headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
     let body = read(http, headers, body).await?;
     Ok(body.slice_ref(unmarked(&body)))
+}
+
+/// As [`read_json`], for a call that takes an object.
+pub(crate) async fn read_object(http: &Http, headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
+    let body = read_json(http, headers, body).await?;
+    refuse_array(&body)?;
+    Ok(body)
 }
 
 pub(crate) async fn read_up_to(

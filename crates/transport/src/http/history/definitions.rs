@@ -44,7 +44,7 @@ pub(crate) async fn get(http: Caller, uri: Uri) -> Answer {
 
 pub(crate) async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
     let is_forced = Query::parse(uri.query(), &["force"])?.flag("force", false)?;
-    let body = body::read_json(&http, &headers, body).await?;
+    let body = body::read_object(&http, &headers, body).await?;
     let definition = parse(&serde_json::from_slice(&body).map_err(|error| Failure::body(format!("{error}.")))?)?;
     if !is_forced {
         check_room(&http, name_of(&uri)?, definition.keep_bytes)?;

@@ -19,7 +19,7 @@ use crate::request::query::{Query, parse_time};
 
 pub(crate) async fn post(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
     Query::parse(uri.query(), &[])?;
-    let body = body::read_json(&http, &headers, body).await?;
+    let body = body::read_object(&http, &headers, body).await?;
     let request: RevertRequest = serde_json::from_slice(&body).map_err(|error| Failure::body(format!("{error}.")))?;
     let mut empty = Revert {
         filter: TopicFilter::parse(&request.filter)?,

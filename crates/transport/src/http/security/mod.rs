@@ -175,7 +175,7 @@ async fn pending(caller: &Caller, revision: u64) -> Vec<u64> {
 }
 
 async fn read<T: DeserializeOwned>(caller: &Caller, headers: &HeaderMap, body: Body) -> Result<T, Failure> {
-    let body = body::read_json(caller, headers, body).await?;
+    let body = body::read_object(caller, headers, body).await?;
     serde_json::from_slice(&body).map_err(|error| invalid(&format!("{error}.")))
 }
 

@@ -27,7 +27,7 @@ pub(in crate::http) async fn post(caller: Caller, uri: Uri, headers: HeaderMap, 
     Query::parse(uri.query(), &[])?;
     credential(&caller)?;
     conditions::refuse_tags(&headers)?;
-    let expires_s = expires_s(&body::read_json(&caller, &headers, body).await?)?;
+    let expires_s = expires_s(&body::read_object(&caller, &headers, body).await?)?;
     Ok((StatusCode::CREATED, Json(exchange(&caller, expires_s).await?)).into_response())
 }
 

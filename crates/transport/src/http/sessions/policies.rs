@@ -24,7 +24,7 @@ use crate::request::require_level;
 
 pub(crate) async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
     let name = name_of(&uri)?;
-    let body = body::read_json(&http, &headers, body).await?;
+    let body = body::read_object(&http, &headers, body).await?;
     let settings: group::GroupPolicy =
         serde_json::from_slice(&body).map_err(|error| Failure::body(format!("{error}.")))?;
     if settings

@@ -40,7 +40,7 @@ pub(crate) async fn get(http: Caller, uri: Uri) -> Answer {
 }
 
 pub(crate) async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
-    let body = body::read_json(&http, &headers, body).await?;
+    let body = body::read_object(&http, &headers, body).await?;
     let PresenceSettings { topic, keep_s } =
         serde_json::from_slice(&body).map_err(|error| Failure::body(format!("{error}.")))?;
     let topic = TopicName::parse(&topic)?;

@@ -37,7 +37,7 @@ pub(crate) async fn get(http: Caller, uri: Uri) -> Answer {
 
 pub(crate) async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
     let is_tried = Query::parse(uri.query(), &["try"])?.flag("try", true)?;
-    let (name, body) = (name_of(&uri)?, body::read_json(&http, &headers, body).await?);
+    let (name, body) = (name_of(&uri)?, body::read_object(&http, &headers, body).await?);
     require_level(&http.service, HAS_SINKS, "a sink").await?;
     let proposal = Proposal::new(&http, name, &body, &latest(&http).await?)?;
     if is_tried && !proposal.is_paused {

@@ -168,7 +168,7 @@ pub async fn resolve(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> 
     Query::parse(uri.query(), &[])?;
     let topic = topic_of_path(&uri, PATH_PREFIX)?;
     http.require(Action::Put, &topic)?;
-    let request = serde_json::from_slice(&body::read_json(&http, &headers, body).await?);
+    let request = serde_json::from_slice(&body::read_object(&http, &headers, body).await?);
     let request: Resolution =
         request.map_err(|error| Failure::body(format!(r#"{error}. Write {{"keep":REVISION}}."#)))?;
     let merged = request.merged().map_err(Failure::body)?.map(Bytes::from);

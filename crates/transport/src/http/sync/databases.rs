@@ -45,7 +45,7 @@ pub async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answ
     Query::parse(uri.query(), &[])?;
     let name = topic_of_path(&uri, PATH_PREFIX)?;
     check_name(&name).map_err(|reason| Failure::new(ProblemKind::InvalidTopic, sentence(&reason)))?;
-    let body = body::read_json(&http, &headers, body).await?;
+    let body = body::read_object(&http, &headers, body).await?;
     let request = serde_json::from_slice(if body.is_empty() { b"{}" } else { &body });
     let request = request.map_err(|error| Failure::body(format!("{error}.")))?;
     let status = loop {

@@ -47,7 +47,7 @@ pub async fn get(http: Caller, uri: Uri) -> Answer {
 pub async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
     Query::parse(uri.query(), &[])?;
     let name = name_of(&uri)?;
-    let (settings, secret) = parse(&body::read_json(&http, &headers, body).await?)?;
+    let (settings, secret) = parse(&body::read_object(&http, &headers, body).await?)?;
     let (topic, snapshot) = (TopicName::parse(&settings.database)?, read(&http, &uri).await?);
     if !settings.paused || !snapshot.jobs().contains_key(name) {
         databases::find(&snapshot, &topic)?;

@@ -46,7 +46,7 @@ pub(crate) async fn get(http: Caller, uri: Uri) -> Answer {
 }
 
 pub(crate) async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
-    let body = body::read_json(&http, &headers, body).await?;
+    let body = body::read_object(&http, &headers, body).await?;
     let request: api::Defaults = serde_json::from_slice(&body)
         .map_err(|error| Failure::body(format!(r#"{error}. Write {{"expiry_s":SECONDS}}."#)))?;
     let expiry_s = request.expiry_s.map(NonZeroU32::try_from).transpose();

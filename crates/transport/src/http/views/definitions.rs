@@ -47,7 +47,7 @@ pub(in crate::http) async fn get(http: Caller, uri: Uri, headers: HeaderMap) -> 
 pub(in crate::http) async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
     let name = name_of(&uri)?;
     let is_dry_run = Query::parse(uri.query(), &["dry_run"])?.flag("dry_run", false)?;
-    let body = body::read_json(&http, &headers, body).await?;
+    let body = body::read_object(&http, &headers, body).await?;
     let definition = blocking::compute(move || Definition::parse(&body)).await?;
     let (views, refuse) = (http.service.views(), |error| Failure::of_view(&http.access, error));
     if let Some(database) = &definition.database {

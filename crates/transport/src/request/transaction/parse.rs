@@ -18,11 +18,12 @@ use banyan_core::topic::{TopicFilter, TopicName};
 use super::answer::Layout;
 use crate::request::failure::{Failure, too_large};
 use crate::request::message::{self, payload_bytes, refuse_reserved, time_us};
-use crate::request::{Requester, json_text, names, patch, unmarked};
+use crate::request::{Requester, json_text, names, patch, refuse_array, unmarked};
 
 pub(super) fn transaction(requester: &Requester, body: &[u8]) -> Result<(Transaction, Layout), Failure> {
-    let request: api::Transaction =
-        serde_json::from_str(json_text(unmarked(body))?).map_err(|error| invalid(&error))?;
+    let body = unmarked(body);
+    refuse_array(body)?;
+    let request: api::Transaction = serde_json::from_str(json_text(body)?).map_err(|error| invalid(&error))?;
     let count = request
         .conditions
         .len()
