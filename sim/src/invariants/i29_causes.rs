@@ -22,9 +22,10 @@ fn is_possible(cause: Cause, departure: Option<Departure>, is_calm: bool) -> boo
     match (cause, departure) {
         (Cause::Closed, departure) => departure == Some(Departure::Disconnect),
         (Cause::ProtocolError | Cause::Kicked | Cause::Refused | Cause::Tls, _) => false,
-        (Cause::Network, Some(Departure::Disconnect)) | (Cause::KeepAlive, Some(_)) => !is_calm,
-        // The connection has not lasted until its client has ended it, or both sides have ended it at once.
-        _ => true,
+        // The connection has not lasted until its client has ended it.
+        (_, None) => true,
+        (Cause::Network, Some(Departure::Cut)) => true,
+        (_, Some(_)) => !is_calm,
     }
 }
 
