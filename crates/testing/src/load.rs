@@ -17,6 +17,8 @@ use super::wait;
 const STALLED: Duration = Duration::from_secs(40);
 /// Pause before another attempt to connect.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(25);
+/// Pause before each write beyond [`LoadOptions::surplus_writes`].
+const SURPLUS_PAUSE: Duration = Duration::from_millis(25);
 /// Number of topics that each writer overwrites, and of those that all writers share.
 const TOPICS_REWRITTEN: u64 = 16;
 
@@ -36,6 +38,8 @@ pub struct LoadOptions {
     pub payload_bytes: usize,
     /// Each writer creates new topics only during this many writes.
     pub growing_writes: u64,
+    /// The writers slow down when they are this many writes beyond those that the test has waited for.
+    pub surplus_writes: u64,
 }
 
 impl Default for LoadOptions {
@@ -46,6 +50,7 @@ impl Default for LoadOptions {
             window: 16,
             payload_bytes: 64,
             growing_writes: u64::MAX,
+            surplus_writes: u64::MAX,
         }
     }
 }
@@ -87,6 +92,7 @@ pub struct Load {
     stopping: AtomicBool,
     failed: AtomicBool,
     acknowledged: AtomicU64,
+    awaited: AtomicU64,
     logs: Mutex<Vec<WriterLog>>,
 }
 
@@ -127,6 +133,7 @@ impl Load {
     /// # Panics
     /// If a writer has failed, or no write at all was acknowledged for `patience`.
     pub fn wait_until_acknowledged(&self, count: u64, patience: Duration) {
+        self.awaited.fetch_max(count, Ordering::Relaxed);
         while self.acknowledged() < count {
             let before = self.acknowledged();
             wait::until("acknowledged write", patience, || {
@@ -134,6 +141,10 @@ impl Load {
                 (self.acknowledged() > before).then_some(())
             });
         }
+    }
+
+    fn surplus(&self) -> u64 {
+        self.acknowledged().saturating_sub(self.awaited.load(Ordering::Relaxed))
     }
 
     fn is_stopping(&self) -> bool {
@@ -197,6 +208,9 @@ impl<'a> Writer<'a> {
         let mut publisher = Publisher::new(client, self.options.window);
         loop {
             while publisher.has_room() && !self.load.is_stopping() {
+                if self.load.surplus() > self.options.surplus_writes {
+                    thread::sleep(SURPLUS_PAUSE);
+                }
                 let attempt = self.next_attempt();
                 let payload = attempt.serial.payload(self.options.payload_bytes);
                 publisher.publish(

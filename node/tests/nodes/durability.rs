@@ -98,6 +98,8 @@ fn run_rounds(name: &str, mut disturb: impl FnMut(&Cluster, &Load, usize)) {
         let release = Release(&last_revision);
         let options = LoadOptions {
             payload_bytes: 700,
+            // At full speed they would take the CPU from a starting node, and make each start longer than the last.
+            surplus_writes: 4_000,
             ..LoadOptions::default()
         };
         let writers = Load::run(&cluster, options, |load| {
