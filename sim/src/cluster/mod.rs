@@ -125,6 +125,7 @@ pub struct Cluster {
     counters: ClusterCounters,
     settings: ClusterSettings,
     clone: Option<Arc<SimNode>>,
+    wrong_state: Option<String>,
 }
 
 impl Cluster {
@@ -184,6 +185,7 @@ impl Cluster {
             counters: ClusterCounters::default(),
             settings: settings.clone(),
             clone: None,
+            wrong_state: None,
         }
     }
 
@@ -469,10 +471,19 @@ impl Cluster {
                 self.counters.refusals += u64::from(exit.is_refusal);
                 self.counters.removals +=
                     u64::from(exit.membership == MembershipOnExit::Removed && node.removals() == 1);
+                if exit.reason.contains("the stored state has digest") {
+                    self.wrong_state = Some(format!("node {id} has ended: {}", exit.reason));
+                }
                 self.trace.add(self.now, node.name(), format!("ended: {}", exit.reason));
                 self.kill(id, "its process is gone", false);
             }
         }
+    }
+
+    /// The report of a node whose store differs from its checkpoint. No fault changes a store, so this is a bug.
+    #[must_use]
+    pub fn wrong_state(&self) -> Option<&str> {
+        self.wrong_state.as_deref()
     }
 
     /// Changes the state of links and applies it.

@@ -362,6 +362,9 @@ impl<'a> Run<'a> {
         if let Err(message) = self.cluster.check_clone() {
             return Err(self.violation("I-45", message));
         }
+        if let Some(message) = self.cluster.wrong_state() {
+            return Err(self.violation("I-7", message.to_owned()));
+        }
         if let Some(id) = self.faults.damage_budget().refused_without_cause().first() {
             let message = format!("node {id} refuses to start although power loss was the only fault of its disk");
             return Err(self.violation("I-45", message));
