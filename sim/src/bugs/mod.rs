@@ -727,7 +727,8 @@ pub const BUGS: &[PlantedBug] = &[
         id: "rollback",
         planted_in: &[PlantedIn::Code(Bug::Rollback)],
         what: "a node takes part on an earlier copy of its disk",
-        invariants: &["I-45"],
+        // It lacks entries that it has acknowledged, so a node without them can be elected.
+        invariants: &["I-45", "I-3"],
         budget: 50,
         needs: &[Class::Rollback],
     },
