@@ -9,7 +9,7 @@ use banyan_testing::packets::state;
 use banyan_testing::wait;
 
 const PATIENCE: Duration = Duration::from_secs(30);
-const TOPICS: u64 = 100;
+const TOPICS: usize = 100;
 
 fn rows_read(cluster: &Cluster) -> u64 {
     let (_, metrics) = cluster.get(0, "/metrics").expect("an answer");
@@ -18,14 +18,18 @@ fn rows_read(cluster: &Cluster) -> u64 {
     count.expect("the metric").parse::<f64>().expect("a count") as u64
 }
 
-/// Writes all topics; returns the number of rows that the node has read meanwhile.
-fn write_all(cluster: &Cluster) -> u64 {
+/// Writes all topics; returns the number of writes during which the node has read a row.
+///
+/// The sum of the rows would include the scans of a starting node, which verifies its digest and indexes its names at
+/// any time. A scan is counted when it ends, so it falls into one write at most.
+fn write_all(cluster: &Cluster) -> usize {
     let mut writer = Client::connect_soon(cluster.mqtt(0), &ConnectOptions::v5("writer"));
-    let before = rows_read(cluster);
+    let mut counts = vec![rows_read(cluster)];
     for number in 0..TOPICS {
         writer.put(state(&format!("t/{number}"), "1"));
+        counts.push(rows_read(cluster));
     }
-    rows_read(cluster) - before
+    counts.windows(2).filter(|pair| pair[0] < pair[1]).count()
 }
 
 /// Restarts the node with `settings`; returns the line of its log that contains `text`.
@@ -33,10 +37,6 @@ fn restart(cluster: &Cluster, settings: &[(&str, &str)], text: &str) -> String {
     assert!(cluster.stop(0).success());
     cluster.spawn_with(0, settings);
     cluster.wait_until_ready(0);
-    // A starting node verifies its digest on a thread of low priority, which reads all topics once.
-    wait::until("the verification of the digest", PATIENCE, || {
-        (rows_read(cluster) >= TOPICS).then_some(())
-    });
     wait::until(text, PATIENCE, || {
         let log = cluster.log(0);
         log.lines().find(|line| line.contains(text)).map(str::to_owned)
@@ -59,7 +59,7 @@ fn after_a_restart_writes_read_nothing_if_all_topics_fit() {
     restart(&cluster, &[("topic_cache_bytes", "1000")], "raise `topic_cache_bytes`");
     let without_cache = write_all(&cluster);
     assert!(
-        with_cache < TOPICS && TOPICS <= without_cache,
+        with_cache < TOPICS / 2 && without_cache == TOPICS,
         "{with_cache}, {without_cache}"
     );
 }
