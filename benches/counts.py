@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Counts what one message costs a single node with 1,000 devices, in Valgrind. Takes three minutes."""
+"""Counts what one message costs a single node with 1,000 devices, in Valgrind. Takes four minutes."""
 
 import json
 import platform
@@ -8,6 +8,7 @@ import shutil
 import sys
 from collections.abc import Callable
 from pathlib import Path
+from statistics import mean
 from tempfile import TemporaryDirectory
 
 import callgrind
@@ -17,6 +18,9 @@ from script import ROOT, heading, new_parser, report, sized
 
 # The least counts are taken: the first round also creates topics, and any may include periodic work.
 ROUNDS = sized(4, 1)
+# The mean is taken: the node records cursors by the clock, which rewrites a session once or twice for one delivery. So
+# single rounds differ by a fifth.
+PERSISTENT_ROUNDS = sized(8, 1)
 RECORDED = ROOT / "benches/counts.json"
 RISE_MAX = 1.1
 
@@ -30,7 +34,7 @@ def measure(folder: Path) -> dict[str, Counts]:
         "BANYAN_SYS_INTERVAL_S": "0",
         "BANYAN_SLOW_OPERATION_MS": "0",
     }
-    measured = {}
+    measured: dict[str, Counts] = {}
     with started(variables, size=1, wrapper=callgrind.wrapper(folder)) as cluster:
         process_id, fleet = cluster.nodes[0].pid, Fleet(cluster)
 
@@ -41,16 +45,22 @@ def measure(folder: Path) -> dict[str, Counts]:
             settle(cluster)
             callgrind.control(process_id, "dump")
             totals = callgrind.take_counts(folder, work.__name__)
-            return {name: round(total / DEVICES, 1) for name, total in totals.items()}
+            return {name: total / DEVICES for name, total in totals.items()}
+
+        def repeat(work: Callable[[], None], round_count: int, combine: Callable[[list[float]], float]) -> None:
+            heading(work)
+            rounds = [count(work) for _ in range(round_count)]
+            combined = {name: round(combine([counts[name] for counts in rounds]), 1) for name in rounds[0]}
+            measured[work.__name__] = combined
+            for name, figure in combined.items():
+                report(name, figure)
 
         callgrind.control(process_id, "instrumentation on")
-        repeated = [fleet.state, fleet.get, fleet.event, fleet.command]
-        for work in *repeated, fleet.connect, fleet.broadcast, fleet.persistent_command:
-            heading(work)
-            rounds = [count(work) for _ in range(ROUNDS if work in repeated else 1)]
-            measured[work.__name__] = {name: min(counts[name] for counts in rounds) for name in rounds[0]}
-            for name, least in measured[work.__name__].items():
-                report(name, least)
+        for work in fleet.state, fleet.get, fleet.event, fleet.command:
+            repeat(work, ROUNDS, min)
+        repeat(fleet.connect, 1, min)
+        for work in fleet.broadcast, fleet.persistent_command:
+            repeat(work, PERSISTENT_ROUNDS, mean)
     return measured
 
 
