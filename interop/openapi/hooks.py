@@ -52,6 +52,8 @@ def before_call(context: schemathesis.HookContext, case: Any, kwargs: dict[str, 
 def filter_failure(context: schemathesis.HookContext, failure: Any, case: Any, response: Any) -> bool:
     if type(failure).__name__ != "AcceptedNegativeData" or not isinstance(case.body, list):
         return True
+    if any(part.mode.is_negative for location, part in case.meta.components.items() if location != "body"):
+        return True
     if case.path == "/v1/publish":
         # Messages in an array are refused one by one, within an answer of status 200.
         return not any("status" in result for result in response.json())
