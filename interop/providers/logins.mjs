@@ -186,8 +186,9 @@ await step('the next leader fetches keys', async () => {
 })
 
 if (process.argv.includes('interval')) {
-  await step('keys are renewed without any login', () =>
-    becomes(async () => (await json('issuer show entra')).keys.keys[0].kid, provider.keys[0].kid, 420),
-  )
+  const renewal = () => becomes(async () => (await json('issuer show entra')).keys.keys[0].kid, provider.keys[0].kid, 420)
+  await step('a new leader renews the keys without any login', renewal)
+  provider.keys = [new Key()]
+  await step('it renews them again after the interval', renewal)
 }
 process.exit()
