@@ -431,11 +431,6 @@ impl Outbox {
         self.activity.lock()
     }
 
-    /// Loads the [activity](Self::activity) into the processor's cache.
-    pub fn preload(&self) {
-        std::hint::black_box(self.activity.is_locked());
-    }
-
     /// The client identifier.
     #[must_use]
     pub fn client_id(&self) -> &Bytes {

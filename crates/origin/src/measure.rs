@@ -242,7 +242,6 @@ impl Waiter {
     /// Loads what its answer needs into the processor's cache.
     pub(crate) fn preload(&self) {
         self.completion.preload();
-        self.access.iter().for_each(Access::preload);
     }
 
     /// The parts that a command needs to wait again.

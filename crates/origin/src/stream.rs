@@ -65,7 +65,6 @@ impl Queued {
     /// Loads what its batch needs into the processor's cache. The commands of a batch come from as many connections: here their
     /// loads overlap, while they would wait for each other between the atomic operations that follow.
     fn preload(&self) {
-        self.access.iter().for_each(Access::preload);
         let (Operation::Put(Put {
             topic,
             payload,

@@ -120,11 +120,6 @@ impl AckQueue {
         usize::try_from(token.checked_sub(front)?).ok()
     }
 
-    /// The kind of the oldest acknowledgement.
-    pub(super) fn first_answer(&self) -> Option<Answer> {
-        self.slots.front().map(|slot| slot.answer)
-    }
-
     /// The next acknowledgement that may be sent.
     pub(super) fn pop(&mut self) -> Option<Packet> {
         loop {

@@ -69,7 +69,6 @@ mod will;
 #[cfg(test)]
 mod connection_test;
 
-use std::hint::black_box;
 use std::sync::Arc;
 
 use banyan_core::command;
@@ -263,14 +262,6 @@ impl Connection {
     /// Returned once.
     pub fn take_refused_packet(&mut self) -> Option<usize> {
         self.refused_packet.take()
-    }
-
-    /// Loads what a PUBLISH and its acknowledgement need into the processor's cache.
-    pub fn preload(&self) {
-        // `is_unique` reads the reference count, which each PUBLISH increments.
-        black_box((self.client.client_id.is_unique(), self.acks.first_answer()));
-        black_box((self.counters.packets_received, self.counters.bytes_sent));
-        black_box((self.wants_read(), self.deadline_ms(), self.inflight_count()));
     }
 
     /// Whether the driver has not yet reported the outcome of a packet from the client.

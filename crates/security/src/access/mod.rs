@@ -302,11 +302,6 @@ impl Access {
         self.rules.as_ref().map_or(0, Rules::revision)
     }
 
-    /// Loads what a write needs into the processor's cache.
-    pub fn preload(self: &Arc<Self>) {
-        std::hint::black_box((Arc::strong_count(self), self.revision(), self.principal.is_locked()));
-    }
-
     /// What the rules say about the client at present.
     #[must_use]
     pub fn permissions(&self) -> Permissions {

@@ -41,7 +41,6 @@ impl Task {
         wants_read: bool,
         cx: &mut Context<'_>,
     ) -> Poll<Event> {
-        self.preload();
         if let Poll::Ready(news) = self.answers.poll_take(cx) {
             return Poll::Ready(Event::News(news));
         }
@@ -53,16 +52,6 @@ impl Task {
             return Poll::Ready(Event::Transferred(written, read));
         }
         timer.map_or(Poll::Pending, |timer| timer.poll(cx).map(|()| Event::Deadline))
-    }
-
-    /// Loads what every message needs into the processor's cache. Here the loads overlap; later, a lock or a system call lies between
-    /// any two of them.
-    fn preload(&self) {
-        self.answers.preload();
-        self.access.preload();
-        self.outbox.iter().for_each(|outbox| outbox.preload());
-        self.connection.preload();
-        std::hint::black_box((self.read.len(), self.write.len(), self.effects.len(), self.closing));
     }
 
     /// Continues one of the waits that most connections do not have.
