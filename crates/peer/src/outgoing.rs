@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use banyan_runtime::backoff::Backoff;
 use banyan_runtime::log_limit::LogLimit;
 use banyan_runtime::net::{BoxStream, Net};
 use banyan_runtime::random::Random;
@@ -25,10 +26,8 @@ use crate::{ClusterIdentity, Lane, PeerError, connection, handshake};
 
 /// Time limit for connecting and the handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Wait after the first failed attempt; doubled after each further one.
-const BACKOFF_MIN: Duration = Duration::from_millis(25);
-/// Longest wait between attempts.
-const BACKOFF_MAX: Duration = Duration::from_millis(500);
+/// Waits between failed attempts.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(25), Duration::from_millis(500));
 /// Wait after a refusal, which only an operator can resolve.
 const BACKOFF_REFUSED: Duration = Duration::from_secs(2);
 /// A connection that was open for this long resets the backoff.
@@ -139,7 +138,7 @@ async fn maintain(
     lane: Lane,
     mut address: watch::Receiver<Option<String>>,
 ) {
-    let mut backoff = BACKOFF_MIN;
+    let mut backoff = BACKOFF;
     let log = LogLimit::fading();
     loop {
         let target = match address.wait_for(Option::is_some).await {
@@ -151,13 +150,13 @@ async fn maintain(
             let wait = match session(&context, &link, to, lane, &target).await {
                 Ok(end) => {
                     if started.elapsed() >= SETTLED_AFTER {
-                        backoff = BACKOFF_MIN;
+                        backoff.reset();
                         log.reset();
                     }
                     if let Some(more) = log.pass() {
                         tracing::warn!(peer = to, ?lane, %end, more, "peer disconnected");
                     }
-                    backoff
+                    backoff.next_wait()
                 }
                 Err(error) => {
                     // A founder enters its cluster a moment after the first one.
@@ -167,8 +166,9 @@ async fn maintain(
                     }
                     link.failed(error.to_string());
                     link.refused.send_replace(is_refused(&error));
+                    let wait = backoff.next_wait();
                     match error {
-                        _ if is_early => backoff,
+                        _ if is_early => wait,
                         HandshakeError::Refused(HandshakeRefusal::Cluster) => {
                             context.identity.note_stranger(to);
                             BACKOFF_REFUSED
@@ -176,11 +176,10 @@ async fn maintain(
                         HandshakeError::Refused(_) | HandshakeError::DataGone(_) | HandshakeError::RolledBack(_) => {
                             BACKOFF_REFUSED
                         }
-                        _ => backoff,
+                        _ => wait,
                     }
                 }
             };
-            backoff = (backoff * 2).min(BACKOFF_MAX);
             // Half to one and a half times, so that nodes do not reconnect at the same time.
             let jitter = 512 + (context.random.next_u64() % 1024) as u32;
             tokio::time::sleep(wait * jitter / 1024).await;
@@ -191,7 +190,7 @@ async fn maintain(
                 if changed.is_err() {
                     break;
                 }
-                backoff = BACKOFF_MIN;
+                backoff.reset();
             }
             () = attempt => {}
         }

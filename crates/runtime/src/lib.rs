@@ -9,6 +9,7 @@
 //! | [`tasks`] | tasks with a name and an owner |
 //! | [`blocking`] | work that must not run on the threads of clients and consensus |
 //! | [`gather`] | lets other tasks contribute before a step that costs as much for one as for many |
+//! | [`backoff`] | waits that double after each failure |
 //! | [`leases`] | values that are dropped when they were not used for some time |
 //! | [`files`] | files as people save them: text, secrets, certificates |
 //! | [`metrics`] | counters, and their export to Prometheus |
@@ -17,6 +18,7 @@
 //! | [`log_queue`] | log lines on their way to standard error |
 //! | [`escape`] | clients' text in logs and terminals |
 
+pub mod backoff;
 pub mod blocking;
 pub mod clock;
 pub mod escape;

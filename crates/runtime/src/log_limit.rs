@@ -5,6 +5,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::backoff::Backoff;
+
 /// Interval between two lines of a kind.
 const INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum interval for a lasting fault.
@@ -12,31 +14,21 @@ const FADED_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Passes the first of many equal events, then one every ten seconds.
 pub struct LogLimit {
-    interval_max: Duration,
     state: Mutex<State>,
 }
 
 struct State {
+    /// The earliest time of the next line.
     next: Option<Instant>,
-    /// Interval until the next line.
-    interval: Duration,
+    /// The intervals between the following lines.
+    intervals: Backoff,
+    /// The number of events since the last line.
     suppressed: u64,
-}
-
-impl State {
-    const NEW: Self = Self {
-        next: None,
-        interval: INTERVAL,
-        suppressed: 0,
-    };
 }
 
 impl Default for LogLimit {
     fn default() -> Self {
-        Self {
-            interval_max: INTERVAL,
-            state: Mutex::new(State::NEW),
-        }
+        Self::up_to(INTERVAL)
     }
 }
 
@@ -44,9 +36,17 @@ impl LogLimit {
     /// For a fault that may last for days: the interval doubles after each line, up to a minute, until a
     /// [reset](Self::reset).
     pub fn fading() -> Self {
+        Self::up_to(FADED_INTERVAL)
+    }
+
+    fn up_to(interval_max: Duration) -> Self {
+        let state = State {
+            next: None,
+            intervals: Backoff::new(INTERVAL, interval_max),
+            suppressed: 0,
+        };
         Self {
-            interval_max: FADED_INTERVAL,
-            ..Self::default()
+            state: Mutex::new(state),
         }
     }
 
@@ -61,14 +61,15 @@ impl LogLimit {
             state.suppressed += 1;
             return None;
         }
-        state.next = Some(now + state.interval);
-        state.interval = (state.interval * 2).min(self.interval_max);
+        state.next = Some(now + state.intervals.next_wait());
         Some(std::mem::take(&mut state.suppressed))
     }
 
     /// Call it when the fault has ended: the next event is logged immediately.
     pub fn reset(&self) {
-        *self.state.lock() = State::NEW;
+        let mut state = self.state.lock();
+        (state.next, state.suppressed) = (None, 0);
+        state.intervals.reset();
     }
 }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use banyan_api::job::{FlowProgress, JobDirection, JobProgress, JobSettings, JobState};
 use banyan_api::url::RemoteUrl;
 use banyan_core::keyspace::sync::Job;
+use banyan_runtime::backoff::Backoff;
 use banyan_service::Service;
 use banyan_service::jobs::{describe, settings_of};
 use parking_lot::Mutex;
@@ -18,8 +19,8 @@ use super::flow::Flow;
 use super::side::Side;
 use super::{JobError, JobParts, Result, excerpt};
 
-/// The first and the longest wait after an error. Each is twice as long as the one before.
-const WAITS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(300));
+/// Waits after errors.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(300));
 /// After an attempt that has made progress, or has worked for so long, the waits begin again.
 const STEADY_TIME: Duration = Duration::from_secs(60);
 /// Interval at which a changed progress is stored.
@@ -109,7 +110,7 @@ impl Runner {
     }
 
     async fn retry_until_done(&self) {
-        let mut wait = WAITS.0;
+        let mut backoff = BACKOFF;
         loop {
             let own = Side::own(&self.parts, &self.name, &self.job.source);
             let begun = Instant::now();
@@ -118,10 +119,10 @@ impl Runner {
             };
             let was_steady = begun.elapsed() >= STEADY_TIME && self.unproven.lock().is_empty();
             if self.has_progressed.swap(false, Ordering::Relaxed) || was_steady {
-                wait = WAITS.0;
+                backoff.reset();
             }
-            self.wait_after(&error, wait.max(error.retry_after), &own).await;
-            wait = (wait * 2).min(WAITS.1);
+            let wait = backoff.next_wait().max(error.retry_after);
+            self.wait_after(&error, wait, &own).await;
         }
         self.progress.lock().state = JobState::Done;
         tracing::info!(job = self.name, "sync job done");

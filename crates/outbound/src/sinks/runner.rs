@@ -11,6 +11,7 @@ use banyan_api::sink::{GapReason, RefusedItem, SinkGap, SinkMode, SinkProgress};
 use banyan_core::keyspace::sync::Sink;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::state::StateSnapshot;
+use banyan_runtime::backoff::Backoff;
 use banyan_runtime::blocking;
 use banyan_runtime::log_limit::LogLimit;
 use banyan_service::feeds::{Message, Tap};
@@ -24,8 +25,8 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::Permitted;
 use super::target::{Sent, Target, TargetError};
 
-/// The first and the longest wait after an error. Each is twice as long as the one before.
-const WAITS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
+/// Waits after errors.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
 /// Interval at which a changed report is stored.
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
 /// Shortest time between the starts of two batches, unless the first was full. Messages accumulate meanwhile.
@@ -67,7 +68,7 @@ pub(super) async fn run(service: Service, permitted: Permitted, name: String, si
         report: &report,
         target: None,
         probe_at: Instant::now(),
-        wait: WAITS.0,
+        backoff: BACKOFF,
         skip_lines: LogLimit::default(),
     };
     tokio::join!(runner.keep_sending(), keep_reporting);
@@ -87,8 +88,8 @@ struct Runner<'a> {
     events: VecDeque<Arc<Message>>,
     target: Option<Target>,
     probe_at: Instant,
-    /// The wait after the next error.
-    wait: Duration,
+    /// The waits after the next errors.
+    backoff: Backoff,
     skip_lines: LogLimit,
 }
 
@@ -289,7 +290,8 @@ impl Runner<'_> {
             .ok_or_else(|| TargetError::new("the sink has no target"))?;
         let sent = target.send(previous, items).await?;
         if sent == Sent::Confirmed {
-            (self.wait, self.probe_at) = (WAITS.0, Instant::now() + PROBE_INTERVAL);
+            self.backoff.reset();
+            self.probe_at = Instant::now() + PROBE_INTERVAL;
             let Report { place, progress, .. } = &mut *self.report.lock();
             items
                 .last()
@@ -311,8 +313,8 @@ impl Runner<'_> {
             is_refusal,
         }: TargetError,
     ) {
-        let wait = self.wait.max(retry_after);
-        (self.wait, self.probe_at) = ((self.wait * 2).min(WAITS.1), Instant::now());
+        let wait = self.backoff.next_wait().max(retry_after);
+        self.probe_at = Instant::now();
         tracing::warn!(sink = self.name, error = text, wait_s = wait.as_secs(), "sink failed");
         let next_try_at = self.service.log_time_us() + wait.as_micros() as u64;
         self.update(|progress| {

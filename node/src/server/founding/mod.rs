@@ -24,6 +24,7 @@ use banyan_consensus::Replica;
 use banyan_consensus::replica::ClusterMember;
 use banyan_core::feature::HAS_FOUNDING_IDS;
 use banyan_peer::Peers;
+use banyan_runtime::backoff::Backoff;
 use banyan_runtime::blocking;
 use banyan_runtime::net::Net;
 use banyan_service::components::Components;
@@ -37,9 +38,10 @@ pub(super) use self::record::{Founding, Record};
 use self::rules::{Candidate, Decision};
 use super::{RunError, files};
 
-/// Pause after the first round of questions; doubled after each round with the same result.
-const PAUSE_MIN: Duration = Duration::from_millis(20);
-const PAUSE_MAX: Duration = Duration::from_millis(500);
+/// Pauses between rounds of questions that have the same result.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
+/// Interval at which a node checks whether it has data yet.
+const DATA_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A founding without some members waits this long for them: they may be starting too.
 const ABSENCE_MIN: Duration = Duration::from_secs(2);
 /// A reason to wait is logged once it has lasted this long.
@@ -147,7 +149,7 @@ impl Founder {
             self.agree(candidate, net).await?;
         }
         while !self.replica.has_data() {
-            tokio::time::sleep(PAUSE_MAX).await;
+            tokio::time::sleep(DATA_POLL_INTERVAL).await;
         }
         let record = self.record();
         if let Record::Founded(founding) = record {
@@ -195,7 +197,7 @@ impl Founder {
     async fn agree(&self, candidate: &Candidate, net: &dyn Net) -> Result<(), RunError> {
         let identity = self.peers.identity();
         let earliest = Instant::now() + self.listening_time(candidate);
-        let (mut previous, mut since, mut pause, mut logged) = (None, Instant::now(), PAUSE_MIN, String::new());
+        let (mut previous, mut since, mut backoff, mut logged) = (None, Instant::now(), BACKOFF, String::new());
         loop {
             let asked = candidate
                 .others
@@ -206,8 +208,10 @@ impl Founder {
             // Answers arrive at different times. If two rounds agree, all of them were true at one moment in between.
             let is_repeated = previous.replace(decision.clone()).as_ref() == Some(&decision);
             if !is_repeated {
-                (since, pause) = (Instant::now(), PAUSE_MIN);
+                since = Instant::now();
+                backoff.reset();
             }
+            let mut pause = backoff.next_wait();
             match decision {
                 Decision::DataGone => return Err(FatalError::DataGone(candidate.node_id).into()),
                 Decision::Removed => return Err(FatalError::Removed(candidate.node_id).into()),
@@ -232,7 +236,6 @@ impl Founder {
                 }
             }
             tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
         }
     }
 
