@@ -11,6 +11,7 @@
 //! | [`gather`] | lets other tasks contribute before a step that costs as much for one as for many |
 //! | [`backoff`] | waits that double after each failure |
 //! | [`leases`] | values that are dropped when they were not used for some time |
+//! | [`swept_map`] | a map that removes its expired entries as it grows |
 //! | [`files`] | files as people save them: text, secrets, certificates |
 //! | [`metrics`] | counters, and their export to Prometheus |
 //! | [`trace`] | reports of single operations |
@@ -31,5 +32,6 @@ pub mod metrics;
 pub mod net;
 pub mod random;
 pub mod simulation;
+pub mod swept_map;
 pub mod tasks;
 pub mod trace;

@@ -1,22 +1,20 @@
 //! Limits failed logins per client address and user name. Other addresses are not affected, so an attacker cannot lock out a user.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use banyan_runtime::swept_map::SweptMap;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// Failed attempts in one period.
 const FAILURES_MAX: u32 = 10;
 const PERIOD: Duration = Duration::from_secs(60);
-/// Number of pairs up to which outdated ones are kept.
-const PAIRS_KEPT: usize = 1_024;
 
 /// Failed attempts of the last minute.
 #[derive(Debug, Default)]
 pub(crate) struct Attempts {
-    failed: Mutex<BTreeMap<(IpAddr, String), Failures>>,
+    failed: Mutex<SweptMap<(IpAddr, String), Failures>>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -25,24 +23,29 @@ struct Failures {
     count: u32,
 }
 
+impl Failures {
+    fn have_expired(&self, now: Instant) -> bool {
+        now >= self.since + PERIOD
+    }
+}
+
 impl Attempts {
     /// Whether another attempt is allowed at `now`.
     pub(crate) fn may_try(&self, address: IpAddr, user: &str, now: Instant) -> bool {
         let failed = self.failed.lock();
         let failures = failed.get(&(address.to_canonical(), user.to_owned()));
-        failures.is_none_or(|failures| failures.count < FAILURES_MAX || now >= failures.since + PERIOD)
+        failures.is_none_or(|failures| failures.count < FAILURES_MAX || failures.have_expired(now))
     }
 
     /// Counts a failed attempt.
     pub(crate) fn fail(&self, address: IpAddr, user: &str, now: Instant) {
         let mut failed = self.failed.lock();
-        if failed.len() >= PAIRS_KEPT {
-            failed.retain(|_, failures| now < failures.since + PERIOD);
-        }
         let failures = failed
-            .entry((address.to_canonical(), user.to_owned()))
+            .entry((address.to_canonical(), user.to_owned()), |failures| {
+                failures.have_expired(now)
+            })
             .or_insert(Failures { since: now, count: 0 });
-        if now >= failures.since + PERIOD {
+        if failures.have_expired(now) {
             *failures = Failures { since: now, count: 0 };
         }
         failures.count += 1;

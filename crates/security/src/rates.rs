@@ -2,11 +2,11 @@
 //! waits after its write, until the debt of that moment is within the burst. So the clients of a user take turns, and the size of a
 //! write need not be known before it is read.
 
-use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 use std::time::Duration;
 
 use banyan_core::security::Limits;
+use banyan_runtime::swept_map::SweptMap;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -14,20 +14,10 @@ use tokio::time::Instant;
 const BURST: Duration = Duration::from_secs(10);
 /// Keeps deadlines within the range of a clock.
 const PAYING_MAX: Duration = Duration::from_secs(365 * 86_400);
-/// Number of users up to which paid debts are kept.
-const USERS_KEPT: usize = 1_024;
 
-/// The debts of all users.
+/// The debts of all users, by [`Credential::user_key`](banyan_core::security::Credential::user_key).
 #[derive(Debug, Default)]
-pub(crate) struct Debts(Mutex<Inner>);
-
-#[derive(Debug, Default)]
-struct Inner {
-    /// By [`Credential::user_key`](banyan_core::security::Credential::user_key).
-    by_user: BTreeMap<u128, Debt>,
-    /// Number of entries at which the paid ones are removed.
-    sweep_at: usize,
-}
+pub(crate) struct Debts(Mutex<SweptMap<u128, Debt>>);
 
 /// Amounts and not times, so that a new limit applies to them at once.
 #[derive(Debug, Clone, Copy)]
@@ -67,24 +57,24 @@ impl Debt {
 impl Debts {
     /// The time until the debt of `user` is within the burst.
     pub(crate) fn wait(&self, user: u128, limits: Limits, now: Instant) -> Duration {
-        Debt::after(self.0.lock().by_user.get(&user), [0; 2], limits, now).wait()
+        Debt::after(self.0.lock().get(&user), [0; 2], limits, now).wait()
     }
 
     /// Adds the writes and bytes in `usage` to the debt of `user`. Returns the [`wait`](Self::wait) after that.
     pub(crate) fn add(&self, user: u128, usage: [usize; 2], limits: Limits, now: Instant) -> Duration {
-        let mut inner = self.0.lock();
-        if inner.by_user.len() >= inner.sweep_at.max(USERS_KEPT) {
-            inner.by_user.retain(|_, debt| debt.paid_at > now);
-            inner.sweep_at = 2 * inner.by_user.len();
-        }
-        let debt = Debt::after(inner.by_user.get(&user), usage, limits, now);
-        inner.by_user.insert(user, debt);
+        let mut debts = self.0.lock();
+        let debt = debts
+            .entry(user, |debt| debt.paid_at <= now)
+            .and_modify(|debt| *debt = Debt::after(Some(debt), usage, limits, now))
+            .or_insert_with(|| Debt::after(None, usage, limits, now));
         debt.wait()
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use banyan_runtime::swept_map::SWEEP_LEN_MIN;
+
     use super::*;
 
     fn limits(writes_per_s: u64, bytes_per_s: u64) -> Limits {
@@ -125,7 +115,7 @@ mod tests {
         for user in 1..100_000 {
             debts.add(u128::from(user), [1, 0], limits, start + Duration::from_millis(user));
         }
-        assert!(debts.0.lock().by_user.len() <= USERS_KEPT);
+        assert!(debts.0.lock().entry_count() <= SWEEP_LEN_MIN);
         assert_eq!(debts.wait(0, limits, start + Duration::from_secs(100)).as_secs(), 890);
     }
 }

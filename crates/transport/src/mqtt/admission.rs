@@ -6,6 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use banyan_runtime::swept_map::SweptMap;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -57,15 +58,11 @@ struct Open {
 /// it.
 #[derive(Debug, Default)]
 struct Arrivals {
-    due: BTreeMap<IpAddr, Instant>,
-    /// Number of entries at which outdated ones are removed.
-    looked_through_at: usize,
+    due: SweptMap<IpAddr, Instant>,
 }
 
 /// Burst allowance: an address may open as many connections at once as its rate allows in this time.
 const BURST: Duration = Duration::from_secs(5);
-/// Number of addresses up to which outdated entries are kept.
-const ADDRESSES_KEPT: usize = 1_024;
 
 impl Arrivals {
     /// Whether another connection from `address` is within the limit of `rate_max` per second; if so, it is counted.
@@ -73,14 +70,11 @@ impl Arrivals {
         let Some(interval) = Duration::from_secs(1).checked_div(rate_max) else {
             return true;
         };
-        if self.due.len() >= self.looked_through_at.max(ADDRESSES_KEPT) {
-            self.due.retain(|_, due| *due > now);
-            self.looked_through_at = 2 * self.due.len();
-        }
-        let due = self.due.get(&address).map_or(now, |due| *due.max(&now)) + interval;
-        let keeps_to_it = due <= now + BURST.max(interval);
+        let due = self.due.entry(address, |due| *due <= now).or_insert(now);
+        let next = now.max(*due) + interval;
+        let keeps_to_it = next <= now + BURST;
         if keeps_to_it {
-            self.due.insert(address, due);
+            *due = next;
         }
         keeps_to_it
     }
@@ -276,7 +270,8 @@ mod tests {
             let now = start + Duration::from_millis(u64::from(address));
             assert!(arrivals.take(IpAddr::from(address.to_be_bytes()), 1, now));
         }
-        assert!(arrivals.due.len() <= 2 * 1_024, "{}", arrivals.due.len());
+        let count = arrivals.due.entry_count();
+        assert!(count <= 2 * 1_024, "{count}");
         assert!(
             (0..10).all(|_| arrivals.take(IpAddr::from([0; 4]), 0, start)),
             "no limit"
