@@ -21,6 +21,7 @@
 //! | [`feature`] | features that all members must support before any member uses them |
 //! | [`planted`] | deliberate bugs that the simulator must find; none in a release |
 //! | [`small_map`] | an ordered map that is small while it has few entries |
+//! | [`rate`] | a rate limit with a burst, on the clock of its caller |
 //! | [`timestamp`] | timestamps as decimal numbers |
 //! | [`position`] | the place of a message in the order of all changes |
 //! | [`gap`] | revisions whose messages a session has missed |
@@ -40,6 +41,7 @@ pub mod limits;
 pub mod metadata;
 pub mod planted;
 pub mod position;
+pub mod rate;
 pub mod security;
 pub mod small_map;
 pub mod spelling;

@@ -2,19 +2,19 @@
 
 use std::time::Duration;
 
+use banyan_core::rate::Rate;
 use tokio::time::Instant;
 
 /// Burst allowance: a client may get as many bytes at once as its rate allows in this time.
-const BURST: Duration = Duration::from_millis(100);
+const BURST_MS: u64 = 100;
 
 /// Rate limiter for the retained messages of one connection.
 #[derive(Debug)]
 pub struct ReplayPace {
-    /// 0: unlimited.
+    /// The permitted rate; 0: unlimited.
     bytes_per_s: u64,
-    /// The time at which the bytes sent so far are within the rate.
-    due: Option<Instant>,
-    /// No messages are sent before this time.
+    rate: Rate<Instant, BURST_MS>,
+    /// The end of the pause, while messages wait for it.
     paused_until: Option<Instant>,
 }
 
@@ -24,7 +24,7 @@ impl ReplayPace {
     pub fn new(bytes_per_s: u64) -> Self {
         Self {
             bytes_per_s,
-            due: None,
+            rate: Rate::default(),
             paused_until: None,
         }
     }
@@ -37,7 +37,7 @@ impl ReplayPace {
 
     /// Whether more may be sent now. If not, [`deadline`](Self::deadline) returns the time at which it may.
     pub fn may_send(&mut self, now: Instant) -> bool {
-        self.paused_until = self.due.and_then(|due| due.checked_sub(BURST)).filter(|at| *at > now);
+        self.paused_until = self.rate.exceeded_until(now);
         self.paused_until.is_none()
     }
 
@@ -45,8 +45,7 @@ impl ReplayPace {
     pub fn sent(&mut self, bytes: usize, now: Instant) {
         let us = (bytes as u64).saturating_mul(1_000_000).checked_div(self.bytes_per_s);
         if let Some(us) = us {
-            let from = self.due.map_or(now, |due| due.max(now));
-            self.due = Some(from + Duration::from_micros(us));
+            self.rate.spend(Duration::from_micros(us), now);
         }
     }
 

@@ -87,7 +87,7 @@ pub use self::effect::{
 };
 use self::inbound::Inbound;
 use self::inflight::Inflight;
-use self::pace::Pace;
+use self::pace::PublishPace;
 use self::pending::Subscriptions;
 pub use self::publish::HISTORY_TOPIC;
 pub use self::refused::{FilterLimit, RefusedFilters};
@@ -121,7 +121,7 @@ pub struct Connection {
     client: ClientTerms,
     session: SessionTerms,
     timers: Timers,
-    pace: Pace,
+    pace: PublishPace,
     acks: AckQueue,
     inbound: Inbound,
     inbound_aliases: InboundAliases,
@@ -155,7 +155,7 @@ impl Connection {
             client: ClientTerms::unknown(),
             session: SessionTerms::default(),
             timers: Timers::new(now_ms, settings.connect_timeout_ms),
-            pace: Pace::new(settings.publish_rate_max),
+            pace: PublishPace::new(settings.publish_rate_max),
             acks: AckQueue::default(),
             inbound: Inbound::default(),
             inbound_aliases: InboundAliases::default(),

@@ -1,27 +1,30 @@
 //! Limits a client's publish rate: reading from a faster client is paused; none of its messages is refused.
 
-/// How far a client may be ahead of its rate, microseconds: the messages of one second may arrive at once.
-const BURST_US: u64 = 1_000_000;
+use std::time::Duration;
+
+use banyan_core::rate::Rate;
+
+/// How far a client may be ahead of its rate: the messages of one second may arrive at once.
+const BURST_MS: u64 = 1_000;
 
 /// The rate limit of one client. Times are those of the driver's monotonic clock.
 #[derive(Debug)]
-pub(super) struct Pace {
+pub(super) struct PublishPace {
     /// Share of time for one message, microseconds; 0: no limit.
     message_us: u64,
-    /// Time at which all received messages would have arrived at the allowed rate, microseconds.
-    due_us: u64,
-    /// Time until which reading is paused.
+    rate: Rate<Duration, BURST_MS>,
+    /// The end of the pause that `rate` requires.
     paused_until_ms: Option<u64>,
-    /// The same for the limit that the driver keeps; 0: it has one, and reading is not paused.
+    /// The end of the pause that the driver's limit requires; 0: no pause; `None`: the driver has no limit.
     held_until_ms: Option<u64>,
 }
 
-impl Pace {
+impl PublishPace {
     /// Creates a limit of `rate_max` messages per second; 0: no limit.
     pub(super) fn new(rate_max: u32) -> Self {
         Self {
             message_us: 1_000_000_u64.checked_div(u64::from(rate_max)).unwrap_or(0),
-            due_us: 0,
+            rate: Rate::default(),
             paused_until_ms: None,
             held_until_ms: None,
         }
@@ -32,11 +35,10 @@ impl Pace {
         if self.message_us == 0 {
             return;
         }
-        let now_us = now_ms.saturating_mul(1_000);
-        self.due_us = self.due_us.max(now_us).saturating_add(self.message_us);
-        let free_us = self.due_us.saturating_sub(BURST_US);
-        if free_us > now_us {
-            self.paused_until_ms = Some(free_us.div_ceil(1_000));
+        let now = Duration::from_millis(now_ms);
+        self.rate.spend(Duration::from_micros(self.message_us), now);
+        if let Some(until) = self.rate.exceeded_until(now) {
+            self.paused_until_ms = Some(u64::try_from(until.as_micros().div_ceil(1_000)).unwrap_or(u64::MAX));
         }
     }
 
@@ -76,14 +78,14 @@ mod tests {
 
     #[test]
     fn without_a_limit_nobody_waits() {
-        let mut pace = Pace::new(0);
+        let mut pace = PublishPace::new(0);
         (0..100_000).for_each(|_| pace.message_received(5));
         assert!(!pace.is_paused());
     }
 
     #[test]
     fn a_second_at_once_then_one_by_one() {
-        let mut pace = Pace::new(10);
+        let mut pace = PublishPace::new(10);
         (0..10).for_each(|_| pace.message_received(0));
         assert!(!pace.is_paused(), "a burst of one second");
         let mut now_ms = 0;

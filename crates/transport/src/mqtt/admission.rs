@@ -6,6 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use banyan_core::rate::Rate;
 use banyan_runtime::swept_map::SweptMap;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -54,15 +55,14 @@ struct Open {
     arrivals: Arrivals,
 }
 
-/// Rate limiter for new connections: for each address that is ahead of its rate, the time at which it is back within
-/// it.
+/// The rates at which addresses open connections.
 #[derive(Debug, Default)]
 struct Arrivals {
-    due: SweptMap<IpAddr, Instant>,
+    by_address: SweptMap<IpAddr, Rate<Instant, BURST_MS>>,
 }
 
-/// Burst allowance: an address may open as many connections at once as its rate allows in this time.
-const BURST: Duration = Duration::from_secs(5);
+/// An address may open as many connections at once as its rate allows in this time.
+const BURST_MS: u64 = 5_000;
 
 impl Arrivals {
     /// Whether another connection from `address` is within the limit of `rate_max` per second; if so, it is counted.
@@ -70,13 +70,8 @@ impl Arrivals {
         let Some(interval) = Duration::from_secs(1).checked_div(rate_max) else {
             return true;
         };
-        let due = self.due.entry(address, |due| *due <= now).or_insert(now);
-        let next = now.max(*due) + interval;
-        let keeps_to_it = next <= now + BURST;
-        if keeps_to_it {
-            *due = next;
-        }
-        keeps_to_it
+        let rate = self.by_address.entry(address, |rate| rate.is_idle(now)).or_default();
+        rate.try_spend(interval, now)
     }
 }
 
@@ -270,7 +265,7 @@ mod tests {
             let now = start + Duration::from_millis(u64::from(address));
             assert!(arrivals.take(IpAddr::from(address.to_be_bytes()), 1, now));
         }
-        let count = arrivals.due.entry_count();
+        let count = arrivals.by_address.entry_count();
         assert!(count <= 2 * 1_024, "{count}");
         assert!(
             (0..10).all(|_| arrivals.take(IpAddr::from([0; 4]), 0, start)),
