@@ -25,10 +25,20 @@ const REFUSAL_LASTS: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone)]
 pub struct Budget(Arc<Shared>);
 
+/// The order in which a queue is served.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Order {
+    /// The oldest and the newest entry in turn.
+    Alternating,
+    /// The oldest entry first.
+    Arrival,
+}
+
 #[derive(Debug)]
 struct Shared {
     bytes_max: usize,
     tiny_bytes_max: usize,
+    order: Order,
     state: Mutex<State>,
     /// Notified when the budget becomes contended.
     contention: Notify,
@@ -80,14 +90,15 @@ impl Budget {
     /// Creates a budget of `bytes_max`.
     #[must_use]
     pub fn new(bytes_max: usize) -> Self {
-        Self::with_tiny(bytes_max, TINY_BYTES_MAX)
+        Self::with_queue(bytes_max, TINY_BYTES_MAX, Order::Alternating)
     }
 
-    /// As [`new`](Self::new); reservations up to `tiny_bytes_max` are always granted.
-    pub(crate) fn with_tiny(bytes_max: usize, tiny_bytes_max: usize) -> Self {
+    /// As [`new`](Self::new); reservations up to `tiny_bytes_max` are always granted, and others wait in `order`.
+    pub(crate) fn with_queue(bytes_max: usize, tiny_bytes_max: usize, order: Order) -> Self {
         Self(Arc::new(Shared {
             bytes_max,
             tiny_bytes_max,
+            order,
             state: Mutex::default(),
             contention: Notify::new(),
         }))
@@ -232,7 +243,7 @@ impl Budget {
                     break;
                 };
                 *used += entry.get().0;
-                *serves_newest ^= true;
+                *serves_newest ^= self.0.order == Order::Alternating;
                 granted.push(entry.remove());
             }
         }

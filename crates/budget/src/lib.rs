@@ -24,7 +24,7 @@ use banyan_runtime::simulation;
 pub use self::bytes::{Budget, Reservation, SMALL_BYTES_MAX, TINY_BYTES_MAX, Waiting};
 pub use self::conditions::{ConditionError, Conditions};
 pub use self::pace::Pace;
-pub use self::turns::{Busy, Turns};
+pub use self::turns::{Busy, Turn, Turns};
 
 /// Longest time for which a request waits for memory or for a turn.
 pub const WAIT_MAX: Duration = Duration::from_secs(10);

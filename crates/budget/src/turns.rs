@@ -1,10 +1,14 @@
 //! Limits how many clients do a kind of work at a time.
 
+use crate::bytes::Order;
 use crate::{Budget, Reservation, WAIT_MAX, Waiting};
 
-/// A number of turns, with the queue of a [`Budget`]. A turn ends when its reservation is dropped.
+/// A number of turns, with the queue of a [`Budget`]. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Turns(Budget);
+
+/// One of the [`Turns`]. It ends when it is dropped.
+pub type Turn = Reservation;
 
 /// The request has waited for [`WAIT_MAX`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -12,15 +16,22 @@ pub struct Turns(Budget);
 pub struct Busy;
 
 impl Turns {
-    /// Lets `count` clients work at a time.
+    /// Lets `count` clients work at a time. The queue serves its oldest and its newest entry in turn, so that a client does not wait
+    /// for all that have stalled before it.
     #[must_use]
     pub fn new(count: usize) -> Self {
-        Self(Budget::with_tiny(count, 0))
+        Self(Budget::with_queue(count, 0, Order::Alternating))
+    }
+
+    /// As [`new`](Self::new), but served in the order of arrival: for work whose duration does not depend on its client.
+    #[must_use]
+    pub fn in_order(count: usize) -> Self {
+        Self(Budget::with_queue(count, 0, Order::Arrival))
     }
 
     /// Takes a turn if one is free.
     #[must_use]
-    pub fn try_take(&self) -> Option<Reservation> {
+    pub fn try_take(&self) -> Option<Turn> {
         self.0.try_reserve(1)
     }
 
@@ -34,7 +45,27 @@ impl Turns {
     ///
     /// # Errors
     /// None became free in time.
-    pub async fn take_soon(&self) -> Result<Reservation, Busy> {
+    pub async fn take_soon(&self) -> Result<Turn, Busy> {
         tokio::time::timeout(WAIT_MAX, self.take()).await.map_err(|_| Busy)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn turns_in_order_are_granted_by_arrival() {
+        let turns = Turns::in_order(1);
+        let mut held = turns.try_take();
+        for mut waiting in [(); 4].map(|()| turns.take()) {
+            assert!((&mut waiting).now_or_never().is_none());
+            drop(held);
+            assert!(turns.try_take().is_none(), "a newcomer does not overtake");
+            held = waiting.now_or_never();
+            assert!(held.is_some());
+        }
     }
 }

@@ -8,6 +8,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use banyan_budget::{Turn, Turns};
 use banyan_mqtt::connection::effect::Authenticated;
 use banyan_runtime::log_limit::LogLimit;
 use banyan_security::{Access, Admitted, Diagnosis, Login};
@@ -15,8 +16,6 @@ use banyan_service::Service;
 use futures_util::future::BoxFuture;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
-
-use super::turns::{Turn, Turns};
 
 /// Longer than an election, also between distant nodes. Common clients wait longer for CONNACK: MQTT.js and Paho 30 s.
 const HOLD_MAX: Duration = Duration::from_secs(5);

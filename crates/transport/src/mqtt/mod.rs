@@ -34,7 +34,7 @@ mod write_id;
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_budget::Budget;
+use banyan_budget::{Budget, Turns};
 use banyan_core::limits;
 use banyan_mqtt::connection::settings::ConnectionSettings;
 use banyan_mqtt::reason::ReasonCode;
@@ -50,7 +50,7 @@ use tokio_util::task::TaskTracker;
 use self::admission::{Admission, AdmissionLimits, Refused};
 use self::held::HeldConnects;
 use self::refusals::RefusalLog;
-use self::turns::{PROGRESS_PENDING_MAX, Turns};
+use self::turns::PROGRESS_PENDING_MAX;
 
 /// Size of the messages that may wait for all connections together, unless one may have more than a quarter of it. Bytes.
 const QUEUED_BYTES_MIN: usize = 128 * 1024 * 1024;
@@ -64,9 +64,9 @@ pub struct MqttSettings {
     admission: Admission,
     /// CONNECTs of all listeners that wait for a leader.
     held: HeldConnects,
-    /// For the CONNECTs of all listeners that are being committed.
+    /// Turns for the CONNECTs of all listeners that are being committed.
     connect_turns: Turns,
-    /// For the `Progress` commands of all connections.
+    /// Turns for the `Progress` commands of all connections.
     progress_turns: Turns,
     /// Log lines about refusals on all listeners.
     refusals: Arc<RefusalLog>,
@@ -121,8 +121,8 @@ impl MqttSettings {
                 connection_rate_per_address_max: settings.connection_rate_per_address_max,
             }),
             held: HeldConnects::default(),
-            connect_turns: Turns::new(settings.connects_pending_max),
-            progress_turns: Turns::new(PROGRESS_PENDING_MAX),
+            connect_turns: Turns::in_order(settings.connects_pending_max),
+            progress_turns: Turns::in_order(PROGRESS_PENDING_MAX),
             refusals: Arc::default(),
             transport: ClientTransport::Mqtt,
             will_grace_s: settings.drain_will_delay_s,

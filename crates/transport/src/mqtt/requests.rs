@@ -3,6 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
+use banyan_budget::Turn;
 use banyan_core::cause::Cause;
 use banyan_core::command::{Command, Connect, Event, Operation, Redirect, Sender};
 use banyan_core::feature::DELAYS_WILLS;
@@ -21,7 +22,6 @@ use tokio::time::Instant;
 use super::buffers;
 use super::held::Decided;
 use super::task::Task;
-use super::turns::Turn;
 
 /// A pending request of this connection.
 pub(super) enum SessionRequest {
