@@ -18,9 +18,10 @@ use banyan_security::Readable;
 const CHUNK_ROWS: usize = 64;
 /// Approximate bytes per read.
 const CHUNK_BYTES: usize = 32 * 1024;
-/// Each read opens a range of the store. So both grow by as much again after each this many reads, which only a client that takes its
-/// messages reaches, up to [`GROWTH_MAX`] times.
+/// Number of reads after which a chunk grows by [`CHUNK_ROWS`] and [`CHUNK_BYTES`]. Each read opens a range of the store, so larger
+/// chunks are faster; only a client that takes its messages gets that far.
 const READS_PER_GROWTH: usize = 256;
+/// Largest chunk, as a multiple of the first.
 const GROWTH_MAX: usize = 8;
 
 /// The rows of one subscription.

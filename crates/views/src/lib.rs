@@ -56,7 +56,7 @@ use tokio_util::sync::CancellationToken;
 pub use self::error::ViewError;
 pub use self::feed::{FeedBatch, Since, ViewFeed};
 use self::handle::IndexHandle;
-use self::pace::Pace;
+use self::pace::IndexPace;
 pub use self::query::Reading;
 use self::supervisor::Space;
 
@@ -99,7 +99,7 @@ pub struct Views {
     /// The snapshot of the state that a worker took last. Taking one holds up apply, so workers share it.
     recent_state: Mutex<Option<(Instant, StateSnapshot)>>,
     space: watch::Sender<Space>,
-    pace: Pace,
+    pace: IndexPace,
     query_turns: Arc<Semaphore>,
     feed_turns: Arc<Semaphore>,
     trials: Arc<Semaphore>,
@@ -118,7 +118,7 @@ impl Views {
             handles: Mutex::default(),
             recent_state: Mutex::default(),
             space: watch::Sender::new(Space::Enough),
-            pace: Pace::new(cores),
+            pace: IndexPace::new(cores),
             query_turns: Arc::new(Semaphore::new(2 * cores)),
             feed_turns: Arc::new(Semaphore::new(cores)),
             trials: Arc::new(Semaphore::new(TRIALS_MAX)),

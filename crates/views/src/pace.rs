@@ -12,20 +12,22 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// Longest wait for an ordinary turn, which a function that does not return may hold.
 const TURN_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A turn stays closed this many times as long as its work has waited for a processor, within the following bounds.
+/// The pause after an ordinary turn, as a multiple of the time for which its work has waited for a processor.
 const CONTENTION_FACTOR: u32 = 39;
+/// Longest pause after an ordinary turn.
 const CONTENTION_PAUSE_MAX: Duration = Duration::from_secs(2);
-/// For each write during the work, so that a trickle of writes hardly slows a build.
+/// Longest pause for each write that was applied during the work, so that a trickle of writes hardly slows a build.
 const WRITE_PAUSE_MAX: Duration = Duration::from_millis(1);
 
-/// The same for the duration of work on faulty records.
+/// The pause after a turn on faulty records, as a multiple of the duration of its work.
 const FAULT_FACTOR: u32 = 19;
+/// Longest pause after a turn on faulty records.
 const FAULT_PAUSE_MAX: Duration = Duration::from_secs(10);
 
 /// The turns of one node.
-pub(crate) struct Pace {
+pub(crate) struct IndexPace {
     ordinary: Arc<Semaphore>,
-    /// For indexes whose latest records were mostly faulty. They delay only each other.
+    /// The turn of indexes whose latest records were mostly faulty. They delay only each other.
     faulty: Arc<Semaphore>,
 }
 
@@ -35,7 +37,7 @@ pub(crate) enum Turn {
     Faulty(OwnedSemaphorePermit),
 }
 
-impl Pace {
+impl IndexPace {
     pub(crate) fn new(cores: usize) -> Self {
         Self {
             ordinary: Arc::new(Semaphore::new(cores.div_ceil(2))),
@@ -107,7 +109,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_contention_with_writes_and_faults_close_a_turn() {
-        let (pace, ms) = (Pace::new(2), Duration::from_millis);
+        let (pace, ms) = (IndexPace::new(2), Duration::from_millis);
         for (is_faulty, waited_ms, writes, pause_ms) in [
             (false, 0, 5_000, 0),
             (false, 10, 0, 0),
