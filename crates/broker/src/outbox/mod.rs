@@ -18,6 +18,15 @@
 //! everything before it is sent first, and everything after it waits. The dispatcher runs behind apply, so older messages may still
 //! arrive after the SUBSCRIBE; this order needs no pause in apply. The subscription itself was registered together with the snapshot of R,
 //! under the lock that the dispatcher matches with, so no message is missing or sent twice.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `item` | the contents |
+//! | `closing` | requests to end the connection |
+//! | this one | the queue: the dispatcher adds to it, and the connection takes from it |
+
+mod closing;
+mod item;
 
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
@@ -33,98 +42,13 @@ use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
-use crate::{Activity, ConnectionId, Message, qos_of};
+pub use self::closing::Closing;
+use self::closing::EndRequests;
+pub use self::item::{Delivery, Item, Workload};
+use crate::{Activity, ConnectionId, Message};
 
 /// Limit of the latest values that wait for a lagging client, bytes. The shorter the queue, the newer the values.
 const LATEST_BYTES_MAX: usize = 128 * 1024;
-
-/// A message for one connection.
-#[derive(Debug, Clone)]
-pub struct Delivery {
-    /// The message.
-    pub message: Arc<Message>,
-    /// QoS of this delivery.
-    pub qos: QoS,
-    /// RETAIN of this delivery.
-    pub retain: bool,
-    /// Identifiers of the matching subscriptions.
-    pub subscription_ids: Vec<u32>,
-    /// Whether the message comes from a shared subscription, which has assigned it to this connection only.
-    pub shared: bool,
-    /// Whether the session can do without this value once the topic has a newer one, and can read either from storage.
-    pub latest: bool,
-}
-
-impl Delivery {
-    /// A message that a shared subscription has assigned to this connection.
-    #[must_use]
-    pub fn assigned(message: Message, qos: u8, retain_as_published: bool, subscription_ids: Vec<u32>) -> Self {
-        Self {
-            qos: qos_of(qos),
-            retain: retain_as_published && message.retain(),
-            message: Arc::new(message.detach()),
-            subscription_ids,
-            shared: true,
-            latest: false,
-        }
-    }
-
-    /// Whether the state assigns it to this connection.
-    fn is_assigned(&self) -> bool {
-        self.shared && self.message.position().is_some()
-    }
-
-    /// Whether the client must have no other unacknowledged message of a group while it has this one.
-    #[must_use]
-    pub fn is_alone(&self) -> bool {
-        self.message.assignment.is_alone && self.qos > QoS::AtMostOnce
-    }
-
-    /// Its size if it [is assigned](Self::is_assigned), and else 0.
-    fn assigned_bytes(&self) -> usize {
-        if self.is_assigned() { self.message.bytes() } else { 0 }
-    }
-}
-
-/// The unacknowledged messages of groups that a client has.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Workload {
-    /// None.
-    Idle,
-    /// Some, of which none was sent alone.
-    Busy,
-    /// One that was sent alone.
-    Alone,
-}
-
-impl Workload {
-    /// Whether the client may get `delivery`, which a group has assigned.
-    fn admits(self, delivery: &Delivery) -> bool {
-        self == Self::Idle || self == Self::Busy && !delivery.is_alone()
-    }
-}
-
-/// A cause of closing that has no reason code of its own.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Closing {
-    /// The client has not proved who it is, and must log in.
-    Unproven,
-    /// It has acknowledged no message of a group within that group's timeout.
-    AckTimeout,
-    /// An operator has skipped a message that it has.
-    Skipped,
-}
-
-/// An item of an outbox.
-#[derive(Debug)]
-pub enum Item {
-    /// A message to send.
-    Message(Delivery),
-    /// The position of a replay: everything in its snapshot was added before, and everything later is added after it.
-    Replay(u64),
-    /// The client must be notified that messages were dropped.
-    Gap(Gap),
-}
 
 /// The outbox of a connection. Outboxes share messages, but each counts their full size towards its limit. An outbox
 /// below its limit accepts one message of any size, so the largest packet may exceed the limit.
@@ -175,10 +99,7 @@ struct Queue {
     bytes: usize,
     /// Counts the messages of all outboxes.
     budget: Option<Budget>,
-    close: Option<ReasonCode>,
-    closing: Option<Closing>,
-    /// The client is to be redirected once its requests are answered.
-    handed_over: bool,
+    end: EndRequests,
     /// The outbox accepts no messages from the dispatcher that can be read from storage.
     behind: bool,
     /// All stored messages up to this position were added. Not updated while the dispatcher fills the outbox.
@@ -298,7 +219,7 @@ impl Queue {
             if qos == QoS::AtMostOnce {
                 return 1;
             }
-            self.close.get_or_insert(ReasonCode::QuotaExceeded);
+            self.end.close(ReasonCode::QuotaExceeded);
         }
         0
     }
@@ -479,7 +400,7 @@ impl Outbox {
     /// Whether the outbox is to be filled from storage now. It can only become true when messages are removed, which
     /// [wakes](Self::wake_backlog) the task that fills it.
     fn needs_refill(&self, queue: &Queue) -> bool {
-        queue.behind && queue.close.is_none() && queue.bytes <= queue.refill_bytes
+        queue.behind && !queue.end.must_close() && queue.bytes <= queue.refill_bytes
     }
 
     /// Wakes the task that fills the outbox, if it is to be filled now and `needed_refill` is false.
@@ -498,7 +419,7 @@ impl Outbox {
         // Before the new messages: a client that keeps up must not lose events because others have stalled.
         let is_crowded_out = queue.is_crowded_out();
         for delivery in deliveries {
-            if queue.close.is_some() {
+            if queue.end.must_close() {
                 break;
             }
             let position = delivery.message.position();
@@ -519,7 +440,7 @@ impl Outbox {
         queue.check_invariants();
         pushed.is_behind = queue.behind;
         pushed.missed_status = queue.missed_status && !queue.behind;
-        let wake = wake || queue.close.is_some();
+        let wake = wake || queue.end.must_close();
         drop(queue);
         if wake {
             self.wake();
@@ -535,7 +456,7 @@ impl Outbox {
         }
         let mut queue = self.queue.lock();
         let dropped = queue.miss(message, qos);
-        let closes = queue.close.is_some();
+        let closes = queue.end.must_close();
         drop(queue);
         if closes {
             self.wake();
@@ -792,50 +713,6 @@ impl Outbox {
     /// Records that all messages taken from the outbox are settled.
     pub fn settle(&self) {
         self.queue.lock().busy = false;
-    }
-
-    /// Requests that the connection closes with `reason`. Only the first reason counts.
-    pub fn close(&self, reason: ReasonCode) {
-        self.queue.lock().close.get_or_insert(reason);
-        self.wake();
-    }
-
-    /// As [`close`](Self::close), with the reason code that is nearest to `closing`.
-    pub fn close_for(&self, closing: Closing) {
-        let reason = match closing {
-            Closing::Unproven | Closing::Skipped => ReasonCode::AdministrativeAction,
-            Closing::AckTimeout => ReasonCode::QuotaExceeded,
-        };
-        let mut queue = self.queue.lock();
-        if queue.close.is_none() {
-            (queue.close, queue.closing) = (Some(reason), Some(closing));
-        }
-        drop(queue);
-        self.wake();
-    }
-
-    /// The cause for which [`close_for`](Self::close_for) has closed the connection, if it has.
-    #[must_use]
-    pub fn closing(&self) -> Option<Closing> {
-        self.queue.lock().closing
-    }
-
-    /// Requests that the connection redirects its client to another node once its requests are answered.
-    pub fn hand_over(&self) {
-        self.queue.lock().handed_over = true;
-        self.wake();
-    }
-
-    /// Whether [`hand_over`](Self::hand_over) was called.
-    #[must_use]
-    pub fn is_handed_over(&self) -> bool {
-        self.queue.lock().handed_over
-    }
-
-    /// The reason to close the connection, if any.
-    #[must_use]
-    pub fn close_reason(&self) -> Option<ReasonCode> {
-        self.queue.lock().close
     }
 
     /// Uses `waker` from now on, whenever the outbox is no longer empty or the connection must close, and sometimes without a
