@@ -10,10 +10,6 @@
 //! If only the latest values are needed, the outbox discards those that wait when it falls behind, and is kept short
 //! from then on: a slow client then receives new values instead of the old ones in front of them.
 //!
-//! Messages that shared subscriptions assign have a limit of their own, of the same size. Beyond it they stay in the state, and the
-//! connection reads them from there once it has taken the others. While one of them must be sent alone, they are *set aside*, and other
-//! messages overtake them: a worker may need the answer to a request before it can acknowledge.
-//!
 //! The retained messages of a SUBSCRIBE have a position in the outbox too, assigned when the dispatcher has reached their revision R:
 //! everything before it is sent first, and everything after it waits. The dispatcher runs behind apply, so older messages may still
 //! arrive after the SUBSCRIBE; this order needs no pause in apply. The subscription itself was registered together with the snapshot of R,
@@ -23,8 +19,10 @@
 //! |---|---|
 //! | `item` | the contents |
 //! | `closing` | requests to end the connection |
+//! | `assigned` | the messages that shared subscriptions assign |
 //! | this one | the queue: the dispatcher adds to it, and the connection takes from it |
 
+mod assigned;
 mod closing;
 mod item;
 
@@ -42,6 +40,7 @@ use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
+use self::assigned::Assigned;
 pub use self::closing::Closing;
 use self::closing::EndRequests;
 pub use self::item::{Delivery, Item, Workload};
@@ -94,8 +93,7 @@ pub enum Filled {
 #[derive(Debug, Default)]
 struct Queue {
     items: VecDeque<Item>,
-    /// Assigned messages that precede `items`, and wait for another [`Workload`].
-    aside: VecDeque<Delivery>,
+    /// Size of the waiting messages, including those that are set aside.
     bytes: usize,
     /// Counts the messages of all outboxes.
     budget: Option<Budget>,
@@ -114,16 +112,7 @@ struct Queue {
     missed_status: bool,
     /// Replays whose position has not been reached because the outbox is behind: (position, replay), in order.
     pending_replays: VecDeque<(MessagePosition, u64)>,
-    /// The shared messages assigned by entries up to this log index were read from the state.
-    assigned_through: Option<u64>,
-    /// Shared messages that arrived before `assigned_through` was set, with the log index of their entry.
-    assigned: Vec<(u64, Delivery)>,
-    /// Shared messages may be missing: they are to be read from the state again.
-    missed_assigned: bool,
-    /// The part of `bytes` that shared subscriptions have assigned.
-    assigned_bytes: usize,
-    /// An assigned message found no room, so later ones are left in the state too.
-    has_left_assigned: bool,
+    assigned: Assigned,
     /// The connection has taken messages that are not settled yet.
     busy: bool,
     /// The persisted cursor: according to the state, the session has everything through this revision.
@@ -133,11 +122,11 @@ struct Queue {
 impl Queue {
     fn check_invariants(&self) {
         debug_assert!(
-            self.assigned_bytes <= self.bytes,
+            self.assigned.bytes <= self.bytes,
             "assigned messages are among the waiting ones"
         );
         debug_assert!(
-            self.bytes == 0 || !self.items.is_empty() || !self.aside.is_empty(),
+            self.bytes == 0 || !self.items.is_empty() || !self.assigned.aside.is_empty(),
             "only waiting messages are counted"
         );
         debug_assert!(
@@ -151,31 +140,8 @@ impl Queue {
             delivery.message.count_in(budget);
         }
         self.bytes += delivery.message.bytes();
-        self.assigned_bytes += delivery.assigned_bytes();
+        self.assigned.bytes += delivery.assigned_bytes();
         self.items.push_back(Item::Message(delivery));
-    }
-
-    /// The limit of assigned messages in an outbox of `bytes_max`.
-    fn assigned_bytes_max(&self, bytes_max: usize) -> usize {
-        match self.budget.as_ref().is_some_and(Budget::is_overdrawn) {
-            true => bytes_max.min(LATEST_BYTES_MAX),
-            false => bytes_max,
-        }
-    }
-
-    /// Adds an assigned message, or leaves it in the state. Returns whether it was dropped instead.
-    fn push_assigned(&mut self, delivery: Delivery, bytes_max: usize) -> bool {
-        // The first comparison spares most messages the lock of the budget.
-        let is_full = self.assigned_bytes >= bytes_max.min(LATEST_BYTES_MAX)
-            && self.assigned_bytes >= self.assigned_bytes_max(bytes_max);
-        match delivery.qos {
-            // The state does not record these.
-            QoS::AtMostOnce if is_full => return true,
-            QoS::AtMostOnce => self.push(delivery),
-            _ if is_full || self.has_left_assigned => self.has_left_assigned = true,
-            _ => self.push(delivery),
-        }
-        false
     }
 
     /// Whether it must take no more, although it is below its own limit: all outboxes together are beyond theirs.
@@ -224,17 +190,23 @@ impl Queue {
         0
     }
 
+    /// Whether the outbox is to be filled from storage now. It can only become true when messages are removed, which
+    /// [wakes](Outbox::wake_backlog) the task that fills it.
+    fn needs_refill(&self) -> bool {
+        self.behind && !self.end.must_close() && self.bytes <= self.refill_bytes
+    }
+
     /// Removes the messages that are `unwanted`.
     fn withdraw(&mut self, unwanted: impl Fn(&Delivery) -> bool) {
         let mut stays = |delivery: &Delivery| {
             let is_unwanted = unwanted(delivery);
             if is_unwanted {
                 self.bytes -= delivery.message.bytes();
-                self.assigned_bytes -= delivery.assigned_bytes();
+                self.assigned.bytes -= delivery.assigned_bytes();
             }
             !is_unwanted
         };
-        self.aside.retain(&mut stays);
+        self.assigned.aside.retain(&mut stays);
         self.items.retain(|item| match item {
             Item::Message(delivery) => stays(delivery),
             Item::Replay(_) | Item::Gap(_) => true,
@@ -243,16 +215,11 @@ impl Queue {
 
     /// Removes the next item for a client with `workload`, unless it is a message that `may_send` rejects.
     fn pop(&mut self, workload: Workload, may_send: impl FnOnce(&Delivery) -> bool) -> Option<Item> {
-        if self.aside.front().is_some_and(|first| workload.admits(first)) {
-            return self.aside.pop_front_if(|first| may_send(first)).map(Item::Message);
+        let aside = &mut self.assigned.aside;
+        if aside.front().is_some_and(|first| workload.admits(first)) {
+            return aside.pop_front_if(|first| may_send(first)).map(Item::Message);
         }
-        while let Some(Item::Message(delivery)) = self.items.pop_front_if(|item| {
-            matches!(item, Item::Message(delivery) if delivery.is_assigned()
-                && delivery.qos > QoS::AtMostOnce
-                && !(self.aside.is_empty() && workload.admits(delivery)))
-        }) {
-            self.aside.push_back(delivery);
-        }
+        self.set_aside(workload);
         self.items.pop_front_if(|item| match item {
             Item::Message(delivery) => may_send(delivery),
             Item::Replay(_) | Item::Gap(_) => true,
@@ -338,7 +305,7 @@ impl Outbox {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         let queue = self.queue.lock();
-        queue.items.is_empty() && queue.aside.is_empty()
+        queue.items.is_empty() && queue.assigned.aside.is_empty()
     }
 
     /// The connection.
@@ -368,7 +335,7 @@ impl Outbox {
     pub fn withdraw_unreadable(&self) {
         let permissions = self.access.permissions();
         let mut queue = self.queue.lock();
-        let needed_refill = self.needs_refill(&queue);
+        let needed_refill = queue.needs_refill();
         queue.withdraw(|delivery| !permissions.may_receive(delivery.message.topic()));
         self.wake_backlog(&queue, needed_refill);
     }
@@ -397,15 +364,9 @@ impl Outbox {
         !self.persistent && !waiting.shared && waiting.qos == QoS::AtMostOnce
     }
 
-    /// Whether the outbox is to be filled from storage now. It can only become true when messages are removed, which
-    /// [wakes](Self::wake_backlog) the task that fills it.
-    fn needs_refill(&self, queue: &Queue) -> bool {
-        queue.behind && !queue.end.must_close() && queue.bytes <= queue.refill_bytes
-    }
-
     /// Wakes the task that fills the outbox, if it is to be filled now and `needed_refill` is false.
     fn wake_backlog(&self, queue: &Queue, needed_refill: bool) {
-        if !needed_refill && self.needs_refill(queue) {
+        if !needed_refill && queue.needs_refill() {
             self.backlog.notify_one();
         }
     }
@@ -464,72 +425,6 @@ impl Outbox {
         dropped
     }
 
-    /// Adds a message that the entry at `log_index` has assigned to this connection for a shared subscription. Returns whether it
-    /// was dropped, because it has QoS 0 and found no room.
-    pub fn push_assigned(&self, delivery: Delivery, log_index: u64) -> bool {
-        let mut queue = self.queue.lock();
-        let mut is_dropped = false;
-        match queue.assigned_through {
-            None => queue.assigned.push((log_index, delivery)),
-            Some(through) if log_index > through => is_dropped = queue.push_assigned(delivery, self.bytes_max),
-            Some(_) => {}
-        }
-        drop(queue);
-        self.wake();
-        is_dropped
-    }
-
-    /// Removes the messages assigned by shared subscriptions, because their assignment is about to change.
-    /// [`begin_assigned`](Self::begin_assigned) adds those that remain.
-    pub fn stop_assigned(&self) {
-        let mut queue = self.queue.lock();
-        let needed_refill = self.needs_refill(&queue);
-        queue.assigned_through = None;
-        queue.withdraw(Delivery::is_assigned);
-        self.wake_backlog(&queue, needed_refill);
-    }
-
-    /// Records that this node has skipped log entries, which may have assigned messages to the connection.
-    pub fn miss_assigned(&self) {
-        self.queue.lock().missed_assigned = true;
-        self.wake();
-    }
-
-    /// Whether the messages assigned by shared subscriptions are to be read from the state again: since
-    /// [`miss_assigned`](Self::miss_assigned) was called, or there is room for those that were left there. Not while they are about
-    /// to be read anyway.
-    pub fn take_missed_assigned(&self) -> bool {
-        let mut queue = self.queue.lock();
-        let is_due = std::mem::take(&mut queue.missed_assigned) || queue.has_left_assigned && queue.assigned_bytes == 0;
-        is_due && queue.assigned_through.is_some()
-    }
-
-    /// Size from which it takes no further assigned message.
-    #[must_use]
-    pub fn assigned_bytes_max(&self) -> usize {
-        self.queue.lock().assigned_bytes_max(self.bytes_max)
-    }
-
-    /// Whether [`begin_assigned`](Self::begin_assigned) has yet to be called.
-    #[must_use]
-    pub fn awaits_assigned(&self) -> bool {
-        self.queue.lock().assigned_through.is_none()
-    }
-
-    /// Adds the messages that shared subscriptions have assigned to the connection by the entries up to `log_index`. `has_more`: only
-    /// the first of them.
-    pub fn begin_assigned(&self, deliveries: Vec<Delivery>, has_more: bool, log_index: u64) {
-        let mut queue = self.queue.lock();
-        (queue.assigned_through, queue.has_left_assigned) = (Some(log_index), has_more);
-        deliveries.into_iter().for_each(|delivery| queue.push(delivery));
-        let later = std::mem::take(&mut queue.assigned);
-        for (_, delivery) in later.into_iter().filter(|(index, _)| *index > log_index) {
-            queue.push_assigned(delivery, self.bytes_max);
-        }
-        drop(queue);
-        self.wake();
-    }
-
     /// Adds a replay after all messages up to `position`, including those that are still to be added from storage.
     pub fn push_replay(&self, replay: u64, position: MessagePosition) {
         let mut queue = self.queue.lock();
@@ -546,7 +441,7 @@ impl Outbox {
     #[must_use]
     pub fn refill_from(&self) -> Option<MessagePosition> {
         let queue = self.queue.lock();
-        self.needs_refill(&queue).then_some(queue.through)
+        queue.needs_refill().then_some(queue.through)
     }
 
     /// Whether the outbox is behind and has room, and its position is at least `after` and before `end`.
@@ -697,13 +592,13 @@ impl Outbox {
         let mut queue = self.queue.lock();
         queue.check_invariants();
         let item = queue.pop(workload, may_send)?;
-        let needed_refill = self.needs_refill(&queue);
+        let needed_refill = queue.needs_refill();
         queue.busy = true;
         if let Item::Message(delivery) = &item {
             queue.bytes -= delivery.message.bytes();
-            queue.assigned_bytes -= delivery.assigned_bytes();
+            queue.assigned.bytes -= delivery.assigned_bytes();
             self.wake_backlog(&queue, needed_refill);
-            if queue.has_left_assigned && queue.assigned_bytes == 0 {
+            if queue.assigned.has_room_for_left() {
                 self.wake();
             }
         }
