@@ -41,6 +41,17 @@ impl Default for Source {
 }
 
 impl Assigned {
+    pub(super) fn check_invariants(&self) {
+        assert!(
+            self.bytes > 0 || self.aside.is_empty(),
+            "only assigned messages are set aside"
+        );
+        assert!(
+            self.bytes == 0 || !self.awaits_state(),
+            "no assigned message waits before the state is read, or it would be sent twice"
+        );
+    }
+
     /// Whether messages were left in the state, and the connection has taken all before them.
     pub(super) const fn has_room_for_left(&self) -> bool {
         self.has_left && self.bytes == 0

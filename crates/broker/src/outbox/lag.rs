@@ -56,7 +56,7 @@ impl Lag {
     }
 
     pub(super) fn check_invariants(&self) {
-        debug_assert!(
+        assert!(
             self.is_behind || self.pending_replays.is_empty(),
             "replays wait only for stored messages"
         );

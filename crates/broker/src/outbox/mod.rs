@@ -97,16 +97,19 @@ struct Queue {
 }
 
 impl Queue {
+    /// Takes constant time, and runs in all builds: an outbox that has lost count would lose messages, or stall.
     fn check_invariants(&self) {
-        debug_assert!(
+        assert!(
             self.assigned.bytes <= self.bytes,
             "assigned messages are among the waiting ones"
         );
-        debug_assert!(
-            self.bytes == 0 || !self.items.is_empty() || !self.assigned.aside.is_empty(),
-            "only waiting messages are counted"
-        );
+        assert!(self.bytes == 0 || !self.is_empty(), "only waiting messages are counted");
+        self.assigned.check_invariants();
         self.lag.check_invariants();
+    }
+
+    fn is_empty(&self) -> bool {
+        self.items.is_empty() && self.assigned.aside.is_empty()
     }
 
     fn push(&mut self, delivery: Delivery) {
@@ -221,8 +224,7 @@ impl Outbox {
     /// Whether nothing waits in it.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        let queue = self.queue.lock();
-        queue.items.is_empty() && queue.assigned.aside.is_empty()
+        self.queue.lock().is_empty()
     }
 
     /// The connection.
