@@ -41,14 +41,11 @@ use crate::replay::Replay;
 use crate::replays::Replays;
 use crate::resume::Resend;
 use crate::room::Room;
+use crate::rules::Authorization;
 use crate::views::ViewSubscription;
 use crate::window::URGENT_COUNT;
 use crate::{Context, DeliverySettings};
 
-/// In place of the revision of the rules: the client may not receive anything, and its connection ends soon.
-pub(crate) const PAUSED: u64 = u64::MAX;
-/// In place of the revision of the rules: the client has presented another credential, and nothing was authorized by it yet.
-pub(crate) const RENEWED: u64 = u64::MAX - 1;
 /// Longest delay of an acknowledgement, to record it with others or with the next message. What a client has acknowledged this
 /// shortly before its node dies is sent again.
 const ACK_DELAY: Duration = Duration::from_secs(1);
@@ -122,14 +119,7 @@ pub struct Driver {
     acknowledged_at: Option<Instant>,
     member: Option<Box<Member>>,
     pub(crate) gap_notice: Option<Box<GapNotice>>,
-    /// Revision of the rules that apply to its subscriptions, or [`PAUSED`].
-    pub(crate) rules: u64,
-    /// A mark of what the client may read, as its session has it.
-    pub(crate) reads: u32,
-    /// Whether the shared subscriptions were compared with the rules.
-    pub(crate) shared_are_checked: bool,
-    /// For [`Step::grown`].
-    pub(crate) grown: Vec<NewSubscription>,
+    pub(crate) authorization: Authorization,
 }
 
 impl Driver {
@@ -157,10 +147,7 @@ impl Driver {
             acknowledged_at: None,
             member: None,
             gap_notice: None,
-            rules: 0,
-            reads: 0,
-            shared_are_checked: false,
-            grown: Vec::new(),
+            authorization: Authorization::default(),
         }
     }
 
@@ -191,7 +178,7 @@ impl Driver {
     /// The next time at which [`pump`](Self::pump) must be called even without an event.
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
-        if self.rules == PAUSED {
+        if self.authorization.is_paused() {
             return self.room.deadline();
         }
         let acks = self.acknowledgements_due().filter(|_| self.pending.is_none());
@@ -324,7 +311,7 @@ impl Driver {
             Some(lost) => step.lost = lost,
             None => return Ok(step),
         }
-        step.grown = std::mem::take(&mut self.grown);
+        step.grown = self.authorization.take_grown();
         self.replays.rest();
         // The state contains all messages that were taken from the outbox, unless a `Progress` is pending.
         if self.pending.is_none() && self.outbox.take_missed_assigned() {

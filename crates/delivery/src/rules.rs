@@ -5,17 +5,67 @@ use banyan_broker::DeliveryOptions;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::security::Credential;
 use banyan_core::topic::{SubscriptionFilter, TopicFilter};
+use banyan_mqtt::connection::NewSubscription;
 use banyan_security::Permissions;
 
-use crate::driver::{PAUSED, RENEWED};
 use crate::{Driver, Recording};
 
+/// The rules by which the subscriptions of a connection are authorized.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum AppliedRules {
+    /// Those of this revision; 0: no rules apply.
+    Revision(u64),
+    /// None yet: the client has presented another credential.
+    Renewed,
+    /// None: the client may not receive anything, and its connection ends soon.
+    Paused,
+}
+
+/// The authorization of the subscriptions of one connection.
+pub(crate) struct Authorization {
+    rules: AppliedRules,
+    /// The [mark](banyan_security::Readable::mark) of the topics that the client may read, as its session has recorded it.
+    readable_mark: u32,
+    /// Whether the shared subscriptions were compared with the rules.
+    shared_are_checked: bool,
+    /// The subscriptions for the next [`Step::grown`](crate::Step::grown).
+    grown: Vec<NewSubscription>,
+}
+
+impl Default for Authorization {
+    fn default() -> Self {
+        Self {
+            rules: AppliedRules::Revision(0),
+            readable_mark: 0,
+            shared_are_checked: false,
+            grown: Vec::new(),
+        }
+    }
+}
+
+impl Authorization {
+    /// Whether the subscriptions are authorized by the rules of `revision`.
+    pub(crate) fn is_at(&self, revision: u64) -> bool {
+        self.rules == AppliedRules::Revision(revision)
+    }
+
+    /// Whether the client may not receive anything.
+    pub(crate) fn is_paused(&self) -> bool {
+        self.rules == AppliedRules::Paused
+    }
+
+    pub(crate) fn take_grown(&mut self) -> Vec<NewSubscription> {
+        std::mem::take(&mut self.grown)
+    }
+}
+
 impl Driver {
-    /// The driver of a client whose subscriptions were made under the rules of this revision, and whose session has read what
-    /// `reads` stands for.
-    pub(crate) fn authorized_by(mut self, rules: u64, reads: u32) -> Self {
-        (self.rules, self.reads) = (rules, reads);
-        if self.other_reads().is_some() {
+    /// The driver of a client whose subscriptions were made under the rules of `revision`, and whose session has recorded
+    /// `readable_mark`.
+    pub(crate) fn authorized_by(mut self, revision: u64, readable_mark: u32) -> Self {
+        self.authorization.rules = AppliedRules::Revision(revision);
+        self.authorization.readable_mark = readable_mark;
+        if self.changed_mark().is_some() {
             // They have changed since the client has connected.
             let subscriptions = self.context.broker.subscriptions_of(&self.outbox);
             self.grow(subscriptions);
@@ -26,31 +76,31 @@ impl Driver {
 
     /// Authorizes the subscriptions anew: the client has presented `credential`, which its session keeps from now on.
     pub fn renew(&mut self, credential: Credential) {
-        self.rules = RENEWED;
+        self.authorization.rules = AppliedRules::Renewed;
         self.next.progress.credential = Some(Box::new(credential));
     }
 
-    /// A mark of what the client may read, if its session has recorded another one.
-    fn other_reads(&self) -> Option<u32> {
-        let reads = || self.outbox.access().readable(None).mark();
-        let reads = (self.recording == Recording::All).then(reads);
-        reads.filter(|reads| *reads != self.reads)
+    /// The mark of the topics that the client may read, if its session has recorded another one.
+    fn changed_mark(&self) -> Option<u32> {
+        let mark = || self.outbox.access().readable(None).mark();
+        let mark = (self.recording == Recording::All).then(mark);
+        mark.filter(|mark| *mark != self.authorization.readable_mark)
     }
 
     /// Sends the retained messages of `subscriptions`, of which the client may read more than before, and records what its
     /// session has read.
     fn grow(&mut self, subscriptions: Vec<(TopicFilter, DeliveryOptions)>) {
         let wanted = subscriptions.into_iter().filter(|(_, options)| options.retained);
-        self.grown = wanted.map(|(filter, options)| options.subscribe_anew(filter)).collect();
-        if let Some(reads) = self.other_reads() {
-            self.reads = reads;
-            self.next.progress.reads = Some(reads);
+        self.authorization.grown = wanted.map(|(filter, options)| options.subscribe_anew(filter)).collect();
+        if let Some(mark) = self.changed_mark() {
+            self.authorization.readable_mark = mark;
+            self.next.progress.reads = Some(mark);
         }
     }
 
     /// Whether no rules have changed since [`follow_rules`](Self::follow_rules).
     pub(crate) fn is_up_to_date(&self) -> bool {
-        self.rules == 0 || self.outbox.access().revision() == self.rules
+        self.authorization.is_at(0) || self.authorization.is_at(self.outbox.access().revision())
     }
 
     /// Applies the rules as of now. Returns `None` if the client may not receive anything, because its connection ends; and
@@ -58,7 +108,7 @@ impl Driver {
     pub(crate) fn follow_rules(&mut self) -> Option<Vec<SubscriptionFilter>> {
         let access = self.outbox.access();
         let revision = access.revision();
-        let is_changed = revision != self.rules;
+        let is_changed = !self.authorization.is_at(revision);
         if !is_changed && revision == 0 {
             return Some(Vec::new());
         }
@@ -66,22 +116,23 @@ impl Driver {
             Permissions::Unrestricted => None,
             Permissions::Limited(rights) => Some(rights),
             Permissions::Ended(_) => {
-                self.rules = PAUSED;
+                self.authorization.rules = AppliedRules::Paused;
                 return None;
             }
         };
         if is_changed {
-            self.rules = revision;
+            self.authorization.rules = AppliedRules::Revision(revision);
             let mut wider = self.context.broker.narrow(&self.outbox);
             wider.retain(|(filter, _)| !self.copies.contains(filter));
             self.grow(wider);
             let outdated = self.find_outdated_copies().into_iter();
-            self.grown
+            self.authorization
+                .grown
                 .extend(outdated.map(|(filter, options)| options.subscribe_anew(filter)));
             self.reset_views(false);
             self.replays.narrow(self.outbox.access());
         }
-        let is_checked = std::mem::replace(&mut self.shared_are_checked, true);
+        let is_checked = std::mem::replace(&mut self.authorization.shared_are_checked, true);
         let Some(rights) = rights.filter(|_| is_changed || !is_checked) else {
             return Some(Vec::new());
         };

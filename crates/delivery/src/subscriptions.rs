@@ -22,7 +22,7 @@ impl Driver {
             .extract_if(.., |new| ViewFilter::of(new.filter.filter()).is_some())
             .collect();
         // The marker of this request must not precede a reset that is due.
-        if self.recording != Recording::All && self.outbox.access().revision() != self.rules {
+        if self.recording != Recording::All && !self.authorization.is_at(self.outbox.access().revision()) {
             self.find_outdated_copies();
         }
         self.reset_copies();
