@@ -1,4 +1,4 @@
-//! Sends messages on one connection, and records in the replicated state what the session needs.
+//! Sends messages on one connection.
 //!
 //! ```text
 //! outbox, replays ──► collect ─┬──► PUBLISH
@@ -7,10 +7,7 @@
 //! PUBREC ──► Progress{received} at once ──► committed ──► PUBREL
 //! ```
 //!
-//! [`Recording`] decides which messages are recorded before they are sent. Only one `Progress` is pending at a time.
-//! Otherwise, if one was refused, a later one could move the cursor past messages that were never recorded as in flight.
-//! Acknowledgements that arrive meanwhile are added to the next `Progress`. If one fails, the connection ends, and the next
-//! connection continues from the state.
+//! [`Recording`] decides which messages are recorded before they are sent, and [`crate::progress`] builds the commands.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -19,12 +16,10 @@ use std::time::Duration;
 use banyan_broker::{Delivery, Item, Message, Outbox, Workload};
 use banyan_core::command::{Progress, ReplayFrom};
 use banyan_core::gap::Gap;
-use banyan_core::limits::GROUP_WINDOW_MIN;
-use banyan_core::position::MessagePosition;
 use banyan_core::store::StoreError;
 use banyan_core::topic::SubscriptionFilter;
 use banyan_mqtt::connection::deliver::DeliverResult;
-use banyan_mqtt::connection::effect::{AckKind, Effect};
+use banyan_mqtt::connection::effect::AckKind;
 use banyan_mqtt::connection::{Connection, NewSubscription};
 use banyan_mqtt::packet::QoS;
 use banyan_mqtt::reason::ReasonCode;
@@ -37,23 +32,14 @@ use crate::conditions::Conditions;
 use crate::copies::Copies;
 use crate::gaps::GapNotice;
 use crate::member::{Member, Recorded};
+use crate::progress::{Acknowledged, Pending};
 use crate::replay::Replay;
 use crate::replays::Replays;
 use crate::resume::Resend;
 use crate::room::Room;
 use crate::rules::Authorization;
 use crate::views::ViewSubscription;
-use crate::window::URGENT_COUNT;
 use crate::{Context, DeliverySettings};
-
-/// Longest delay of an acknowledgement, to record it with others or with the next message. What a client has acknowledged this
-/// shortly before its node dies is sent again.
-const ACK_DELAY: Duration = Duration::from_secs(1);
-/// The same for a member of a group, whose window opens only when its acknowledgements are recorded.
-const MEMBER_ACK_DELAY: Duration = Duration::from_millis(100);
-
-/// An idle session records its cursor when it disconnects, if that is more revisions behind than one read of storage covers.
-const CURSOR_LAG_MAX: u64 = 256;
 
 /// Actions for the caller after [`Driver::pump`].
 #[derive(Debug, Default)]
@@ -68,18 +54,6 @@ pub struct Step {
     /// Subscriptions with which the client may read more than before, or that must be reset: store them as if the client had
     /// subscribed anew, and call [`Driver::subscribe_anew`].
     pub grown: Vec<NewSubscription>,
-}
-
-/// The parts of the pending `Progress` that are needed after its commit.
-struct Pending {
-    /// The messages that it records.
-    messages: Vec<Outgoing>,
-    /// Their size.
-    bytes: usize,
-    /// The packet identifiers whose PUBREL it allows.
-    received: Vec<u16>,
-    /// The messages that it takes from the assigned ones.
-    unassigned: Vec<MessagePosition>,
 }
 
 /// Whether to continue after a step.
@@ -105,19 +79,19 @@ pub struct Driver {
     pub(crate) replays: Replays,
     /// The subscriptions to views, in the order of their turns.
     pub(crate) views: VecDeque<ViewSubscription>,
-    /// Alternates, so that neither views nor the outbox can keep the client's window to themselves.
+    /// Whether views are sent before the outbox. Alternates, so that neither can keep the client's window to itself.
     views_go_first: bool,
-    /// `None` until the client uses `where`.
+    /// The conditions of the subscriptions; `None` until the client uses `where`.
     pub(crate) conditions: Option<Box<Conditions>>,
     pub(crate) copies: Copies,
     pub(crate) room: Room,
-    /// The next `Progress`.
+    /// The next `Progress`, and the messages that it records.
     pub(crate) next: Batch,
-    pending: Option<Box<Pending>>,
-    /// Acknowledgements that are not in the state yet.
-    acknowledged: Progress,
-    acknowledged_at: Option<Instant>,
-    member: Option<Box<Member>>,
+    /// The `Progress` that is proposed and not committed yet.
+    pub(crate) pending: Option<Box<Pending>>,
+    pub(crate) acknowledged: Option<Acknowledged>,
+    /// The state as a member of groups; `None` until one assigns a message that must be acknowledged.
+    pub(crate) member: Option<Box<Member>>,
     pub(crate) gap_notice: Option<Box<GapNotice>>,
     pub(crate) authorization: Authorization,
 }
@@ -143,8 +117,7 @@ impl Driver {
             room: Room::new(context.broker.budgets(), &settings.queued),
             next: Batch::default(),
             pending: None,
-            acknowledged: Progress::default(),
-            acknowledged_at: None,
+            acknowledged: None,
             member: None,
             gap_notice: None,
             authorization: Authorization::default(),
@@ -202,98 +175,14 @@ impl Driver {
 
     fn check_invariants(&self) {
         debug_assert!(
-            self.acknowledged_at.is_some() || self.acknowledged.is_empty(),
-            "an acknowledgement without a deadline would never be recorded"
-        );
-        debug_assert!(
             self.resends.is_empty() || self.next.messages.is_empty(),
             "no new message overtakes those of the previous connection"
         );
     }
 
-    fn acknowledgements_due(&self) -> Option<Instant> {
-        let delay = self.member.as_ref().map_or(ACK_DELAY, |_| MEMBER_ACK_DELAY);
-        self.acknowledged_at.map(|at| at + delay)
-    }
-
-    /// Size of the messages that wait for the commit of a `Progress`.
-    pub(crate) fn uncommitted_bytes(&self) -> usize {
-        self.next.bytes + self.pending.as_ref().map_or(0, |pending| pending.bytes)
-    }
-
     /// Drops snapshots that were not read for the duration of their lease.
     pub fn end_leases(&mut self, now: Instant) {
         self.replays.end_leases(now);
-    }
-
-    /// Handles an acknowledgement of `packet_id` from the client.
-    pub fn acknowledge(&mut self, packet_id: u16, kind: AckKind) {
-        if self.acknowledge_view(packet_id) {
-            return;
-        }
-        let of_group = self.member.as_mut().and_then(|member| member.finish(packet_id));
-        match (of_group, kind) {
-            _ if let Some(gap) = self.acknowledged_gap(packet_id) => self.acknowledged.noticed = Some(gap),
-            (Some(Recorded::Assigned(position)), _) => self.acknowledged.settled.push(position),
-            (None, _) if self.recording == Recording::SharedExactlyOnce => return,
-            (_, AckKind::Done) => self.acknowledged.done.push(packet_id),
-            (_, AckKind::Received) => self.acknowledged.received.push(packet_id),
-        }
-        self.acknowledged_at.get_or_insert_with(Instant::now);
-    }
-
-    /// Records a shared message as finished although it was not sent.
-    fn settle(&mut self, position: MessagePosition) {
-        self.acknowledged.settled.push(position);
-        self.acknowledged_at.get_or_insert_with(Instant::now);
-    }
-
-    /// Shared messages that are being sent, or were sent, although the state still assigns them to this session.
-    /// A message that several subscriptions have assigned may occur once for each.
-    #[must_use]
-    pub fn sending(&self) -> Vec<MessagePosition> {
-        let pending = self.pending.iter().flat_map(|pending| &pending.unassigned);
-        let sent = self.member.iter().flat_map(|member| member.assigned());
-        let recorded = pending.chain(&self.acknowledged.settled).copied();
-        sent.chain(recorded)
-            .chain(self.unassigned_by(&self.next.progress))
-            .collect()
-    }
-
-    /// The messages that `progress` takes from the assigned ones, and that may still be there when those are read again.
-    fn unassigned_by<'a>(&self, progress: &'a Progress) -> impl Iterator<Item = MessagePosition> + use<'a> {
-        // A persistent session takes no further messages while a command is pending.
-        let sent = if self.recording == Recording::All {
-            &[][..]
-        } else {
-            &progress.sent
-        };
-        progress
-            .settled
-            .iter()
-            .copied()
-            .chain(sent.iter().map(|sent| sent.position))
-    }
-
-    /// Returns the acknowledgements and the cursor that are not in the state yet, after the connection has ended.
-    pub fn final_progress(&mut self) -> Option<Progress> {
-        // A cursor before a gap would repeat its notice.
-        let lag = if self.outbox.has_had_gap() { 0 } else { CURSOR_LAG_MAX };
-        let idle = self
-            .outbox
-            .is_persistent()
-            .then(|| self.context.broker.idle_revision(&self.outbox, lag));
-        let progress = Progress {
-            cursor: idle.flatten().map(MessagePosition::end_of),
-            replayed: self.take_view_positions(true),
-            ..self.take_acknowledged().unwrap_or_default()
-        };
-        (!progress.is_empty()).then_some(progress)
-    }
-
-    fn take_acknowledged(&mut self) -> Option<Progress> {
-        self.acknowledged_at.take()?;
-        Some(std::mem::take(&mut self.acknowledged))
     }
 
     /// Writes the messages that can be sent now to `out`, up to `bytes_target`.
@@ -338,13 +227,7 @@ impl Driver {
         }
         let mut positions = self.take_view_positions(false);
         self.next.progress.replayed.append(&mut positions);
-        // A `Progress` of acknowledgements alone would keep the next messages waiting for its commit. They can be collected as soon
-        // as the socket has taken the last ones.
-        let awaits_socket = self.recording == Recording::All && out.len() >= bytes_target;
-        let is_urgent = !self.acknowledged.received.is_empty()
-            || self.member.is_some() && finished_count(&self.acknowledged) >= URGENT_COUNT && !awaits_socket
-            || self.acknowledgements_due().is_some_and(|due| Instant::now() >= due);
-        if self.next.progress.is_empty() && !is_urgent {
+        if self.next.progress.is_empty() && !self.has_urgent_acknowledgements(out.len() >= bytes_target) {
             // Without a `Progress`, the batch contains only messages that are not in the log.
             let messages = std::mem::take(&mut self.next.messages);
             self.next.bytes = 0;
@@ -358,51 +241,8 @@ impl Driver {
             }
             return Ok(step);
         }
-        let Batch {
-            mut progress,
-            messages,
-            bytes,
-        } = std::mem::take(&mut self.next);
-        if let Some(Progress {
-            done,
-            received,
-            mut settled,
-            gap,
-            noticed,
-            ..
-        }) = self.take_acknowledged()
-        {
-            (progress.done, progress.received) = (done, received);
-            progress.settled.append(&mut settled);
-            progress.gap = gap.map(|gap| gap.with(progress.gap)).or(progress.gap);
-            progress.noticed = progress.noticed.or(noticed);
-        }
-        progress.window = self
-            .member
-            .as_mut()
-            .map(|member| member.window.after(finished_count(&progress)));
-        if let Some(window) = progress.window.filter(|window| *window > GROUP_WINDOW_MIN) {
-            connection.widen_window(window);
-        }
-        self.pending = Some(Box::new(Pending {
-            messages,
-            bytes,
-            received: progress.received.clone(),
-            unassigned: self.unassigned_by(&progress).collect(),
-        }));
-        step.propose = Some(progress);
+        step.propose = Some(self.begin_progress(connection));
         Ok(step)
-    }
-
-    /// Sends the messages of the pending `Progress` after its commit.
-    pub fn committed(&mut self, connection: &mut Connection, effects: &mut Vec<Effect>, out: &mut BytesMut) {
-        let Some(Pending { messages, received, .. }) = self.pending.take().map(|pending| *pending) else {
-            return;
-        };
-        self.send(messages, connection, out);
-        for packet_id in received {
-            connection.release(packet_id, effects);
-        }
     }
 
     /// Returns whether all messages of the previous connection were sent again.
@@ -451,7 +291,8 @@ impl Driver {
             }
             if let Some(gap) = gap {
                 // Stored by the command that forgets the message.
-                self.acknowledged.gap = Some(gap.with(self.acknowledged.gap));
+                let progress = self.record_soon();
+                progress.gap = Some(gap.with(progress.gap));
                 self.notify_of(gap);
             }
             self.resends.pop_front();
@@ -593,7 +434,7 @@ impl Driver {
         }
     }
 
-    fn send(&mut self, messages: Vec<Outgoing>, connection: &mut Connection, out: &mut BytesMut) {
+    pub(crate) fn send(&mut self, messages: Vec<Outgoing>, connection: &mut Connection, out: &mut BytesMut) {
         if messages.is_empty() {
             return;
         }
@@ -615,9 +456,4 @@ impl Driver {
             }
         }
     }
-}
-
-/// The number of messages that `progress` finishes.
-fn finished_count(progress: &Progress) -> usize {
-    progress.done.len() + progress.settled.len()
 }

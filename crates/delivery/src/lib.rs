@@ -15,7 +15,8 @@
 //! | module | responsibility |
 //! |---|---|
 //! | `attach` | the start of a connection |
-//! | `driver` | the next messages to send, and what the state records of them |
+//! | `driver` | the next messages to send |
+//! | `progress` | the commands that record them, and their acknowledgements |
 //! | `subscriptions` | SUBSCRIBE and UNSUBSCRIBE |
 //! | `rules` | other rules for a connected client |
 //! | `copies` | resets of subscriptions with markers after other rules |
@@ -42,6 +43,7 @@ mod driver;
 mod gaps;
 mod member;
 mod pace;
+mod progress;
 mod replay;
 mod replaying;
 mod replays;
