@@ -174,7 +174,7 @@ impl Driver {
     }
 
     fn check_invariants(&self) {
-        debug_assert!(
+        assert!(
             self.resends.is_empty() || self.next.messages.is_empty(),
             "no new message overtakes those of the previous connection"
         );
@@ -418,7 +418,7 @@ impl Driver {
             }
             (_, assigned) => {
                 let result = connection.deliver(&outgoing, out);
-                debug_assert_ne!(
+                assert_ne!(
                     result,
                     DeliverResult::WindowFull,
                     "messages are taken only if they can be delivered"

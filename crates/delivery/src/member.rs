@@ -45,9 +45,13 @@ impl Member {
 
     /// Adds a message that is sent, or will be after a commit.
     pub(crate) fn begin(&mut self, packet_id: u16, recorded: Recorded, is_alone: bool) {
-        debug_assert!(
+        assert!(
             !is_alone || self.unacknowledged.is_empty(),
-            "a suspect has no neighbours"
+            "a message is sent alone only to an idle member"
+        );
+        assert!(
+            self.workload() != Workload::Alone,
+            "no message joins one that was sent alone"
         );
         self.unacknowledged.insert(packet_id, recorded);
         self.is_alone = is_alone;

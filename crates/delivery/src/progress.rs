@@ -106,6 +106,7 @@ impl Driver {
 
     /// Returns the `Progress` of the next batch and the acknowledgements, which is pending from now on.
     pub(crate) fn begin_progress(&mut self, connection: &mut Connection) -> Progress {
+        assert!(self.pending.is_none(), "only one Progress is pending at a time");
         let Batch {
             mut progress,
             messages,
