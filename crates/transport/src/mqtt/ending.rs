@@ -6,7 +6,7 @@ use banyan_core::cause::Cause;
 use banyan_core::command::{Disconnect, Operation};
 use banyan_mqtt::connection::Ending;
 use banyan_mqtt::reason::ReasonCode;
-use banyan_service::clients::Closing;
+use banyan_service::clients::{Closing, Driver};
 use banyan_service::disconnects::End;
 
 use super::requests::SessionRequest;
@@ -49,11 +49,10 @@ impl Task {
             self.service.disconnects().recorder().record(end);
         }
         self.release_progress(None);
-        if let Some(progress) = self.driver.as_mut().and_then(|driver| driver.final_progress()) {
+        if let Some(progress) = self.driver.get_mut().and_then(Driver::final_progress) {
             self.request(Operation::Progress(progress), SessionRequest::Progress(None));
         }
-        self.outbox = None;
-        if let Some(driver) = self.driver.take() {
+        if let Some(driver) = self.driver.detach() {
             let disconnect = Disconnect { cause, ..disconnect };
             self.service.clients().depart(driver.outbox().id(), disconnect);
         }
@@ -62,7 +61,7 @@ impl Task {
     /// `None` if the peer has left without a CONNECT, as checks of the port do.
     fn take_end(&mut self, error: Option<&io::Error>) -> Option<End> {
         let insight = self.insight.take().unwrap_or_default();
-        let was_accepted = self.driver.is_some();
+        let was_accepted = self.driver.is_attached();
         let client_id = String::from_utf8_lossy(self.connection.client_id()).into_owned();
         let (cause, detail) = match (self.connection.take_ending(), error) {
             (Some(ending), _) => explain(*ending, was_accepted),

@@ -12,6 +12,7 @@ use std::task::{Context, Poll};
 use banyan_core::cause::Cause;
 use banyan_mqtt::reason::ReasonCode;
 use banyan_runtime::net::MessageTooLarge;
+use banyan_service::clients::Driver;
 use banyan_service::{News, Reply, RequestId};
 use bytes::BytesMut;
 use futures_util::{FutureExt, StreamExt};
@@ -74,7 +75,8 @@ impl Task {
             self.release_progress(Some(turn));
         } else if self.large_packet.poll_granted(cx).is_pending() {
             return self
-                .active_driver()
+                .driver
+                .active_mut()
                 .map_or(Poll::Pending, |driver| driver.poll_room(cx));
         }
         Poll::Ready(())
@@ -85,7 +87,7 @@ impl Task {
         match id {
             RequestId::Packet(token) => self.on_outcome(token, reply),
             RequestId::Session(number) => {
-                self.rouse_driver();
+                self.driver.rouse();
                 // Flush pending packets first to preserve their order.
                 self.carry_out();
                 self.on_answer(number, reply)
@@ -104,7 +106,7 @@ impl Task {
                 return Err(io::ErrorKind::WriteZero.into());
             }
             self.connection.count_bytes(0, written);
-            if let Some(driver) = self.active_driver() {
+            if let Some(driver) = self.driver.active_mut() {
                 driver.count_sent(written);
             }
         }
@@ -120,8 +122,8 @@ impl Task {
 
     /// Handles every deadline that has passed.
     pub(super) fn on_deadline(&mut self) -> io::Result<()> {
-        self.rouse_driver();
-        if let Some(driver) = &mut self.driver {
+        self.driver.rouse();
+        if let Some(driver) = self.driver.get_mut() {
             driver.end_leases(Instant::now());
         }
         if self.large_packet.is_waiting() {
@@ -142,7 +144,7 @@ impl Task {
             budgets.log_stalled(self.peer.address, "input");
             (self.read, self.large_packet) = (BytesMut::new(), LargePacket::None);
             "the packet arrived too slowly while other clients waited to send theirs"
-        } else if self.driver.as_mut().is_some_and(|driver| driver.is_stalled()) {
+        } else if self.driver.get_mut().is_some_and(Driver::is_stalled) {
             budgets.log_stalled(self.peer.address, "output");
             "messages were taken too slowly while other clients waited for theirs"
         } else {

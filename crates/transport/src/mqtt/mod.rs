@@ -6,6 +6,7 @@
 //! | `admission` | limits for the number and rate of connections |
 //! | `task` | one connection: its socket, timers and state |
 //! | `events` | what it waits for |
+//! | `driver_slot` | its driver, which is left alone while it is idle |
 //! | `requests` | its requests to the cluster, from CONNECT to its end |
 //! | `ending` | the cause of its end |
 //! | `held` | CONNECTs that wait for a leader |
@@ -19,6 +20,7 @@
 
 mod admission;
 mod buffers;
+mod driver_slot;
 mod ending;
 mod events;
 mod held;

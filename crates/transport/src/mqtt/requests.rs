@@ -1,7 +1,6 @@
 //! Commands that a connection proposes to the cluster, and how it handles the results.
 
 use std::io;
-use std::sync::Arc;
 
 use banyan_budget::Turn;
 use banyan_core::cause::Cause;
@@ -14,7 +13,7 @@ use banyan_mqtt::connection::effect::{
 };
 use banyan_mqtt::reason::ReasonCode;
 use banyan_security::{Admitted, Credentials, Ended, Login, LoginError, Refused};
-use banyan_service::clients::ClientInfo;
+use banyan_service::clients::{ClientInfo, Driver, Outbox};
 use banyan_service::{Completion, Connecting, ProposeError, Reply, RequestId};
 use bytes::Bytes;
 use tokio::time::Instant;
@@ -46,7 +45,7 @@ impl Task {
                 effect,
                 Effect::Send(_) | Effect::Propose { .. } | Effect::PublishEvent(_)
             ) {
-                self.rouse_driver();
+                self.driver.rouse();
             }
             match effect {
                 Effect::Send(packet) => codec::encode(&packet, self.connection.version(), &mut self.write),
@@ -62,7 +61,7 @@ impl Task {
                 }
                 Effect::Unsubscribe { token, filters } => self.request_unsubscribe(token, filters),
                 Effect::Acknowledged { packet_id, kind } => {
-                    if let Some(driver) = &mut self.driver {
+                    if let Some(driver) = self.driver.get_mut() {
                         driver.acknowledge(packet_id, kind);
                     }
                 }
@@ -99,7 +98,7 @@ impl Task {
         self.service.control_names().take_write_id(&mut event.metadata);
         // One that the rules do not permit is dropped, and recorded.
         if self.service.events().publish(&self.access, event).is_err()
-            && let Some(driver) = &self.driver
+            && let Some(driver) = self.driver.get()
         {
             driver.outbox().activity().refusals += 1;
         }
@@ -122,7 +121,7 @@ impl Task {
     /// Proposes `operation` on behalf of this connection.
     pub(super) fn request(&mut self, operation: Operation, request: SessionRequest) {
         self.release_progress(None);
-        let fence = self.outbox.as_ref().map(|outbox| outbox.id());
+        let fence = self.driver.outbox().map(Outbox::id);
         let command = Command {
             sender: fence.map(|fence| Sender { fence, packet_id: None }),
             operation,
@@ -141,7 +140,7 @@ impl Task {
     /// Gives a client that is about to be redirected time to reconnect before its will is published, if the settings allow that.
     pub(super) fn delay_will(&mut self) {
         let will_grace_s = self.settings.will_grace_s;
-        if will_grace_s > 0 && self.driver.is_some() && self.service.levels().current() >= DELAYS_WILLS {
+        if will_grace_s > 0 && self.driver.is_attached() && self.service.levels().current() >= DELAYS_WILLS {
             self.request(Redirect { will_grace_s }.into(), SessionRequest::Redirect);
         }
     }
@@ -161,7 +160,7 @@ impl Task {
             (_, Ok(Outcome::Fenced)) => self.end(ReasonCode::SessionTakenOver, ""),
             (_, Ok(Outcome::TooLate)) => self.end(ReasonCode::ServerBusy, "not committed in time; connect again"),
             (SessionRequest::Progress(_turn), Ok(_)) => {
-                if let Some(driver) = &mut self.driver {
+                if let Some(driver) = self.driver.get_mut() {
                     driver.committed(&mut self.connection, &mut self.effects, &mut self.write);
                 }
                 self.carry_out();
@@ -178,7 +177,7 @@ impl Task {
             }
             (SessionRequest::Redirect, Ok(_)) => {}
             (SessionRequest::Lost, Ok(_)) => {
-                let read = self.driver.as_ref().map_or(Ok(()), |driver| driver.read_assigned());
+                let read = self.driver.get().map_or(Ok(()), Driver::read_assigned);
                 read.map_err(|error| io::Error::other(error.to_string()))?;
             }
             (_, Err(ProposeError::Refused(Refused::Ended(ended)))) => self.end_access(ended),
@@ -375,7 +374,7 @@ impl Task {
             Ok(registered) => {
                 let (result, now_ms) = (RegisterResult::Registered(registered), self.now_ms());
                 self.connection.on_registered(result, now_ms, &mut self.effects);
-                if let Some(driver) = &self.driver {
+                if let Some(driver) = self.driver.get() {
                     driver.outbox().activity().client = Some(ClientInfo {
                         address: self.peer.canonical_address(),
                         version: self.connection.version(),
@@ -404,8 +403,7 @@ impl Task {
         let attached = attached.map_err(|error| io::Error::other(error.to_string()))?;
         Ok(attached.map(|(driver, registered)| {
             driver.outbox().wake_with(self.bell.clone());
-            self.outbox = Some(Arc::clone(driver.outbox()));
-            self.driver = Some(Box::new(driver));
+            self.driver.attach(driver);
             Registered {
                 cluster_id: self.service.cluster_id(),
                 time_us: self.service.log_time_us(),

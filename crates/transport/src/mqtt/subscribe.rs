@@ -12,7 +12,7 @@ use banyan_mqtt::connection::effect::{SubscribeRequest, SubscribeResult, Token, 
 use banyan_mqtt::packet::QoS;
 use banyan_mqtt::reason::ReasonCode;
 use banyan_runtime::trace::OperationReport;
-use banyan_service::clients::replay_from;
+use banyan_service::clients::{Driver, replay_from};
 use banyan_service::{Consistency, ReadError};
 use banyan_views::ViewError;
 use futures_util::future::BoxFuture;
@@ -108,7 +108,7 @@ impl Task {
             Some(ViewFilter { name, rows: None }) => views
                 .require_groups(&self.access, &name)
                 .map_err(|refused| (ReasonCode::NotAuthorized, refused.to_string())),
-            None if has_condition && self.driver.as_ref().is_some_and(|driver| driver.is_stored(&new.filter)) => {
+            None if has_condition && self.driver.get().is_some_and(|driver| driver.is_stored(&new.filter)) => {
                 unsupported("use a clean session without expiry and a filter without $share, or subscribe to a view")
             }
             None if new.subscription.options.qos == QoS::AtMostOnce && is_ordered(new) => Err((
@@ -123,7 +123,7 @@ impl Task {
 
     /// Passes the `where` of `request` to the driver. Returns the request without the filters that are refused, if any are left.
     fn set_conditions(&mut self, request: SubscribeRequest, parsed: &Parsed) -> Option<SubscribeRequest> {
-        let driver = self.driver.as_mut()?;
+        let driver = self.driver.get_mut()?;
         let authorize = |new: &NewSubscription| match parsed {
             Ok(condition) => driver.set_condition(new, condition.as_ref()),
             Err(error @ ConditionError::Invalid(_)) => Err((
@@ -168,14 +168,14 @@ impl Task {
 
     pub(super) fn subscribed_anew(&mut self, request: SubscribeRequest) {
         let annotates = self.connection.annotates();
-        if let Some(driver) = &mut self.driver {
+        if let Some(driver) = self.driver.get_mut() {
             driver.subscribe_anew(request, annotates);
         }
     }
 
     /// Whether the cluster stores this session's subscription to `filter`.
     fn is_stored(&self, filter: &SubscriptionFilter) -> bool {
-        self.driver.as_ref().is_some_and(|driver| driver.is_stored(filter))
+        self.driver.get().is_some_and(|driver| driver.is_stored(filter))
     }
 
     /// Continues a SUBSCRIBE after this node has caught up with the cluster, or has failed to.
@@ -204,7 +204,7 @@ impl Task {
     /// Completes a SUBSCRIBE. The current revision is R: this node has applied everything that was acknowledged before
     /// the SUBSCRIBE arrived.
     fn complete_subscribe(&mut self, request: SubscribeRequest, condition: &Parsed, received: Instant) {
-        let (Some(request), Some(driver)) = (self.set_conditions(request, condition), &mut self.driver) else {
+        let (Some(request), Some(driver)) = (self.set_conditions(request, condition), self.driver.get_mut()) else {
             return;
         };
         let token = request.token;
@@ -235,7 +235,7 @@ impl Task {
     }
 
     pub(super) fn request_unsubscribe(&mut self, token: Token, filters: Vec<SubscriptionFilter>) {
-        if let Some(driver) = &mut self.driver {
+        if let Some(driver) = self.driver.get_mut() {
             driver.unsubscribe(&filters);
         }
         let stored: Vec<_> = filters.into_iter().filter(|filter| self.is_stored(filter)).collect();
@@ -251,8 +251,8 @@ impl Task {
         let has_shared = filters
             .iter()
             .any(|filter| matches!(filter, SubscriptionFilter::Shared(_)));
-        let driver = self.driver.as_ref().filter(|_| has_shared);
-        let mut sending = driver.map(|driver| driver.sending()).unwrap_or_default();
+        let driver = self.driver.get().filter(|_| has_shared);
+        let mut sending = driver.map(Driver::sending).unwrap_or_default();
         sending.truncate(u16::MAX.into());
         self.request(Unsubscribe { filters, sending }.into(), request);
     }
@@ -262,7 +262,7 @@ impl Task {
     /// # Errors
     /// The state could not be read.
     pub(super) fn unsubscribed(&mut self, token: Token) -> Result<(), StoreError> {
-        if let Some(driver) = &self.driver {
+        if let Some(driver) = self.driver.get() {
             driver.read_assigned()?;
         }
         let result = UnsubscribeResult::Unsubscribed;

@@ -3,8 +3,6 @@
 //! It owns the socket and the state machine. In each iteration it moves the messages that can be sent into the write
 //! buffer, then waits for the first [event](super::events): received bytes, room in the socket, results of writes, responses
 //! of the cluster, new deliveries, or a deadline. Everything that became ready is sent with one write.
-//!
-//! The driver is left alone while it is [idle](Delivering::Idle), so a client that only publishes does not pay for it.
 
 use std::future::poll_fn;
 use std::io;
@@ -35,6 +33,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::admission::AdmissionPermit;
+use super::driver_slot::DriverSlot;
 use super::ending::Insight;
 use super::events::Event;
 use super::held::Held;
@@ -85,8 +84,7 @@ pub(super) fn run(
         start: Instant::now(),
         held: None,
         transaction: None,
-        driver: None,
-        outbox: None,
+        driver: DriverSlot::default(),
         read: BytesMut::new(),
         large_packet: LargePacket::None,
         write: BytesMut::new(),
@@ -98,7 +96,6 @@ pub(super) fn run(
         waiting_progress: None,
         asked_count: 0,
         subscribing: None,
-        delivering: Delivering::Active,
         closing: false,
         insight: None,
     };
@@ -126,11 +123,8 @@ pub(super) struct Task {
     pub(super) held: Option<Held>,
     /// The transaction in progress.
     pub(super) transaction: Option<RunningTransaction>,
-    /// Sends messages to the client, from CONNACK until the connection is known to end.
-    pub(super) driver: Option<Box<Driver>>,
-    /// That of `driver`, reached without loading the driver.
-    pub(super) outbox: Option<Arc<Outbox>>,
-    delivering: Delivering,
+    /// The sender of messages to the client.
+    pub(super) driver: DriverSlot,
     pub(super) read: BytesMut,
     /// Reservation for the packet at the start of `read`.
     pub(super) large_packet: LargePacket,
@@ -149,15 +143,6 @@ pub(super) struct Task {
     pub(super) subscribing: Option<FuturesUnordered<Subscribing>>,
     pub(super) closing: bool,
     pub(super) insight: Option<Box<Insight>>,
-}
-
-/// Whether the driver needs attention.
-#[derive(Clone, Copy)]
-enum Delivering {
-    /// It is pumped after every event.
-    Active,
-    /// It has nothing to do before this deadline, unless its outbox rings, or the client or the cluster answers it.
-    Idle(Option<Instant>),
 }
 
 /// The times at which the phases of an orderly end are over.
@@ -202,7 +187,7 @@ impl Task {
             match poll_fn(|cx| self.poll_event(armed.as_mut().map(Pin::as_mut), wants_read, cx)).await {
                 Event::News(News { results, has_rung }) => {
                     if has_rung {
-                        self.rouse_driver();
+                        self.driver.rouse();
                         let mut ringing = Context::from_waker(&self.bell);
                         if leaving.draining.is_none() && stopped.poll_unpin(&mut ringing).is_ready() {
                             self.delay_will();
@@ -221,7 +206,7 @@ impl Task {
                     }
                 }
                 Event::Continued => {
-                    self.rouse_driver();
+                    self.driver.rouse();
                     self.take_bytes();
                 }
                 Event::Transferred(written, read) => {
@@ -236,7 +221,7 @@ impl Task {
 
     /// Does all that needs no waiting.
     fn advance(&mut self, leaving: &mut Leaving) -> io::Result<()> {
-        if self.is_driver_active() {
+        if self.driver.is_active() {
             if leaving.draining.is_none() && self.is_handed_over() {
                 let until = *leaving.settling.get_or_insert_with(|| {
                     self.delay_will();
@@ -248,30 +233,15 @@ impl Task {
             }
             self.check_close(leaving.draining);
         }
-        if leaving.draining.is_none() && (self.is_driver_active() || !self.read.is_empty()) {
+        if leaving.draining.is_none() && (self.driver.is_active() || !self.read.is_empty()) {
             // Also handles bytes that were left unread while the client had too much unsent data.
             self.take_bytes();
         }
-        if self.is_driver_active() {
+        if self.driver.is_active() {
             self.pump(leaving.settling.map_or(WRITE_BYTES_TARGET, |_| 0))
                 .inspect_err(|_| self.insight().cause = Some(Cause::Unavailable))?;
         }
         Ok(())
-    }
-
-    /// Makes the driver [active](Delivering::Active), after something that may concern it.
-    pub(super) const fn rouse_driver(&mut self) {
-        self.delivering = Delivering::Active;
-    }
-
-    /// Also true while there is no driver.
-    const fn is_driver_active(&self) -> bool {
-        matches!(self.delivering, Delivering::Active)
-    }
-
-    pub(super) fn active_driver(&mut self) -> Option<&mut Driver> {
-        let is_active = self.is_driver_active();
-        self.driver.as_deref_mut().filter(|_| is_active)
     }
 
     /// Frees buffers and collections that are empty, and counts the others.
@@ -288,13 +258,13 @@ impl Task {
         };
         let write_bytes = self.write_bytes as usize;
         if write_bytes > TINY_BYTES_MAX {
-            self.rouse_driver();
+            self.driver.rouse();
         }
         let is_window_full = !self.connection.can_deliver(QoS::AtLeastOnce);
-        if let Some(driver) = self.active_driver() {
+        if let Some(driver) = self.driver.active_mut() {
             driver.count_output(write_bytes, is_window_full);
             if driver.is_idle() && leaving.settling.or(leaving.draining).is_none() {
-                self.delivering = Delivering::Idle(driver.deadline());
+                self.driver.set_idle();
             }
         }
     }
@@ -313,8 +283,7 @@ impl Task {
 
     /// Number of replays and requests to the cluster that are not finished.
     fn replay_count(&self) -> usize {
-        let active = self.driver.as_ref().filter(|_| self.is_driver_active());
-        let replays = active.map_or(0, |driver| driver.replay_count());
+        let replays = self.driver.active().map_or(0, Driver::replay_count);
         replays + self.subscribing.as_ref().map_or(0, FuturesUnordered::len) + self.session_requests.len()
     }
 
@@ -327,11 +296,7 @@ impl Task {
             .connection
             .deadline_ms()
             .map(|ms| self.start + Duration::from_millis(ms));
-        let delivery = match self.delivering {
-            Delivering::Active => self.driver.as_ref().and_then(|driver| driver.deadline()),
-            Delivering::Idle(deadline) => deadline,
-        };
-        [timer, draining, delivery, self.large_packet.deadline()]
+        [timer, draining, self.driver.deadline(), self.large_packet.deadline()]
             .into_iter()
             .flatten()
             .min()
@@ -339,7 +304,7 @@ impl Task {
 
     /// Whether the client is to be redirected to another node.
     fn is_handed_over(&self) -> bool {
-        self.outbox.as_ref().is_some_and(|outbox| outbox.is_handed_over())
+        self.driver.outbox().is_some_and(Outbox::is_handed_over)
     }
 
     /// Whether the client has acknowledged all messages and has no pending requests to the cluster.
@@ -353,11 +318,11 @@ impl Task {
 
     /// Ends the connection if the cluster, the broker or the node requests it.
     fn check_close(&mut self, draining: Option<Instant>) {
-        let asked = self.outbox.as_ref().and_then(|outbox| outbox.close_reason());
+        let asked = self.driver.outbox().and_then(Outbox::close_reason);
         let is_waiting = self.connection.has_pending_writes() || self.has_session_requests();
         let drained = draining.is_some_and(|until| !is_waiting || Instant::now() >= until);
         let (reason, text) = match asked {
-            Some(reason) if let Some(closing) = self.outbox.as_ref().and_then(|outbox| outbox.closing()) => {
+            Some(reason) if let Some(closing) = self.driver.outbox().and_then(Outbox::closing) => {
                 (reason, self.explain_closing(closing))
             }
             Some(reason) => {
@@ -394,7 +359,7 @@ impl Task {
         }
         let counters = self.connection.take_counters();
         self.service.clients().traffic().add(&counters);
-        if let Some(outbox) = &self.outbox {
+        if let Some(outbox) = self.driver.outbox() {
             outbox.activity().add(&counters);
         }
     }
@@ -416,7 +381,7 @@ impl Task {
     /// Authorizes everything anew, because the client has presented another credential.
     pub(super) fn forget_rules(&mut self) {
         self.rights = u64::MAX;
-        if let (Some(driver), Some(credential)) = (&mut self.driver, self.access.credential()) {
+        if let (Some(driver), Some(credential)) = (self.driver.get_mut(), self.access.credential()) {
             driver.renew(credential);
         }
     }
@@ -449,7 +414,7 @@ impl Task {
     }
 
     fn handle_bytes(&mut self) {
-        if self.is_driver_active() || !self.read.is_empty() {
+        if self.driver.is_active() || !self.read.is_empty() {
             self.follow_rules();
         }
         loop {
@@ -492,7 +457,7 @@ impl Task {
 
     /// Writes the messages that can be sent now to the write buffer, up to `bytes_target`.
     fn pump(&mut self, bytes_target: usize) -> io::Result<()> {
-        let Some(driver) = &mut self.driver else {
+        let Some(driver) = self.driver.get_mut() else {
             return Ok(());
         };
         if self.write.len() < WRITE_BYTES_TARGET && self.write_bytes as usize > buffers::SPARE_BYTES_MAX {
