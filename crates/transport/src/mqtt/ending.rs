@@ -9,7 +9,7 @@ use banyan_mqtt::reason::ReasonCode;
 use banyan_service::clients::{Closing, Driver};
 use banyan_service::disconnects::End;
 
-use super::requests::SessionRequest;
+use super::session_requests::SessionRequest;
 use super::task::Task;
 
 /// Facts about the end of a connection that its reason code and reason string lack.

@@ -69,7 +69,7 @@ impl Task {
             && let Poll::Ready((token, ended)) = transaction.poll_unpin(cx)
         {
             self.end_transaction(token, ended);
-        } else if let Some(waiting) = &mut self.waiting_progress
+        } else if let Some(waiting) = &mut self.session_requests.waiting_progress
             && let Poll::Ready(turn) = waiting.turn.poll_unpin(cx)
         {
             self.release_progress(Some(turn));

@@ -8,6 +8,7 @@
 //! | `events` | what it waits for |
 //! | `driver_slot` | its driver, which is left alone while it is idle |
 //! | `requests` | its requests to the cluster, from CONNECT to its end |
+//! | `session_requests` | the requests that are not answered yet |
 //! | `ending` | the cause of its end |
 //! | `held` | CONNECTs that wait for a leader |
 //! | `turns` | bounds on the commands of sessions that are under way |
@@ -27,6 +28,7 @@ mod held;
 mod large_packets;
 mod refusals;
 mod requests;
+mod session_requests;
 mod subscribe;
 mod task;
 mod transaction;

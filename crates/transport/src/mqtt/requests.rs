@@ -9,32 +9,18 @@ use banyan_core::feature::DELAYS_WILLS;
 use banyan_core::state::Outcome;
 use banyan_mqtt::codec;
 use banyan_mqtt::connection::effect::{
-    Authenticated, Effect, ProposeResult, RegisterResult, Registered, SubscribeRequest, SubscribeResult, Token,
+    Authenticated, Effect, ProposeResult, RegisterResult, Registered, SubscribeResult, Token,
 };
 use banyan_mqtt::reason::ReasonCode;
 use banyan_security::{Admitted, Credentials, Ended, Login, LoginError, Refused};
 use banyan_service::clients::{ClientInfo, Driver, Outbox};
 use banyan_service::{Completion, Connecting, ProposeError, Reply, RequestId};
 use bytes::Bytes;
-use tokio::time::Instant;
 
 use super::buffers;
 use super::held::Decided;
+use super::session_requests::SessionRequest;
 use super::task::Task;
-
-/// A pending request of this connection.
-pub(super) enum SessionRequest {
-    Connect(Connecting, Box<Authenticated>, Turn),
-    /// With the time at which it was received.
-    Subscribe(SubscribeRequest, Instant),
-    /// After rights have grown.
-    SubscribeAnew(SubscribeRequest),
-    Unsubscribe(Token),
-    /// Removes shared subscriptions that the client may not have any more.
-    Lost,
-    Progress(Option<Turn>),
-    Redirect,
-}
 
 impl Task {
     pub(super) fn carry_out(&mut self) {
@@ -127,9 +113,7 @@ impl Task {
             operation,
             key: None,
         };
-        let number = self.asked_count;
-        self.asked_count += 1;
-        self.session_requests.insert(number, request);
+        let number = self.session_requests.insert(request);
         self.service.writer().propose(
             &self.access,
             command,
@@ -150,7 +134,7 @@ impl Task {
     /// # Errors
     /// The state could not be read.
     pub(super) fn on_answer(&mut self, number: u64, reply: Reply) -> io::Result<()> {
-        let Some(request) = self.session_requests.remove(&number) else {
+        let Some(request) = self.session_requests.remove(number) else {
             return Ok(());
         };
         match (request, reply) {

@@ -18,7 +18,7 @@ use banyan_views::ViewError;
 use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
-use super::requests::SessionRequest;
+use super::session_requests::SessionRequest;
 use super::task::Task;
 
 /// A SUBSCRIBE that waits for its condition to be compiled, and until this node has caught up with the cluster.
@@ -138,11 +138,11 @@ impl Task {
     /// Subscribes as if the client had sent a SUBSCRIBE: by now it may read more, and gets the retained messages.
     pub(super) fn subscribe_anew(&mut self, mut subscriptions: Vec<NewSubscription>) {
         // A SUBSCRIBE that is on its way replays by the new rights, with its own options.
-        let pending = self.session_requests.iter().filter_map(|(_, request)| match request {
-            SessionRequest::Subscribe(request, _) => Some(&request.subscriptions),
-            _ => None,
-        });
-        let pending: BTreeSet<_> = pending.flatten().map(|new| &new.filter).collect();
+        let pending = self
+            .session_requests
+            .subscribes()
+            .flat_map(|request| &request.subscriptions);
+        let pending: BTreeSet<_> = pending.map(|new| &new.filter).collect();
         subscriptions.retain(|new| !pending.contains(&new.filter));
         if subscriptions.is_empty() {
             return;

@@ -13,7 +13,6 @@ use std::time::Duration;
 
 use banyan_budget::TINY_BYTES_MAX;
 use banyan_core::cause::Cause;
-use banyan_core::small_map::SmallMap;
 use banyan_mqtt::codec;
 use banyan_mqtt::connection::effect::Effect;
 use banyan_mqtt::connection::{Connection, Counters, FilterLimit};
@@ -38,10 +37,9 @@ use super::ending::Insight;
 use super::events::Event;
 use super::held::Held;
 use super::large_packets::LargePacket;
-use super::requests::SessionRequest;
+use super::session_requests::{SessionRequest, SessionRequests};
 use super::subscribe::Subscribing;
 use super::transaction::RunningTransaction;
-use super::turns::WaitingProgress;
 use super::{MqttSettings, buffers};
 
 /// Size at which no further messages are added to the write buffer, bytes.
@@ -92,9 +90,7 @@ pub(super) fn run(
         effects: Vec::new(),
         bell: Waker::from(Arc::clone(&answers)),
         answers,
-        session_requests: SmallMap::default(),
-        waiting_progress: None,
-        asked_count: 0,
+        session_requests: SessionRequests::default(),
         subscribing: None,
         closing: false,
         insight: None,
@@ -136,9 +132,7 @@ pub(super) struct Task {
     pub(super) answers: Arc<Answers>,
     /// Rings at `answers`.
     pub(super) bell: Waker,
-    pub(super) session_requests: SmallMap<u64, SessionRequest>,
-    pub(super) waiting_progress: Option<Box<WaitingProgress>>,
-    pub(super) asked_count: u64,
+    pub(super) session_requests: SessionRequests,
     /// `None` while there are none: an empty set owns memory.
     pub(super) subscribing: Option<FuturesUnordered<Subscribing>>,
     pub(super) closing: bool,
@@ -284,7 +278,7 @@ impl Task {
     /// Number of replays and requests to the cluster that are not finished.
     fn replay_count(&self) -> usize {
         let replays = self.driver.active().map_or(0, Driver::replay_count);
-        replays + self.subscribing.as_ref().map_or(0, FuturesUnordered::len) + self.session_requests.len()
+        replays + self.subscribing.as_ref().map_or(0, FuturesUnordered::len) + self.session_requests.proposed_count()
     }
 
     pub(super) fn now_ms(&self) -> u64 {
@@ -309,17 +303,13 @@ impl Task {
 
     /// Whether the client has acknowledged all messages and has no pending requests to the cluster.
     fn is_settled(&self) -> bool {
-        self.connection.inflight_count() == 0 && !self.has_session_requests()
-    }
-
-    fn has_session_requests(&self) -> bool {
-        !self.session_requests.is_empty() || self.waiting_progress.is_some()
+        self.connection.inflight_count() == 0 && self.session_requests.is_empty()
     }
 
     /// Ends the connection if the cluster, the broker or the node requests it.
     fn check_close(&mut self, draining: Option<Instant>) {
         let asked = self.driver.outbox().and_then(Outbox::close_reason);
-        let is_waiting = self.connection.has_pending_writes() || self.has_session_requests();
+        let is_waiting = self.connection.has_pending_writes() || !self.session_requests.is_empty();
         let drained = draining.is_some_and(|until| !is_waiting || Instant::now() >= until);
         let (reason, text) = match asked {
             Some(reason) if let Some(closing) = self.driver.outbox().and_then(Outbox::closing) => {

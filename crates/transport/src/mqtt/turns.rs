@@ -4,20 +4,14 @@
 //! outage, would put as many commands before the next write, and most would pass their deadline there. Instead each waits for a turn
 //! at its connection, and its deadline begins when it has one.
 
-use banyan_budget::{Turn, Waiting};
+use banyan_budget::Turn;
 use banyan_core::command::{Operation, Progress};
 
-use super::requests::SessionRequest;
+use super::session_requests::{SessionRequest, WaitingProgress};
 use super::task::Task;
 
 /// Largest number of `Progress` commands under way: a little more than the batches in flight can contain.
 pub(super) const PROGRESS_PENDING_MAX: usize = 1_024;
-
-/// A `Progress` that waits for its turn.
-pub(super) struct WaitingProgress {
-    progress: Progress,
-    pub(super) turn: Waiting,
-}
 
 impl Task {
     /// Proposes `progress` once it has a turn. The driver returns no other before its commit.
@@ -27,14 +21,14 @@ impl Task {
             Some(turn) => self.request(Operation::Progress(progress), SessionRequest::Progress(Some(turn))),
             None => {
                 let turn = turns.take();
-                self.waiting_progress = Some(Box::new(WaitingProgress { progress, turn }));
+                self.session_requests.waiting_progress = Some(Box::new(WaitingProgress { progress, turn }));
             }
         }
     }
 
     /// Proposes the waiting `Progress`. It goes without a turn if a later command of the session must not overtake it.
     pub(super) fn release_progress(&mut self, turn: Option<Turn>) {
-        if let Some(waiting) = self.waiting_progress.take() {
+        if let Some(waiting) = self.session_requests.waiting_progress.take() {
             self.request(Operation::Progress(waiting.progress), SessionRequest::Progress(turn));
         }
     }

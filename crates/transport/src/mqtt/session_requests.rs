@@ -1,0 +1,71 @@
+//! The commands of a session that a connection has proposed, or is about to.
+
+use banyan_budget::{Turn, Waiting};
+use banyan_core::command::Progress;
+use banyan_core::small_map::SmallMap;
+use banyan_mqtt::connection::effect::{Authenticated, SubscribeRequest, Token};
+use banyan_service::Connecting;
+use tokio::time::Instant;
+
+/// A pending request of this connection.
+pub(super) enum SessionRequest {
+    Connect(Connecting, Box<Authenticated>, Turn),
+    /// With the time at which it was received.
+    Subscribe(SubscribeRequest, Instant),
+    /// After rights have grown.
+    SubscribeAnew(SubscribeRequest),
+    Unsubscribe(Token),
+    /// Removes shared subscriptions that the client may not have any more.
+    Lost,
+    Progress(Option<Turn>),
+    Redirect,
+}
+
+/// A `Progress` that waits for its turn.
+pub(super) struct WaitingProgress {
+    pub(super) progress: Progress,
+    pub(super) turn: Waiting,
+}
+
+/// The unanswered requests of one connection, except the messages that its client has published.
+#[derive(Default)]
+pub(super) struct SessionRequests {
+    /// The proposed requests, by number.
+    proposed: SmallMap<u64, SessionRequest>,
+    /// The number of the next request. Invariant: greater than all in `proposed`.
+    next_number: u64,
+    /// The `Progress` that follows them once it has a [turn](super::turns).
+    pub(super) waiting_progress: Option<Box<WaitingProgress>>,
+}
+
+impl SessionRequests {
+    /// Adds a request that is being proposed, and returns its number.
+    pub(super) fn insert(&mut self, request: SessionRequest) -> u64 {
+        let number = self.next_number;
+        self.next_number += 1;
+        self.proposed.insert(number, request);
+        number
+    }
+
+    /// Removes the request `number`, which has been answered.
+    pub(super) fn remove(&mut self, number: u64) -> Option<SessionRequest> {
+        self.proposed.remove(&number)
+    }
+
+    pub(super) fn proposed_count(&self) -> usize {
+        self.proposed.len()
+    }
+
+    /// Whether no request is proposed or waits for a turn.
+    pub(super) fn is_empty(&self) -> bool {
+        self.proposed.is_empty() && self.waiting_progress.is_none()
+    }
+
+    /// The proposed SUBSCRIBEs of the client.
+    pub(super) fn subscribes(&self) -> impl Iterator<Item = &SubscribeRequest> {
+        self.proposed.iter().filter_map(|(_, request)| match request {
+            SessionRequest::Subscribe(request, _) => Some(request),
+            _ => None,
+        })
+    }
+}
