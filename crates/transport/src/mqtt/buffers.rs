@@ -17,7 +17,7 @@ const WRITE_BYTES: usize = 16 * 1024;
 /// Number of free buffers that each thread keeps.
 const SPARE_COUNT: usize = 16;
 /// Larger buffers are freed.
-pub(super) const SPARE_BYTES_MAX: usize = 256 * 1024;
+const SPARE_BYTES_MAX: usize = 256 * 1024;
 
 thread_local! {
     static READ: RefCell<Box<[u8]>> = RefCell::new(vec![0; READ_BYTES].into());
@@ -69,8 +69,40 @@ pub(super) fn poll_exchange(
     }
 }
 
+/// The bytes that wait for the socket of one connection.
+#[derive(Default)]
+pub(super) struct WriteBuffer {
+    pub(super) bytes: BytesMut,
+    /// The memory of `bytes` at the last [`rest`](Self::rest): it keeps the size that it has reached until it is empty.
+    memory_bytes: u32,
+}
+
+impl WriteBuffer {
+    /// Borrows memory, before bytes are added.
+    pub(super) fn prepare(&mut self) {
+        lend(&mut self.bytes);
+    }
+
+    /// Frees the memory of a large message of which only the end is left.
+    pub(super) fn shrink(&mut self) {
+        if self.memory_bytes as usize > SPARE_BYTES_MAX {
+            (self.bytes, self.memory_bytes) = (BytesMut::from(&self.bytes[..]), 0);
+        }
+    }
+
+    /// Returns the memory to the thread if all bytes are sent. Returns the size of the memory that the connection keeps.
+    pub(super) fn rest(&mut self) -> usize {
+        give_back(&mut self.bytes);
+        self.memory_bytes = match self.bytes.is_empty() {
+            true => 0,
+            false => self.memory_bytes.max(self.bytes.len() as u32),
+        };
+        self.memory_bytes as usize
+    }
+}
+
 /// Allocates capacity for `buffer`, if it has none.
-pub(super) fn lend(buffer: &mut BytesMut) {
+fn lend(buffer: &mut BytesMut) {
     if buffer.capacity() == 0 {
         *buffer = SPARE.with_borrow_mut(Vec::pop).unwrap_or_default();
         buffer.reserve(WRITE_BYTES);
@@ -78,7 +110,7 @@ pub(super) fn lend(buffer: &mut BytesMut) {
 }
 
 /// Takes the allocation of `buffer` back, if it is empty.
-pub(super) fn give_back(buffer: &mut BytesMut) {
+fn give_back(buffer: &mut BytesMut) {
     if !buffer.is_empty() {
         return;
     }

@@ -49,7 +49,8 @@ impl Task {
             return Poll::Ready(Event::Continued);
         }
         let read = wants_read.then_some(&mut self.read);
-        if let Poll::Ready((written, read)) = buffers::poll_exchange(&mut self.stream, &mut self.write, read, cx) {
+        if let Poll::Ready((written, read)) = buffers::poll_exchange(&mut self.stream, &mut self.write.bytes, read, cx)
+        {
             return Poll::Ready(Event::Transferred(written, read));
         }
         timer.map_or(Poll::Pending, |timer| timer.poll(cx).map(|()| Event::Deadline))
@@ -151,7 +152,7 @@ impl Task {
             return Ok(());
         };
         // A DISCONNECT would wait behind the unsent bytes, and keep their memory.
-        if !self.write.is_empty() {
+        if !self.write.bytes.is_empty() {
             self.insight().cause = Some(Cause::Limit);
             return Err(io::Error::other(text));
         }

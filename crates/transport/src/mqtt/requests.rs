@@ -17,14 +17,13 @@ use banyan_service::clients::{ClientInfo, Driver, Outbox};
 use banyan_service::{Completion, Connecting, ProposeError, Reply, RequestId};
 use bytes::Bytes;
 
-use super::buffers;
 use super::held::Decided;
 use super::session_requests::SessionRequest;
 use super::task::Task;
 
 impl Task {
     pub(super) fn carry_out(&mut self) {
-        buffers::lend(&mut self.write);
+        self.write.prepare();
         let mut effects = std::mem::take(&mut self.effects);
         for effect in effects.drain(..) {
             if !matches!(
@@ -34,7 +33,7 @@ impl Task {
                 self.driver.rouse();
             }
             match effect {
-                Effect::Send(packet) => codec::encode(&packet, self.connection.version(), &mut self.write),
+                Effect::Send(packet) => codec::encode(&packet, self.connection.version(), &mut self.write.bytes),
                 Effect::Authenticated(authenticated) => self.connect(authenticated),
                 Effect::Renew(token) => self.renew(token),
                 Effect::Propose { token, command } => self.propose(token, command),
@@ -145,7 +144,7 @@ impl Task {
             (_, Ok(Outcome::TooLate)) => self.end(ReasonCode::ServerBusy, "not committed in time; connect again"),
             (SessionRequest::Progress(_turn), Ok(_)) => {
                 if let Some(driver) = self.driver.get_mut() {
-                    driver.committed(&mut self.connection, &mut self.effects, &mut self.write);
+                    driver.committed(&mut self.connection, &mut self.effects, &mut self.write.bytes);
                 }
                 self.carry_out();
             }
@@ -386,7 +385,7 @@ impl Task {
             .attach(fence, session_present, authenticated, &self.access, settings);
         let attached = attached.map_err(|error| io::Error::other(error.to_string()))?;
         Ok(attached.map(|(driver, registered)| {
-            driver.outbox().wake_with(self.bell.clone());
+            driver.outbox().wake_with(self.news_waker.clone());
             self.driver.attach(driver);
             Registered {
                 cluster_id: self.service.cluster_id(),

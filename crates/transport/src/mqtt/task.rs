@@ -32,6 +32,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::admission::AdmissionPermit;
+use super::buffers::WriteBuffer;
 use super::driver_slot::DriverSlot;
 use super::ending::Insight;
 use super::events::Event;
@@ -49,7 +50,7 @@ const WRITE_BYTES_MAX: usize = 4 * WRITE_BYTES_TARGET;
 /// Number of SUBSCRIBEs with unsent retained messages at which the node stops reading from the client, unless they wait
 /// for its acknowledgements.
 const REPLAYS_MAX: usize = 8;
-/// The same limit while they wait for acknowledgements. A client that reaches it is disconnected.
+/// Number of SUBSCRIBEs whose retained messages wait for acknowledgements at which the client is disconnected.
 const REPLAYS_WAITING_MAX: usize = 4096;
 /// Time for a client to read the last bytes before the connection is cut.
 const LINGER: Duration = Duration::from_secs(2);
@@ -76,7 +77,7 @@ pub(super) fn run(
         connection,
         peer,
         access: Access::nobody(),
-        rights: 0,
+        rules_revision: Some(0),
         service,
         settings,
         start: Instant::now(),
@@ -85,10 +86,9 @@ pub(super) fn run(
         driver: DriverSlot::default(),
         read: BytesMut::new(),
         large_packet: LargePacket::None,
-        write: BytesMut::new(),
-        write_bytes: 0,
+        write: WriteBuffer::default(),
         effects: Vec::new(),
-        bell: Waker::from(Arc::clone(&answers)),
+        news_waker: Waker::from(Arc::clone(&answers)),
         answers,
         session_requests: SessionRequests::default(),
         subscribing: None,
@@ -103,17 +103,20 @@ pub(super) fn run(
     }
 }
 
+/// The state of one connection.
 pub(super) struct Task {
     pub(super) stream: BoxStream,
+    /// The state machine of the protocol.
     pub(super) connection: Connection,
     /// The address of the client.
     pub(super) peer: Peer,
-    /// What the client may do: nothing before its credentials are checked.
+    /// The rights of the client: none before its credentials are checked.
     pub(super) access: Arc<Access>,
-    /// Revision of the rules that the connection has.
-    rights: u64,
+    /// The revision of the rules that `connection` applies; `None` after the client has presented another credential.
+    rules_revision: Option<u64>,
     pub(super) service: Service,
     pub(super) settings: Arc<MqttSettings>,
+    /// The time from which `connection` counts its milliseconds.
     start: Instant,
     /// A CONNECT that waits for a leader, or the check of credentials.
     pub(super) held: Option<Held>,
@@ -121,21 +124,23 @@ pub(super) struct Task {
     pub(super) transaction: Option<RunningTransaction>,
     /// The sender of messages to the client.
     pub(super) driver: DriverSlot,
+    /// The received bytes that `connection` has not handled yet.
     pub(super) read: BytesMut,
-    /// Reservation for the packet at the start of `read`.
+    /// The reservation for the packet at the start of `read`.
     pub(super) large_packet: LargePacket,
-    pub(super) write: BytesMut,
-    /// Memory of `write`: it keeps the size that it has reached until it is empty.
-    write_bytes: u32,
+    pub(super) write: WriteBuffer,
+    /// The effects of `connection` that are not carried out yet.
     pub(super) effects: Vec<Effect>,
-    /// Results for messages published by the client, and for `session_requests`.
+    /// The results for messages published by the client, and for `session_requests`.
     pub(super) answers: Arc<Answers>,
-    /// Rings at `answers`.
-    pub(super) bell: Waker,
+    /// The waker for sources that the task does not poll, such as its outbox. It sets [`News::has_rung`] in `answers`.
+    pub(super) news_waker: Waker,
     pub(super) session_requests: SessionRequests,
-    /// `None` while there are none: an empty set owns memory.
+    /// The SUBSCRIBEs that wait for this node to catch up; `None` while there are none, because an empty set owns memory.
     pub(super) subscribing: Option<FuturesUnordered<Subscribing>>,
+    /// Whether all work has ended, except sending the write buffer.
     pub(super) closing: bool,
+    /// The facts about the end of the connection that are known so far.
     pub(super) insight: Option<Box<Insight>>,
 }
 
@@ -156,7 +161,7 @@ impl Task {
         let mut timer = pin!(tokio::time::sleep_until(self.start));
         let mut leaving = Leaving::default();
         // The stop must be polled once before it can ring.
-        self.bell.wake_by_ref();
+        self.news_waker.wake_by_ref();
         loop {
             if !self.closing {
                 self.advance(&mut leaving)?;
@@ -169,7 +174,7 @@ impl Task {
             let is_watched = self.held.is_some() && self.read.is_empty();
             let wants_read = (self.wants_read() || is_watched) && leaving.draining.is_none();
             // A pending write is counted with its answer.
-            if !self.write.is_empty() || !self.connection.has_pending_writes() {
+            if !self.write.bytes.is_empty() || !self.connection.has_pending_writes() {
                 self.count();
             }
             self.rest(&leaving);
@@ -182,7 +187,7 @@ impl Task {
                 Event::News(News { results, has_rung }) => {
                     if has_rung {
                         self.driver.rouse();
-                        let mut ringing = Context::from_waker(&self.bell);
+                        let mut ringing = Context::from_waker(&self.news_waker);
                         if leaving.draining.is_none() && stopped.poll_unpin(&mut ringing).is_ready() {
                             self.delay_will();
                             leaving.draining = Some(Instant::now() + DRAIN);
@@ -245,12 +250,7 @@ impl Task {
         }
         self.subscribing.take_if(|subscribing| subscribing.is_empty());
         self.effects = Vec::new();
-        buffers::give_back(&mut self.write);
-        self.write_bytes = match self.write.is_empty() {
-            true => 0,
-            false => self.write_bytes.max(self.write.len() as u32),
-        };
-        let write_bytes = self.write_bytes as usize;
+        let write_bytes = self.write.rest();
         if write_bytes > TINY_BYTES_MAX {
             self.driver.rouse();
         }
@@ -271,7 +271,7 @@ impl Task {
         let replays_max = if has_room { REPLAYS_MAX } else { REPLAYS_WAITING_MAX };
         self.connection.wants_read()
             && !self.large_packet.is_waiting()
-            && self.write.len() < WRITE_BYTES_MAX
+            && self.write.bytes.len() < WRITE_BYTES_MAX
             && self.replay_count() < replays_max
     }
 
@@ -370,7 +370,7 @@ impl Task {
 
     /// Authorizes everything anew, because the client has presented another credential.
     pub(super) fn forget_rules(&mut self) {
-        self.rights = u64::MAX;
+        self.rules_revision = None;
         if let (Some(driver), Some(credential)) = (self.driver.get_mut(), self.access.credential()) {
             driver.renew(credential);
         }
@@ -379,7 +379,7 @@ impl Task {
     /// Lets the connection refuse subscriptions, and pause, by the latest rules.
     fn follow_rules(&mut self) {
         let revision = self.access.revision();
-        if std::mem::replace(&mut self.rights, revision) != revision {
+        if self.rules_revision.replace(revision) != Some(revision) {
             self.connection.set_rights(match self.access.permissions() {
                 Permissions::Limited(rights) => Some(rights),
                 Permissions::Unrestricted | Permissions::Ended(_) => None,
@@ -450,16 +450,15 @@ impl Task {
         let Some(driver) = self.driver.get_mut() else {
             return Ok(());
         };
-        if self.write.len() < WRITE_BYTES_TARGET && self.write_bytes as usize > buffers::SPARE_BYTES_MAX {
-            // The end of a large message would keep its memory.
-            (self.write, self.write_bytes) = (BytesMut::from(&self.write[..]), 0);
+        if self.write.bytes.len() < WRITE_BYTES_TARGET {
+            self.write.shrink();
         }
-        buffers::lend(&mut self.write);
-        let pumped = driver.pump(&mut self.connection, &mut self.write, bytes_target);
+        self.write.prepare();
+        let pumped = driver.pump(&mut self.connection, &mut self.write.bytes, bytes_target);
         let step = pumped.map_err(|error| io::Error::other(error.to_string()))?;
         if step.yields {
             // Rings once other tasks have run.
-            let _ = pin!(tokio::task::yield_now()).poll(&mut Context::from_waker(&self.bell));
+            let _ = pin!(tokio::task::yield_now()).poll(&mut Context::from_waker(&self.news_waker));
         }
         // Before the progress, which records that they were read by these rules.
         if !step.grown.is_empty() {
@@ -477,7 +476,7 @@ impl Task {
     /// Sends the remaining data and closes the connection so that the client can read the last packet.
     async fn finish(&mut self) -> io::Result<()> {
         let farewell = async {
-            self.stream.write_all_buf(&mut self.write).await?;
+            self.stream.write_all_buf(&mut self.write.bytes).await?;
             self.stream.shutdown().await?;
             // Closing with unread bytes would reset the connection and discard the last packet.
             while buffers::read(&mut self.stream, &mut self.read).await? > 0 {
