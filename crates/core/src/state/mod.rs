@@ -287,7 +287,8 @@ impl State {
         self.position.revision
     }
 
-    /// Log time: the greatest time of any applied entry, microseconds since the Unix epoch. Never steps back.
+    /// Log time, microseconds since the Unix epoch: the greatest time of the entries since the last
+    /// [`ResetTime`](crate::command::Item::ResetTime). Only that item lowers it.
     #[must_use]
     pub const fn log_time_us(&self) -> u64 {
         self.position.log_time_us
