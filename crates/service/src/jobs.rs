@@ -9,7 +9,7 @@ use banyan_api::job::{self as api, JobProgress, JobSettings, JobState};
 use banyan_consensus::Replica;
 use banyan_core::command::{ChangeJob, ChangeSync, JobChange, Operation, SyncChange};
 use banyan_core::keyspace::sync::Job;
-use banyan_core::state::{Jobs, Outcome};
+use banyan_core::state::{Definitions, Jobs, Outcome};
 use banyan_runtime::metrics::Families;
 use banyan_runtime::metrics::families::Unit;
 use banyan_security::Access;
@@ -110,7 +110,7 @@ impl Scheduler {
     /// The jobs that this node has applied.
     #[must_use]
     pub fn jobs(&self) -> Jobs {
-        self.replica.jobs()
+        self.replica.definitions().jobs
     }
 
     /// Stores the progress of a job of this node. Returns whether it did.
@@ -122,7 +122,8 @@ impl Scheduler {
         .expect("JSON supports the type");
         if self
             .replica
-            .jobs()
+            .definitions()
+            .jobs
             .get(name)
             .is_some_and(|stored| stored.report == report)
         {
@@ -143,7 +144,7 @@ impl Scheduler {
             tokio::time::sleep(SPREAD_INTERVAL).await;
             applied.push_back(self.replica.applied().index);
             let index_min = applied.pop_front().unwrap_or(0);
-            let (jobs, sinks) = (self.replica.jobs(), self.replica.sinks());
+            let Definitions { jobs, sinks, .. } = self.replica.definitions();
             if jobs.is_empty() && sinks.is_empty() || !self.replica.is_leader() {
                 continue;
             }
@@ -181,7 +182,7 @@ impl Scheduler {
 
     /// Adds the samples of databases and jobs, which are the same on all nodes.
     pub(crate) fn gather(&self, families: &mut Families) {
-        for database in self.replica.databases().iter() {
+        for database in self.replica.definitions().databases.iter() {
             let (labels, count) = ([("database", database.name.as_str())], database.conflict_count as f64);
             families.gauge_of(
                 "banyan_sync_conflicts",
@@ -191,7 +192,7 @@ impl Scheduler {
                 count,
             );
         }
-        for (name, job) in self.replica.jobs().iter().filter(|(_, job)| !job.is_paused) {
+        for (name, job) in self.replica.definitions().jobs.iter().filter(|(_, job)| !job.is_paused) {
             let progress = describe(name, job).progress;
             // Prometheus itself uses the label `job`.
             let link = ("link", name.as_str());

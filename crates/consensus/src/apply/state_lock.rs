@@ -12,7 +12,7 @@
 use std::sync::Arc;
 
 use banyan_core::keyspace::OriginRow;
-use banyan_core::state::{Databases, Jobs, Members, Sinks, State, StateSnapshot};
+use banyan_core::state::{Definitions, State, StateSnapshot};
 use banyan_core::store::StoreError;
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -120,35 +120,11 @@ impl StateLock {
         }
     }
 
-    /// The databases.
-    pub(crate) fn databases(&self) -> Databases {
+    /// The definitions after the last complete entry.
+    pub(crate) fn definitions(&self) -> Definitions {
         match &*self.slot.lock() {
-            StateSlot::Present(state) => state.databases().clone(),
-            StateSlot::Lent(before) => before.snapshot.databases().clone(),
-        }
-    }
-
-    /// Their jobs.
-    pub(crate) fn jobs(&self) -> Jobs {
-        match &*self.slot.lock() {
-            StateSlot::Present(state) => state.jobs().clone(),
-            StateSlot::Lent(before) => before.snapshot.jobs().clone(),
-        }
-    }
-
-    /// The sinks.
-    pub(crate) fn sinks(&self) -> Sinks {
-        match &*self.slot.lock() {
-            StateSlot::Present(state) => state.sinks().clone(),
-            StateSlot::Lent(before) => before.snapshot.sinks().clone(),
-        }
-    }
-
-    /// The desired members.
-    pub(crate) fn members(&self) -> Arc<Members> {
-        match &*self.slot.lock() {
-            StateSlot::Present(state) => Arc::clone(state.members()),
-            StateSlot::Lent(before) => Arc::clone(before.snapshot.members()),
+            StateSlot::Present(state) => state.definitions().clone(),
+            StateSlot::Lent(before) => before.snapshot.definitions().clone(),
         }
     }
 

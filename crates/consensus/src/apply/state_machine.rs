@@ -14,7 +14,8 @@ use banyan_core::feature::{FeatureLevel, UnknownLevel};
 use banyan_core::keyspace::catalog::Catalog;
 use banyan_core::security::Directory;
 use banyan_core::state::{
-    self, AppliedId, ApplyError, Assigned, BatchOutcome, Closed, OpenError, OriginOpened, State, StateSnapshot,
+    self, AppliedId, ApplyError, Assigned, BatchOutcome, Closed, Definitions, OpenError, OriginOpened, State,
+    StateSnapshot,
 };
 use banyan_core::store::Store;
 use banyan_core::topic::TopicName;
@@ -164,11 +165,12 @@ impl SharedState {
         feature_level_max: FeatureLevel,
         fatal: Fatal,
     ) -> Arc<Self> {
+        let Definitions { directory, catalog, .. } = state.definitions();
         let shared = Self {
             feature_level: watch::Sender::new(state.feature_level()),
-            directory: watch::Sender::new(Arc::clone(state.directory())),
-            catalog: watch::Sender::new(Arc::clone(state.catalog())),
-            enforced_revision: Arc::new(AtomicU64::new(state.directory().enforced_revision())),
+            directory: watch::Sender::new(Arc::clone(directory)),
+            catalog: watch::Sender::new(Arc::clone(catalog)),
+            enforced_revision: Arc::new(AtomicU64::new(directory.enforced_revision())),
             feature_level_max,
             applied: watch::Sender::new(applied_of(&state)),
             has_groups: AtomicBool::new(state.has_groups()),
@@ -228,10 +230,11 @@ impl SharedState {
 
     /// Publishes users, roles, tokens and views, before anything that follows them in the log.
     fn publish_definitions(&self, state: &State) {
-        publish_if_replaced(&self.catalog, state.catalog());
-        publish_if_replaced(&self.directory, state.directory());
+        let Definitions { directory, catalog, .. } = state.definitions();
+        publish_if_replaced(&self.catalog, catalog);
+        publish_if_replaced(&self.directory, directory);
         // Afterwards: a reader of the new revision finds the new rules.
-        let revision = state.directory().enforced_revision();
+        let revision = directory.enforced_revision();
         self.enforced_revision.store(revision, Ordering::Release);
     }
 

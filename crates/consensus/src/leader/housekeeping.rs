@@ -138,7 +138,7 @@ impl Housekeeper {
         if is_new && state.tending_due(now_us)? {
             entry.push_item(&Item::TendDatabases);
         }
-        if state.histories().need_trim(now_us, is_new) {
+        if state.definitions().histories.need_trim(now_us, is_new) {
             entry.push_item(&Item::TrimHistories);
         }
         if state.is_presence_changing() {

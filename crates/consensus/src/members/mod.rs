@@ -51,13 +51,13 @@ impl Replica {
     /// The desired membership, as applied here.
     #[must_use]
     pub fn member_goals(&self) -> Arc<Members> {
-        self.shared.state.members()
+        self.definitions().members
     }
 
     /// The members as this node sees them while it leads.
     fn situation(&self) -> Option<Situation> {
         let leader = self.raft().as_leader().ok()?.to_committed_leader_id();
-        let members = self.shared.state.members();
+        let members = self.member_goals();
         let holders = self.shared.state.holders().into_iter().map(|(node_id, _)| node_id);
         let metrics = self.raft().metrics();
         let metrics = metrics.borrow_watched();

@@ -19,7 +19,7 @@ use banyan_core::feature::FeatureLevel;
 use banyan_core::keyspace::catalog::Catalog;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::security::Directory;
-use banyan_core::state::{Databases, Jobs, Sinks, StateSnapshot};
+use banyan_core::state::{Definitions, StateSnapshot};
 use banyan_core::store::Store;
 use banyan_peer::{DataLossCheck, Peers};
 use banyan_runtime::tasks::Tasks;
@@ -103,22 +103,11 @@ impl Replica {
         matches!(self.shared.state.origin(self.node_id()), Ok(Some(_)))
     }
 
-    /// The databases in that state.
+    /// The definitions in that state. Takes no snapshot, but locks the state: for a path of every request, see
+    /// [`directory`](Self::directory) and [`catalog`](Self::catalog).
     #[must_use]
-    pub fn databases(&self) -> Databases {
-        self.shared.state.databases()
-    }
-
-    /// The jobs in that state.
-    #[must_use]
-    pub fn jobs(&self) -> Jobs {
-        self.shared.state.jobs()
-    }
-
-    /// The sinks in that state.
-    #[must_use]
-    pub fn sinks(&self) -> Sinks {
-        self.shared.state.sinks()
+    pub fn definitions(&self) -> Definitions {
+        self.shared.state.definitions()
     }
 
     /// Digests of the state at recent log indexes, by index. Digests at the same index are equal on all nodes, unless

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{OpenError, Outcome, State, StateSnapshot};
+use super::{OpenError, Outcome, State};
 use crate::command::{ChangeView, ViewChange};
 use crate::keyspace::KeyKind;
 use crate::keyspace::catalog::{Catalog, DefinedView, StoredDefinition, catalog_key};
@@ -23,12 +23,6 @@ pub(super) fn read(snapshot: &dyn StoreSnapshot) -> Result<Arc<Catalog>, OpenErr
 }
 
 impl State {
-    /// The definitions of views. Each change replaces the [`Arc`].
-    #[must_use]
-    pub const fn catalog(&self) -> &Arc<Catalog> {
-        &self.catalog
-    }
-
     pub(super) fn change_view(
         &mut self,
         ChangeView {
@@ -37,7 +31,7 @@ impl State {
             change,
         }: ChangeView,
     ) -> Outcome {
-        let mut catalog = Catalog::clone(&self.catalog);
+        let mut catalog = Catalog::clone(&self.definitions.catalog);
         let old = catalog.remove(&name);
         let current = old.as_ref().map(|view| view.latest().revision);
         if !condition.is_met(current) {
@@ -56,7 +50,7 @@ impl State {
         if catalog.len() > VIEWS_MAX || catalog.values().filter(has_function).count() > FUNCTION_VIEWS_MAX {
             return Outcome::TooManyViews;
         }
-        self.catalog = Arc::new(catalog);
+        self.definitions.catalog = Arc::new(catalog);
         self.replace_row(
             key,
             old.as_ref().map(DefinedView::encode),
@@ -112,13 +106,5 @@ fn changed(view: Option<DefinedView>, change: ViewChange, revision: u64) -> Opti
             }
             Some(view)
         }
-    }
-}
-
-impl StateSnapshot {
-    /// The definitions of views.
-    #[must_use]
-    pub const fn catalog(&self) -> &Arc<Catalog> {
-        &self.catalog
     }
 }

@@ -12,12 +12,10 @@ use super::interest::Interest;
 use super::recent::{RecentPositions, StalePositions};
 use super::session::Sessions;
 use super::shared::GroupMarks;
-use super::{AppliedId, State, TombstoneBounds};
+use super::{AppliedId, Definitions, State, TombstoneBounds};
 use crate::feature::{FeatureLevel, UnknownLevel};
 use crate::keyspace::meta::{MEMBERSHIP_KEY, POSITION_KEY, Position};
 use crate::keyspace::origin::{origin_key, origin_of_key};
-use crate::keyspace::presence::{PRESENCE_KEY, PresenceRow};
-use crate::keyspace::sync::Table;
 use crate::keyspace::{FormatError, KeyKind, OriginRow};
 use crate::limits::TOPIC_CACHE_BYTES_DEFAULT;
 use crate::store::{Direction, FrozenLayer, Layered, SortedChanges, Store, StoreError, TakeRow, WriteBatch, batch_of};
@@ -107,12 +105,7 @@ impl State {
             let (key, value) = row?;
             origins.insert(origin_of_key(&key)?, OriginRow::parse(&value)?);
         }
-        let histories = super::Histories::read(&*snapshot)?;
-        let presence = snapshot
-            .get(PRESENCE_KEY)?
-            .as_ref()
-            .map(PresenceRow::parse)
-            .transpose()?;
+        let definitions = Definitions::read(&*snapshot)?;
         let mut state = Self {
             layer: Layered::new(base),
             read_ahead: BTreeMap::new(),
@@ -121,18 +114,10 @@ impl State {
             freezing: position.applied,
             position,
             origins: Arc::new(origins),
-            members: Arc::default(),
-            directory: Arc::default(),
-            defaults: super::defaults::read(&*snapshot)?,
-            catalog: super::catalog::read(&*snapshot)?,
-            databases: super::Databases::read(&*snapshot)?,
-            jobs: super::sync::read_jobs(&*snapshot, Table::Job)?,
-            sinks: super::sync::read_jobs(&*snapshot, Table::Sink)?,
             receipts: super::receipt::read_totals(&*snapshot)?,
-            stored_histories: histories.clone(),
+            stored_histories: definitions.histories.clone(),
             unwritten_changes: BTreeMap::new(),
-            histories,
-            presence: presence.unwrap_or_default(),
+            definitions,
             membership,
             changed: Changed::default(),
             sessions: Sessions::default(),
@@ -150,8 +135,6 @@ impl State {
             tombstone_bounds,
         };
         state.set_topic_cache_bytes(TOPIC_CACHE_BYTES_DEFAULT);
-        state.open_members()?;
-        state.open_security()?;
         state.open_sessions(&*snapshot)?;
         state.open_policies(&*snapshot)?;
         state.open_groups()?;

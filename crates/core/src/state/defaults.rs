@@ -13,7 +13,7 @@ use crate::store::{Direction, StoreSnapshot};
 use crate::topic::TopicName;
 
 /// By the root of the subtree. Cheap to clone.
-pub(super) type DefaultsByTopic = OrdMap<String, Defaults>;
+pub type DefaultsByTopic = OrdMap<String, Defaults>;
 
 /// Reads the rows when a state is opened.
 pub(super) fn read(snapshot: &dyn StoreSnapshot) -> Result<DefaultsByTopic, OpenError> {
@@ -38,12 +38,12 @@ fn expiry_s(defaults: &DefaultsByTopic, topic: &TopicName) -> Option<u32> {
 
 impl State {
     pub(super) fn set_defaults(&mut self, SetDefaults { topic, defaults }: SetDefaults) -> Outcome {
-        let old = self.defaults.get(topic.as_str()).copied();
+        let old = self.definitions.defaults.get(topic.as_str()).copied();
         match (old, defaults) {
             (None, None) => return Outcome::NotFound,
-            (None, Some(_)) if self.defaults.len() >= DEFAULTS_MAX => return Outcome::TooManyDefaults,
-            (_, Some(defaults)) => self.defaults.insert(topic.as_str().to_owned(), defaults),
-            (Some(_), None) => self.defaults.remove(topic.as_str()),
+            (None, Some(_)) if self.definitions.defaults.len() >= DEFAULTS_MAX => return Outcome::TooManyDefaults,
+            (_, Some(defaults)) => self.definitions.defaults.insert(topic.as_str().to_owned(), defaults),
+            (Some(_), None) => self.definitions.defaults.remove(topic.as_str()),
         };
         self.replace_row(
             defaults_key(&topic),
@@ -57,7 +57,7 @@ impl State {
 
     /// The expiry of a value of `topic` that is written without one, seconds.
     pub(super) fn default_expiry_s(&self, topic: &TopicName) -> Option<u32> {
-        expiry_s(&self.defaults, topic)
+        expiry_s(&self.definitions.defaults, topic)
     }
 }
 
@@ -65,12 +65,6 @@ impl StateSnapshot {
     /// The expiry of a value of `topic` that is written without one, seconds.
     #[must_use]
     pub fn default_expiry_s(&self, topic: &TopicName) -> Option<u32> {
-        expiry_s(&self.defaults, topic)
-    }
-
-    /// The defaults that are set, by the root of their subtree.
-    #[must_use]
-    pub const fn defaults(&self) -> &OrdMap<String, Defaults> {
-        &self.defaults
+        expiry_s(&self.definitions.defaults, topic)
     }
 }

@@ -61,6 +61,6 @@ impl State {
             through: revision,
         };
         self.groups_skip(gap);
-        self.histories.skip_revisions(gap);
+        self.definitions.histories.skip_revisions(gap);
     }
 }

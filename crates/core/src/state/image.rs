@@ -127,7 +127,7 @@ impl StateSnapshot {
             let (lower, upper) = kind.range();
             if upper[..] <= *after
                 || part_of(kind) == Part::Left
-                || kind == KeyKind::History && self.histories.have_no_rows()
+                || kind == KeyKind::History && self.definitions.histories.have_no_rows()
             {
                 continue;
             }

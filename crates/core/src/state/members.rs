@@ -12,7 +12,7 @@ use crate::keyspace::KeyKind;
 use crate::keyspace::member::{MemberKey, MemberRow, TokenRow, member_key, member_of_key, token_key};
 use crate::keyspace::origin::origin_key;
 use crate::limits::{JOIN_TOKENS_MAX, SESSION_CHUNK_MAX};
-use crate::store::Direction;
+use crate::store::{Direction, StoreSnapshot};
 
 /// Goals of nodes, and join tokens.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -58,6 +58,20 @@ pub enum EnterRefusal {
 }
 
 impl Members {
+    /// Reads the rows when a state is opened.
+    pub(super) fn read(snapshot: &dyn StoreSnapshot) -> Result<Self, OpenError> {
+        let (lower, upper) = KeyKind::Member.range();
+        let mut members = Self::default();
+        for row in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
+            let (key, value) = row?;
+            match member_of_key(&key)? {
+                MemberKey::Member(node_id) => drop(members.rows.insert(node_id, MemberRow::parse(&value)?)),
+                MemberKey::Token(hash) => drop(members.tokens.insert(hash, TokenRow::parse(&value)?)),
+            }
+        }
+        Ok(members)
+    }
+
     /// The row of `node_id`, if it has one.
     #[must_use]
     pub fn get(&self, node_id: u64) -> Option<&MemberRow> {
@@ -123,15 +137,10 @@ impl Members {
 }
 
 impl State {
-    /// The desired membership. Cheap to clone, and unaffected by later commands.
-    #[must_use]
-    pub const fn members(&self) -> &Arc<Members> {
-        &self.members
-    }
-
     pub(super) fn change_members(&mut self, change: &MemberChange, applied: &mut Applied) -> Result<(), ApplyError> {
         let now_us = self.position.log_time_us;
         let expired: Vec<TokenHash> = self
+            .definitions
             .members
             .tokens
             .iter()
@@ -146,7 +155,9 @@ impl State {
                 replaces,
             } => {
                 expired.iter().for_each(|hash| self.set_token(*hash, None));
-                if !self.members.tokens.contains_key(token) && self.members.tokens.len() < JOIN_TOKENS_MAX {
+                if !self.definitions.members.tokens.contains_key(token)
+                    && self.definitions.members.tokens.len() < JOIN_TOKENS_MAX
+                {
                     let row = TokenRow {
                         voter: *voter,
                         expires_at_us: now_us.saturating_add(*lifetime_us),
@@ -162,13 +173,16 @@ impl State {
                 nonce,
                 address,
             } => {
-                if let Ok(Admission::Enters(row)) = self.members.admit(token, *node_id, *nonce, now_us) {
+                if let Ok(Admission::Enters(row)) = self.definitions.members.admit(token, *node_id, *nonce, now_us) {
                     self.enter(token, row, (*node_id, *nonce), address);
                 }
             }
             MemberChange::SetGoal { node_id, goal } => self.set_goal(*node_id, *goal),
             MemberChange::Replace { old, new } => {
-                if !self.members.is_leaving(*old) && !self.members.is_leaving(*new) && old != new {
+                if !self.definitions.members.is_leaving(*old)
+                    && !self.definitions.members.is_leaving(*new)
+                    && old != new
+                {
                     self.set_goal(*new, MemberGoal::Voter);
                     self.clear_replaces(*old);
                     self.change_member(*new, |row| row.replaces = Some(*old));
@@ -189,7 +203,7 @@ impl State {
         );
         let replaces = row
             .replaces
-            .filter(|old| *old != node_id && !self.members.is_leaving(*old));
+            .filter(|old| *old != node_id && !self.definitions.members.is_leaving(*old));
         if let Some(old) = replaces {
             self.clear_replaces(old);
         }
@@ -209,7 +223,7 @@ impl State {
     }
 
     fn set_goal(&mut self, node_id: u64, goal: MemberGoal) {
-        if self.members.is_leaving(node_id) || self.members.goal(node_id) == Some(goal) {
+        if self.definitions.members.is_leaving(node_id) || self.definitions.members.goal(node_id) == Some(goal) {
             return;
         }
         if goal >= MemberGoal::Leaves {
@@ -228,6 +242,7 @@ impl State {
     /// Removes `old` as the node that others replace.
     fn clear_replaces(&mut self, old: u64) {
         let heirs: Vec<u64> = self
+            .definitions
             .members
             .rows()
             .filter(|(_, row)| row.replaces == Some(old))
@@ -241,7 +256,7 @@ impl State {
     /// Deletes the state of a node that leaves: its connections, and after the last one its origin row. Later batches
     /// of the node are refused.
     fn remove_node(&mut self, node_id: u64, applied: &mut Applied) -> Result<(), ApplyError> {
-        if self.members.goal(node_id) != Some(MemberGoal::Leaves) {
+        if self.definitions.members.goal(node_id) != Some(MemberGoal::Leaves) {
             return Ok(());
         }
         self.lose_node(node_id, self.position.fence, SESSION_CHUNK_MAX, applied)?;
@@ -259,7 +274,7 @@ impl State {
     }
 
     fn change_member(&mut self, node_id: u64, change: impl FnOnce(&mut MemberRow)) {
-        let mut row = self.members.get(node_id).cloned().unwrap_or(MemberRow {
+        let mut row = self.definitions.members.get(node_id).cloned().unwrap_or(MemberRow {
             goal: MemberGoal::Learner,
             since_us: 0,
             nonce: 0,
@@ -272,13 +287,13 @@ impl State {
 
     fn set_member(&mut self, node_id: u64, row: MemberRow) {
         let encoded = row.encode();
-        let old = Arc::make_mut(&mut self.members).rows.insert(node_id, row);
+        let old = Arc::make_mut(&mut self.definitions.members).rows.insert(node_id, row);
         let old = old.map(|row| row.encode());
         self.replace_member_row(&member_key(node_id), old.as_ref(), Some(encoded));
     }
 
     fn set_token(&mut self, hash: TokenHash, row: Option<TokenRow>) {
-        let tokens = &mut Arc::make_mut(&mut self.members).tokens;
+        let tokens = &mut Arc::make_mut(&mut self.definitions.members).tokens;
         let old = match row {
             Some(row) => tokens.insert(hash, row),
             None => tokens.remove(&hash),
@@ -311,24 +326,5 @@ impl State {
         let key = origin_key(node_id);
         self.position.digest.replace_row(&key, Some(&row.encode()), None);
         self.changed.origins.insert(node_id);
-    }
-
-    /// Reads the rows when a state is opened.
-    pub(super) fn open_members(&mut self) -> Result<(), OpenError> {
-        let (lower, upper) = KeyKind::Member.range();
-        let mut members = Members::default();
-        for row in self
-            .layer
-            .base_snapshot()
-            .range(&lower, Some(&upper), Direction::Ascending)
-        {
-            let (key, value) = row?;
-            match member_of_key(&key)? {
-                MemberKey::Member(node_id) => drop(members.rows.insert(node_id, MemberRow::parse(&value)?)),
-                MemberKey::Token(hash) => drop(members.tokens.insert(hash, TokenRow::parse(&value)?)),
-            }
-        }
-        self.members = Arc::new(members);
-        Ok(())
     }
 }

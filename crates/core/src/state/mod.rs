@@ -21,6 +21,7 @@
 //! | `work`, `interruptions` | the bound on the work of an entry; its effect in simulations |
 //! | `transaction` | tests, and several reads and writes at one revision |
 //! | `receipt` | the stored outcomes of commands with an idempotency key |
+//! | `definitions` | members, users, views and the other definitions, as one value |
 //! | `defaults` | expiry for a subtree |
 //! | `catalog` | the definitions of views |
 //! | `sync` | databases, and the revisions of their documents; jobs and sinks |
@@ -104,6 +105,7 @@ mod catalog;
 mod checkpoint;
 mod dead_letters;
 mod defaults;
+mod definitions;
 mod delete_filter;
 mod digest;
 mod expire;
@@ -172,6 +174,8 @@ pub use self::alter::{Alter, alter_entries, altered};
 pub use self::apply::{Applied, ApplyError};
 pub use self::by_topic::ChangeScan;
 pub use self::checkpoint::{FrozenState, OpenError};
+pub use self::defaults::DefaultsByTopic;
+pub use self::definitions::Definitions;
 pub use self::digest::Digest;
 pub use self::expire::TombstoneBounds;
 pub use self::founding::{founding_id, founding_position};
@@ -198,14 +202,11 @@ pub use self::trim::Retention;
 pub use self::waiting::{MatchingChanges, Waiting, WaitingRow};
 use crate::feature::FeatureLevel;
 use crate::keyspace::OriginRow;
-use crate::keyspace::catalog::Catalog;
 use crate::keyspace::history::JournalChange;
 pub use crate::keyspace::meta::AppliedId;
 use crate::keyspace::meta::Position;
-use crate::keyspace::presence::PresenceRow;
 use crate::keyspace::receipt::ReceiptTotals;
 pub use crate::keyspace::{InFlight, LiveConnection, Session, SubscriptionRow};
-use crate::security::Directory;
 use crate::store::Layered;
 
 /// The replicated state of one node: a store, the changes since its last checkpoint, and the positions of both.
@@ -220,29 +221,13 @@ pub struct State {
     position: Position,
     /// Written like `position`. Shared with snapshots.
     origins: Arc<BTreeMap<u64, OriginRow>>,
-    /// Written into the layer with each change. Shared with snapshots.
-    members: Arc<members::Members>,
-    /// Written like `members`.
-    directory: Arc<Directory>,
-    /// Written like `members`.
-    defaults: defaults::DefaultsByTopic,
-    /// Written like `members`.
-    catalog: Arc<Catalog>,
-    /// Written like `members`.
-    databases: Databases,
-    /// Written like `members`.
-    jobs: Jobs,
-    /// Written like `members`.
-    sinks: Sinks,
-    /// Shared with snapshots.
-    histories: Histories,
+    /// Members, users, views and the other definitions. Their rows are written with each change.
+    definitions: Definitions,
     /// As `histories` were last written into the layer, which is after each entry.
     stored_histories: Histories,
     /// Changes of the current entry that are not in a journal yet, by the index of their history.
     unwritten_changes: BTreeMap<usize, Vec<JournalChange>>,
     author: history::Author,
-    /// Written like `members`.
-    presence: PresenceRow,
     /// Written like `members`.
     receipts: ReceiptTotals,
     /// Bytes of stored values that transactions and documents of the current entry have read.

@@ -14,9 +14,7 @@ use super::interest::BacklogIndex;
 use super::recent::RecentRows;
 use super::session::Kept;
 use super::waiting::damaged;
-use super::{AppliedId, Digest, Members, Session, State};
-use crate::command::Presence;
-use crate::keyspace::catalog::Catalog;
+use super::{AppliedId, Definitions, Digest, Session, State};
 use crate::keyspace::meta::Position;
 use crate::keyspace::origin::origin_key;
 use crate::keyspace::receipt::ReceiptTotals;
@@ -25,7 +23,7 @@ use crate::keyspace::tombstone::tombstone_key;
 use crate::keyspace::topic::stored_topic;
 use crate::keyspace::{KeyKind, OriginRow, Tombstone, TopicRecord, topic_key};
 use crate::position::MessagePosition;
-use crate::security::{Credential, Directory};
+use crate::security::Credential;
 use crate::store::{Direction, LayeredSnapshot, SearchKey, StoreError, StoreSnapshot, TreeKey};
 use crate::topic::TopicName;
 
@@ -65,15 +63,7 @@ pub struct StateSnapshot {
     pub fence: u64,
     pub(super) position: Position,
     pub(super) origins: Arc<BTreeMap<u64, OriginRow>>,
-    pub(super) members: Arc<Members>,
-    pub(super) directory: Arc<Directory>,
-    pub(super) defaults: super::defaults::DefaultsByTopic,
-    pub(super) catalog: Arc<Catalog>,
-    pub(super) databases: super::Databases,
-    pub(super) jobs: super::Jobs,
-    pub(super) sinks: super::Sinks,
-    pub(super) histories: super::Histories,
-    pub(super) presence: Option<Presence>,
+    pub(super) definitions: Definitions,
     /// Set by [`Past::as_of`](super::Past::as_of): the topics are read from here.
     pub(super) earlier: Option<Arc<dyn StoreSnapshot>>,
     /// Whether the index of names contains every topic that scans return.
@@ -151,15 +141,7 @@ impl State {
             receipts: self.receipts,
             position: self.position,
             origins: Arc::clone(&self.origins),
-            members: Arc::clone(self.members()),
-            directory: Arc::clone(self.directory()),
-            defaults: self.defaults.clone(),
-            catalog: Arc::clone(&self.catalog),
-            databases: self.databases.clone(),
-            jobs: self.jobs.clone(),
-            sinks: self.sinks.clone(),
-            histories: self.histories.clone(),
-            presence: self.presence.setting.clone(),
+            definitions: self.definitions.clone(),
             earlier: None,
             has_names: self.unindexed.is_none(),
             membership: self.membership.clone(),
@@ -305,18 +287,6 @@ impl StateSnapshot {
     #[must_use]
     pub fn origin(&self, node_id: u64) -> Option<&OriginRow> {
         self.origins.get(&node_id)
-    }
-
-    /// The desired members.
-    #[must_use]
-    pub fn members(&self) -> &Arc<Members> {
-        &self.members
-    }
-
-    /// Users, roles, tokens, and whether their rules apply.
-    #[must_use]
-    pub const fn directory(&self) -> &Arc<Directory> {
-        &self.directory
     }
 
     /// The membership that was set last, in its original encoding.

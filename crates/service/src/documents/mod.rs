@@ -89,7 +89,7 @@ impl Documents {
     /// The databases that this node has applied. Cheaper than a snapshot.
     #[must_use]
     pub fn databases(&self) -> Databases {
-        self.replica.databases()
+        self.replica.definitions().databases
     }
 
     /// Opens the subtree beneath `root`, which `filter` matches.
@@ -127,7 +127,7 @@ impl Documents {
             if subtrees.by_root.lock().is_empty() {
                 subtrees.opened.notified().await;
             }
-            if !self.replica.databases().is_clone_of(&former) {
+            if !self.replica.definitions().databases.is_clone_of(&former) {
                 let snapshot = self.replica.snapshot();
                 subtrees.wake(&former, &snapshot);
                 former = snapshot.databases().clone();

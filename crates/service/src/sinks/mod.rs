@@ -67,7 +67,7 @@ impl Sinks {
     /// The sinks that this node has applied.
     #[must_use]
     pub fn all(&self) -> state::Sinks {
-        self.layers.replica.sinks()
+        self.layers.replica.definitions().sinks
     }
 
     /// The items of `sink` that are in the log.

@@ -100,7 +100,7 @@ impl Sinks {
         loop {
             tokio::time::sleep(INTERVAL).await;
             let (mut behind, mut gaps) = (Vec::new(), Vec::new());
-            if replica.is_leader() && !replica.sinks().is_empty() {
+            if replica.is_leader() && !replica.definitions().sinks.is_empty() {
                 let snapshot = replica.snapshot();
                 for (name, sink) in snapshot.sinks() {
                     let progress = describe_in(&snapshot, name, sink).0.progress;

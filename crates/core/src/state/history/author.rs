@@ -33,7 +33,7 @@ impl State {
 
     /// The user to store with a change of `topic`.
     pub(in crate::state) fn user_for(&self, topic: &TopicName, publisher: &[u8]) -> Option<Arc<str>> {
-        self.histories.covering(topic)?;
+        self.definitions.histories.covering(topic)?;
         match &self.author {
             _ if self.feature_level() < STORES_USERS => None,
             Author::Publisher => {

@@ -139,12 +139,6 @@ impl HistoryDefinition {
 }
 
 impl State {
-    /// The histories.
-    #[must_use]
-    pub const fn histories(&self) -> &Histories {
-        &self.histories
-    }
-
     pub(super) fn change_history(
         &mut self,
         ChangeHistory {
@@ -153,7 +147,7 @@ impl State {
             definition,
         }: ChangeHistory,
     ) -> Outcome {
-        let former = self.histories.named(&name);
+        let former = self.definitions.histories.named(&name);
         let current = former.map(|former| former.revision);
         match (former, &definition) {
             _ if !condition.is_met(current) => {
@@ -169,12 +163,15 @@ impl State {
             }
             _ => {}
         }
-        if let Some(Err(refusal)) = definition.as_ref().map(|new| self.histories.check(former, new)) {
+        if let Some(Err(refusal)) = definition
+            .as_ref()
+            .map(|new| self.definitions.histories.check(former, new))
+        {
             return Outcome::HistoryRefused(refusal);
         }
         let (id, now_us) = (former.map(|former| former.id), self.position.log_time_us);
         let revision = self.next_revision();
-        let histories = self.histories.change();
+        let histories = self.definitions.histories.change();
         match (histories.iter_mut().find(|history| Some(history.id) == id), definition) {
             (None, definition) => histories.extend(definition.map(|new| new_history(&name, *new, revision, now_us))),
             (Some(history), Some(new)) => {
@@ -197,11 +194,14 @@ impl State {
     /// Ends an entry: writes the rows of the histories that it has changed.
     pub(super) fn settle_histories(&mut self) -> Result<(), ApplyError> {
         self.write_journals();
-        if Arc::ptr_eq(&self.histories.0, &self.stored_histories.0) {
+        if Arc::ptr_eq(&self.definitions.histories.0, &self.stored_histories.0) {
             return Ok(());
         }
         self.trim_overflows()?;
-        let (before, after) = (std::mem::take(&mut self.stored_histories), self.histories.clone());
+        let (before, after) = (
+            std::mem::take(&mut self.stored_histories),
+            self.definitions.histories.clone(),
+        );
         let is_needed = |history: &History| !history.is_deleted || history.changes > 0;
         // An entry only appends to the list.
         for (at, new) in after.0.iter().enumerate() {
@@ -211,8 +211,8 @@ impl State {
             }
         }
         drop(after);
-        self.histories.change().retain(is_needed);
-        self.stored_histories = self.histories.clone();
+        self.definitions.histories.change().retain(is_needed);
+        self.stored_histories = self.definitions.histories.clone();
         Ok(())
     }
 }
@@ -239,17 +239,11 @@ fn new_history(name: &str, definition: HistoryDefinition, revision: u64, now_us:
 }
 
 impl StateSnapshot {
-    /// The histories.
-    #[must_use]
-    pub const fn histories(&self) -> &Histories {
-        &self.histories
-    }
-
     /// The same state for a backup that leaves the histories out: its image and its digest lack their rows.
     #[must_use]
     pub fn without_histories(mut self) -> Self {
         let sum = &mut self.position.session_digest;
-        for history in std::mem::take(&mut self.histories).0.iter() {
+        for history in std::mem::take(&mut self.definitions.histories).0.iter() {
             sum.replace_row(&history.key(), Some(&history.encode()), None);
             sum.replace_hash(Some(history.digest), None);
         }

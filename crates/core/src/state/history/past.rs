@@ -75,7 +75,7 @@ impl StateSnapshot {
                 .iter()
                 .any(|filter| history.definition.part_of(filter).is_some())
         };
-        let histories: Vec<_> = self.histories.iter().filter(is_met).cloned().collect();
+        let histories: Vec<_> = self.definitions.histories.iter().filter(is_met).cloned().collect();
         match histories.is_empty() {
             true => Err(HistoryError::NoHistory),
             false => Ok(Past {

@@ -23,12 +23,12 @@ impl State {
         current: &Current,
         version: impl FnOnce() -> Version,
     ) -> Result<(), ApplyError> {
-        let Some(at) = self.histories.covering(topic) else {
+        let Some(at) = self.definitions.histories.covering(topic) else {
             return Ok(());
         };
         let version = version();
         if current.timestamp_us() != self.plausible_timestamp_us(current) {
-            self.histories.change()[at].unordered_through = version.revision();
+            self.definitions.histories.change()[at].unordered_through = version.revision();
         }
         let old = current.value_revision().map(|_| self.record(key)).transpose()?;
         let replaced = old.map(|record| Version {
@@ -48,7 +48,7 @@ impl State {
         version: impl FnOnce(MessagePosition) -> Version,
     ) -> Result<Outcome, ApplyError> {
         // It has the revision for itself: the steps of a transaction have no timestamps.
-        if let (Outcome::Superseded { .. }, Some(at)) = (&outcome, self.histories.covering(topic)) {
+        if let (Outcome::Superseded { .. }, Some(at)) = (&outcome, self.definitions.histories.covering(topic)) {
             let version = Version {
                 is_late: true,
                 ..version(MessagePosition::first_of(revision))
@@ -74,7 +74,7 @@ impl State {
                 }
                 pair => matches!(pair, (VersionContent::Deleted { .. }, VersionContent::Deleted { .. })),
             };
-            if is_same && other.stored_at() > self.histories.0[at].horizon() {
+            if is_same && other.stored_at() > self.definitions.histories.0[at].horizon() {
                 return Ok(true);
             }
         }
@@ -104,7 +104,7 @@ impl State {
     pub(super) fn write_journals(&mut self) {
         for (at, changes) in std::mem::take(&mut self.unwritten_changes) {
             debug_assert!(changes.is_sorted_by_key(|change| change.stamp.position));
-            let history = &mut self.histories.change()[at];
+            let history = &mut self.definitions.histories.change()[at];
             if history.changes == 0 {
                 history.oldest_us = self.position.log_time_us;
             }
@@ -118,14 +118,14 @@ impl State {
 
     /// Stores a page, unless it is empty, and adds it to the digests with its versions.
     pub(super) fn put_page(&mut self, at: usize, changes: &[JournalChange]) {
-        if let Some((key, value)) = encode_page(self.histories.0[at].id, changes) {
+        if let Some((key, value)) = encode_page(self.definitions.histories.0[at].id, changes) {
             self.replace_history_hash(at, None, Some(page_hash(&key, &value, changes)));
             self.layer.put_new(&key, value);
         }
     }
 
     pub(super) fn replace_history_hash(&mut self, at: usize, old: Option<u128>, new: Option<u128>) {
-        self.histories.change()[at].digest.replace_hash(old, new);
+        self.definitions.histories.change()[at].digest.replace_hash(old, new);
         self.position.session_digest.replace_hash(old, new);
     }
 }

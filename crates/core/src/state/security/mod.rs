@@ -19,7 +19,7 @@ use crate::limits::{
 };
 use crate::planted::{Bug, planted};
 use crate::security::{Directory, Mode};
-use crate::store::Direction;
+use crate::store::{Direction, StoreSnapshot};
 
 /// Why a change of security is not possible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -65,23 +65,22 @@ pub enum SecurityRefusal {
 }
 
 impl State {
-    /// Users, roles, tokens, issuers and the mode. Cheap to clone, and unaffected by later commands.
-    #[must_use]
-    pub const fn directory(&self) -> &Arc<Directory> {
-        &self.directory
-    }
-
     pub(super) fn change_security(&mut self, request: &ChangeSecurity) -> Outcome {
-        if let Some(rows) = self.directory.upkeep(&request.change, self.position.log_time_us) {
+        if let Some(rows) = self
+            .definitions
+            .directory
+            .upkeep(&request.change, self.position.log_time_us)
+        {
             return self.keep_up(&rows);
         }
-        let current = self.directory.revision_of(&request.change);
+        let current = self.definitions.directory.revision_of(&request.change);
         if !request.condition.is_met(current) {
             let current = current.unwrap_or(0);
             return Outcome::ConditionFailed { current };
         }
         let (revision, now_us) = (self.position.revision + 1, self.position.log_time_us);
         let planned = match self
+            .definitions
             .directory
             .plan(&request.change, revision, now_us, self.feature_level())
         {
@@ -89,7 +88,7 @@ impl State {
             Ok(None) => return Outcome::NotFound,
             Err(refusal) => return Outcome::SecurityRefused(refusal),
         };
-        let former = Arc::clone(&self.directory);
+        let former = Arc::clone(&self.definitions.directory);
         let mut next = Directory::clone(&former);
         planned.rows.iter().for_each(|row| next.set_row(row));
         let is_enforced = next.mode() == Mode::Enforce;
@@ -123,29 +122,24 @@ impl State {
         let old = (former.revision() > 0).then(|| SecurityRow::Settings(former.settings()).value());
         self.replace_row(settings.key(), old.flatten(), settings.value());
         self.position.revision = revision;
-        self.directory = Arc::new(next);
+        self.definitions.directory = Arc::new(next);
         Outcome::SecurityChanged { revision, revokes }
     }
+}
 
-    /// Reads the rows when a state is opened.
-    pub(super) fn open_security(&mut self) -> Result<(), OpenError> {
-        let (lower, upper) = KeyKind::Security.range();
-        let mut directory = Directory::default();
-        for row in self
-            .layer
-            .base_snapshot()
-            .range(&lower, Some(&upper), Direction::Ascending)
-        {
-            let (key, value) = row?;
-            directory.set_row(&SecurityRow::parse(&key, &value)?);
-        }
-        if !planted(Bug::P57) {
-            directory.mark_rights_changed();
-        }
-        directory.mark_switched();
-        self.directory = Arc::new(directory);
-        Ok(())
+/// Reads the rows when a state is opened.
+pub(super) fn read_directory(snapshot: &dyn StoreSnapshot) -> Result<Directory, OpenError> {
+    let (lower, upper) = KeyKind::Security.range();
+    let mut directory = Directory::default();
+    for row in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
+        let (key, value) = row?;
+        directory.set_row(&SecurityRow::parse(&key, &value)?);
     }
+    if !planted(Bug::P57) {
+        directory.mark_rights_changed();
+    }
+    directory.mark_switched();
+    Ok(directory)
 }
 
 impl Directory {

@@ -40,5 +40,6 @@ mod subscribe;
 mod table;
 mod will;
 
+pub(super) use self::presence::read_presence;
 pub(super) use kept::Kept;
 pub(super) use table::Sessions;

@@ -4,20 +4,20 @@
 //! values of the connected clients.
 
 use std::ops::Bound;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 
 use crate::cause::Cause;
-use crate::command::{Condition, Delete, Presence, Put, SetPresence};
+use crate::command::{Condition, Delete, Put, SetPresence};
 use crate::feature::{FeatureLevel, HAS_CAUSES};
 use crate::keyspace::presence::{PRESENCE_KEY, PresenceRow};
 use crate::limits::SESSION_CHUNK_MAX;
 use crate::metadata::{Metadata, MetadataBuilder};
 use crate::security::Credential;
 use crate::state::history::Author;
-use crate::state::{Applied, ApplyError, HistoryRefusal, Outcome, State, StateSnapshot};
-use crate::store::SearchKey;
+use crate::state::{Applied, ApplyError, HistoryRefusal, OpenError, Outcome, State};
+use crate::store::{SearchKey, StoreSnapshot};
 
 /// The properties of every value.
 static JSON: LazyLock<Metadata> = LazyLock::new(|| {
@@ -63,13 +63,19 @@ impl Attendance<'_> {
     }
 }
 
+/// Reads the row when a state is opened.
+pub(in crate::state) fn read_presence(snapshot: &dyn StoreSnapshot) -> Result<PresenceRow, OpenError> {
+    let row = snapshot.get(PRESENCE_KEY)?;
+    Ok(row.as_ref().map(PresenceRow::parse).transpose()?.unwrap_or_default())
+}
+
 impl State {
     pub(in crate::state) fn set_presence(
         &mut self,
         SetPresence(setting): SetPresence,
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
-        let mut row = self.presence.clone();
+        let mut row = PresenceRow::clone(&self.definitions.presence);
         let former = std::mem::replace(&mut row.setting, setting);
         let created = former.is_none();
         if former.as_ref().map(|former| &former.topic) != row.setting.as_ref().map(|setting| &setting.topic) {
@@ -86,12 +92,12 @@ impl State {
 
     /// Whether a [`SweepPresence`](crate::command::Item::SweepPresence) has work.
     #[must_use]
-    pub const fn is_presence_changing(&self) -> bool {
-        self.presence.swept_through.is_some()
+    pub fn is_presence_changing(&self) -> bool {
+        self.definitions.presence.swept_through.is_some()
     }
 
     pub(in crate::state) fn sweep_presence(&mut self, applied: &mut Applied) -> Result<(), ApplyError> {
-        let mut row = self.presence.clone();
+        let mut row = PresenceRow::clone(&self.definitions.presence);
         let Some(after) = row.swept_through.take() else {
             return Ok(());
         };
@@ -115,8 +121,12 @@ impl State {
     }
 
     fn store_presence(&mut self, row: PresenceRow) {
-        self.replace_row(Bytes::from_static(PRESENCE_KEY), self.presence.encode(), row.encode());
-        self.presence = row;
+        self.replace_row(
+            Bytes::from_static(PRESENCE_KEY),
+            self.definitions.presence.encode(),
+            row.encode(),
+        );
+        self.definitions.presence = Arc::new(row);
     }
 
     /// Writes the topic of a client, with the client as the publisher.
@@ -128,6 +138,7 @@ impl State {
     ) -> Result<(), ApplyError> {
         let (timestamp_us, condition, qos) = (None, Condition::None, 1);
         if let Some(topic) = self
+            .definitions
             .presence
             .former
             .as_ref()
@@ -144,7 +155,7 @@ impl State {
             };
             self.by_author(Author::User(None), |state| state.write(delete.into(), applied))?;
         }
-        if let Some(setting) = &self.presence.setting
+        if let Some(setting) = &self.definitions.presence.setting
             && let Some(topic) = setting.topic_of(client_id)
         {
             let is_online = matches!(attendance, Attendance::Online { .. });
@@ -162,13 +173,5 @@ impl State {
             self.by_author(Author::User(None), |state| state.write(put.into(), applied))?;
         }
         Ok(())
-    }
-}
-
-impl StateSnapshot {
-    /// The setting of presence; `None` if it is off.
-    #[must_use]
-    pub const fn presence(&self) -> Option<&Presence> {
-        self.presence.as_ref()
     }
 }

@@ -61,10 +61,14 @@ impl State {
         will: Will,
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
-        if self.directory.mode() == Mode::Enforce && !planted(Bug::P27) {
+        if self.definitions.directory.mode() == Mode::Enforce && !planted(Bug::P27) {
             let client_id = std::str::from_utf8(&client_id).unwrap_or_default();
             let action = Action::of_will(&will);
-            if !self.directory.permits(credential, client_id, action, &will.topic) {
+            if !self
+                .definitions
+                .directory
+                .permits(credential, client_id, action, &will.topic)
+            {
                 return Ok(());
             }
         }

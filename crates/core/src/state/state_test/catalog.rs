@@ -43,7 +43,7 @@ fn only_the_latest_working_replacement_becomes_active() {
         change(&mut harness, "v", step.clone());
         harness.checkpoint();
         harness.state = open(&harness.store);
-        let view = &harness.state.catalog()["v"];
+        let view = &harness.state.definitions.catalog["v"];
         let next = view.replacement.as_ref().map(|next| next.revision);
         assert_eq!(
             (view.active.revision, view.active_since, next),
@@ -52,7 +52,7 @@ fn only_the_latest_working_replacement_becomes_active() {
         );
     }
     harness.restore();
-    assert_eq!(harness.state.catalog()["v"].active.text, "c");
+    assert_eq!(harness.state.definitions.catalog["v"].active.text, "c");
 }
 
 #[test]

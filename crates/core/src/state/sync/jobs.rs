@@ -32,15 +32,9 @@ pub(in crate::state) fn read_jobs<S: Row + Clone>(
 }
 
 impl State {
-    /// The jobs.
-    #[must_use]
-    pub const fn jobs(&self) -> &Jobs {
-        &self.jobs
-    }
-
     pub(super) fn change_job(&mut self, database: &TopicName, job: ChangeJob) -> Outcome {
-        let (name, has_room) = (job.name.clone(), self.jobs.len() < JOBS_MAX);
-        let old = self.jobs.get(&name).cloned();
+        let (name, has_room) = (job.name.clone(), self.definitions.jobs.len() < JOBS_MAX);
+        let old = self.definitions.jobs.get(&name).cloned();
         match self.changed_job(old, job, has_room, &secret_key(&name), database.detach()) {
             Ok(new) => self.store_job(name, new),
             Err(refusal) => return refusal.into(),
@@ -101,10 +95,10 @@ impl State {
 
     /// The copy of a cluster must not write to the partners and targets of the original.
     pub(in crate::state) fn pause_restored_jobs(&mut self) {
-        for (name, job) in self.jobs.clone() {
+        for (name, job) in self.definitions.jobs.clone() {
             self.store_job(name, Some(self.restored(job)));
         }
-        for (name, sink) in self.sinks.clone() {
+        for (name, sink) in self.definitions.sinks.clone() {
             self.store_sink(name, Some(self.restored(sink)));
         }
     }
@@ -121,9 +115,9 @@ impl State {
     }
 
     fn store_job(&mut self, name: String, new: Option<Job>) {
-        let old = self.jobs.remove(&name);
+        let old = self.definitions.jobs.remove(&name);
         self.replace(Table::Job.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());
-        self.jobs.extend(new.map(|job| (name, job)));
+        self.definitions.jobs.extend(new.map(|job| (name, job)));
     }
 
     fn store_secret(&mut self, key: &[u8], secret: &[u8]) {
@@ -135,12 +129,6 @@ impl State {
 }
 
 impl StateSnapshot {
-    /// The jobs.
-    #[must_use]
-    pub const fn jobs(&self) -> &Jobs {
-        &self.jobs
-    }
-
     /// The secret of the job `name`.
     ///
     /// # Errors

@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 
-use super::Databases;
 use crate::keyspace::sync::{
     Database, Document, Local, Row, Subtree, Table, change_key, content_key, key_after, piece_key, position_of_key,
 };
@@ -18,15 +17,9 @@ use crate::topic::TopicName;
 type Result<T> = std::result::Result<T, StoreError>;
 
 impl StateSnapshot {
-    /// The databases.
-    #[must_use]
-    pub const fn databases(&self) -> &Databases {
-        &self.databases
-    }
-
     /// The document of `topic`, which may be behind.
     pub fn document(&self, topic: &TopicName) -> Result<Option<Document>> {
-        match self.databases.holding(topic) {
+        match self.definitions.databases.holding(topic) {
             Some(_) => self.sync_row(&Table::Document.key_of(topic)),
             None => Ok(None),
         }
@@ -67,7 +60,7 @@ impl StateSnapshot {
 
     /// Whether the document of `topic` is behind, and does not wait for its pace yet.
     pub fn needs_revising(&self, topic: &TopicName) -> Result<bool> {
-        let Some(database) = self.databases.holding(topic) else {
+        let Some(database) = self.definitions.databases.holding(topic) else {
             return Ok(false);
         };
         let (document, revision) = match (self.document(topic)?, self.get(topic)?) {

@@ -16,21 +16,21 @@ use crate::topic::TopicFilter;
 pub type Sinks = Jobs<SinkHold>;
 
 impl State {
-    /// The sinks.
-    #[must_use]
-    pub const fn sinks(&self) -> &Sinks {
-        &self.sinks
-    }
-
     pub(in crate::state) fn change_sink(&mut self, ChangeSink { job, hold }: ChangeSink) -> Outcome {
         let (name, end) = (job.name.clone(), MessagePosition::end_of(self.position.revision));
-        let old = self.sinks.get(&name).cloned();
+        let old = self.definitions.sinks.get(&name).cloned();
         let source = SinkHold {
             filters: hold.filters.iter().map(TopicFilter::detach).collect(),
             cursor: old.as_ref().map_or(end, |old| old.source.cursor),
         };
         let reported = matches!(job.change, JobChange::Report(..)).then_some(hold.cursor.min(end));
-        match self.changed_job(old, job, self.sinks.len() < SINKS_MAX, &sink_secret_key(&name), source) {
+        match self.changed_job(
+            old,
+            job,
+            self.definitions.sinks.len() < SINKS_MAX,
+            &sink_secret_key(&name),
+            source,
+        ) {
             Ok(mut new) => {
                 if let Some((new, cursor)) = new.as_mut().zip(reported) {
                     new.source.cursor = new.source.cursor.max(cursor);
@@ -43,15 +43,15 @@ impl State {
     }
 
     pub(super) fn store_sink(&mut self, name: String, new: Option<Sink>) {
-        let old = self.sinks.remove(&name);
+        let old = self.definitions.sinks.remove(&name);
         self.replace(Table::Sink.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());
         self.interest.replace_sink(old.as_ref(), new.as_ref());
-        self.sinks.extend(new.map(|sink| (name, sink)));
+        self.definitions.sinks.extend(new.map(|sink| (name, sink)));
     }
 
     /// Adds the holders of a state that is being opened.
     pub(in crate::state) fn open_sinks(&mut self) {
-        for sink in self.sinks.values() {
+        for sink in self.definitions.sinks.values() {
             self.interest.replace_sink(None, Some(sink));
         }
     }
@@ -76,12 +76,6 @@ impl Interest {
 }
 
 impl StateSnapshot {
-    /// The sinks.
-    #[must_use]
-    pub const fn sinks(&self) -> &Sinks {
-        &self.sinks
-    }
-
     /// The secret of the sink `name`.
     ///
     /// # Errors

@@ -210,7 +210,17 @@ fn lowest_branches_beyond_the_limit_are_closed_and_counted() {
     let edits = (0..LIVE_BRANCHES_MAX + 3).map(|number| edit(None, &number.to_string()));
     let (_, changes) = cluster.write_lamp(DocumentWrite::Merge(edits.collect()));
     assert_eq!((changes.len(), cluster.tree().live().count()), (1, LIVE_BRANCHES_MAX));
-    assert_eq!(cluster.state.databases().iter().next().unwrap().discarded_count, 3);
+    assert_eq!(
+        cluster
+            .state
+            .definitions
+            .databases
+            .iter()
+            .next()
+            .unwrap()
+            .discarded_count,
+        3
+    );
 }
 
 /// A device writes every second while one client reads. Returns the revisions that this made, and the live branches of a second client
@@ -230,7 +240,13 @@ fn restless(seconds: u64, pace_s: u32) -> (u64, [usize; 2]) {
         cluster.pass(1);
         cluster.batch(&[put(LAMP, &second.to_string()).into()]);
         // As a node does, which proposes nothing for a document that waits already.
-        let position = cluster.state.databases().iter().next().map(|database| database.last);
+        let position = cluster
+            .state
+            .definitions
+            .databases
+            .iter()
+            .next()
+            .map(|database| database.last);
         if std::mem::replace(&mut last, position) != position {
             cluster.revise(&[LAMP]);
         }

@@ -10,7 +10,12 @@ use crate::topic::TopicFilter;
 fn change(harness: &mut Harness, name: &str, change: JobChange, cursor: u64) -> Outcome {
     let (name, revision) = (
         name.to_owned(),
-        harness.state.sinks().get(name).map_or(0, |sink| sink.revision),
+        harness
+            .state
+            .definitions
+            .sinks
+            .get(name)
+            .map_or(0, |sink| sink.revision),
     );
     let hold = SinkHold {
         filters: vec![TopicFilter::parse("a/#").unwrap(), TopicFilter::parse("a/+").unwrap()],
@@ -82,7 +87,7 @@ fn a_restored_sink_is_paused_and_keeps_its_messages_but_not_its_secret() {
     assert!(harness.state.snapshot().sink_secret("s").unwrap().is_some());
     harness.restore();
     assert_eq!(stored(&mut harness, u64::MAX), [2]);
-    let (sink, snapshot) = (harness.state.sinks()["s"].clone(), harness.state.snapshot());
+    let (sink, snapshot) = (harness.state.definitions.sinks["s"].clone(), harness.state.snapshot());
     assert!(sink.is_paused && snapshot.sink_secret("s") == Ok(None) && snapshot.dropped_of(&sink.source).is_none());
     assert!(stored(&mut harness, 0).is_empty());
     assert_eq!(

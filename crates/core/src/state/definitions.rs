@@ -1,0 +1,129 @@
+//! The definitions of members, users, views, jobs and the like: a small part of the state, wholly in memory.
+//!
+//! A new kind of definition is a field of [`Definitions`] and a line in its `read`. The state, its snapshots and the
+//! replica then all have it. The module of the kind changes the field together with its rows.
+
+use std::sync::Arc;
+
+use super::defaults::DefaultsByTopic;
+use super::{Databases, Histories, Jobs, Members, OpenError, Sinks, State, StateSnapshot};
+use super::{catalog, defaults, security, session, sync};
+use crate::command::Presence;
+use crate::keyspace::catalog::Catalog;
+use crate::keyspace::presence::PresenceRow;
+use crate::keyspace::sync::Table;
+use crate::security::Directory;
+use crate::store::StoreSnapshot;
+
+/// All definitions of a state. A clone allocates nothing, and later entries do not change it.
+///
+/// An entry that changes a field also writes its rows.
+#[derive(Clone)]
+pub struct Definitions {
+    /// The desired members of the cluster, and the join tokens.
+    pub members: Arc<Members>,
+    /// Users, roles, tokens, issuers, and whether their rules apply. Each change replaces the [`Arc`].
+    pub directory: Arc<Directory>,
+    /// The defaults of subtrees, by the root of each.
+    pub defaults: DefaultsByTopic,
+    /// The definitions of views. Each change replaces the [`Arc`].
+    pub catalog: Arc<Catalog>,
+    /// The databases, with their settings and the positions of their documents.
+    pub databases: Databases,
+    /// The jobs that replicate databases, with their nodes and progress.
+    pub jobs: Jobs,
+    /// The sinks, with their nodes and cursors.
+    pub sinks: Sinks,
+    /// The histories, with their sizes and horizons.
+    pub histories: Histories,
+    /// The setting of presence, and the progress of its last change.
+    pub presence: Arc<PresenceRow>,
+}
+
+impl Definitions {
+    /// Reads the rows when a state is opened.
+    pub(super) fn read(rows: &dyn StoreSnapshot) -> Result<Self, OpenError> {
+        Ok(Self {
+            members: Arc::new(Members::read(rows)?),
+            directory: Arc::new(security::read_directory(rows)?),
+            defaults: defaults::read(rows)?,
+            catalog: catalog::read(rows)?,
+            databases: Databases::read(rows)?,
+            jobs: sync::read_jobs(rows, Table::Job)?,
+            sinks: sync::read_jobs(rows, Table::Sink)?,
+            histories: Histories::read(rows)?,
+            presence: Arc::new(session::read_presence(rows)?),
+        })
+    }
+}
+
+impl State {
+    /// The current definitions.
+    #[must_use]
+    pub const fn definitions(&self) -> &Definitions {
+        &self.definitions
+    }
+}
+
+/// [`definitions`](Self::definitions), and short forms for its fields. A kind of definition needs no short form.
+impl StateSnapshot {
+    /// The definitions of this state.
+    #[must_use]
+    pub const fn definitions(&self) -> &Definitions {
+        &self.definitions
+    }
+
+    /// The desired members.
+    #[must_use]
+    pub const fn members(&self) -> &Arc<Members> {
+        &self.definitions.members
+    }
+
+    /// Users, roles, tokens, and whether their rules apply.
+    #[must_use]
+    pub const fn directory(&self) -> &Arc<Directory> {
+        &self.definitions.directory
+    }
+
+    /// The defaults that are set, by the root of their subtree.
+    #[must_use]
+    pub const fn defaults(&self) -> &DefaultsByTopic {
+        &self.definitions.defaults
+    }
+
+    /// The definitions of views.
+    #[must_use]
+    pub const fn catalog(&self) -> &Arc<Catalog> {
+        &self.definitions.catalog
+    }
+
+    /// The databases.
+    #[must_use]
+    pub const fn databases(&self) -> &Databases {
+        &self.definitions.databases
+    }
+
+    /// The jobs.
+    #[must_use]
+    pub const fn jobs(&self) -> &Jobs {
+        &self.definitions.jobs
+    }
+
+    /// The sinks.
+    #[must_use]
+    pub const fn sinks(&self) -> &Sinks {
+        &self.definitions.sinks
+    }
+
+    /// The histories.
+    #[must_use]
+    pub const fn histories(&self) -> &Histories {
+        &self.definitions.histories
+    }
+
+    /// The setting of presence; `None` if it is off.
+    #[must_use]
+    pub fn presence(&self) -> Option<&Presence> {
+        self.definitions.presence.setting.as_ref()
+    }
+}
