@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::history::Author;
 use super::interruptions::is_interruption_forced;
-use super::work::{ROW_WORK, Work};
+use super::work::ROW_WORK;
 use super::write::MissingExpiry;
 use super::{
     AppliedId, Assigned, BatchOutcome, Change, Closed, Disposition, OriginOpened, Outcome, Retention, State, invariants,
@@ -69,12 +69,10 @@ impl State {
         let entry = Entry::parse(entry.clone())?;
         self.position.log_time_us = self.position.log_time_us.max(entry.time_us());
         self.restart_revisions();
-        self.entry_read_bytes = 0;
-        self.work = Work::default();
-        self.group_marks.served_rows = 0;
+        self.scratch.reset();
         let mut applied = Applied::default();
         for item in entry.items() {
-            self.work.begin_item();
+            self.scratch.work.begin_item();
             match item? {
                 Item::Batch(bytes) => self.apply_batch(&Batch::parse(bytes)?, &mut applied)?,
                 Item::OpenOrigin { node_id, nonce } => {
@@ -209,7 +207,7 @@ impl State {
                 let left_count = batch.count() - index;
                 return Ok(Disposition::Interrupted { outcomes, left_count });
             }
-            self.work.begin_command();
+            self.scratch.work.begin_command();
             outcomes.push(apply(self, command, batch.id(), applied)?);
         }
         Ok(Disposition::Taken(outcomes))
@@ -341,7 +339,7 @@ impl State {
         for change in changes {
             let mut is_shared = false;
             for text in self.groups.matching(&change.topic) {
-                self.work.add(ROW_WORK);
+                self.scratch.work.add(ROW_WORK);
                 is_shared |= self.offer(&text, change, assigned)?;
             }
             self.keep(change, is_shared);

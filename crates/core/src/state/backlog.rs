@@ -138,7 +138,7 @@ impl State {
             return None;
         }
         let session = self.sessions.get(client_id)?;
-        self.work.add(session.subscriptions.len() * SMALL_WORK);
+        self.scratch.work.add(session.subscriptions.len() * SMALL_WORK);
         let names = session
             .subscriptions
             .values()

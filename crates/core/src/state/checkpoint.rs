@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::group::Groups;
-use super::history::Author;
 use super::interest::Interest;
 use super::recent::{RecentPositions, StalePositions};
+use super::scratch::EntryScratch;
 use super::session::Sessions;
 use super::shared::GroupMarks;
 use super::{AppliedId, Definitions, State, TombstoneBounds};
@@ -116,15 +116,11 @@ impl State {
             origins: Arc::new(origins),
             receipts: super::receipt::read_totals(&*snapshot)?,
             stored_histories: definitions.histories.clone(),
-            unwritten_changes: BTreeMap::new(),
             definitions,
             membership,
             changed: Changed::default(),
             sessions: Sessions::default(),
-            touched: BTreeMap::new(),
-            author: Author::default(),
-            entry_read_bytes: 0,
-            work: super::work::Work::default(),
+            scratch: EntryScratch::default(),
             unindexed: super::names::read_unindexed(&*snapshot)?,
             groups: Groups::default(),
             group_marks: GroupMarks::default(),

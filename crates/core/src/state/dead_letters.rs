@@ -78,7 +78,7 @@ impl State {
         let Some(put) = letter.and_then(|(group, change)| letter_of(group, &change, deliveries)) else {
             return Ok(None);
         };
-        self.work.add(ROW_WORK + put.payload.len());
+        self.scratch.work.add(ROW_WORK + put.payload.len());
         applied.dead_letters.push(put.topic.clone());
         self.by_author(Author::User(None), |state| state.write(put.into(), applied))
             .map(Some)

@@ -63,7 +63,7 @@ impl State {
                 }
             }
         }
-        self.work.add(kept * ROW_WORK);
+        self.scratch.work.add(kept * ROW_WORK);
         Ok(Outcome::DeletedMany {
             revision: self.position.revision,
             count,

@@ -38,7 +38,7 @@ impl State {
             if group.key_levels() != former_levels {
                 (group.is_handing_over, group.awaited) = (group.key_levels().is_some(), None);
             }
-            self.work.add(ROW_WORK);
+            self.scratch.work.add(ROW_WORK);
             self.cut_exhausted_pauses(&text);
             self.touch_group(&text);
         }

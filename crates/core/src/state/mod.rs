@@ -14,6 +14,7 @@
 //! | file | concept |
 //! |---|---|
 //! | `apply` | entries and batches: log time, origin streams, deadlines, senders |
+//! | `scratch` | the values that last for one entry |
 //! | `invariants` | the assertions after each entry |
 //! | `outcome` | the results, for the senders of commands, for subscribers and for nodes |
 //! | `write` | puts, deletes and events |
@@ -132,6 +133,7 @@ mod receiver;
 mod recent;
 mod retries;
 mod rows;
+mod scratch;
 mod security;
 mod session;
 mod shared;
@@ -202,7 +204,6 @@ pub use self::trim::Retention;
 pub use self::waiting::{MatchingChanges, Waiting, WaitingRow};
 use crate::feature::FeatureLevel;
 use crate::keyspace::OriginRow;
-use crate::keyspace::history::JournalChange;
 pub use crate::keyspace::meta::AppliedId;
 use crate::keyspace::meta::Position;
 use crate::keyspace::receipt::ReceiptTotals;
@@ -213,49 +214,49 @@ use crate::store::Layered;
 ///
 /// One thread applies entries; any number of threads read [snapshots](State::snapshot).
 pub struct State {
+    /// The rows: the changes since the last checkpoint, above the store.
     layer: Layered<rows::StoredRecord>,
     /// The topics that were read for the next entry, by their stored form.
     read_ahead: BTreeMap<Bytes, rows::Current>,
+    /// The rows of the indexes by position that are not in the store yet.
     recent: recent::RecentPositions,
-    /// Kept in memory; only [`State::freeze`] writes it into the layer.
+    /// The last applied entry, with the counts and digests after it. Only [`State::freeze`] writes its row.
     position: Position,
-    /// Written like `position`. Shared with snapshots.
+    /// The incarnation and sequence of each origin, by node id. Only [`State::freeze`] writes their rows.
     origins: Arc<BTreeMap<u64, OriginRow>>,
-    /// Members, users, views and the other definitions. Their rows are written with each change.
-    definitions: Definitions,
-    /// As `histories` were last written into the layer, which is after each entry.
-    stored_histories: Histories,
-    /// Changes of the current entry that are not in a journal yet, by the index of their history.
-    unwritten_changes: BTreeMap<usize, Vec<JournalChange>>,
-    author: history::Author,
-    /// Written like `members`.
-    receipts: ReceiptTotals,
-    /// Bytes of stored values that transactions and documents of the current entry have read.
-    entry_read_bytes: usize,
-    work: work::Work,
-    /// The first key whose name may be missing from the index of names. Written like `members`.
-    unindexed: Option<Bytes>,
-    /// Written like `position`.
+    /// Raft's membership, in the encoding of its adapter. Only [`State::freeze`] writes its row.
     membership: Option<Bytes>,
-    /// Which of `origins` and `membership` have changed since the last freeze.
+    /// The origins that have changed since the last freeze, and whether the membership has.
     changed: checkpoint::Changed,
-    /// Derived from the rows of sessions, groups, sinks and backlogs.
-    interest: interest::Interest,
-    appended: appended::Appended,
-    fronts: expire::Fronts,
-    /// See [`State::trim_was_full`].
-    trim_was_full: bool,
-    /// By the text of the subscription. Shared with snapshots.
+    /// Members, users, views and the other definitions.
+    definitions: Definitions,
+    /// The histories as their rows have them. Those are written at the end of each entry.
+    stored_histories: Histories,
+    /// The number and size of the receipts. Their row is written with each change.
+    receipts: ReceiptTotals,
+    /// The first key whose name may be missing from the index of names. Its row is written with each change.
+    unindexed: Option<Bytes>,
+    /// The sessions, with their connections and deadlines.
+    sessions: session::Sessions,
+    /// The groups of shared subscriptions, by the text of the subscription.
     groups: group::Groups,
+    /// The groups that have waiting messages, pauses or unwritten rows.
     group_marks: shared::GroupMarks,
+    /// The filters and cursors that wait for messages. Derived from the rows of sessions, groups, sinks and backlogs.
+    interest: interest::Interest,
+    /// New entries of backlogs that are not in the layer yet.
+    appended: appended::Appended,
+    /// The lowest keys that the indexes by expiry, by age and by due time may have.
+    fronts: expire::Fronts,
+    /// Whether the last `Trim` has ended at its limit.
+    trim_was_full: bool,
+    /// The counts and unwritten rows of the current entry.
+    scratch: scratch::EntryScratch,
     /// The last log entry that the store holds.
     checkpointed: Option<AppliedId>,
     /// The last log entry of the most recently started checkpoint.
     freezing: Option<AppliedId>,
-    sessions: session::Sessions,
-    /// The previous rows of the sessions that the current entry has changed.
-    touched: BTreeMap<Bytes, Option<Bytes>>,
-    /// Must be the same on every node.
+    /// The retention of tombstones. It must be the same on every node.
     tombstone_bounds: expire::TombstoneBounds,
 }
 

@@ -40,7 +40,7 @@ impl State {
             list.with_key(row, stored_topic, |key| self.layer.set_key(key, is_present));
         }
         let level_count = stored_topic.split(|byte| *byte == STORED_SEPARATOR).count();
-        self.work.add(name_work(stored_topic.len(), level_count));
+        self.scratch.work.add(name_work(stored_topic.len(), level_count));
     }
 
     /// Whether an [`IndexNames`](crate::command::Item::IndexNames) has work.
@@ -70,7 +70,7 @@ impl State {
             }
             let kind = KeyKind::of_key(&key).expect("the range has records and tombstones");
             self.index_name(kind, &key[1..], true);
-            self.work.add(value.len());
+            self.scratch.work.add(value.len());
         }
         self.set_unindexed(None);
         Ok(())

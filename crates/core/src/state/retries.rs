@@ -135,7 +135,7 @@ impl State {
     pub(super) fn set_retry(&mut self, text: &Bytes, position: MessagePosition, retry: Option<Retry>) {
         let former = self.index_retry(text, position, retry);
         if former != retry {
-            self.work.add(ROW_WORK);
+            self.scratch.work.add(ROW_WORK);
             self.replace_row(
                 retry_key(text, position),
                 former.map(Retry::encode),

@@ -184,7 +184,7 @@ impl State {
     pub(super) fn record(&mut self, key: &TopicKey) -> Result<TopicRecord, ApplyError> {
         let value = self.layer.get(&key.bytes)?;
         let value = value.ok_or(FormatError::new("topic record", "is missing"))?;
-        self.work.add(value.len());
+        self.scratch.work.add(value.len());
         Ok(TopicRecord::parse(value)?)
     }
 

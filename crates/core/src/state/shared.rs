@@ -51,8 +51,6 @@ pub(super) struct GroupMarks {
     pub(super) touched: BTreeSet<Bytes>,
     /// Groups whose rows may have changed in the current entry.
     pub(super) changed: BTreeSet<Bytes>,
-    /// Counts the current entry's reads of waiting messages against [`ENTRY_SERVE_ROWS_MAX`].
-    pub(super) served_rows: usize,
 }
 
 impl State {
@@ -186,14 +184,14 @@ impl State {
         while let Some(group) = self.groups.get(text).filter(|group| group.is_due()) {
             // Returned messages are read one by one, without a limit of bytes.
             let rows_max = match group.returned.is_empty() {
-                true => group.room(ENTRY_SERVE_ROWS_MAX.saturating_sub(self.group_marks.served_rows)),
+                true => group.room(ENTRY_SERVE_ROWS_MAX.saturating_sub(self.scratch.served_rows)),
                 false => 0,
             };
             let first = assigned.len();
             let rows = self.serve(text, rows_max.max(GROUP_SERVE_ROWS), assigned)?;
             let bytes: usize = assigned[first..].iter().map(|one| payload_bytes(&one.change)).sum();
-            self.group_marks.served_rows += rows + bytes / GROUP_SERVE_ROW_BYTES;
-            if self.group_marks.served_rows >= ENTRY_SERVE_ROWS_MAX || self.is_item_full() {
+            self.scratch.served_rows += rows + bytes / GROUP_SERVE_ROW_BYTES;
+            if self.scratch.served_rows >= ENTRY_SERVE_ROWS_MAX || self.is_item_full() {
                 break;
             }
         }
@@ -253,7 +251,9 @@ impl State {
         assigned: &mut Vec<Assigned>,
     ) -> Result<(), ApplyError> {
         let change = self.read_positions(|reader| reader.message_at(position))?;
-        self.work.add(ROW_WORK + change.as_ref().map_or(0, payload_bytes));
+        self.scratch
+            .work
+            .add(ROW_WORK + change.as_ref().map_or(0, payload_bytes));
         let mut is_tracked = false;
         if let Some(change) = change.filter(|change| !self.is_expired(change)) {
             let next = self.groups.get(text).and_then(|group| group.next_ready(&change.topic));
@@ -280,7 +280,7 @@ impl State {
         assigned: &mut Vec<Assigned>,
     ) -> Result<(), ApplyError> {
         let waiting = self.waiting_for_group(text, cursor, rows_max)?;
-        self.work.add(
+        self.scratch.work.add(
             waiting
                 .rows
                 .iter()
@@ -348,7 +348,8 @@ impl State {
         if assignment.key_levels.is_some() {
             // With QoS 2 it would stay with a lost member.
             qos = qos.min(1);
-            self.work
+            self.scratch
+                .work
                 .add(group.connected_count().min(GROUP_OWNERS_MAX) * SMALL_WORK);
         }
         group.latest = client_id.clone();

@@ -114,17 +114,17 @@ impl State {
         sight: Sight,
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
-        if self.entry_read_bytes >= ENTRY_READ_BYTES_MAX {
+        if self.scratch.read_bytes >= ENTRY_READ_BYTES_MAX {
             return Ok(Outcome::Deferred);
         }
         if transaction.scans() {
-            self.entry_read_bytes += TRANSACTION_SCAN_BYTES;
+            self.scratch.read_bytes += TRANSACTION_SCAN_BYTES;
         }
-        let read_bytes_max = self.entry_read_bytes + TRANSACTION_EXAMINED_BYTES_MAX;
+        let read_bytes_max = self.scratch.read_bytes + TRANSACTION_EXAMINED_BYTES_MAX;
         let mut succeeded = true;
         for test in &transaction.tests {
             succeeded = succeeded && self.holds(test)?;
-            if self.entry_read_bytes > read_bytes_max {
+            if self.scratch.read_bytes > read_bytes_max {
                 return Ok(Outcome::TooCostly);
             }
         }
@@ -144,7 +144,7 @@ impl State {
                 Step::List(list) => ReadyStep::List(list),
                 Step::Patch(patch) => {
                     let record = self.read(&patch.topic)?;
-                    if self.entry_read_bytes > read_bytes_max {
+                    if self.scratch.read_bytes > read_bytes_max {
                         return Ok(Outcome::TooCostly);
                     }
                     match patch.apply_to(record) {
@@ -249,7 +249,7 @@ impl State {
     /// The value of `topic`, counted towards the limit of the entry.
     fn read(&mut self, topic: &TopicName) -> Result<Option<TopicRecord>, ApplyError> {
         let row = self.layer.get(&topic_key(topic))?;
-        self.entry_read_bytes += row.as_ref().map_or(0, bytes::Bytes::len);
+        self.scratch.read_bytes += row.as_ref().map_or(0, bytes::Bytes::len);
         Ok(row.map(TopicRecord::parse).transpose()?)
     }
 
@@ -273,7 +273,7 @@ impl State {
         }
         let before = budget.0;
         let result = budget.take(found, limit);
-        self.entry_read_bytes += before - budget.0;
+        self.scratch.read_bytes += before - budget.0;
         Ok(result)
     }
 }

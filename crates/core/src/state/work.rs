@@ -43,22 +43,22 @@ impl Work {
 impl State {
     /// Whether the current item must leave further work to a later entry.
     pub(super) fn is_item_full(&self) -> bool {
-        self.has_worked(self.work.before_item, ENTRY_WORK_MAX)
+        self.has_worked(self.scratch.work.before_item, ENTRY_WORK_MAX)
     }
 
     /// Whether the current command must delete no further topic by filter.
     pub(super) fn is_delete_full(&self) -> bool {
-        self.has_worked(self.work.before_command, DELETE_WORK_MAX)
+        self.has_worked(self.scratch.work.before_command, DELETE_WORK_MAX)
     }
 
     /// Whether the current batch must be interrupted before `next`.
     pub(super) fn is_batch_full(&self, next: &Operation) -> bool {
         self.has_worked(0, ENTRY_WORK_MAX)
-            && (changes_many(next) || self.has_worked(self.work.before_item, BATCH_WORK_MIN))
+            && (changes_many(next) || self.has_worked(self.scratch.work.before_item, BATCH_WORK_MIN))
     }
 
     fn has_worked(&self, since: usize, bytes: usize) -> bool {
-        self.work.done - since >= bytes && self.position.feature_level >= BOUNDS_WORK
+        self.scratch.work.done - since >= bytes && self.position.feature_level >= BOUNDS_WORK
     }
 }
 

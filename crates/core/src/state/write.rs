@@ -236,7 +236,7 @@ impl State {
         };
         self.store_tombstone(&topic, key, current, &tombstone)?;
         // In advance: groups get the deletions of a command only after the last one.
-        self.work.add(self.groups.matching(&topic).len() * ROW_WORK);
+        self.scratch.work.add(self.groups.matching(&topic).len() * ROW_WORK);
         Ok(Change {
             revision: position.revision,
             ordinal: position.ordinal,

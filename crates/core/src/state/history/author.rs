@@ -25,16 +25,16 @@ pub(in crate::state) enum Author {
 impl State {
     /// Runs `write`, whose changes are those of `author`.
     pub(in crate::state) fn by_author<T>(&mut self, author: Author, write: impl FnOnce(&mut Self) -> T) -> T {
-        let former = std::mem::replace(&mut self.author, author);
+        let former = std::mem::replace(&mut self.scratch.author, author);
         let written = write(self);
-        self.author = former;
+        self.scratch.author = former;
         written
     }
 
     /// The user to store with a change of `topic`.
     pub(in crate::state) fn user_for(&self, topic: &TopicName, publisher: &[u8]) -> Option<Arc<str>> {
         self.definitions.histories.covering(topic)?;
-        match &self.author {
+        match &self.scratch.author {
             _ if self.feature_level() < STORES_USERS => None,
             Author::Publisher => {
                 let user = str::from_utf8(publisher).ok()?;

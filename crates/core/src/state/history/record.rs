@@ -67,7 +67,7 @@ impl State {
         let stamps = Stamp::before(time_us)..Stamp::before(time_us.saturating_add(1));
         for other in stored_versions(&store, topic, stamps, Direction::Descending).take(TWINS_MAX) {
             let other = other?;
-            self.work.add(other.bytes());
+            self.scratch.work.add(other.bytes());
             let is_same = match (&other.content, &version.content) {
                 (VersionContent::Value(one), VersionContent::Value(other)) => {
                     (one.payload_bytes(), one.metadata_bytes()) == (other.payload_bytes(), other.metadata_bytes())
@@ -97,12 +97,12 @@ impl State {
             change.version_digest.replace_row(&key, None, Some(&value));
             self.layer.put_new(&key, value);
         }
-        self.unwritten_changes.entry(at).or_default().push(change);
+        self.scratch.unwritten_changes.entry(at).or_default().push(change);
     }
 
     /// Adds the changes of this entry to their journals.
     pub(super) fn write_journals(&mut self) {
-        for (at, changes) in std::mem::take(&mut self.unwritten_changes) {
+        for (at, changes) in std::mem::take(&mut self.scratch.unwritten_changes) {
             debug_assert!(changes.is_sorted_by_key(|change| change.stamp.position));
             let history = &mut self.definitions.histories.change()[at];
             if history.changes == 0 {

@@ -57,11 +57,11 @@ impl State {
         let mut reader = FieldReader::new(row, 0..row.len());
         match (reader.u8(), reader.u128()) {
             (Ok(VERSION), Ok(request)) if request != key.request => Ok(Outcome::KeyReused),
-            (Ok(VERSION), Ok(_)) if row.len() > LARGE_BYTES && self.entry_read_bytes >= ENTRY_READ_BYTES_MAX => {
+            (Ok(VERSION), Ok(_)) if row.len() > LARGE_BYTES && self.scratch.read_bytes >= ENTRY_READ_BYTES_MAX => {
                 Ok(Outcome::Deferred)
             }
             (Ok(VERSION), Ok(_)) => {
-                self.entry_read_bytes += row.len();
+                self.scratch.read_bytes += row.len();
                 Ok(outcome::decode(&mut reader).map_err(|_| MALFORMED)?)
             }
             _ => Err(MALFORMED.into()),

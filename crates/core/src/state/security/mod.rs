@@ -114,7 +114,7 @@ impl State {
             .filter(|row| !matches!(row, SecurityRow::Settings(_)))
         {
             let key = row.key();
-            self.work.add(ROW_WORK);
+            self.scratch.work.add(ROW_WORK);
             let old = former.row(row);
             self.replace_row(key, old, row.value());
         }

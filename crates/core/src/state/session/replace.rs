@@ -26,13 +26,17 @@ impl State {
         let Some(client_id) = old.or(new.as_deref()).map(|session| session.client_id.clone()) else {
             return Ok(());
         };
-        self.touched
+        self.scratch
+            .touched_sessions
             .entry(client_id.clone())
             .or_insert_with(|| old.map(Session::encode));
-        self.work.add(old.map_or(0, |old| visiting_work(old, new.as_deref())));
+        self.scratch
+            .work
+            .add(old.map_or(0, |old| visiting_work(old, new.as_deref())));
         for_each_difference(old, new.as_deref(), |filter, old, new| {
             // Each level is a branch in a tree of filters.
-            self.work
+            self.scratch
+                .work
                 .add(filter.len() + (1 + filter.split(|byte| *byte == b'/').count()) * ROW_WORK);
             let (old, new) = (old.map(SubscriptionRow::encode), new.map(SubscriptionRow::encode));
             self.replace_row(subscription_key(&client_id, filter), old, new);
@@ -134,15 +138,15 @@ impl State {
 
     /// Marks the session as changed: its row is written once, at the end of the log entry.
     pub(super) fn touch_session(&mut self, client_id: &Bytes) {
-        if !self.touched.contains_key(client_id) {
+        if !self.scratch.touched_sessions.contains_key(client_id) {
             let row = self.sessions.get(client_id).map(|session| session.encode());
-            self.touched.insert(client_id.clone(), row);
+            self.scratch.touched_sessions.insert(client_id.clone(), row);
         }
     }
 
     /// Writes the rows of the sessions changed by this log entry.
     pub(in crate::state) fn settle_sessions(&mut self) {
-        while let Some((client_id, old)) = self.touched.pop_first() {
+        while let Some((client_id, old)) = self.scratch.touched_sessions.pop_first() {
             let new = self.sessions.get(&client_id).map(|session| session.encode());
             if old != new {
                 self.replace_row(session_key(&client_id), old, new);

@@ -37,7 +37,7 @@ impl State {
     pub(super) fn take_will(&mut self, client_id: &[u8]) -> Result<Will, ApplyError> {
         let row = self.will_row(client_id)?;
         let will = parse_will(&row)?;
-        self.work.add(row.len());
+        self.scratch.work.add(row.len());
         self.replace_row(will_key(client_id), Some(row), None);
         Ok(will)
     }

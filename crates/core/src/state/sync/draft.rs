@@ -55,8 +55,8 @@ impl State {
     pub(super) fn draft(&mut self, database: Database, topic: TopicName) -> Result<Draft, ApplyError> {
         let stored: Option<Document> = self.load(&Table::Document.key_of(&topic))?;
         let document = stored.clone().unwrap_or_default();
-        self.entry_read_bytes += DOCUMENT_COST_BYTES * database.subtrees_of(&topic).count();
-        self.entry_read_bytes += REV_COST_BYTES * document.tree.revs().len();
+        self.scratch.read_bytes += DOCUMENT_COST_BYTES * database.subtrees_of(&topic).count();
+        self.scratch.read_bytes += REV_COST_BYTES * document.tree.revs().len();
         Ok(Draft {
             database,
             topic,

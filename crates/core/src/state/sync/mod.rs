@@ -106,12 +106,12 @@ impl State {
 
     /// Whether further work must wait for another log entry.
     fn is_entry_exhausted(&self) -> bool {
-        self.entry_read_bytes >= ENTRY_READ_BYTES_MAX || self.is_item_full()
+        self.scratch.read_bytes >= ENTRY_READ_BYTES_MAX || self.is_item_full()
     }
 
     fn read_row(&mut self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let row = self.layer.get(key)?;
-        self.entry_read_bytes += row.as_ref().map_or(0, Bytes::len);
+        self.scratch.read_bytes += row.as_ref().map_or(0, Bytes::len);
         Ok(row)
     }
 
@@ -162,7 +162,7 @@ impl State {
             if self.is_entry_exhausted() {
                 return Ok(Some(key));
             }
-            self.entry_read_bytes += DOCUMENT_COST_BYTES;
+            self.scratch.read_bytes += DOCUMENT_COST_BYTES;
             visit(self, key, value)?;
         }
         Ok(None)

@@ -111,7 +111,7 @@ impl State {
     }
 
     fn add_value(&mut self, draft: &mut Draft, record: &TopicRecord) -> Result<(), ApplyError> {
-        self.entry_read_bytes += record.as_bytes().len();
+        self.scratch.read_bytes += record.as_bytes().len();
         let mut content = Content::of_record(record);
         if let Some(winner) = draft.live_winner() {
             // The topic was deleted in between, which ends all branches.

@@ -122,7 +122,7 @@ impl State {
                 (database.phase, database.sweep) = (Phase::Dropping, Some(Table::Document.range_beneath(name).0));
                 break;
             };
-            self.work.add(ROW_WORK + record.as_bytes().len());
+            self.scratch.work.add(ROW_WORK + record.as_bytes().len());
             database.sweep = Some(topic_key(&topic));
             if record.revision() <= database.revision {
                 let delete = Delete {

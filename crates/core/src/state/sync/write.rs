@@ -61,7 +61,7 @@ impl State {
         }
         let mut has_effect = !matches!(write, DocumentWrite::Merge(_));
         for revision in write.revs().iter().filter(|new| !tree.contains(&new.rev)) {
-            self.entry_read_bytes += REV_COST_BYTES * (1 + revision.ancestors.len());
+            self.scratch.read_bytes += REV_COST_BYTES * (1 + revision.ancestors.len());
             let newest_us = revision.path().filter_map(|rev| rev.value_time_us()).max();
             if let Some(refusal) = newest_us.and_then(|time_us| self.timestamp_ahead(time_us)) {
                 return Ok(Some(refusal));

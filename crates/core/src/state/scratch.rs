@@ -1,0 +1,43 @@
+//! The values that apply needs only during one log entry.
+//!
+//! They decide outcomes, but are in no checkpoint. A value that outlived its entry would therefore make a restarted
+//! node differ from the others.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use super::history::Author;
+use super::work::Work;
+use crate::keyspace::history::JournalChange;
+
+/// The counts and unwritten rows of the current entry. Each entry begins with the default.
+#[derive(Default)]
+pub(super) struct EntryScratch {
+    /// The work that the entry has done.
+    pub(super) work: Work,
+    /// Bytes of stored values that its transactions, receipts and documents have read.
+    pub(super) read_bytes: usize,
+    /// Waiting messages that it has read for groups, counted against
+    /// [`ENTRY_SERVE_ROWS_MAX`](crate::limits::ENTRY_SERVE_ROWS_MAX).
+    pub(super) served_rows: usize,
+    /// The source of the changes that are being applied.
+    pub(super) author: Author,
+    /// The previous rows of the sessions that it has changed, by client identifier.
+    pub(super) touched_sessions: BTreeMap<Bytes, Option<Bytes>>,
+    /// Its changes that are not in a journal yet, by the index of their history.
+    pub(super) unwritten_changes: BTreeMap<usize, Vec<JournalChange>>,
+}
+
+impl EntryScratch {
+    /// Begins an entry.
+    pub(super) fn reset(&mut self) {
+        debug_assert!(self.touched_sessions.is_empty(), "an entry has left sessions unwritten");
+        debug_assert!(self.unwritten_changes.is_empty(), "an entry has left changes unwritten");
+        *self = Self {
+            // The empty map keeps its memory, which saves most entries an allocation.
+            touched_sessions: std::mem::take(&mut self.touched_sessions),
+            ..Self::default()
+        };
+    }
+}
