@@ -129,8 +129,8 @@ fn read_all(metadata: &Metadata) {
 }
 
 fn check_key(key: &Bytes) {
-    if let Ok((revision, ordinal)) = change_of_key(key) {
-        assert_eq!(change_key(revision, ordinal), key);
+    if let Ok(position) = change_of_key(key) {
+        assert_eq!(change_key(position), key);
     }
     if let Ok((expires_at_us, stored_topic)) = expiry_of_key(key) {
         assert_eq!(expiry_key(expires_at_us, stored_topic), key);
@@ -138,8 +138,8 @@ fn check_key(key: &Bytes) {
     if let Ok(node_id) = origin_of_key(key) {
         assert_eq!(origin_key(node_id), key);
     }
-    if let Ok((revision, ordinal)) = tombstone_age_of_key(key) {
-        assert_eq!(tombstone_age_key(revision, ordinal), key);
+    if let Ok(position) = tombstone_age_of_key(key) {
+        assert_eq!(tombstone_age_key(position), key);
     }
     if let Some(topic) = topic_of_key(key) {
         assert_eq!(topic_key(&topic), key);

@@ -23,6 +23,7 @@ use banyan_core::keyspace::topic::stored_topic;
 use banyan_core::keyspace::{KeyKind, Selection, Tombstone, TopicRecord};
 use banyan_core::limits::{TIMESTAMP_AHEAD_MAX_US, TOMBSTONE_AGE_MIN_US, TOMBSTONE_REVISIONS_MIN};
 use banyan_core::metadata::{Metadata, MetadataBuilder};
+use banyan_core::position::MessagePosition;
 use banyan_core::state::{AppliedId, Disposition, FrozenState, State};
 use banyan_core::store::{Direction, MemoryStore, Store, StoreSnapshot};
 use banyan_core::topic::{TopicFilter, TopicName};
@@ -470,9 +471,9 @@ fn stored_rows(snapshot: &dyn StoreSnapshot) -> Vec<(Bytes, Bytes)> {
 /// Index entries expected from the rows of topics and tombstones.
 #[derive(Default)]
 struct Indexes {
-    changes: Vec<((u64, u32), Bytes)>,
+    changes: Vec<(MessagePosition, Bytes)>,
     expiries: Vec<(u64, Bytes)>,
-    ages: Vec<((u64, u32), Bytes)>,
+    ages: Vec<(MessagePosition, Bytes)>,
     topic_count: u64,
     tombstone_count: u64,
 }
@@ -487,16 +488,14 @@ impl Indexes {
                     indexes.topic_count += 1;
                     let record = TopicRecord::parse(value.clone()).expect("a record");
                     assert!(record.created_revision() <= record.revision());
-                    indexes
-                        .changes
-                        .push(((record.revision(), record.ordinal()), stored.clone()));
+                    indexes.changes.push((record.position(), stored.clone()));
                     let expiry = record.expires_at_us().map(|time_us| (time_us, stored));
                     indexes.expiries.extend(expiry);
                 }
                 KeyKind::Tombstone => {
                     indexes.tombstone_count += 1;
                     let tombstone = Tombstone::parse(value).expect("a tombstone");
-                    let position = (tombstone.revision, tombstone.ordinal);
+                    let position = tombstone.position();
                     indexes.changes.push((position, stored.clone()));
                     indexes.ages.push((position, stored));
                 }
@@ -553,16 +552,16 @@ fn check_indexes(state: &mut State, rows: &[(Bytes, Bytes)]) {
         expiries.first().map(|(time_us, _)| *time_us)
     );
     // Resumed at any position, the feed returns exactly the changes after it.
-    let all = snapshot.changes_after(0, 0, usize::MAX).expect("memory");
+    let all = snapshot
+        .changes_after(MessagePosition::default(), usize::MAX)
+        .expect("memory");
     let found: Vec<_> = all
         .iter()
-        .map(|change| ((change.revision, change.ordinal), stored_topic(&change.topic)))
+        .map(|change| (change.position(), stored_topic(&change.topic)))
         .collect();
     assert_eq!(found, changes, "changes");
     for (at, change) in all.iter().enumerate() {
-        let after = snapshot
-            .changes_after(change.revision, change.ordinal, usize::MAX)
-            .expect("memory");
+        let after = snapshot.changes_after(change.position(), usize::MAX).expect("memory");
         assert_eq!(after, all[at + 1..]);
     }
 }

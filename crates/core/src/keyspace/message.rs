@@ -300,7 +300,7 @@ const fn malformed(why: &'static str) -> FormatError {
 /// Key of the message at `position`.
 #[must_use]
 pub fn message_key(position: MessagePosition) -> [u8; POSITION_BYTES] {
-    position_bytes(KeyKind::Message, position.revision, position.ordinal)
+    position_bytes(KeyKind::Message, position)
 }
 
 /// Position of a key of kind 0x24.
@@ -308,8 +308,7 @@ pub fn message_key(position: MessagePosition) -> [u8; POSITION_BYTES] {
 /// # Errors
 /// The key has another kind or is malformed.
 pub fn message_of_key(key: &[u8]) -> Result<MessagePosition, FormatError> {
-    let (revision, ordinal) = position_of_key(KeyKind::Message, key)?;
-    Ok(MessagePosition { revision, ordinal })
+    position_of_key(KeyKind::Message, key)
 }
 
 #[cfg(test)]

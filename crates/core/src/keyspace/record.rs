@@ -21,6 +21,7 @@ use bytes::{BufMut, Bytes};
 use super::buffer::shared_buffer;
 use crate::limits::METADATA_BYTES_MAX;
 use crate::metadata::Metadata;
+use crate::position::MessagePosition;
 use crate::wire::{DecodeError, FieldReader};
 
 const VERSION: u8 = 1;
@@ -89,6 +90,17 @@ pub struct RecordHead {
     pub qos: u8,
 }
 
+impl RecordHead {
+    /// The position of the record among all messages.
+    #[must_use]
+    pub const fn position(&self) -> MessagePosition {
+        MessagePosition {
+            revision: self.revision,
+            ordinal: self.ordinal,
+        }
+    }
+}
+
 /// A stored value, read in place. Cheap to clone.
 #[derive(Clone, PartialEq, Eq)]
 pub struct TopicRecord(Bytes);
@@ -149,6 +161,15 @@ impl TopicRecord {
     #[must_use]
     pub fn ordinal(&self) -> u32 {
         u32::from_be_bytes(self.array_at(ORDINAL_AT))
+    }
+
+    /// The position of the write among all messages.
+    #[must_use]
+    pub fn position(&self) -> MessagePosition {
+        MessagePosition {
+            revision: self.revision(),
+            ordinal: self.ordinal(),
+        }
     }
 
     /// Revision of the write that created the topic after its last deletion.

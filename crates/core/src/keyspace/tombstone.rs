@@ -20,6 +20,7 @@ use bytes::Bytes;
 use super::KeyKind;
 use super::change::{position_key, position_of_key};
 use super::record::FormatError;
+use crate::position::MessagePosition;
 
 const VERSION: u8 = 1;
 const BYTES: usize = 29;
@@ -38,6 +39,15 @@ pub struct Tombstone {
 }
 
 impl Tombstone {
+    /// The position of the delete among all messages.
+    #[must_use]
+    pub const fn position(&self) -> MessagePosition {
+        MessagePosition {
+            revision: self.revision,
+            ordinal: self.ordinal,
+        }
+    }
+
     /// The stored form.
     #[must_use]
     pub fn encode(&self) -> Bytes {
@@ -86,21 +96,25 @@ pub fn tombstone_key(stored_topic: &[u8]) -> Bytes {
 
 /// Key of a tombstone in the index by age.
 #[must_use]
-pub fn tombstone_age_key(revision: u64, ordinal: u32) -> Bytes {
-    position_key(KeyKind::TombstoneAge, revision, ordinal)
+pub fn tombstone_age_key(position: MessagePosition) -> Bytes {
+    position_key(KeyKind::TombstoneAge, position)
 }
 
-/// Revision and ordinal of a key of kind 0x14.
+/// Position of a key of kind 0x14.
 ///
 /// # Errors
 /// The key is malformed.
-pub fn tombstone_age_of_key(key: &[u8]) -> Result<(u64, u32), FormatError> {
+pub fn tombstone_age_of_key(key: &[u8]) -> Result<MessagePosition, FormatError> {
     position_of_key(KeyKind::TombstoneAge, key)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const fn at(revision: u64, ordinal: u32) -> MessagePosition {
+        MessagePosition { revision, ordinal }
+    }
 
     const TOMBSTONE: Tombstone = Tombstone {
         revision: 1,
@@ -127,8 +141,8 @@ mod tests {
     #[test]
     fn keys_sort_as_their_numbers() {
         assert_eq!(tombstone_key(b"a\0b")[..], *b"\x11a\0b");
-        assert!(tombstone_age_key(1, u32::MAX) < tombstone_age_key(2, 0));
-        assert_eq!(tombstone_age_of_key(&tombstone_age_key(5, 6)), Ok((5, 6)));
+        assert!(tombstone_age_key(at(1, u32::MAX)) < tombstone_age_key(at(2, 0)));
+        assert_eq!(tombstone_age_of_key(&tombstone_age_key(at(5, 6))), Ok(at(5, 6)));
         assert!(tombstone_age_of_key(&tombstone_key(b"123456789012")).is_err());
     }
 }

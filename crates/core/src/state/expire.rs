@@ -23,8 +23,8 @@ use crate::store::{Direction, StoreError, StoreSnapshot};
 pub(super) struct Fronts {
     /// No key of the index by expiry is lower.
     expiry: Bytes,
-    /// No tombstone has an earlier revision and ordinal.
-    tombstones: (u64, u32),
+    /// No tombstone has an earlier position.
+    tombstones: MessagePosition,
     /// No key of the due work of databases is lower.
     pub(super) due: Bytes,
     /// See [`State::compaction_was_full`].
@@ -35,7 +35,7 @@ impl Default for Fronts {
     fn default() -> Self {
         Self {
             expiry: expiry_key(0, &[]),
-            tombstones: (0, 0),
+            tombstones: MessagePosition::default(),
             due: due_key(0, &[]),
             compaction_was_full: false,
         }
@@ -200,7 +200,7 @@ impl State {
             return Ok(due);
         }
         let front = self.fronts.tombstones;
-        let (lower, (_, upper)) = (tombstone_age_key(front.0, front.1), KeyKind::TombstoneAge.range());
+        let (lower, (_, upper)) = (tombstone_age_key(front), KeyKind::TombstoneAge.range());
         let stored = self
             .layer
             .base_snapshot()
@@ -212,14 +212,14 @@ impl State {
         let recent = self.recent.tombstones();
         let recent = recent
             .starting_at(front)
-            .map(|row| Ok(((row.revision, row.ordinal), row.stored.clone())));
+            .map(|row| Ok((row.position, row.stored.clone())));
         for row in stored.chain(recent) {
             let (position, stored) = row?;
             if due.is_empty() {
                 self.fronts.tombstones = position;
             }
             // Check this before reading the topic: the loop usually ends at the oldest row.
-            if due.len() == limit as usize || !self.is_far_behind(position.0) {
+            if due.len() == limit as usize || !self.is_far_behind(position.revision) {
                 break;
             }
             let Some(tombstone) = self.tombstone_at(position, &stored)? else {
@@ -246,11 +246,11 @@ impl State {
     }
 
     /// The tombstone that the index has at `position`; `None` if the topic has changed since.
-    fn tombstone_at(&self, position: (u64, u32), stored_topic: &[u8]) -> Result<Option<Tombstone>, ApplyError> {
+    fn tombstone_at(&self, position: MessagePosition, stored_topic: &[u8]) -> Result<Option<Tombstone>, ApplyError> {
         let Some(row) = self.layer.get(&tombstone_key(stored_topic))? else {
             return Ok(None);
         };
         let tombstone = Tombstone::parse(&row)?;
-        Ok(((tombstone.revision, tombstone.ordinal) == position).then_some(tombstone))
+        Ok((tombstone.position() == position).then_some(tombstone))
     }
 }

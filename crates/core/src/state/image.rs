@@ -343,13 +343,13 @@ pub fn push_indexed(key: Bytes, value: Bytes, batch: &mut WriteBatch) -> Result<
             if let Some(expires_at_us) = head.expires_at_us {
                 batch.push((expiry_key(expires_at_us, &stored), Some(Bytes::new())));
             }
-            batch.push((change_key(head.revision, head.ordinal), Some(stored)));
+            batch.push((change_key(head.position()), Some(stored)));
         }
         Some(KeyKind::Tombstone) => {
             let stored = key.slice(1..);
-            let Tombstone { revision, ordinal, .. } = Tombstone::parse(&value)?;
-            batch.push((change_key(revision, ordinal), Some(stored.clone())));
-            batch.push((tombstone_age_key(revision, ordinal), Some(stored)));
+            let position = Tombstone::parse(&value)?.position();
+            batch.push((change_key(position), Some(stored.clone())));
+            batch.push((tombstone_age_key(position), Some(stored)));
         }
         Some(KeyKind::Member) => return Ok(()),
         _ => {}

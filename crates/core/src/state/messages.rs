@@ -62,17 +62,6 @@ impl Change {
     }
 }
 
-impl RecordHead {
-    /// The position of the record among all messages.
-    #[must_use]
-    pub const fn position(&self) -> MessagePosition {
-        MessagePosition {
-            revision: self.revision,
-            ordinal: self.ordinal,
-        }
-    }
-}
-
 impl State {
     /// No persistent session needs a message up to this position; `None`: no session or group waits for messages.
     ///

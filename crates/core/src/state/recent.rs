@@ -19,21 +19,15 @@ use imbl::Vector;
 use super::waiting::damaged;
 use crate::keyspace::change::position_bytes;
 use crate::keyspace::{KeyKind, RecordHead, Tombstone, TopicRecord};
+use crate::position::MessagePosition;
 use crate::store::{FrozenLayer, StoreError, TakeRow, preloaded};
 
 /// The position of a topic's change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct PositionRow {
-    pub(super) revision: u64,
-    pub(super) ordinal: u32,
+    pub(super) position: MessagePosition,
     /// The topic in stored form.
     pub(super) stored: Bytes,
-}
-
-impl PositionRow {
-    fn position(&self) -> (u64, u32) {
-        (self.revision, self.ordinal)
-    }
 }
 
 /// Memory per row, bytes: the row itself, and its share of the vector's tree.
@@ -49,7 +43,7 @@ struct Index {
     /// Rows since the previous freeze; empty if nothing is frozen.
     frozen: Rows,
     /// Stale positions up to the last freeze.
-    stale: Vec<(u64, u32)>,
+    stale: Vec<MessagePosition>,
 }
 
 impl Index {
@@ -60,13 +54,13 @@ impl Index {
         }
     }
 
-    fn freeze(&mut self) -> Vec<(u64, u32)> {
+    fn freeze(&mut self) -> Vec<MessagePosition> {
         self.frozen = std::mem::take(&mut self.active);
         std::mem::take(&mut self.stale)
     }
 
     fn bytes(&self) -> usize {
-        self.active.len() * ROW_BYTES + self.stale.len() * std::mem::size_of::<(u64, u32)>()
+        self.active.len() * ROW_BYTES + self.stale.len() * std::mem::size_of::<MessagePosition>()
     }
 }
 
@@ -82,8 +76,8 @@ pub(super) struct RecentPositions {
 /// The indexes' part of a checkpoint.
 #[derive(Debug, Clone)]
 pub(super) struct StalePositions {
-    changes: Vec<(u64, u32)>,
-    tombstones: Vec<(u64, u32)>,
+    changes: Vec<MessagePosition>,
+    tombstones: Vec<MessagePosition>,
     /// Kept so that they are freed with the checkpoint, on its thread, and not by [`RecentPositions::thaw`].
     _frozen_rows: [Rows; 2],
 }
@@ -100,8 +94,7 @@ impl RecentPositions {
     /// Adds a written topic at a position greater than all previous ones.
     pub(super) fn push_record(&mut self, record: &RecordHead, stored: Bytes) {
         self.changes.active.push_back(PositionRow {
-            revision: record.revision,
-            ordinal: record.ordinal,
+            position: record.position(),
             stored,
         });
     }
@@ -109,8 +102,7 @@ impl RecentPositions {
     /// Adds a deleted topic at a position greater than all previous ones.
     pub(super) fn push_tombstone(&mut self, tombstone: &Tombstone, stored: Bytes) {
         let row = PositionRow {
-            revision: tombstone.revision,
-            ordinal: tombstone.ordinal,
+            position: tombstone.position(),
             stored,
         };
         self.changes.active.push_back(row.clone());
@@ -120,14 +112,14 @@ impl RecentPositions {
     /// Marks the position of a replaced record as stale.
     pub(super) fn retire_record(&mut self, record: &RecordHead) {
         if record.revision <= self.frozen_revision {
-            self.changes.stale.push((record.revision, record.ordinal));
+            self.changes.stale.push(record.position());
         }
     }
 
     /// Marks the position of a replaced tombstone as stale.
     pub(super) fn retire_tombstone(&mut self, tombstone: &Tombstone) {
         if tombstone.revision <= self.frozen_revision {
-            let position = (tombstone.revision, tombstone.ordinal);
+            let position = tombstone.position();
             self.changes.stale.push(position);
             self.tombstones.stale.push(position);
         }
@@ -173,25 +165,25 @@ pub(super) struct RecentRows {
 }
 
 impl RecentRows {
-    /// The rows from `position` (revision, ordinal) on.
-    pub(super) fn starting_at(&self, position: (u64, u32)) -> impl Iterator<Item = &PositionRow> {
+    /// The rows from `position` on.
+    pub(super) fn starting_at(&self, position: MessagePosition) -> impl Iterator<Item = &PositionRow> {
         [&self.frozen, &self.active].into_iter().flat_map(move |rows| {
-            let (Ok(first) | Err(first)) = rows.binary_search_by_key(&position, PositionRow::position);
+            let (Ok(first) | Err(first)) = rows.binary_search_by_key(&position, |row| row.position);
             // By index: skipping in an iterator visits every earlier row.
             (first..rows.len()).map(move |at| &rows[at])
         })
     }
 
     /// Whether it has a row at or before `position`. Then the store has none after that.
-    pub(super) fn begins_by(&self, position: (u64, u32)) -> bool {
+    pub(super) fn begins_by(&self, position: MessagePosition) -> bool {
         let first = self.frozen.front().or(self.active.front());
-        first.is_some_and(|row| row.position() <= position)
+        first.is_some_and(|row| row.position <= position)
     }
 
     /// The stored topic of the row at `position`.
-    pub(super) fn at(&self, position: (u64, u32)) -> Option<Bytes> {
+    pub(super) fn at(&self, position: MessagePosition) -> Option<Bytes> {
         let row = self.starting_at(position).next()?;
-        (row.position() == position).then(|| row.stored.clone())
+        (row.position == position).then(|| row.stored.clone())
     }
 }
 
@@ -201,7 +193,7 @@ impl StalePositions {
     /// # Errors
     /// That of `take`, or the layer contains a malformed record or tombstone.
     pub(super) fn for_each_with(&self, layer: &FrozenLayer, take: &mut TakeRow<'_>) -> Result<(), StoreError> {
-        let removals = |stale: &[(u64, u32)]| stale.iter().map(|position| (*position, None)).collect::<Vec<_>>();
+        let removals = |stale: &[MessagePosition]| stale.iter().map(|position| (*position, None)).collect::<Vec<_>>();
         let (mut changes, mut tombstones) = (removals(&self.changes), removals(&self.tombstones));
         let mut rows = layer.changes().peekable();
         let is_before = |index: KeyKind, key: &[u8]| key.first() < Some(&(index as u8));
@@ -211,12 +203,12 @@ impl StalePositions {
             match (KeyKind::of_key(key), row.to_value()) {
                 (Some(KeyKind::Topic), Some(value)) => {
                     let record = TopicRecord::parse(value).map_err(damaged)?;
-                    changes.push(((record.revision(), record.ordinal()), Some(key)));
+                    changes.push((record.position(), Some(key)));
                 }
                 (Some(KeyKind::Tombstone), Some(value)) => {
-                    let Tombstone { revision, ordinal, .. } = Tombstone::parse(&value).map_err(damaged)?;
-                    changes.push(((revision, ordinal), Some(key)));
-                    tombstones.push(((revision, ordinal), Some(key)));
+                    let position = Tombstone::parse(&value).map_err(damaged)?.position();
+                    changes.push((position, Some(key)));
+                    tombstones.push((position, Some(key)));
                 }
                 _ => {}
             }
@@ -232,12 +224,11 @@ impl StalePositions {
 }
 
 /// A position, and the key of the topic or tombstone that has it; `None` if it is stale.
-type IndexChange<'a> = ((u64, u32), Option<&'a [u8]>);
+type IndexChange<'a> = (MessagePosition, Option<&'a [u8]>);
 
 /// Passes `changes` to `take` as rows of the index `kind`, in key order.
 fn take_index(kind: KeyKind, mut changes: Vec<IndexChange<'_>>, take: &mut TakeRow<'_>) -> Result<(), StoreError> {
     changes.sort_unstable_by_key(|(position, _)| *position);
-    preloaded(changes.into_iter(), |(_, key)| [*key]).try_for_each(|((revision, ordinal), key)| {
-        take(&position_bytes(kind, revision, ordinal), key.map(|key| &key[1..]))
-    })
+    preloaded(changes.into_iter(), |(_, key)| [*key])
+        .try_for_each(|(position, key)| take(&position_bytes(kind, position), key.map(|key| &key[1..])))
 }

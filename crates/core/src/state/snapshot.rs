@@ -212,15 +212,15 @@ impl StateSnapshot {
         Scan::resume_after(self.topic_rows(), selection, direction, last).with_names(self.names(self.is_earlier()))
     }
 
-    /// The latest changes of topics after the position (`revision`, `ordinal`), oldest first, at most `rows_max`. Fewer
+    /// The latest changes of topics after `after`, oldest first, at most `rows_max`. Fewer
     /// rows mean that no more follow.
     ///
-    /// Complete, including every deletion, if `revision` is at least [`compacted_revision`](Self::compacted_revision).
+    /// Complete, including every deletion, if [`has_deletions_after`](Self::has_deletions_after) that position.
     ///
     /// # Errors
     /// The store cannot be read or is damaged.
-    pub fn changes_after(&self, revision: u64, ordinal: u32, rows_max: usize) -> Result<Vec<ChangeRow>, StoreError> {
-        match (MessagePosition { revision, ordinal }).next() {
+    pub fn changes_after(&self, after: MessagePosition, rows_max: usize) -> Result<Vec<ChangeRow>, StoreError> {
+        match after.next() {
             Some(first) => self.positions(|reader| reader.changes_from(first).take(rows_max).collect()),
             None => Ok(Vec::new()),
         }
@@ -271,7 +271,7 @@ impl StateSnapshot {
     /// Rows that include the records and tombstones of all topics that have changed after `after`: the layers alone if they
     /// reach back that far, otherwise the layers and the store.
     pub(super) fn rows_changed_after(&self, after: MessagePosition) -> Cow<'_, LayeredSnapshot> {
-        match self.recent_changes.begins_by((after.revision, after.ordinal)) {
+        match self.recent_changes.begins_by(after) {
             true => Cow::Owned(self.store.without_base()),
             false => Cow::Borrowed(&self.store),
         }

@@ -198,8 +198,7 @@ impl PositionReader<'_> {
 
     /// The rows from `first` to `last` of a kind whose keys are positions.
     fn rows_between(&self, kind: KeyKind, first: MessagePosition, last: MessagePosition) -> RangeIter<'_> {
-        let [lower, upper] =
-            [first, last.next().unwrap_or(last)].map(|at| position_bytes(kind, at.revision, at.ordinal));
+        let [lower, upper] = [first, last.next().unwrap_or(last)].map(|at| position_bytes(kind, at));
         self.snapshot.range(&lower, Some(&upper), Direction::Ascending)
     }
 
@@ -208,10 +207,9 @@ impl PositionReader<'_> {
         if let Some(row) = self.snapshot.get(&message_key(position))? {
             return change_of_message(position, &row).map(Some).map_err(damaged);
         }
-        let MessagePosition { revision, ordinal } = position;
-        let stored = match self.snapshot.get(&change_key(revision, ordinal))? {
+        let stored = match self.snapshot.get(&change_key(position))? {
             Some(stored) => Some(stored),
-            None => self.recent.at((revision, ordinal)),
+            None => self.recent.at(position),
         };
         let row = stored.map(|stored| self.change_row(position, &stored)).transpose()?;
         Ok(row.flatten().map(|row| WaitingRow::from(row).change))
@@ -223,19 +221,14 @@ impl PositionReader<'_> {
         first: MessagePosition,
         last: MessagePosition,
     ) -> impl Iterator<Item = Result<IndexRow, StoreError>> + use<'_> {
-        let MessagePosition { revision, ordinal } = first;
         let stored = self.rows_between(KeyKind::Change, first, last).map(|row| {
             let (key, stored) = row?;
-            let (revision, ordinal) = change_of_key(&key).map_err(damaged)?;
-            Ok((MessagePosition { revision, ordinal }, stored))
+            Ok((change_of_key(&key).map_err(damaged)?, stored))
         });
-        let recent = self.recent.starting_at((revision, ordinal)).map(|row| {
-            let position = MessagePosition {
-                revision: row.revision,
-                ordinal: row.ordinal,
-            };
-            (position, row.stored.clone())
-        });
+        let recent = self
+            .recent
+            .starting_at(first)
+            .map(|row| (row.position, row.stored.clone()));
         stored.chain(recent.take_while(move |(position, _)| *position <= last).map(Ok))
     }
 
@@ -245,8 +238,8 @@ impl PositionReader<'_> {
             .ok_or_else(|| damaged(FormatError::new("index of changes", "has an invalid topic name")))?;
         let (record, tombstone) = self.latest(&topic, stored)?;
         let latest = match (&record, &tombstone) {
-            (Some(record), _) => position_of(record.revision(), record.ordinal()),
-            (None, Some(tombstone)) => position_of(tombstone.revision, tombstone.ordinal),
+            (Some(record), _) => record.position(),
+            (None, Some(tombstone)) => tombstone.position(),
             // The deletion's tombstone was compacted.
             (None, None) if position.revision <= self.compacted_revision => return Ok(None),
             (None, None) => MessagePosition::default(),
@@ -285,17 +278,13 @@ impl PositionReader<'_> {
             ChangeKind::Put { .. } => false,
             ChangeKind::Delete(_) => match self.latest(&change.topic, &stored_topic(&change.topic))? {
                 (Some(_), _) => false,
-                (None, Some(tombstone)) => position_of(tombstone.revision, tombstone.ordinal) == position,
+                (None, Some(tombstone)) => tombstone.position() == position,
                 // Its tombstone was compacted, or that of a later deletion: the topic is deleted in either case.
                 (None, None) => true,
             },
         };
         Ok(WaitingRow { change, is_latest })
     }
-}
-
-const fn position_of(revision: u64, ordinal: u32) -> MessagePosition {
-    MessagePosition { revision, ordinal }
 }
 
 /// Takes the value of `head` if it is at `position`.

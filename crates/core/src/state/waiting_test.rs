@@ -194,9 +194,7 @@ impl World {
         }
         assert_eq!(
             snapshot.changes_within(*cursor, usize::MAX, usize::MAX).unwrap().0,
-            snapshot
-                .changes_after(cursor.revision, cursor.ordinal, usize::MAX)
-                .unwrap()
+            snapshot.changes_after(*cursor, usize::MAX).unwrap()
         );
         let waiting = snapshot.waiting_after(*cursor, rows_max, bytes_max).unwrap();
         let (found, through) = self.check(&snapshot, at, waiting, rows_max);

@@ -135,11 +135,7 @@ impl Version {
     /// A value that is not replaced yet.
     #[must_use]
     pub fn current(record: TopicRecord) -> Self {
-        let position = MessagePosition {
-            revision: record.revision(),
-            ordinal: record.ordinal(),
-        };
-        Self::new(record.timestamp_us(), position, VersionContent::Value(record))
+        Self::new(record.timestamp_us(), record.position(), VersionContent::Value(record))
     }
 
     pub(crate) const fn new(timestamp_us: u64, position: MessagePosition, content: VersionContent) -> Self {

@@ -102,7 +102,7 @@ fn check_reads(now: &StateSnapshot, then: &StateSnapshot, filters: &[TopicFilter
         assert_eq!(read(earlier.scan(ALL, direction).among(filters), chunk), expected);
     }
     for since in [0, then.revision] {
-        let mut expected = now.changes_after(since, u32::MAX, usize::MAX).unwrap();
+        let mut expected = now.changes_after(MessagePosition::end_of(since), usize::MAX).unwrap();
         expected.retain(|row| filters.iter().any(|filter| filter.matches(&row.topic)));
         assert_eq!(changes(now, filters, since, chunk), expected);
         let (after, expected) = (MessagePosition::end_of(since), &expected[..expected.len().min(chunk)]);

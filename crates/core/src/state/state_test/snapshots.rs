@@ -31,7 +31,10 @@ fn changes_are_the_latest_of_each_topic_in_order() {
     node.run(delete_filter("d/#", 9));
     let snapshot = node.state.snapshot();
     let after = |revision, ordinal, rows_max| {
-        let rows = snapshot.changes_after(revision, ordinal, rows_max).unwrap().into_iter();
+        let rows = snapshot
+            .changes_after(MessagePosition { revision, ordinal }, rows_max)
+            .unwrap()
+            .into_iter();
         rows.map(|row| {
             assert_eq!(row.record.is_some(), row.tombstone.is_none());
             (

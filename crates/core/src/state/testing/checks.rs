@@ -10,13 +10,13 @@ use crate::keyspace::security::SecurityRow;
 pub(in crate::state) fn rows(state: &mut State) -> Vec<(Bytes, Bytes)> {
     let ages = tombstone_ages(state);
     let snapshot = state.snapshot();
-    let changes = snapshot.changes_after(0, 0, usize::MAX).unwrap();
+    let changes = snapshot.changes_after(MessagePosition::default(), usize::MAX).unwrap();
     let changes = changes
         .iter()
-        .map(|change| (change_key(change.revision, change.ordinal), stored_topic(&change.topic)));
+        .map(|change| (change_key(change.position()), stored_topic(&change.topic)));
     let ages = ages
         .into_iter()
-        .map(|((revision, ordinal), stored)| (tombstone_age_key(revision, ordinal), stored));
+        .map(|(position, stored)| (tombstone_age_key(position), stored));
     let mut rows: Vec<_> = stored_rows(snapshot.store())
         .into_iter()
         .filter(|(key, _)| !matches!(KeyKind::of_key(key), Some(KeyKind::Change | KeyKind::TombstoneAge)))
@@ -35,7 +35,7 @@ fn stored_rows(snapshot: &dyn StoreSnapshot) -> Vec<(Bytes, Bytes)> {
 }
 
 /// The index of tombstones by age, whatever their age.
-fn tombstone_ages(state: &mut State) -> Vec<((u64, u32), Bytes)> {
+fn tombstone_ages(state: &mut State) -> Vec<(MessagePosition, Bytes)> {
     let none = TombstoneBounds {
         age_us: 0,
         revisions: 0,
@@ -44,7 +44,7 @@ fn tombstone_ages(state: &mut State) -> Vec<((u64, u32), Bytes)> {
     let due = state.due_tombstones(u32::MAX).unwrap();
     state.tombstone_bounds = bounds;
     due.into_iter()
-        .map(|(stored, tombstone)| ((tombstone.revision, tombstone.ordinal), stored))
+        .map(|(stored, tombstone)| (tombstone.position(), stored))
         .collect()
 }
 
@@ -220,14 +220,14 @@ fn verify_rows(rows: &[(Bytes, Bytes)], revision_max: u64) -> (u64, u64) {
                 let record = TopicRecord::parse(value.clone()).unwrap();
                 assert!(record.revision() <= revision_max);
                 assert!(record.created_revision() <= record.revision());
-                positions.push(((record.revision(), record.ordinal()), stored.clone()));
+                positions.push((record.position(), stored.clone()));
                 expiries.extend(record.expires_at_us().map(|time| (time, stored.clone())));
                 topics.push(stored);
             }
             KeyKind::Tombstone => {
                 let tombstone = Tombstone::parse(value).unwrap();
-                positions.push(((tombstone.revision, tombstone.ordinal), stored.clone()));
-                ages.push(((tombstone.revision, tombstone.ordinal), stored.clone()));
+                positions.push((tombstone.position(), stored.clone()));
+                ages.push((tombstone.position(), stored.clone()));
                 assert!(!topics.contains(&stored), "a topic has both a record and a tombstone");
                 tombstones.push(stored);
             }
@@ -249,10 +249,7 @@ fn verify_rows(rows: &[(Bytes, Bytes)], revision_max: u64) -> (u64, u64) {
                 let position = message_of_key(key).unwrap();
                 let message = Message::parse(value).unwrap();
                 if let MessageContent::Put(record) = message.content {
-                    assert_eq!(
-                        (record.revision(), record.ordinal()),
-                        (position.revision, position.ordinal)
-                    );
+                    assert_eq!(record.position(), position);
                 }
             }
             // Checked by `verify_sessions`.
