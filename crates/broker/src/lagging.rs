@@ -23,7 +23,7 @@ use std::time::Duration;
 
 use banyan_budget::SMALL_BYTES_MAX;
 use banyan_core::position::MessagePosition;
-use banyan_core::state::{StateSnapshot, Waiting, WaitingRow};
+use banyan_core::state::{ByTopic, ChangeScan, StateSnapshot, Waiting, WaitingRow};
 use banyan_core::store::StoreError;
 use banyan_mqtt::reason::ReasonCode;
 use banyan_runtime::blocking;
@@ -39,6 +39,9 @@ const CHUNK_ROWS: usize = 256;
 const CHUNK_ROWS_MAX: usize = 16 * 1024;
 /// Approximate bytes that a read may have for each of its messages.
 const ROW_BYTES: usize = 1024;
+
+/// A session that one chunk cannot bring up to date reads by topic.
+const BY_TOPIC: ByTopic = ByTopic::Behind(CHUNK_ROWS as u32);
 
 /// Longest time that a round may hold its snapshot, which prevents old data from being reclaimed.
 const ROUND_MAX: Duration = Duration::from_secs(30);
@@ -57,8 +60,8 @@ pub struct Turns {
     served: BTreeSet<ConnectionId>,
     /// The snapshots of connections that need only the latest values and have not read them all.
     rounds: BTreeMap<ConnectionId, Round>,
-    /// The connections that have too many topics to read by topic.
-    wide: BTreeSet<ConnectionId>,
+    /// The scans of the connections that have had a turn and are still behind.
+    scans: BTreeMap<ConnectionId, ChangeScan>,
 }
 
 /// A snapshot, and when it was taken.
@@ -83,14 +86,10 @@ impl Broker {
         };
         let round = turns.round_of(id, after, take_snapshot);
         let snapshot = &round.snapshot;
-        let is_far_behind = snapshot.revision.saturating_sub(after.revision) > CHUNK_ROWS as u64;
+        let scan = turns.scans.entry(id).or_insert(ChangeScan::new(BY_TOPIC));
         let mut by_topic = None;
-        if is_far_behind
-            && !turns.wide.contains(&id)
-            && self.connection(id).is_some_and(|outbox| outbox.is_persistent())
-        {
-            by_topic = self.read_by_topic(id, after, snapshot)?;
-            turns.wide.extend(by_topic.is_none().then_some(id));
+        if scan.prefers_topics(snapshot, after) && self.connection(id).is_some_and(|outbox| outbox.is_persistent()) {
+            by_topic = self.read_by_topic(scan, id, after, snapshot)?;
         }
         // Read without locking the index, because every delivery waits for it.
         let (ids, waiting) = match by_topic.filter(|waiting| waiting.next != Some(after)) {
@@ -122,7 +121,7 @@ impl Broker {
             return Ok(());
         };
         let waiting = match after < MessagePosition::end_of(snapshot.revision) {
-            true => self.read_by_topic(id, after, snapshot)?,
+            true => self.read_by_topic(&mut ChangeScan::new(ByTopic::Always), id, after, snapshot)?,
             false => Some(Waiting::default()),
         };
         if let Some(waiting) = waiting {
@@ -138,6 +137,7 @@ impl Broker {
     /// once for all connections, which then share its memory.
     fn read_by_topic(
         &self,
+        scan: &mut ChangeScan,
         id: ConnectionId,
         after: MessagePosition,
         snapshot: &StateSnapshot,
@@ -149,7 +149,7 @@ impl Broker {
             .filters_of(id)
             .map(|(filter, _)| filter.clone())
             .collect();
-        let read = || snapshot.waiting_by_topic(&filters, after, CHUNK_ROWS, CHUNK_ROWS * ROW_BYTES);
+        let read = || scan.read_messages_by_topic(snapshot, &filters, after, CHUNK_ROWS, CHUNK_ROWS * ROW_BYTES);
         let Some(mut waiting) = blocking::read(snapshot.may_block(), read)? else {
             return Ok(None);
         };
@@ -253,7 +253,7 @@ impl Turns {
 
     /// Drops the snapshots that are too old, and removes the connections that are no longer behind.
     fn end_rounds(&mut self, index: &Index) {
-        self.wide.retain(|id| index.is_lagging(*id));
+        self.scans.retain(|id, _| index.is_lagging(*id));
         let now = Instant::now();
         self.rounds
             .retain(|id, round| now < round.began + ROUND_MAX && index.is_lagging(*id));

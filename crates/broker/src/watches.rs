@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use banyan_consensus::changes::{ChangeBatch, is_event};
 use banyan_core::position::MessagePosition;
+pub use banyan_core::state::Upcoming;
 use banyan_core::topic::{FilterTrie, TopicFilter};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -131,15 +132,6 @@ impl Watches {
             matches.changed.notify_waiters();
         }
     }
-}
-
-/// The changes after a reader's position.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Upcoming {
-    /// No change up to this position matches.
-    pub skip_through: MessagePosition,
-    /// Number of matches after it that are dispatched already.
-    pub count: usize,
 }
 
 /// One reader's share of a watch.

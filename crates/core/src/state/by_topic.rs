@@ -2,6 +2,7 @@
 //!
 //! The latest change of each topic is its record or tombstone, and all other messages of a filter are in its
 //! [backlog](super::backlog). Filters with many topics are left to the [read by position](super::waiting).
+//! A [`ChangeScan`](super::ChangeScan) chooses between the two.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,41 +34,8 @@ const NAME_EFFORT: u32 = 8;
 /// The most filters of one read.
 const FILTERS_MAX: usize = 128;
 
-/// A reader that is more revisions behind than this tries to read by topic.
-const NEAR_REVISIONS: u64 = 1_024;
-
 /// Latest changes by position.
 type Changes = BTreeMap<MessagePosition, ChangeRow>;
-
-/// Reads the changes of some filters chunk by chunk: by topic while it is far behind and they have few topics, otherwise by position.
-#[derive(Debug, Default)]
-pub struct ChangeScan {
-    /// It has too many topics to read by topic.
-    is_wide: bool,
-}
-
-impl ChangeScan {
-    /// As [`StateSnapshot::changes_of`].
-    ///
-    /// # Errors
-    /// The store could not be read, or is damaged.
-    pub fn read(
-        &mut self,
-        snapshot: &StateSnapshot,
-        filters: &[TopicFilter],
-        after: MessagePosition,
-        rows_max: usize,
-        bytes_max: usize,
-    ) -> Result<MatchingChanges, StoreError> {
-        if !self.is_wide && snapshot.revision.saturating_sub(after.revision) > NEAR_REVISIONS {
-            match snapshot.changes_by_topic(filters, after, rows_max, bytes_max)? {
-                Some(changes) => return Ok(changes),
-                None => self.is_wide = true,
-            }
-        }
-        snapshot.changes_of(filters, after, rows_max, bytes_max)
-    }
-}
 
 impl StateSnapshot {
     /// As [`waiting_after`](Self::waiting_after), with at least the messages that a session with these `filters` waits for. `None` if
@@ -75,7 +43,7 @@ impl StateSnapshot {
     ///
     /// # Errors
     /// The store could not be read, or is damaged.
-    pub fn waiting_by_topic(
+    pub(super) fn waiting_by_topic(
         &self,
         filters: &[TopicFilter],
         after: MessagePosition,
@@ -132,7 +100,7 @@ impl StateSnapshot {
     ///
     /// # Errors
     /// The store could not be read, or is damaged.
-    pub fn changes_by_topic(
+    pub(super) fn changes_by_topic(
         &self,
         filters: &[TopicFilter],
         after: MessagePosition,

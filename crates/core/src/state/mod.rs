@@ -39,6 +39,7 @@
 //! | `backlog`, `trim` | dropping them, filter by filter; at lower feature levels, oldest first |
 //! | `appended` | new entries of backlogs, until they are written together |
 //! | `waiting`, `by_topic` | reading stored messages: of all topics by position, and of a few filters |
+//! | `change_scan` | the choice between those two, and skipping with a watch, for every reader |
 //! | `interest`, `positions` | filters and cursors of all waiting sessions, summarised |
 //! | `group`, `group_rows` | the members of a shared subscription, and its rows |
 //! | `shared`, `receiver` | assigning messages to members |
@@ -103,6 +104,7 @@ mod apply;
 mod backlog;
 mod by_topic;
 mod catalog;
+mod change_scan;
 mod checkpoint;
 mod dead_letters;
 mod defaults;
@@ -174,7 +176,7 @@ use bytes::Bytes;
 
 pub use self::alter::{Alter, alter_entries, altered};
 pub use self::apply::{Applied, ApplyError};
-pub use self::by_topic::ChangeScan;
+pub use self::change_scan::{ByTopic, ChangeScan, Upcoming};
 pub use self::checkpoint::{FrozenState, OpenError};
 pub use self::defaults::DefaultsByTopic;
 pub use self::definitions::Definitions;

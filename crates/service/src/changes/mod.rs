@@ -107,26 +107,16 @@ impl ChangeReader {
         if self.every.is_some() {
             return true;
         }
-        self.skip_unmatched(snapshot);
+        self.advance(snapshot);
         self.position.is_complete_in(snapshot)
     }
 
-    /// Advances over the changes in `snapshot` that the watch excludes. Returns the number of rows to read next.
-    fn skip_unmatched(&mut self, snapshot: &StateSnapshot) -> usize {
-        let position = self.message_position();
-        let Some(upcoming) = self.watch.as_ref().and_then(|watch| watch.after(position)) else {
-            return CHUNK_ROWS;
-        };
-        let through = upcoming.skip_through.min(MessagePosition::end_of(snapshot.revision));
-        if through > position {
-            self.position.revision = through.revision;
-            self.position.ordinal = through.ordinal;
-        }
-        match upcoming.count {
-            // The snapshot may be ahead of the watch.
-            0 => CHUNK_ROWS,
-            count => count.min(CHUNK_ROWS),
-        }
+    /// Advances over the changes in `snapshot` that the watch excludes.
+    fn advance(&mut self, snapshot: &StateSnapshot) {
+        let mut after = self.message_position();
+        let upcoming = self.watch.as_ref().and_then(|watch| watch.after(after));
+        self.scan.skip_unmatched(snapshot, &mut after, upcoming);
+        (self.position.revision, self.position.ordinal) = (after.revision, after.ordinal);
     }
 
     const fn message_position(&self) -> MessagePosition {
@@ -172,7 +162,7 @@ impl ChangeReader {
         }
         let mut unyielded_rows = 0;
         loop {
-            let chunk_rows = self.skip_unmatched(snapshot);
+            self.advance(snapshot);
             if self.message_position() >= MessagePosition::end_of(snapshot.revision) {
                 break;
             }
@@ -185,7 +175,7 @@ impl ChangeReader {
                     rows,
                     next,
                     passed_count,
-                } = self.read_chunk(snapshot, chunk_rows)?;
+                } = self.read_chunk(snapshot)?;
                 examined += passed_count;
                 unyielded_rows += passed_count;
                 let rows = Vec::from_iter(
@@ -209,7 +199,7 @@ impl ChangeReader {
             }
             let Some(next) = next else { break };
             (self.position.revision, self.position.ordinal) = (next.revision, next.ordinal);
-            unyielded_rows += chunk_rows;
+            unyielded_rows += self.scan.chunk_rows(CHUNK_ROWS);
             if unyielded_rows >= CHUNK_ROWS {
                 unyielded_rows = 0;
                 tokio::task::yield_now().await;
@@ -280,32 +270,19 @@ impl ChangeReader {
     fn may_block(&self, snapshot: &StateSnapshot) -> bool {
         // Such a filter may be read through the index of names, which is in the store however recent the changes are.
         let mut filters = self.readable.filters().into_iter().flatten();
-        let reads_names = !self.is_watched() && filters.any(|filter| filter.as_str().contains('+'));
+        let reads_names = !self.scan.is_watched() && filters.any(|filter| filter.as_str().contains('+'));
         self.condition.is_some()
             || reads_names && snapshot.may_block()
             || snapshot.changes_may_block(self.message_position())
     }
 
-    /// Whether its watch has the positions of the next changes, which is cheaper than a read by topic.
-    fn is_watched(&self) -> bool {
-        self.watch
-            .as_ref()
-            .is_some_and(|watch| watch.after(self.message_position()).is_some())
-    }
-
-    /// The next changes of its topics.
-    fn read_chunk(&mut self, snapshot: &StateSnapshot, rows_max: usize) -> Result<MatchingChanges, StoreError> {
+    /// The next changes of its topics. While its watch has their positions, few others are among them.
+    fn read_chunk(&mut self, snapshot: &StateSnapshot) -> Result<MatchingChanges, StoreError> {
         let after = self.message_position();
-        if let Some(filters) = self.readable.filters().filter(|_| !self.is_watched()) {
-            return self.scan.read(snapshot, filters, after, rows_max, CHUNK_BYTES);
+        match self.readable.filters().filter(|_| !self.scan.is_watched()) {
+            Some(filters) => self.scan.read(snapshot, filters, after, CHUNK_ROWS, CHUNK_BYTES),
+            None => self.scan.read_unfiltered(snapshot, after, CHUNK_ROWS, CHUNK_BYTES),
         }
-        let (rows, more) = snapshot.changes_within(after, rows_max, CHUNK_BYTES)?;
-        let next = rows.last().filter(|_| more).map(ChangeRow::position);
-        Ok(MatchingChanges {
-            rows,
-            next,
-            passed_count: 0,
-        })
     }
 
     fn selects(&self, topic: &TopicName, record: Option<&TopicRecord>) -> bool {

@@ -6,7 +6,7 @@ use banyan_api::sink::{SinkGap, SinkMode};
 use banyan_broker::{ChangeWatch, Message};
 use banyan_core::command::SinkHold;
 use banyan_core::position::MessagePosition;
-use banyan_core::state::{Change, ChangeKind, StateSnapshot, WaitingRow};
+use banyan_core::state::{ByTopic, Change, ChangeKind, ChangeScan, StateSnapshot, WaitingRow};
 use banyan_core::store::StoreError;
 use banyan_core::topic::TopicFilter;
 
@@ -24,8 +24,8 @@ const CHUNK_ROWS: usize = 250;
 const CHUNK_BYTES: usize = 256 * 1024;
 /// A batch ends after so many reads, also if few rows match.
 const CHUNKS_MAX: usize = 64;
-/// If fewer than one row in so many matches, the messages are read by topic.
-const SPARSE: usize = 16;
+/// Messages are read by topic if few rows match.
+const MESSAGES_BY_TOPIC: ByTopic = ByTopic::Sparse(16);
 
 /// The items after a place.
 #[derive(Debug, Default)]
@@ -75,7 +75,7 @@ impl Source {
         if snapshot.revision < place.read.pass.max(place.read.revision) {
             return Ok(batch);
         }
-        self.skip_unmatched(snapshot, &mut batch.next.read);
+        self.advance(&mut self.scan(), snapshot, &mut batch.next.read);
         match self.mode {
             SinkMode::Messages => self.read_messages(snapshot, &mut batch, ages)?,
             SinkMode::State => self.read_state(snapshot, &mut batch, ages)?,
@@ -131,24 +131,16 @@ impl Source {
     /// Adds messages until the batch is full, or reaches its gap or the end of `snapshot`.
     fn fill(&self, snapshot: &StateSnapshot, batch: &mut Batch, ages: &Ages) -> Result<(), StoreError> {
         let (pass, end) = (batch.next.read.pass, MessagePosition::end_of(snapshot.revision));
-        let (mut is_sparse, mut is_wide) = (false, false);
+        let mut scan = self.scan();
         batch.has_more = true;
         for _ in 0..CHUNKS_MAX {
-            let rows = self.skip_unmatched(snapshot, &mut batch.next.read);
+            self.advance(&mut scan, snapshot, &mut batch.next.read);
             let after = batch.next.read.position();
             if after >= end {
                 batch.has_more = false;
                 break;
             }
-            let mut by_topic = None;
-            if is_sparse && !is_wide && self.mode == SinkMode::Messages {
-                by_topic = snapshot.waiting_by_topic(&self.filters, after, CHUNK_ROWS, CHUNK_BYTES)?;
-                is_wide = by_topic.is_none();
-            }
-            let (changes, next) = match by_topic {
-                Some(waiting) => (waiting.rows.into_iter().map(|row| row.change).collect(), waiting.next),
-                None => self.chunk(snapshot, after, rows)?,
-            };
+            let (changes, next) = self.chunk(&mut scan, snapshot, after)?;
             let former_count = batch.items.len();
             for change in changes {
                 let key = ItemKey::new(pass, change.position());
@@ -162,19 +154,32 @@ impl Source {
                 batch.next.read = key;
             }
             batch.next.read = ItemKey::new(pass, next.unwrap_or(end));
-            is_sparse = (batch.items.len() - former_count) * SPARSE < rows;
+            scan.count_matches(batch.items.len() - former_count, CHUNK_ROWS);
         }
         Ok(())
     }
 
-    fn chunk(&self, snapshot: &StateSnapshot, after: MessagePosition, rows: usize) -> Result<Chunk, StoreError> {
+    /// A scan for one batch.
+    const fn scan(&self) -> ChangeScan {
+        ChangeScan::new(match self.mode {
+            SinkMode::Messages => MESSAGES_BY_TOPIC,
+            SinkMode::State => ByTopic::Never,
+        })
+    }
+
+    fn chunk(
+        &self,
+        scan: &mut ChangeScan,
+        snapshot: &StateSnapshot,
+        after: MessagePosition,
+    ) -> Result<Chunk, StoreError> {
         Ok(match self.mode {
             SinkMode::Messages => {
-                let waiting = snapshot.waiting_after(after, rows, CHUNK_BYTES)?;
+                let waiting = scan.read_messages(snapshot, &self.filters, after, CHUNK_ROWS, CHUNK_BYTES)?;
                 (waiting.rows.into_iter().map(|row| row.change).collect(), waiting.next)
             }
             SinkMode::State => {
-                let latest = snapshot.changes_of(&self.filters, after, rows, CHUNK_BYTES)?;
+                let latest = scan.read(snapshot, &self.filters, after, CHUNK_ROWS, CHUNK_BYTES)?;
                 (
                     latest
                         .rows
@@ -197,18 +202,11 @@ impl Source {
         }
     }
 
-    /// Advances over the changes that the watch excludes. Returns the number of rows to read next.
-    fn skip_unmatched(&self, snapshot: &StateSnapshot, read: &mut ItemKey) -> usize {
-        let Some(upcoming) = self.watch.after(read.position()) else {
-            return CHUNK_ROWS;
-        };
-        let through = upcoming.skip_through.min(MessagePosition::end_of(snapshot.revision));
-        *read = ItemKey::new(read.pass, through.max(read.position()));
-        match upcoming.count {
-            // The snapshot may be ahead of the watch.
-            0 => CHUNK_ROWS,
-            count => count.min(CHUNK_ROWS),
-        }
+    /// Advances `read` over the changes that the watch excludes.
+    fn advance(&self, scan: &mut ChangeScan, snapshot: &StateSnapshot, read: &mut ItemKey) {
+        let mut after = read.position();
+        scan.skip_unmatched(snapshot, &mut after, self.watch.after(read.position()));
+        *read = ItemKey::new(read.pass, after);
     }
 }
 

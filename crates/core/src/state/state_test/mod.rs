@@ -18,6 +18,7 @@ use crate::topic::{SubscriptionFilter, TopicFilter};
 
 mod backlogs;
 mod catalog;
+mod change_scan;
 mod checkpoints;
 mod compaction;
 mod conditions;
