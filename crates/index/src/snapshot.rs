@@ -25,7 +25,7 @@ impl IndexSnapshot {
     /// The revision of state and index.
     #[must_use]
     pub const fn revision(&self) -> u64 {
-        self.state.revision
+        self.state.position().revision
     }
 
     /// Whether it is known that the index had the same rows at `revision`.

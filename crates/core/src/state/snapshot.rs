@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::ops::{Bound, Deref};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -14,7 +14,7 @@ use super::interest::BacklogIndex;
 use super::recent::RecentRows;
 use super::session::Kept;
 use super::waiting::damaged;
-use super::{AppliedId, Definitions, Digest, Session, State};
+use super::{Definitions, Digest, Session, State};
 use crate::keyspace::meta::Position;
 use crate::keyspace::origin::origin_key;
 use crate::keyspace::receipt::ReceiptTotals;
@@ -32,49 +32,50 @@ const QUICK_REVISIONS: u64 = 8_192;
 
 /// The state after one log entry; later entries do not change it. Cheap to create and to clone; it retains memory and
 /// disk space until dropped.
+///
+/// It dereferences to its [`Position`], which has the revision, log time and counts.
 #[derive(Clone)]
 pub struct StateSnapshot {
-    /// The last log entry applied.
-    pub applied: Option<AppliedId>,
-    /// Revision of the last change or event.
-    pub revision: u64,
-    /// Log time, microseconds since the Unix epoch.
-    pub log_time_us: u64,
     /// Digest of the whole state except indexes.
     pub digest: Digest,
     /// Digest of topics, tombstones and origins only: the part of the state without sessions and members.
     pub topics_digest: Digest,
-    /// Number of topics with a value.
-    pub topic_count: u64,
-    /// Number of tombstones.
-    pub tombstone_count: u64,
     /// Number and size of the receipts.
     pub receipts: ReceiptTotals,
-    /// [`changes_after`](Self::changes_after) is complete from this revision on: tombstones of earlier deletions may
-    /// have been removed.
-    pub compacted_revision: u64,
-    /// Number of messages stored in separate rows.
-    pub message_count: u64,
-    /// Size of those rows, bytes.
-    pub message_bytes: u64,
     /// Number of current connections.
     pub connection_count: usize,
-    /// Fence of the newest connection; 0 before the first.
-    pub fence: u64,
+    /// The last applied entry, with the counts and digests after it.
     pub(super) position: Position,
+    /// The incarnation and sequence of each origin, by node id.
     pub(super) origins: Arc<BTreeMap<u64, OriginRow>>,
+    /// Members, users, views and the other definitions.
     pub(super) definitions: Definitions,
-    /// Set by [`Past::as_of`](super::Past::as_of): the topics are read from here.
+    /// The topics of an earlier revision, which replace those in `store`. Set by [`Past::as_of`](super::Past::as_of).
     pub(super) earlier: Option<Arc<dyn StoreSnapshot>>,
     /// Whether the index of names contains every topic that scans return.
     pub(super) has_names: bool,
+    /// Raft's membership, in the encoding of its adapter.
     pub(super) membership: Option<Bytes>,
+    /// The sessions, by client identifier.
     pub(super) sessions: OrdMap<TreeKey, Kept>,
+    /// The number of sessions of each user, by [`Credential::user_key`].
     pub(super) sessions_by_user: OrdMap<u128, u64>,
+    /// The groups of shared subscriptions.
     pub(super) groups: Groups,
+    /// The sizes and marks of the backlogs.
     pub(super) backlogs: BacklogIndex,
+    /// The rows of the index of changes that are not in `store`.
     pub(super) recent_changes: RecentRows,
+    /// The rows: the changes since the last checkpoint, above the store.
     pub(super) store: LayeredSnapshot,
+}
+
+impl Deref for StateSnapshot {
+    type Target = Position;
+
+    fn deref(&self) -> &Position {
+        &self.position
+    }
 }
 
 /// The latest change of a topic: exactly one of `record` and `tombstone` is `Some`.
@@ -109,35 +110,9 @@ impl State {
     #[must_use]
     pub fn snapshot(&mut self) -> StateSnapshot {
         self.write_appended();
-        let Position {
-            applied,
-            revision,
-            log_time_us,
-            digest,
-            topic_count,
-            tombstone_count,
-            compacted_revision,
-            message_count,
-            message_bytes,
-            dropped_through: _,
-            held_bytes: _,
-            trimmed_through: _,
-            fence,
-            session_digest: _,
-            feature_level: _,
-        } = self.position;
         StateSnapshot {
-            applied,
-            revision,
-            log_time_us,
             digest: self.digest(),
-            topics_digest: Digest::new(digest),
-            topic_count,
-            tombstone_count,
-            compacted_revision,
-            message_count,
-            message_bytes,
-            fence,
+            topics_digest: self.topics_digest(),
             receipts: self.receipts,
             position: self.position,
             origins: Arc::clone(&self.origins),

@@ -19,7 +19,7 @@ pub struct Position {
 
 impl Position {
     /// Before everything in `snapshot`: the position of a reader without data.
-    pub const fn start(snapshot: &StateSnapshot) -> Self {
+    pub fn start(snapshot: &StateSnapshot) -> Self {
         Self {
             revision: 0,
             ordinal: u32::MAX,
@@ -125,6 +125,13 @@ impl std::fmt::Display for Position {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use banyan_core::keyspace::meta;
+    use banyan_core::state::State;
+    use banyan_core::store::{MemoryStore, Store};
+    use bytes::Bytes;
+
     use super::*;
 
     #[test]
@@ -180,9 +187,15 @@ mod tests {
     }
 
     fn snapshot() -> StateSnapshot {
-        let store = std::sync::Arc::new(banyan_core::store::MemoryStore::new());
-        let mut snapshot = banyan_core::state::State::open(store).unwrap().snapshot();
-        snapshot.compacted_revision = 5;
-        snapshot
+        let position = meta::Position {
+            revision: 5,
+            compacted_revision: 5,
+            ..meta::Position::default()
+        };
+        let store = Arc::new(MemoryStore::new());
+        store
+            .write(vec![(Bytes::from_static(&meta::POSITION_KEY), Some(position.encode()))])
+            .unwrap();
+        State::open(store).unwrap().snapshot()
     }
 }

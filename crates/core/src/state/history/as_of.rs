@@ -11,6 +11,7 @@ use bytes::Bytes;
 use super::gap_memo::GapMemo;
 use super::past::{HistoryError, Past, stored_versions};
 use crate::keyspace::history::{Stamp, Version, past_bound, topic_key_of_past};
+use crate::keyspace::meta::Position;
 use crate::keyspace::plan::{FilterPlan, STEPS_BEFORE_SEEK};
 use crate::keyspace::{TopicRecord, scan};
 use crate::limits::TIMESTAMP_AHEAD_MAX_US;
@@ -72,7 +73,10 @@ impl Past {
             versions: GapMemo::default(),
         };
         Ok(StateSnapshot {
-            revision,
+            position: Position {
+                revision,
+                ..self.snapshot.position
+            },
             earlier: Some(Arc::new(earlier)),
             // Each topic of that moment has a record or a tombstone now, unless that was dropped.
             has_names: self.snapshot.has_names && self.snapshot.compacted_revision <= revision,
