@@ -7,7 +7,7 @@
 
 use banyan_core::keyspace::change::{change_key, change_of_key};
 use banyan_core::keyspace::expiry::{expiry_key, expiry_of_key};
-use banyan_core::keyspace::meta::Position;
+use banyan_core::keyspace::meta::StatePosition;
 use banyan_core::keyspace::origin::{origin_key, origin_of_key};
 use banyan_core::keyspace::tombstone::{tombstone_age_key, tombstone_age_of_key};
 use banyan_core::keyspace::{KeyKind, OriginRow, RecordFields, Tombstone, TopicRecord, topic_key, topic_of_key};
@@ -74,8 +74,8 @@ fn check_origin(stored: &[u8]) {
 }
 
 fn check_position(stored: &[u8]) {
-    if let Ok(position) = Position::parse(stored) {
-        assert_eq!(Position::parse(&position.encode()), Ok(position));
+    if let Ok(position) = StatePosition::parse(stored) {
+        assert_eq!(StatePosition::parse(&position.encode()), Ok(position));
         // Without an applied entry its position is not read.
         if position.applied.is_some() {
             assert_eq!(position.encode(), stored, "{position:?}");

@@ -8,7 +8,7 @@ use banyan_core::command::{
     BatchBuilder, BatchId, Condition, Delete, DeleteFilter, EntryBuilder, Event, Item, Operation, Put,
 };
 use banyan_core::feature::FeatureLevel;
-use banyan_core::keyspace::meta::Position;
+use banyan_core::keyspace::meta::StatePosition;
 use banyan_core::keyspace::{OriginRow, RecordFields, Tombstone};
 use banyan_core::metadata::{Metadata, MetadataBuilder};
 use banyan_core::state::AppliedId;
@@ -361,13 +361,13 @@ pub fn record_decode() -> Vec<Vec<u8>> {
         next_sequence: 3,
         applied_count: 0,
     };
-    let position = Position {
+    let position = StatePosition {
         applied: Some(AppliedId {
             term: 1,
             node_id: 2,
             index: 3,
         }),
-        ..Position::default()
+        ..StatePosition::default()
     };
     let formats = [
         record.encode().as_bytes().clone(),

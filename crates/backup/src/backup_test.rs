@@ -69,7 +69,7 @@ fn what_is_written_is_read_back() {
     assert!(sections > 2, "{sections} sections");
     assert_eq!(rows, snapshot.image_after(None, usize::MAX).unwrap());
     assert_eq!(reader.bytes(), file.len() as u64);
-    assert_eq!(reader.sum().digest(), snapshot.digest);
+    assert_eq!(reader.sum().digest(), snapshot.digest());
     assert_eq!(reader.sum().topic_count, 200);
     assert!(reader.next_rows().unwrap().is_none(), "the end is still the end");
 }

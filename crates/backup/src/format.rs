@@ -1,7 +1,7 @@
 //! The parts of a backup, byte by byte. See [`super`].
 
 use banyan_core::feature::FeatureLevel;
-use banyan_core::keyspace::meta::Position;
+use banyan_core::keyspace::meta::StatePosition;
 use bytes::{Buf, BufMut, Bytes};
 
 pub(crate) const MAGIC: [u8; 8] = *b"banyan\0S";
@@ -59,7 +59,7 @@ pub struct Header {
     /// Time of the backup by the clock of that node, microseconds since the Unix epoch.
     pub taken_at_us: u64,
     /// The position of the state.
-    pub position: Position,
+    pub position: StatePosition,
     /// Version of the program that wrote it.
     pub program: String,
 }
@@ -107,15 +107,15 @@ impl Header {
 }
 
 /// Of a later format, which comes with a later feature level, only the known fields at its beginning are read.
-fn parse_position(bytes: &[u8]) -> Option<Position> {
-    Position::parse(bytes).ok().or_else(|| {
-        let known = Position {
+fn parse_position(bytes: &[u8]) -> Option<StatePosition> {
+    StatePosition::parse(bytes).ok().or_else(|| {
+        let known = StatePosition {
             feature_level: FeatureLevel::KNOWN,
-            ..Position::default()
+            ..StatePosition::default()
         };
         let known = known.encode();
         let beginning = [known.get(..1)?, bytes.get(1..known.len())?].concat();
-        let position = Position::parse(&beginning).ok();
+        let position = StatePosition::parse(&beginning).ok();
         position.filter(|position| position.feature_level > FeatureLevel::KNOWN)
     })
 }

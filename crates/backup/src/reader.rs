@@ -104,7 +104,7 @@ impl<R: Read> BackupReader<R> {
             cluster_id: 0,
             node_id: 0,
             taken_at_us: 0,
-            position: banyan_core::keyspace::meta::Position::default(),
+            position: banyan_core::keyspace::meta::StatePosition::default(),
             program: String::new(),
         };
         let mut reader = Self {

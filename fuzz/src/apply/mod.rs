@@ -17,7 +17,7 @@ use banyan_core::command::{
 };
 use banyan_core::keyspace::change::change_of_key;
 use banyan_core::keyspace::expiry::expiry_of_key;
-use banyan_core::keyspace::meta::{POSITION_KEY, Position};
+use banyan_core::keyspace::meta::{POSITION_KEY, StatePosition};
 use banyan_core::keyspace::tombstone::tombstone_age_of_key;
 use banyan_core::keyspace::topic::stored_topic;
 use banyan_core::keyspace::{KeyKind, Selection, Tombstone, TopicRecord};
@@ -73,9 +73,9 @@ static BASE: LazyLock<MemoryStore> = LazyLock::new(|| {
         .get(&POSITION_KEY)
         .expect("memory")
         .expect("a checkpoint was made");
-    let position = Position {
+    let position = StatePosition {
         revision: 2 * TOMBSTONE_REVISIONS_MIN,
-        ..Position::parse(&row).expect("as written")
+        ..StatePosition::parse(&row).expect("as written")
     };
     let rows = vec![(Bytes::from_static(&POSITION_KEY), Some(position.encode()))];
     store.write(rows).expect("memory");

@@ -57,8 +57,8 @@ fn observe(node: &SimNode, at: Time) -> Option<NodeObservation> {
         purged: ids.purged.map(seen),
         revision: snapshot.revision,
         opened_revision: replica.opened_revision(),
-        digest: snapshot.digest.as_u128(),
-        topics_digest: Some(snapshot.topics_digest.as_u128()),
+        digest: snapshot.digest().as_u128(),
+        topics_digest: Some(snapshot.topics_digest),
         membership: members::seen(&replica.raft().server_metrics().borrow_watched().membership_config),
         rules: Some(RulesSeen(replica.directory())),
         times: node.log_time_us().map(|time_us| TimesSeen {
@@ -157,8 +157,8 @@ pub fn final_state(node: &SimNode) -> Option<FinalState> {
         node: node.id(),
         applied: server.replica().log_ids().applied.map(seen),
         revision: snapshot.revision,
-        digest: snapshot.digest.as_u128(),
-        topics_digest: Some(snapshot.topics_digest.as_u128()),
+        digest: snapshot.digest().as_u128(),
+        topics_digest: Some(snapshot.topics_digest),
         scanned_digest: snapshot.full_digest().ok().map(Digest::as_u128),
         topics: Some(topics.collect()),
     })

@@ -8,7 +8,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use banyan_core::keyspace::meta::{POSITION_KEY, Position};
+use banyan_core::keyspace::meta::{POSITION_KEY, StatePosition};
 use banyan_core::state::{founding_id, founding_position};
 use banyan_core::store::{
     Direction, MemoryStore, RangeIter, Replacement, Store, StoreError, StoreSnapshot, WriteBatch,
@@ -33,9 +33,9 @@ pub fn first_store(begins_restored: bool) -> MemoryStore {
 }
 
 fn first_rows(begins_restored: bool) -> WriteBatch {
-    let position = Position {
+    let position = StatePosition {
         applied: None,
-        ..founding_position(founding_id(0), &Position::default())
+        ..founding_position(founding_id(0), &StatePosition::default())
     };
     let row = (Bytes::from_static(&POSITION_KEY), Some(position.encode()));
     begins_restored.then_some(row).into_iter().collect()

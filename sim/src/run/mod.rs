@@ -480,7 +480,7 @@ impl<'a> Run<'a> {
                 let snapshot = server.replica().snapshot();
                 (
                     snapshot.applied,
-                    snapshot.digest.as_u128(),
+                    snapshot.digest().as_u128(),
                     server.replica().log_ids().last,
                 )
             })

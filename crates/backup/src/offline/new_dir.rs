@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use banyan_consensus::apply::checkpoint_mark::CheckpointMark;
 use banyan_consensus::founding::encode_members;
-use banyan_core::keyspace::meta::{MEMBERSHIP_KEY, POSITION_KEY, Position};
+use banyan_core::keyspace::meta::{MEMBERSHIP_KEY, POSITION_KEY, StatePosition};
 use banyan_core::state::{Digest, State, founding_id, founding_position, push_indexed};
 use banyan_core::store::{Store, WriteBatch};
 use banyan_runtime::files::private;
@@ -94,7 +94,7 @@ impl NewDir {
     ///
     /// # Errors
     /// The rows do not match the position, or the disk reports an error.
-    pub fn finish(mut self, position: &Position, founding: &Founding) -> Result<Digest, OfflineError> {
+    pub fn finish(mut self, position: &StatePosition, founding: &Founding) -> Result<Digest, OfflineError> {
         let applied = founding_id(position.applied.map_or(0, |applied| applied.index));
         let position = founding_position(applied, position);
         let membership = encode_members(&founding.members, applied);
@@ -134,10 +134,10 @@ fn read_back(directory: &Path) -> Result<Digest, OfflineError> {
     let mut state = State::open(Arc::new(store))?;
     let snapshot = state.snapshot();
     let found = snapshot.full_digest()?;
-    if found == snapshot.digest {
+    if found == snapshot.digest() {
         return Ok(found);
     }
-    let expected = snapshot.digest;
+    let expected = snapshot.digest();
     let text = format!("the new state is damaged: its digest after writing is {found}, not {expected}");
     Err(OfflineError::Damaged(text))
 }

@@ -55,7 +55,7 @@ fn members_that_restore_the_same_are_one_cluster_and_nobody_else_is() {
     let two = members(&["1@a:7400", "2@b:7400"]);
     let one = restore(&file, &dir.path().join("one"), 1, &two).unwrap();
     let other = restore(&file, &dir.path().join("two"), 2, &two).unwrap();
-    assert_eq!((one.cluster_id, one.digest), (other.cluster_id, snapshot.digest));
+    assert_eq!((one.cluster_id, one.digest), (other.cluster_id, snapshot.digest()));
     assert_eq!(one.sum.topic_count, 50);
     let elsewhere = members(&["1@a:7400", "2@c:7400"]);
     let third = restore(&file, &dir.path().join("three"), 1, &elsewhere).unwrap();
@@ -69,7 +69,7 @@ fn members_that_restore_the_same_are_one_cluster_and_nobody_else_is() {
     assert_eq!(holdings.members.len(), 2);
     let address = recovery.peer_address(None).unwrap();
     let recovered = recovery.run(&address, 77_000_000, &mut |_, _| {}).unwrap();
-    assert_eq!((recovered.digest, address.as_str()), (snapshot.digest, "a:7400"));
+    assert_eq!((recovered.digest, address.as_str()), (snapshot.digest(), "a:7400"));
     assert_eq!(recovered.old_data_dir, dir.path().join("one/before-recovery-77"));
     let recovery = Recovery::open(&dir.path().join("one")).unwrap();
     assert_eq!(recovery.holdings().cluster_id, recovered.cluster_id);

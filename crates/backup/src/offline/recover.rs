@@ -200,7 +200,7 @@ impl Recovery {
         } = self.holdings;
         let founding = Founding {
             node_id,
-            cluster_id: new_cluster_id(cluster_id, node_id, now_us, self.snapshot.digest),
+            cluster_id: new_cluster_id(cluster_id, node_id, now_us, self.snapshot.digest()),
             members: BTreeMap::from([(node_id, peer_address.to_owned())]),
         };
         let mut new_dir = NewDir::create(&path)?;

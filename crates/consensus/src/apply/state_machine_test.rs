@@ -199,7 +199,7 @@ async fn the_topics_of_an_entry_wait_for_the_disk_together_while_reads_go_on() {
 
     applying.await.expect("no panic").expect("memory does not fail");
     assert_eq!(gate.arrivals.load(Ordering::Relaxed), 149, "each topic is read once");
-    assert_eq!(shared.snapshot().digest, alone.digest());
+    assert_eq!(shared.snapshot().digest(), alone.digest());
 }
 
 #[tokio::test]
@@ -229,7 +229,7 @@ async fn reads_go_on_while_very_many_topics_are_deleted() {
         tokio::task::yield_now().await;
     }
     let reader = shared.snapshot();
-    assert_eq!((reader.applied, reader.digest), (before.applied, before.digest));
+    assert_eq!((reader.applied, reader.digest()), (before.applied, before.digest()));
     assert!(reader.get(&topic(7)).expect("memory does not fail").is_some());
     let origin = shared.state.origin(NODE).expect("rows in memory");
     assert_eq!(origin.map(|row| row.next_sequence), Some(sequence));
@@ -248,7 +248,7 @@ async fn reads_go_on_while_very_many_topics_are_deleted() {
         if snapshot.applied != before.applied {
             break snapshot;
         }
-        assert_eq!(snapshot.digest, before.digest, "a view contains half an entry");
+        assert_eq!(snapshot.digest(), before.digest(), "a view contains half an entry");
         tokio::task::yield_now().await;
     };
     println!("{snapshots} views were taken in the meantime; the longest wait for one was {longest:?}");
@@ -256,7 +256,7 @@ async fn reads_go_on_while_very_many_topics_are_deleted() {
 
     let mut alone = State::open(Arc::new(store)).expect("a checkpoint");
     let expected = alone.apply(id(1), &entry).expect("memory does not fail");
-    assert_eq!((after.applied, after.digest), (alone.applied(), alone.digest()));
+    assert_eq!((after.applied, after.digest()), (alone.applied(), alone.digest()));
     assert_eq!(after.topic_count, 0);
     assert_eq!(shared.applied().borrow().index, 1);
     let crate::changes::Read::Batches(batches, _) = shared.ring.read(0, 2) else {

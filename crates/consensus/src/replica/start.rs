@@ -319,10 +319,10 @@ fn restored_members(snapshot: &StateSnapshot, log: &LogHandle) -> Result<Option<
 /// an error. Runs in the background; the node stops if the digests differ.
 async fn verify_digest(snapshot: StateSnapshot, fatal: Fatal) {
     let verified = banyan_runtime::blocking::run_in_background(move || match snapshot.full_digest() {
-        Ok(found) if found == snapshot.digest => Ok(()),
+        Ok(found) if found == snapshot.digest() => Ok(()),
         Ok(found) => Err(format!(
             "the stored state has digest {found}, its last checkpoint had {}",
-            snapshot.digest
+            snapshot.digest()
         )),
         Err(error) => Err(error.to_string()),
     });

@@ -2,7 +2,7 @@
 //!
 //! | key | value |
 //! |---|---|
-//! | 0x01 | [`Position`] |
+//! | 0x01 | [`StatePosition`] |
 //! | 0x02 | membership, opaque bytes from the consensus library's adapter |
 //! | 0x03 | the next key to add to the [index of names](super::name); empty once that is complete, absent before it is begun |
 //!
@@ -48,7 +48,7 @@ const VERSION_LEVEL: u8 = 3;
 /// Length without the feature level.
 const BYTES: usize = 154;
 
-/// Key of the [`Position`].
+/// Key of the [`StatePosition`].
 pub const POSITION_KEY: [u8; 2] = [KeyKind::Meta as u8, 0x01];
 
 /// Key of the membership.
@@ -70,7 +70,7 @@ pub struct AppliedId {
 
 /// The position of a state in the log, with its counts and digests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Position {
+pub struct StatePosition {
     /// The last log entry that was applied.
     pub applied: Option<AppliedId>,
     /// Revision of the last change or event; 0 before the first.
@@ -78,7 +78,7 @@ pub struct Position {
     /// Log time of the last applied entry, microseconds since the Unix epoch. Only a reset lowers it.
     pub log_time_us: u64,
     /// Order-independent digest of topics, tombstones and origins (see [`crate::state::Digest`]).
-    pub digest: u128,
+    pub topics_digest: u128,
     /// Topics that hold a value.
     pub topic_count: u64,
     /// Number of stored tombstones.
@@ -98,14 +98,14 @@ pub struct Position {
     pub dropped_through: MessagePosition,
     /// Fence of the latest connection; 0 before the first.
     pub fence: u64,
-    /// Like `digest`, of sessions with their subscriptions and wills, groups, stored messages, and the desired
-    /// membership.
+    /// Order-independent digest of the other rows except indexes: sessions with their subscriptions and wills, groups,
+    /// stored messages, receipts and definitions.
     pub session_digest: u128,
     /// The feature level of the cluster, which all members support.
     pub feature_level: FeatureLevel,
 }
 
-impl Position {
+impl StatePosition {
     /// `compacted_revision` of a restored or recovered state before its cluster's first entry: its revision is that of
     /// another cluster, so no delta can start from it.
     pub const FOUNDING: u64 = u64::MAX;
@@ -137,7 +137,7 @@ impl Position {
         ] {
             bytes.extend_from_slice(&number.to_be_bytes());
         }
-        bytes.extend_from_slice(&self.digest.to_be_bytes());
+        bytes.extend_from_slice(&self.topics_digest.to_be_bytes());
         for number in [
             self.topic_count,
             self.tombstone_count,
@@ -197,7 +197,7 @@ impl Position {
             applied,
             revision: u64_at(26),
             log_time_us: u64_at(34),
-            digest: u128_at(42),
+            topics_digest: u128_at(42),
             topic_count: u64_at(58),
             tombstone_count: u64_at(66),
             compacted_revision: u64_at(74),
@@ -219,7 +219,7 @@ mod tests {
 
     #[test]
     fn positions_round_trip() {
-        let position = Position {
+        let position = StatePosition {
             applied: Some(AppliedId {
                 term: 1,
                 node_id: 2,
@@ -227,7 +227,7 @@ mod tests {
             }),
             revision: 4,
             log_time_us: 5,
-            digest: u128::MAX - 6,
+            topics_digest: u128::MAX - 6,
             topic_count: 7,
             tombstone_count: 8,
             compacted_revision: 9,
@@ -242,34 +242,34 @@ mod tests {
         };
         for position in [
             position,
-            Position {
+            StatePosition {
                 feature_level: FeatureLevel::KNOWN.next(),
                 ..position
             },
-            Position::default(),
-            Position {
+            StatePosition::default(),
+            StatePosition {
                 applied: None,
                 ..position
             },
         ] {
-            assert_eq!(Position::parse(&position.encode()), Ok(position));
+            assert_eq!(StatePosition::parse(&position.encode()), Ok(position));
         }
     }
 
     #[test]
     fn other_bytes_are_refused() {
-        let bytes = Position::default().encode();
-        assert!(Position::parse(&bytes[1..]).is_err());
-        assert!(Position::parse(&[&[1], &bytes[1..]].concat()).is_err());
-        assert!(Position::parse(&[&[2, 2], &bytes[2..]].concat()).is_err());
-        assert!(Position::parse(&[&[4], &bytes[1..]].concat()).is_err());
+        let bytes = StatePosition::default().encode();
+        assert!(StatePosition::parse(&bytes[1..]).is_err());
+        assert!(StatePosition::parse(&[&[1], &bytes[1..]].concat()).is_err());
+        assert!(StatePosition::parse(&[&[2, 2], &bytes[2..]].concat()).is_err());
+        assert!(StatePosition::parse(&[&[4], &bytes[1..]].concat()).is_err());
         assert!(
-            Position::parse(&[&bytes[..], &[0, 2]].concat()).is_err(),
+            StatePosition::parse(&[&bytes[..], &[0, 2]].concat()).is_err(),
             "version 2 has no feature level"
         );
         for level in [&[][..], &[0], &[0, 0], &[0, 1], &[0, 2, 0]] {
             assert!(
-                Position::parse(&[&[3], &bytes[1..], level].concat()).is_err(),
+                StatePosition::parse(&[&[3], &bytes[1..], level].concat()).is_err(),
                 "{level:?}"
             );
         }

@@ -11,7 +11,7 @@
 //! The latter two set the backlog's *mark*: a holder before it has missed messages, and is notified.
 //!
 //! Messages that a lower level has stored have no entries. `Trim` first adds them, and moves
-//! [`trimmed_through`](crate::keyspace::meta::Position::trimmed_through) along; at the last of them it becomes [`MessagePosition::END`].
+//! [`trimmed_through`](crate::keyspace::meta::StatePosition::trimmed_through) along; at the last of them it becomes [`MessagePosition::END`].
 
 use std::collections::VecDeque;
 

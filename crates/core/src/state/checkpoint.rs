@@ -14,7 +14,7 @@ use super::session::Sessions;
 use super::shared::GroupMarks;
 use super::{AppliedId, Definitions, State, TombstoneBounds};
 use crate::feature::{FeatureLevel, UnknownLevel};
-use crate::keyspace::meta::{MEMBERSHIP_KEY, POSITION_KEY, Position};
+use crate::keyspace::meta::{MEMBERSHIP_KEY, POSITION_KEY, StatePosition};
 use crate::keyspace::origin::{origin_key, origin_of_key};
 use crate::keyspace::{FormatError, KeyKind, OriginRow};
 use crate::limits::TOPIC_CACHE_BYTES_DEFAULT;
@@ -91,10 +91,10 @@ impl State {
     pub fn open_bounded(base: Arc<dyn Store>, tombstone_bounds: TombstoneBounds) -> Result<Self, OpenError> {
         let snapshot = base.snapshot();
         let position = match snapshot.get(&POSITION_KEY)? {
-            Some(row) => Position::parse(&row)?,
+            Some(row) => StatePosition::parse(&row)?,
             None => match snapshot.range(&[], None, Direction::Ascending).next().transpose()? {
                 Some(_) => return Err(OpenError::NoPosition),
-                None => Position::default(),
+                None => StatePosition::default(),
             },
         };
         position.feature_level.check(FeatureLevel::KNOWN)?;

@@ -2,6 +2,8 @@
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_seed};
 
+use crate::keyspace::meta::StatePosition;
+
 /// Order-independent digest of all rows except indexes: of topics, tombstones and origins, and of sessions with their
 /// subscriptions and wills, shared groups and stored messages. It is the wrapping sum of a 128-bit hash per row (XXH3
 /// of the value, seeded with XXH3 of the key). The two parts are separate, so that a model may cover only one of them.
@@ -26,6 +28,14 @@ impl std::fmt::Display for Digest {
     /// 32 hexadecimal digits.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{:032x}", self.0)
+    }
+}
+
+impl StatePosition {
+    /// Digest of all rows except indexes. Nodes with the same [`applied`](Self::applied) have the same digest.
+    #[must_use]
+    pub const fn digest(&self) -> Digest {
+        Digest(self.topics_digest.wrapping_add(self.session_digest))
     }
 }
 

@@ -11,7 +11,7 @@
 use super::{AppliedId, State};
 use crate::feature::{RESETS_TIME, RESTARTS_REVISIONS};
 use crate::keyspace::group::RevisionGap;
-use crate::keyspace::meta::Position;
+use crate::keyspace::meta::StatePosition;
 
 /// The log id of a state that did not result from its cluster's log: it is lower than any that a leader may write, and
 /// the log continues at the following index.
@@ -30,10 +30,10 @@ pub const fn founding_id(index: u64) -> AppliedId {
 /// Its feature level is at least the one that its first entry requires. A program that does not support that level
 /// refuses to open the state; otherwise it would continue with the revisions of the former cluster.
 #[must_use]
-pub fn founding_position(applied: AppliedId, former: &Position) -> Position {
-    Position {
+pub fn founding_position(applied: AppliedId, former: &StatePosition) -> StatePosition {
+    StatePosition {
         applied: Some(applied),
-        compacted_revision: Position::FOUNDING,
+        compacted_revision: StatePosition::FOUNDING,
         feature_level: former.feature_level.max(RESTARTS_REVISIONS),
         ..*former
     }

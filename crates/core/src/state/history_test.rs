@@ -187,7 +187,7 @@ fn check_past(steps: &[(u8, usize, u64)], keep_changes: u64, resets: &[usize]) {
         .filter(|version| !version.is_late);
     log.retain(|position| position.revision > horizon);
     assert_eq!(Vec::from_iter(feed.map(|version| version.stamp.position)), log);
-    assert_eq!(past.now().full_digest().unwrap(), past.now().digest);
+    assert_eq!(past.now().full_digest().unwrap(), past.now().digest());
     for history in past.now().histories().iter() {
         assert_eq!(History::parse(&history.encode()).unwrap(), *history);
     }

@@ -25,7 +25,7 @@ use crate::keyspace::defaults::parse_defaults;
 use crate::keyspace::expiry::expiry_key;
 use crate::keyspace::group::{POLICY_PREFIX, parse_policy};
 use crate::keyspace::member::{MemberKey, MemberRow, TokenRow, member_of_key};
-use crate::keyspace::meta::Position;
+use crate::keyspace::meta::StatePosition;
 use crate::keyspace::origin::{origin_key, origin_of_key};
 use crate::keyspace::presence::PresenceRow;
 use crate::keyspace::security::SecurityRow;
@@ -100,7 +100,7 @@ pub enum ImageError {
 impl StateSnapshot {
     /// The position of this state: its row of kind Meta.
     #[must_use]
-    pub const fn position(&self) -> &Position {
+    pub const fn position(&self) -> &StatePosition {
         &self.position
     }
 
@@ -108,7 +108,7 @@ impl StateSnapshot {
     /// after a restore, until something is written, expires or is compacted.
     #[must_use]
     pub fn data_digest(&self) -> Digest {
-        let mut sum = self.topics_digest.as_u128();
+        let mut sum = self.position.topics_digest;
         for (node_id, row) in &*self.origins {
             sum.replace_row(&origin_key(*node_id), Some(&row.encode()), None);
         }
@@ -244,12 +244,12 @@ impl ImageSum {
     ///
     /// # Errors
     /// A count or digest differs.
-    pub fn check(&self, position: &Position) -> Result<(), ImageError> {
+    pub fn check(&self, position: &StatePosition) -> Result<(), ImageError> {
         let mut topics = self.data.wrapping_add(self.origins);
         let mut sessions = self.sessions.wrapping_add(self.members);
         // Only the sum can be checked for rows of unknown kinds: either digest may include them.
-        if self.others != 0 && self.digest().as_u128() == position.digest.wrapping_add(position.session_digest) {
-            (topics, sessions) = (position.digest, position.session_digest);
+        if self.others != 0 && self.digest() == position.digest() {
+            (topics, sessions) = (position.topics_digest, position.session_digest);
         }
         let pairs = [
             ("topics", self.topic_count.into(), position.topic_count.into()),
@@ -259,7 +259,7 @@ impl ImageSum {
                 position.tombstone_count.into(),
             ),
             ("messages", self.message_count.into(), position.message_count.into()),
-            ("digest of topics", topics, position.digest),
+            ("digest of topics", topics, position.topics_digest),
             ("digest of sessions", sessions, position.session_digest),
         ];
         for (what, found, expected) in pairs {
@@ -281,8 +281,8 @@ impl ImageSum {
     /// The position of a state that contains these rows, derived from the position `of` of their source. It excludes
     /// the desired membership, which belongs to one cluster and which [`push_indexed`] leaves out.
     #[must_use]
-    pub const fn position_of_another_cluster(&self, of: &Position) -> Position {
-        Position {
+    pub const fn position_of_another_cluster(&self, of: &StatePosition) -> StatePosition {
+        StatePosition {
             session_digest: self.sessions,
             ..*of
         }
@@ -291,9 +291,9 @@ impl ImageSum {
     /// The position of a state with these rows, which are a part of their source at the position `of`, such as a subtree: topics,
     /// tombstones and accounts, but no sessions.
     #[must_use]
-    pub const fn position_of_data(&self, of: &Position) -> Position {
-        Position {
-            digest: self.data,
+    pub const fn position_of_data(&self, of: &StatePosition) -> StatePosition {
+        StatePosition {
+            topics_digest: self.data,
             topic_count: self.topic_count,
             tombstone_count: self.tombstone_count,
             message_count: 0,

@@ -61,7 +61,7 @@ fn data_digest_ignores_origins_and_sessions() {
     let after = harness.state.snapshot();
     assert_eq!(after.data_digest(), before.data_digest());
     assert_ne!(after.topics_digest, before.topics_digest);
-    assert_ne!(after.digest, before.digest);
+    assert_ne!(after.digest(), before.digest());
     harness.run(put("a", "changed"));
     assert_ne!(harness.state.snapshot().data_digest(), before.data_digest());
 }

@@ -4,10 +4,10 @@
 //! its subscribers a wrong order. The cost follows the size of the entry, not that of the state.
 
 use super::{Applied, Change};
-use crate::keyspace::meta::Position;
+use crate::keyspace::meta::StatePosition;
 
 /// Checks an entry that has led from `before` to `after`, with the results `applied`.
-pub(super) fn assert_entry(before: &Position, after: &Position, applied: &Applied) {
+pub(super) fn assert_entry(before: &StatePosition, after: &StatePosition, applied: &Applied) {
     assert!(before.revision <= after.revision, "the revision has decreased");
     assert!(before.log_time_us <= after.log_time_us, "log time has decreased");
     assert!(before.fence <= after.fence, "the fence has decreased");

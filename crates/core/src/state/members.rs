@@ -324,7 +324,7 @@ impl State {
             return;
         };
         let key = origin_key(node_id);
-        self.position.digest.replace_row(&key, Some(&row.encode()), None);
+        self.position.topics_digest.replace_row(&key, Some(&row.encode()), None);
         self.changed.origins.insert(node_id);
     }
 }

@@ -207,7 +207,7 @@ pub use self::waiting::{MatchingChanges, Waiting, WaitingRow};
 use crate::feature::FeatureLevel;
 use crate::keyspace::OriginRow;
 pub use crate::keyspace::meta::AppliedId;
-use crate::keyspace::meta::Position;
+use crate::keyspace::meta::StatePosition;
 use crate::keyspace::receipt::ReceiptTotals;
 pub use crate::keyspace::{InFlight, LiveConnection, Session, SubscriptionRow};
 use crate::store::Layered;
@@ -223,7 +223,7 @@ pub struct State {
     /// The rows of the indexes by position that are not in the store yet.
     recent: recent::RecentPositions,
     /// The last applied entry, with the counts and digests after it. Only [`State::freeze`] writes its row.
-    position: Position,
+    position: StatePosition,
     /// The incarnation and sequence of each origin, by node id. Only [`State::freeze`] writes their rows.
     origins: Arc<BTreeMap<u64, OriginRow>>,
     /// Raft's membership, in the encoding of its adapter. Only [`State::freeze`] writes its row.
@@ -291,13 +291,13 @@ impl State {
     /// Digest of all rows except indexes. Nodes with the same [`applied`](State::applied) have the same digest.
     #[must_use]
     pub const fn digest(&self) -> Digest {
-        Digest::new(self.position.digest.wrapping_add(self.position.session_digest))
+        self.position.digest()
     }
 
     /// Digest of topics, tombstones and origins, without sessions.
     #[must_use]
     pub const fn topics_digest(&self) -> Digest {
-        Digest::new(self.position.digest)
+        Digest::new(self.position.topics_digest)
     }
 
     /// Topics that hold a value.

@@ -95,7 +95,7 @@ impl State {
         let old = origins.insert(node_id, row).map(|old| old.encode());
         let key = origin_key_bytes(node_id);
         self.position
-            .digest
+            .topics_digest
             .replace_row(&key, old.as_deref(), Some(&row.encode()));
         self.changed.origins.insert(node_id);
     }

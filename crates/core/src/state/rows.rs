@@ -226,7 +226,7 @@ impl State {
                 self.index_expiry(time, key.stored());
             }
         }
-        self.position.digest.replace_hash(old_hash, Some(new.row_hash()));
+        self.position.topics_digest.replace_hash(old_hash, Some(new.row_hash()));
         let kept = self.layer.put_hot(key.bytes, key.hash, record.as_bytes().clone(), new);
         self.recent.push_record(&new.head, kept.slice(1..));
         Ok(())
@@ -249,7 +249,7 @@ impl State {
                 if let Some(time) = old.head.expires_at_us {
                     self.layer.delete(&expiry_key(time, &stored));
                 }
-                self.position.digest.replace_hash(Some(old.row_hash()), None);
+                self.position.topics_digest.replace_hash(Some(old.row_hash()), None);
                 self.position.topic_count -= 1;
                 self.index_name(KeyKind::Topic, &stored, false);
                 self.layer.delete(&key.bytes);
@@ -259,7 +259,7 @@ impl State {
         }
         let key = tombstone_key(&stored);
         let row = tombstone.encode();
-        self.position.digest.replace_row(&key, None, Some(&row));
+        self.position.topics_digest.replace_row(&key, None, Some(&row));
         self.position.tombstone_count += 1;
         self.index_name(KeyKind::Tombstone, &stored, true);
         self.layer.put_cold(&key, &row);
@@ -273,7 +273,7 @@ impl State {
         let key = tombstone_key(stored_topic);
         self.recent.retire_tombstone(tombstone);
         self.position
-            .digest
+            .topics_digest
             .replace_row(&key, Some(&tombstone.to_bytes()), None);
         self.position.tombstone_count -= 1;
         self.index_name(KeyKind::Tombstone, stored_topic, false);

@@ -15,7 +15,7 @@ use super::recent::RecentRows;
 use super::session::Kept;
 use super::waiting::damaged;
 use super::{Definitions, Digest, Session, State};
-use crate::keyspace::meta::Position;
+use crate::keyspace::meta::StatePosition;
 use crate::keyspace::origin::origin_key;
 use crate::keyspace::receipt::ReceiptTotals;
 use crate::keyspace::scan::{Scan, Selection};
@@ -33,19 +33,15 @@ const QUICK_REVISIONS: u64 = 8_192;
 /// The state after one log entry; later entries do not change it. Cheap to create and to clone; it retains memory and
 /// disk space until dropped.
 ///
-/// It dereferences to its [`Position`], which has the revision, log time and counts.
+/// It dereferences to its [`StatePosition`], which has the revision, log time, counts and digests.
 #[derive(Clone)]
 pub struct StateSnapshot {
-    /// Digest of the whole state except indexes.
-    pub digest: Digest,
-    /// Digest of topics, tombstones and origins only: the part of the state without sessions and members.
-    pub topics_digest: Digest,
     /// Number and size of the receipts.
     pub receipts: ReceiptTotals,
     /// Number of current connections.
     pub connection_count: usize,
     /// The last applied entry, with the counts and digests after it.
-    pub(super) position: Position,
+    pub(super) position: StatePosition,
     /// The incarnation and sequence of each origin, by node id.
     pub(super) origins: Arc<BTreeMap<u64, OriginRow>>,
     /// Members, users, views and the other definitions.
@@ -71,9 +67,9 @@ pub struct StateSnapshot {
 }
 
 impl Deref for StateSnapshot {
-    type Target = Position;
+    type Target = StatePosition;
 
-    fn deref(&self) -> &Position {
+    fn deref(&self) -> &StatePosition {
         &self.position
     }
 }
@@ -111,8 +107,6 @@ impl State {
     pub fn snapshot(&mut self) -> StateSnapshot {
         self.write_appended();
         StateSnapshot {
-            digest: self.digest(),
-            topics_digest: self.topics_digest(),
             receipts: self.receipts,
             position: self.position,
             origins: Arc::clone(&self.origins),
@@ -300,7 +294,7 @@ impl StateSnapshot {
             .collect()
     }
 
-    /// The digest, recomputed from all rows. Equal to [`digest`](Self::digest) unless data is damaged.
+    /// The digest, recomputed from all rows. Equal to [`digest`](StatePosition::digest) unless data is damaged.
     ///
     /// # Errors
     /// The store cannot be read.
@@ -310,7 +304,7 @@ impl StateSnapshot {
         Ok(Digest::new(sum))
     }
 
-    /// As [`full_digest`](Self::full_digest), for the rows that [`topics_digest`](Self::topics_digest) covers.
+    /// As [`full_digest`](Self::full_digest), for the rows that [`topics_digest`](StatePosition::topics_digest) covers.
     ///
     /// # Errors
     /// The store cannot be read.
@@ -357,7 +351,7 @@ impl std::fmt::Debug for StateSnapshot {
         f.debug_struct("StateSnapshot")
             .field("applied", &self.applied)
             .field("revision", &self.revision)
-            .field("digest", &self.digest)
+            .field("digest", &self.digest())
             .finish_non_exhaustive()
     }
 }

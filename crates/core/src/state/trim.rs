@@ -1,13 +1,14 @@
 //! Drops messages that no session waits for, and those beyond the retention limits.
 //!
-//! This is the way below the feature level of [backlogs](super::backlog). Rows are dropped in the order of their positions, and [`Position::trimmed_through`] records the progress: up to
-//! there only held rows remain. So no row is examined twice, and a held row is deleted immediately on its release.
+//! This is the way below the feature level of [backlogs](super::backlog). Rows are dropped in the order of their
+//! positions, and [`trimmed_through`] records the progress: up to there only held rows remain. So no row is examined
+//! twice, and a held row is deleted immediately on its release.
 //!
-//! Retention drops messages that sessions still wait for. It raises [`Position::dropped_through`]: a session with an
-//! earlier cursor may have missed messages, and is notified.
+//! Retention drops messages that sessions still wait for. It raises [`dropped_through`]: a session with an earlier
+//! cursor may have missed messages, and is notified.
 //!
-//! [`Position::trimmed_through`]: crate::keyspace::meta::Position::trimmed_through [`Position::dropped_through`]:
-//! crate::keyspace::meta::Position::dropped_through
+//! [`trimmed_through`]: crate::keyspace::meta::StatePosition::trimmed_through
+//! [`dropped_through`]: crate::keyspace::meta::StatePosition::dropped_through
 
 use bytes::Bytes;
 

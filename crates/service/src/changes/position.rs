@@ -187,10 +187,10 @@ mod tests {
     }
 
     fn snapshot() -> StateSnapshot {
-        let position = meta::Position {
+        let position = meta::StatePosition {
             revision: 5,
             compacted_revision: 5,
-            ..meta::Position::default()
+            ..meta::StatePosition::default()
         };
         let store = Arc::new(MemoryStore::new());
         store

@@ -287,7 +287,7 @@ impl Status {
             purged_index: progress.purged_index,
             snapshot_index: progress.snapshot_index,
             revision: snapshot.revision,
-            digest: snapshot.digest.to_string(),
+            digest: snapshot.digest().to_string(),
             topic_count: snapshot.topic_count,
             client_count: self.broker.client_count() as u64,
             session_count: snapshot.session_count() as u64,

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use banyan_core::keyspace::meta::{POSITION_KEY, Position};
+use banyan_core::keyspace::meta::{POSITION_KEY, StatePosition};
 use banyan_core::keyspace::topic_key;
 use banyan_core::state::State;
 use banyan_core::topic::TopicName;
@@ -32,9 +32,9 @@ fn plant(cluster: &Cluster, index: usize, topic: &str) {
         snapshot.full_topics_digest().expect("readable rows").as_u128()
     };
     let position = store.get(&POSITION_KEY).expect("a store").expect("a position");
-    let position = Position {
-        digest,
-        ..Position::parse(&position).expect("a position")
+    let position = StatePosition {
+        topics_digest: digest,
+        ..StatePosition::parse(&position).expect("a position")
     };
     let key = Bytes::copy_from_slice(&POSITION_KEY);
     store.write(vec![(key, Some(position.encode()))]).expect("written");

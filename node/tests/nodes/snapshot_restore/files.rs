@@ -40,7 +40,7 @@ fn snapshot(later: Later) -> Vec<u8> {
     }
     let mut position = reader.header().position;
     let digest = sum.digest().as_u128() ^ u128::from(later.has_wrong_digest);
-    position.session_digest = digest.wrapping_sub(position.digest);
+    position.session_digest = digest.wrapping_sub(position.topics_digest);
     if later.raises_level {
         position.feature_level = FeatureLevel::KNOWN.next();
     }

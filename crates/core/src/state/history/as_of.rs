@@ -11,7 +11,7 @@ use bytes::Bytes;
 use super::gap_memo::GapMemo;
 use super::past::{HistoryError, Past, stored_versions};
 use crate::keyspace::history::{Stamp, Version, past_bound, topic_key_of_past};
-use crate::keyspace::meta::Position;
+use crate::keyspace::meta::StatePosition;
 use crate::keyspace::plan::{FilterPlan, STEPS_BEFORE_SEEK};
 use crate::keyspace::{TopicRecord, scan};
 use crate::limits::TIMESTAMP_AHEAD_MAX_US;
@@ -73,7 +73,7 @@ impl Past {
             versions: GapMemo::default(),
         };
         Ok(StateSnapshot {
-            position: Position {
+            position: StatePosition {
                 revision,
                 ..self.snapshot.position
             },

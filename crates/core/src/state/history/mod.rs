@@ -33,7 +33,7 @@ pub(super) use self::author::{Author, deleted_by};
 pub use self::past::{HistoryError, Horizon, JournalEntry, Past};
 pub use self::revert::Reverted;
 use super::digest::RowSum;
-use super::{ApplyError, Digest, OpenError, Outcome, State, StateSnapshot};
+use super::{ApplyError, OpenError, Outcome, State, StateSnapshot};
 use crate::command::{ChangeHistory, HistoryDefinition};
 use crate::keyspace::group::RevisionGap;
 use crate::keyspace::history::{HISTORIES_RANGE, History};
@@ -247,7 +247,6 @@ impl StateSnapshot {
             sum.replace_row(&history.key(), Some(&history.encode()), None);
             sum.replace_hash(Some(history.digest), None);
         }
-        self.digest = Digest::new(self.position.digest.wrapping_add(*sum));
         self
     }
 }

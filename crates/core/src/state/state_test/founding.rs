@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::feature::{FeatureLevel, RESTARTS_REVISIONS};
-use crate::keyspace::meta::Position;
+use crate::keyspace::meta::StatePosition;
 
 #[test]
 fn the_first_entry_moves_the_revision_past_the_former_clusters() {
@@ -14,7 +14,7 @@ fn the_first_entry_moves_the_revision_past_the_former_clusters() {
     assert!(snapshot.position().is_founding());
     assert_eq!(
         (snapshot.revision, snapshot.compacted_revision),
-        (2, Position::FOUNDING)
+        (2, StatePosition::FOUNDING)
     );
     // A new leader's first entry and membership changes contain no time. A node may stop after them.
     node.state.apply_blank(next_id(&node.state));

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::feature::FeatureLevel;
-use crate::keyspace::meta::{POSITION_KEY, Position};
+use crate::keyspace::meta::{POSITION_KEY, StatePosition};
 
 fn raise(level: FeatureLevel) -> Item {
     Item::RaiseLevel(level)
@@ -37,9 +37,9 @@ fn a_level_that_is_not_known_stops_the_node() {
     let mut h = Harness::at(FeatureLevel::KNOWN);
     h.checkpoint();
     let row = h.store.snapshot().get(&POSITION_KEY).unwrap().unwrap();
-    let position = Position {
+    let position = StatePosition {
         feature_level: next,
-        ..Position::parse(&row).unwrap()
+        ..StatePosition::parse(&row).unwrap()
     };
     let rows = vec![(Bytes::from_static(&POSITION_KEY), Some(position.encode()))];
     h.store.write(rows).unwrap();

@@ -15,7 +15,7 @@ fn a_snapshot_does_not_change() {
         (snapshot.revision, snapshot.topic_count, snapshot.log_time_us),
         (1, 1, START_US)
     );
-    assert_eq!(snapshot.full_digest(), Ok(snapshot.digest));
+    assert_eq!(snapshot.full_digest(), Ok(snapshot.digest()));
 }
 
 #[test]

@@ -169,7 +169,7 @@ fn verify_messages(state: &State, snapshot: &StateSnapshot) {
             held_bytes += row.len() as u64;
         }
     }
-    let Position {
+    let StatePosition {
         message_count,
         message_bytes,
         ..
@@ -285,11 +285,11 @@ pub(in crate::state) fn verify_image(state: &mut State, chunk_bytes: usize) {
     sum.check(snapshot.position()).unwrap();
     assert_eq!(
         (sum.digest(), sum.data_digest()),
-        (snapshot.digest, snapshot.data_digest())
+        (snapshot.digest(), snapshot.data_digest())
     );
     assert_eq!(sum.session_count, snapshot.session_count() as u64);
     let mut founded = founded(batch, *snapshot.position());
-    assert_eq!(founded.snapshot().full_digest().unwrap(), snapshot.digest);
+    assert_eq!(founded.snapshot().full_digest().unwrap(), snapshot.digest());
     assert_eq!(founded.origins, state.origins);
     assert_eq!(rows(&mut founded), rows(state));
 }
@@ -313,7 +313,7 @@ pub(in crate::state) fn image(snapshot: &StateSnapshot, chunk_bytes: usize) -> (
 }
 
 /// A store of these rows, for a cluster that starts at `position`.
-pub(in crate::state) fn founding_store(mut batch: WriteBatch, position: &Position) -> MemoryStore {
+pub(in crate::state) fn founding_store(mut batch: WriteBatch, position: &StatePosition) -> MemoryStore {
     let applied = founding_id(position.applied.map_or(0, |applied| applied.index));
     let position = founding_position(applied, position).encode();
     batch.push((Bytes::from_static(&POSITION_KEY), Some(position)));
@@ -324,7 +324,7 @@ pub(in crate::state) fn founding_store(mut batch: WriteBatch, position: &Positio
 }
 
 /// A state of these rows, founded at `position`.
-pub(in crate::state) fn founded(batch: WriteBatch, position: Position) -> State {
+pub(in crate::state) fn founded(batch: WriteBatch, position: StatePosition) -> State {
     let mut state = open(&founding_store(batch, &position));
     assert_eq!(
         state.applied(),

@@ -19,7 +19,7 @@ use crate::keyspace::expiry::expiry_of_key;
 use crate::keyspace::group::{GroupKey, group_of_key};
 use crate::keyspace::member::{MemberKey, MemberRow, TokenRow, member_of_key};
 use crate::keyspace::message::message_of_key;
-use crate::keyspace::meta::{POSITION_KEY, Position};
+use crate::keyspace::meta::{POSITION_KEY, StatePosition};
 use crate::keyspace::tombstone::{tombstone_age_key, tombstone_age_of_key};
 use crate::keyspace::topic::stored_topic;
 use crate::keyspace::{GroupRow, KeyKind, Message, MessageContent, Tombstone, TopicRecord};

@@ -84,7 +84,7 @@ fn describe(snapshot: &StateSnapshot, headers: &mut HeaderMap) {
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(banyan_backup::MEDIA_TYPE));
     headers.insert(BANYAN_REVISION, snapshot.revision.into());
     let texts = [
-        (BANYAN_DIGEST, snapshot.digest.to_string()),
+        (BANYAN_DIGEST, snapshot.digest().to_string()),
         (BANYAN_DATA_DIGEST, snapshot.data_digest().to_string()),
         (
             CONTENT_DISPOSITION,
