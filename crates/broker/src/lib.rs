@@ -61,7 +61,7 @@ pub use self::message::{MARKER_TOPIC, Marker, Message, qos_of, send_retained};
 pub use self::outbox::{Closing, Delivery, Item, Outbox, Workload};
 pub use self::taps::{Tap, TapCounts, Taps};
 pub use self::traffic::{Traffic, TrafficCounts};
-pub use self::watches::{ChangeWatch, Upcoming, Watches};
+pub use self::watches::{ChangeWatch, Watches};
 
 /// Largest number of batches that the dispatcher reads from the ring at a time.
 const DISPATCH_BATCHES_MAX: usize = 64;

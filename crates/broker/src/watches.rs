@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use banyan_consensus::changes::{ChangeBatch, is_event};
 use banyan_core::position::MessagePosition;
-pub use banyan_core::state::Upcoming;
+use banyan_core::state::Upcoming;
 use banyan_core::topic::{FilterTrie, TopicFilter};
 use parking_lot::Mutex;
 use tokio::sync::Notify;

@@ -195,15 +195,11 @@ impl Rows {
                 }
                 *after = next.unwrap_or(MessagePosition::end_of(snapshot.revision));
                 for change in changes.iter().filter(|change| self.readable.contains(&change.topic)) {
-                    let position = MessagePosition {
-                        revision: change.revision,
-                        ordinal: change.ordinal,
-                    };
                     self.read.push_back(match &change.record {
                         Some(record) => Message::of_record(&change.topic, record, log_time_us),
                         None => {
                             let timestamp_us = change.tombstone.as_ref().map_or(0, |tombstone| tombstone.timestamp_us);
-                            Message::of_tombstone(&change.topic, position, timestamp_us)
+                            Message::of_tombstone(&change.topic, change.position, timestamp_us)
                         }
                     });
                 }

@@ -243,7 +243,7 @@ impl Indexer {
                 Some((record, Some(mapped))) => entry(record, mapped),
                 Some((_, None)) => return Ok(Some(position)),
             };
-            position = change.position();
+            position = change.position;
             if let Some(old) = self.index.set(&change.topic, &new)? {
                 step.differences.push(Difference {
                     position,

@@ -557,11 +557,11 @@ fn check_indexes(state: &mut State, rows: &[(Bytes, Bytes)]) {
         .expect("memory");
     let found: Vec<_> = all
         .iter()
-        .map(|change| (change.position(), stored_topic(&change.topic)))
+        .map(|change| (change.position, stored_topic(&change.topic)))
         .collect();
     assert_eq!(found, changes, "changes");
     for (at, change) in all.iter().enumerate() {
-        let after = snapshot.changes_after(change.position(), usize::MAX).expect("memory");
+        let after = snapshot.changes_after(change.position, usize::MAX).expect("memory");
         assert_eq!(after, all[at + 1..]);
     }
 }

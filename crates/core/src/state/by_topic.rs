@@ -249,7 +249,7 @@ impl Oldest {
     fn add(&mut self, row: ChangeRow) {
         let bytes_of = |row: &ChangeRow| row.record.as_ref().map_or(0, |record| record.as_bytes().len());
         let bytes = bytes_of(&row);
-        if row.position() > self.after && self.changes.insert(row.position(), row).is_none() {
+        if row.position > self.after && self.changes.insert(row.position, row).is_none() {
             self.bytes += bytes;
         }
         while self.changes.len() > 1
@@ -265,16 +265,15 @@ impl Oldest {
 /// Decodes a record or a tombstone.
 fn change_row(kind: KeyKind, stored: &[u8], value: Bytes) -> Result<ChangeRow, FormatError> {
     let topic = topic_of_stored(stored).ok_or_else(|| FormatError::new("topic", "has an invalid name"))?;
-    let (revision, ordinal, record, tombstone) = if kind == KeyKind::Topic {
+    let (position, record, tombstone) = if kind == KeyKind::Topic {
         let record = TopicRecord::parse(value)?;
-        (record.revision(), record.ordinal(), Some(record), None)
+        (record.position(), Some(record), None)
     } else {
         let tombstone = Tombstone::parse(&value)?;
-        (tombstone.revision, tombstone.ordinal, None, Some(tombstone))
+        (tombstone.position(), None, Some(tombstone))
     };
     Ok(ChangeRow {
-        revision,
-        ordinal,
+        position,
         topic,
         record,
         tombstone,

@@ -9,7 +9,7 @@
 //! A reader keeps its own position and one [`ChangeScan`]. If it has a watch, it calls [`ChangeScan::skip_unmatched`]
 //! before each read.
 
-use super::{ChangeRow, MatchingChanges, StateSnapshot, Waiting};
+use super::{MatchingChanges, StateSnapshot, Waiting};
 use crate::position::MessagePosition;
 use crate::store::StoreError;
 use crate::topic::TopicFilter;
@@ -146,7 +146,7 @@ impl ChangeScan {
     ) -> Result<MatchingChanges, StoreError> {
         let (rows, more) = snapshot.changes_within(after, self.chunk_rows(rows_max), bytes_max)?;
         Ok(MatchingChanges {
-            next: rows.last().filter(|_| more).map(ChangeRow::position),
+            next: rows.last().filter(|_| more).map(|row| row.position),
             rows,
             passed_count: 0,
         })

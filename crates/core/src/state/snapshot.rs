@@ -77,27 +77,14 @@ impl Deref for StateSnapshot {
 /// The latest change of a topic: exactly one of `record` and `tombstone` is `Some`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChangeRow {
-    /// Revision of the change.
-    pub revision: u64,
-    /// Index among the topics that the revision changed.
-    pub ordinal: u32,
+    /// The position of the change among all messages.
+    pub position: MessagePosition,
     /// The topic.
     pub topic: TopicName,
     /// The value, if the latest change was a write.
     pub record: Option<TopicRecord>,
     /// The tombstone, if the latest change was a deletion.
     pub tombstone: Option<Tombstone>,
-}
-
-impl ChangeRow {
-    /// Revision and ordinal.
-    #[must_use]
-    pub const fn position(&self) -> MessagePosition {
-        MessagePosition {
-            revision: self.revision,
-            ordinal: self.ordinal,
-        }
-    }
 }
 
 impl State {

@@ -250,10 +250,8 @@ impl PositionReader<'_> {
         if latest > position {
             return Ok(None);
         }
-        let MessagePosition { revision, ordinal } = position;
         Ok(Some(ChangeRow {
-            revision,
-            ordinal,
+            position,
             topic,
             record,
             tombstone,
@@ -369,8 +367,8 @@ impl From<ChangeRow> for WaitingRow {
         };
         Self {
             change: Change {
-                revision: row.revision,
-                ordinal: row.ordinal,
+                revision: row.position.revision,
+                ordinal: row.position.ordinal,
                 topic: row.topic,
                 kind,
             },

@@ -209,8 +209,8 @@ impl RowFollower {
             }
             let rows = reading.rows_of(&change.topic)?;
             reading.push(
-                behind(change.position()),
-                change.revision,
+                behind(change.position),
+                change.position.revision,
                 change.topic,
                 self.ranges.select(&rows),
             );

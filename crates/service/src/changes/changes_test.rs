@@ -16,7 +16,7 @@ async fn feed(rows: usize, every: Option<Coverage>) -> String {
     };
     let (mut cursor, mut more, mut topics) = ("0".to_owned(), true, Vec::new());
     while more {
-        let (access, position) = (Access::free(), Position::parse(&cursor, &snapshot).unwrap());
+        let (access, position) = (Access::free(), FeedCursor::parse(&cursor, &snapshot).unwrap());
         let readable = access.readable_of_any(&filters);
         let mut reader = ChangeReader::new(access, filters.clone(), readable, Shown::brief(), position);
         reader.every = every;
@@ -28,7 +28,7 @@ async fn feed(rows: usize, every: Option<Coverage>) -> String {
                 .into_iter()
                 .map(|item| item.record.topic + if item.deleted { "-" } else { "" }),
         );
-        cursor = reader.position.to_string();
+        cursor = reader.cursor.to_string();
     }
     topics.join(" ")
 }

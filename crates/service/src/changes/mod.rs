@@ -8,7 +8,7 @@
 
 #[cfg(test)]
 mod changes_test;
-mod position;
+mod cursor;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +26,7 @@ use banyan_index::meets;
 use banyan_runtime::blocking;
 use banyan_security::{Access, Permissions, Readable};
 
-pub use self::position::Position;
+pub use self::cursor::FeedCursor;
 use crate::feeds::{ChangeWatch, Feeds};
 use crate::past::{self, Coverage};
 use crate::record::{self, Shown};
@@ -53,30 +53,34 @@ pub struct Bounds {
 
 /// Reads changes from a position onwards.
 pub struct ChangeReader {
+    /// The filters that the client has requested.
     filters: Vec<TopicFilter>,
+    /// The rights of the client.
     access: Arc<Access>,
-    /// What it could read when it began.
+    /// The part of `filters` that the client could read at the last read.
     readable: Readable,
+    /// The parts of a record that an item contains.
     shown: Shown,
-    /// Values must meet it; deletions need not.
+    /// The condition that values must meet; deletions need not.
     pub condition: Option<Condition>,
-    /// Set if it reads every change, from histories: what those cover.
+    /// The coverage of the histories, if it reads every change from them.
     pub every: Option<Coverage>,
-    /// Set when it first waits. It remains sufficient, because `readable` only shrinks.
+    /// The watch of `readable`, opened when it first waits. It remains sufficient, because `readable` only shrinks.
     watch: Option<ChangeWatch>,
+    /// The way to its next changes.
     scan: ChangeScan,
-    /// Everything up to this position was read.
-    pub position: Position,
+    /// The cursor after the changes that it has read.
+    pub cursor: FeedCursor,
 }
 
 impl ChangeReader {
-    /// Starts after `position`. `readable` is the part of `filters` that `access` permits.
+    /// Starts after `cursor`. `readable` is the part of `filters` that `access` permits.
     pub fn new(
         access: Arc<Access>,
         filters: Vec<TopicFilter>,
         readable: Readable,
         shown: Shown,
-        position: Position,
+        cursor: FeedCursor,
     ) -> Self {
         Self {
             filters,
@@ -87,13 +91,13 @@ impl ChangeReader {
             every: None,
             watch: None,
             scan: ChangeScan::default(),
-            position,
+            cursor,
         }
     }
 
     /// Waits until there may be a change to read, or the reader may [have ended](Self::has_ended).
     pub async fn wait(&mut self, feeds: &Feeds) {
-        let position = self.message_position();
+        let position = self.cursor.after;
         let watch = self.watch.get_or_insert_with(|| feeds.watch_changes(&self.readable));
         let change = feeds.wait_for_change(watch, position);
         match self.every {
@@ -108,22 +112,13 @@ impl ChangeReader {
             return true;
         }
         self.advance(snapshot);
-        self.position.is_complete_in(snapshot)
+        self.cursor.is_complete_in(snapshot)
     }
 
     /// Advances over the changes in `snapshot` that the watch excludes.
     fn advance(&mut self, snapshot: &StateSnapshot) {
-        let mut after = self.message_position();
-        let upcoming = self.watch.as_ref().and_then(|watch| watch.after(after));
-        self.scan.skip_unmatched(snapshot, &mut after, upcoming);
-        (self.position.revision, self.position.ordinal) = (after.revision, after.ordinal);
-    }
-
-    const fn message_position(&self) -> MessagePosition {
-        MessagePosition {
-            revision: self.position.revision,
-            ordinal: self.position.ordinal,
-        }
+        let upcoming = self.watch.as_ref().and_then(|watch| watch.after(self.cursor.after));
+        self.scan.skip_unmatched(snapshot, &mut self.cursor.after, upcoming);
     }
 
     /// Whether the reader may not read anything any more, or may read more than when it began: then it continues with its cursor,
@@ -154,7 +149,7 @@ impl ChangeReader {
             return Ok((0, false));
         }
         if readable != self.readable {
-            self.position.rules = readable.mark();
+            self.cursor.rules = readable.mark();
             self.readable = readable;
         }
         if self.every.is_some() {
@@ -163,7 +158,7 @@ impl ChangeReader {
         let mut unyielded_rows = 0;
         loop {
             self.advance(snapshot);
-            if self.message_position() >= MessagePosition::end_of(snapshot.revision) {
+            if self.cursor.after >= MessagePosition::end_of(snapshot.revision) {
                 break;
             }
             if examined >= bounds.examined {
@@ -188,8 +183,7 @@ impl ChangeReader {
                 if out.len() >= bounds.rows || bytes >= bounds.bytes {
                     return Ok((bytes, true));
                 }
-                self.position.revision = row.revision;
-                self.position.ordinal = row.ordinal;
+                self.cursor.after = row.position;
                 let row_bytes = row.topic.len() + row.record.as_ref().map_or(0, |record| record.as_bytes().len());
                 examined += record::weight(1, row_bytes);
                 if is_selected {
@@ -198,17 +192,17 @@ impl ChangeReader {
                 }
             }
             let Some(next) = next else { break };
-            (self.position.revision, self.position.ordinal) = (next.revision, next.ordinal);
+            self.cursor.after = next;
             unyielded_rows += self.scan.chunk_rows(CHUNK_ROWS);
             if unyielded_rows >= CHUNK_ROWS {
                 unyielded_rows = 0;
                 tokio::task::yield_now().await;
             }
         }
-        if snapshot.revision >= self.position.revision {
-            self.position = Position {
-                rules: self.position.rules,
-                ..Position::behind(snapshot.revision)
+        if snapshot.revision >= self.cursor.after.revision {
+            self.cursor = FeedCursor {
+                rules: self.cursor.rules,
+                ..FeedCursor::behind(snapshot.revision)
             };
         }
         Ok((bytes, false))
@@ -231,32 +225,26 @@ impl ChangeReader {
             return Err(HistoryError::NoHistory);
         }
         let (mut bytes, mut examined) = (0, 0);
-        let after = self.position.in_history(&past)?;
-        self.position = Position {
-            revision: after.revision,
-            ordinal: after.ordinal,
-            base: 0,
-            ..self.position
-        };
+        self.cursor.after = self.cursor.in_history(&past)?;
+        self.cursor.base = 0;
         while out.len() < bounds.rows && bytes < bounds.bytes && examined < bounds.examined {
-            let entries = past.changes_after(self.message_position(), CHUNK_ROWS, CHUNK_BYTES, |topic| {
+            let entries = past.changes_after(self.cursor.after, CHUNK_ROWS, CHUNK_BYTES, |topic| {
                 self.readable.contains(topic)
             })?;
             if entries.is_empty() {
-                (self.position.revision, self.position.ordinal) = (snapshot.revision, u32::MAX);
+                self.cursor.after = MessagePosition::end_of(snapshot.revision);
                 return Ok((bytes, false));
             }
             for JournalEntry { change, version } in entries {
                 if out.len() == bounds.rows {
                     break;
                 }
-                (self.position.revision, self.position.ordinal) =
-                    (change.stamp.position.revision, change.stamp.position.ordinal);
+                self.cursor.after = change.stamp.position;
                 examined += record::weight(1, version.as_ref().map_or(0, Version::bytes));
                 if let Some(version) = version.filter(|version| self.selects(&change.topic, version.record())) {
                     bytes += change.topic.len() + version.bytes();
                     out.push(ChangeItem {
-                        cursor: self.position.to_string(),
+                        cursor: self.cursor.to_string(),
                         committed_at: Some(change.committed_at_us),
                         ..past::item(&change.topic, &version, self.shown)
                     });
@@ -271,14 +259,12 @@ impl ChangeReader {
         // Such a filter may be read through the index of names, which is in the store however recent the changes are.
         let mut filters = self.readable.filters().into_iter().flatten();
         let reads_names = !self.scan.is_watched() && filters.any(|filter| filter.as_str().contains('+'));
-        self.condition.is_some()
-            || reads_names && snapshot.may_block()
-            || snapshot.changes_may_block(self.message_position())
+        self.condition.is_some() || reads_names && snapshot.may_block() || snapshot.changes_may_block(self.cursor.after)
     }
 
     /// The next changes of its topics. While its watch has their positions, few others are among them.
     fn read_chunk(&mut self, snapshot: &StateSnapshot) -> Result<MatchingChanges, StoreError> {
-        let after = self.message_position();
+        let after = self.cursor.after;
         match self.readable.filters().filter(|_| !self.scan.is_watched()) {
             Some(filters) => self.scan.read(snapshot, filters, after, CHUNK_ROWS, CHUNK_BYTES),
             None => self.scan.read_unfiltered(snapshot, after, CHUNK_ROWS, CHUNK_BYTES),
@@ -296,13 +282,13 @@ impl ChangeReader {
             Some(record) => record::item(&row.topic, record, self.shown),
             None => Record {
                 topic: row.topic.as_str().to_owned(),
-                revision: row.revision,
+                revision: row.position.revision,
                 timestamp: deleted_at,
                 ..Record::default()
             },
         };
         ChangeItem {
-            cursor: self.position.to_string(),
+            cursor: self.cursor.to_string(),
             deleted: row.record.is_none(),
             record,
             ..ChangeItem::default()

@@ -38,8 +38,8 @@ fn changes_are_the_latest_of_each_topic_in_order() {
         rows.map(|row| {
             assert_eq!(row.record.is_some(), row.tombstone.is_none());
             (
-                row.revision,
-                row.ordinal,
+                row.position.revision,
+                row.position.ordinal,
                 row.topic.as_str().to_owned(),
                 row.record.is_some(),
             )

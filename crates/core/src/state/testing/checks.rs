@@ -13,7 +13,7 @@ pub(in crate::state) fn rows(state: &mut State) -> Vec<(Bytes, Bytes)> {
     let changes = snapshot.changes_after(MessagePosition::default(), usize::MAX).unwrap();
     let changes = changes
         .iter()
-        .map(|change| (change_key(change.position()), stored_topic(&change.topic)));
+        .map(|change| (change_key(change.position), stored_topic(&change.topic)));
     let ages = ages
         .into_iter()
         .map(|(position, stored)| (tombstone_age_key(position), stored));

@@ -17,7 +17,7 @@ use banyan_api::changes::ChangesPage;
 use banyan_api::list::{LIMIT_DEFAULT, LIMIT_MAX};
 use banyan_api::problem::ProblemKind;
 use banyan_core::state::StateSnapshot;
-use banyan_service::changes::{Bounds, ChangeReader, Position};
+use banyan_service::changes::{Bounds, ChangeReader, FeedCursor};
 use banyan_service::lists::PAGE_BYTES_MAX;
 use banyan_service::past::Coverage;
 use tokio::sync::OwnedSemaphorePermit;
@@ -128,7 +128,7 @@ async fn respond(http: &Caller, query: &Query, headers: &HeaderMap, kind: Kind, 
         .flag("every", false)?
         .then(|| read.snapshot.past(readable.filters()))
         .transpose()?;
-    let check = |position: &Position| match &past {
+    let check = |position: &FeedCursor| match &past {
         Some(past) => position.in_history(past).map(drop).map_err(Failure::from),
         None if can_resume(position, &read) => Ok(()),
         None => Err(cannot_resume(position, &read.snapshot)),
@@ -139,15 +139,15 @@ async fn respond(http: &Caller, query: &Query, headers: &HeaderMap, kind: Kind, 
         }),
         None => {
             let since = query.get("since").unwrap_or("0");
-            let position = Position::parse(since, &read.snapshot).ok_or_else(invalid_since)?;
+            let position = FeedCursor::parse(since, &read.snapshot).ok_or_else(invalid_since)?;
             check(&position)?;
             // A plain revision, such as that of a list, does not contain the rights with which it was read.
             let is_plain = since.parse::<u64>().is_ok();
             match position.is_of(rules)
-                && !(is_plain && http.access.has_other_rights_than_at(position.revision, &filters))
+                && !(is_plain && http.access.has_other_rights_than_at(position.after.revision, &filters))
             {
                 true => (position, None),
-                false => (Position::start(&read.snapshot), None),
+                false => (FeedCursor::start(&read.snapshot), None),
             }
         }
     };
@@ -212,13 +212,13 @@ fn resume(
     id: &HeaderValue,
     query: &Query,
     snapshot: &StateSnapshot,
-    is_usable: impl Fn(&Position) -> bool,
-) -> (Position, Option<Reset>) {
-    let known = id.to_str().ok().and_then(|id| Position::parse(id, snapshot));
+    is_usable: impl Fn(&FeedCursor) -> bool,
+) -> (FeedCursor, Option<Reset>) {
+    let known = id.to_str().ok().and_then(|id| FeedCursor::parse(id, snapshot));
     if let Some(position) = known.filter(is_usable) {
         return (position, None);
     }
-    let start = Position::start(snapshot);
+    let start = FeedCursor::start(snapshot);
     let id = query.get("since").map(|_| start.to_string()).unwrap_or_default();
     (start, Some(Reset { id }))
 }
@@ -239,22 +239,22 @@ pub(crate) fn slot(http: &Http) -> Result<OwnedSemaphorePermit, Failure> {
 
 /// Whether a reader can continue from `position`: all later deletions are still stored, and this state has reached the
 /// position. After a restore to an earlier state, positions of the old cluster are ahead of it.
-fn can_resume(position: &Position, read: &Read) -> bool {
+fn can_resume(position: &FeedCursor, read: &Read) -> bool {
     position.is_complete_in(&read.snapshot) && !(read.is_linearizable && position.is_ahead_of(&read.snapshot))
 }
 
 /// The error for a `position` at which a feed cannot begin.
-fn cannot_resume(position: &Position, snapshot: &StateSnapshot) -> Failure {
+fn cannot_resume(position: &FeedCursor, snapshot: &StateSnapshot) -> Failure {
     if !position.is_ahead_of(snapshot) {
         return too_old(snapshot);
     }
-    let oldest = Position::behind(snapshot.compacted_revision).to_string();
-    Failure::since_in_future(position.revision.max(position.base), snapshot.revision, oldest)
+    let oldest = FeedCursor::behind(snapshot.compacted_revision).to_string();
+    Failure::since_in_future(position.after.revision.max(position.base), snapshot.revision, oldest)
 }
 
 /// The error after which the reader must start again.
 fn too_old(snapshot: &StateSnapshot) -> Failure {
-    Failure::since_too_old(Position::behind(snapshot.compacted_revision).to_string())
+    Failure::since_too_old(FeedCursor::behind(snapshot.compacted_revision).to_string())
 }
 
 /// Returns one page of the existing changes.
@@ -282,7 +282,7 @@ async fn page_of(
     let page = ChangesPage {
         revision: snapshot.revision,
         items,
-        next: reader.position.to_string(),
+        next: reader.cursor.to_string(),
         more,
         horizon,
         partial,

@@ -152,8 +152,8 @@ impl Feed {
             let is_progress_due = begun >= heartbeat_at || has_written && self.interval.is_some();
             if is_progress_due {
                 write_progress(
-                    self.reader.position.revision,
-                    self.reader.position.to_string(),
+                    self.reader.cursor.after.revision,
+                    self.reader.cursor.to_string(),
                     self.format,
                     writer,
                 )
@@ -177,7 +177,7 @@ impl Feed {
         let (mut kept, mut room) = (None, None);
         loop {
             let turn = http.service.budgets().feeds.take().await;
-            let before = (self.reader.position, self.remaining);
+            let before = (self.reader.cursor, self.remaining);
             let snapshot = kept.take().unwrap_or_else(|| http.service.reader().local());
             let (chunk, more) = self.next_chunk(&snapshot).await?;
             kept = (more && self.interval.is_some() && Instant::now() < keep_until).then_some(snapshot);
@@ -191,9 +191,9 @@ impl Feed {
                 }
             };
             if !is_written {
-                let rules = self.reader.position.rules;
-                (self.reader.position, self.remaining) = before;
-                self.reader.position.rules = rules;
+                let rules = self.reader.cursor.rules;
+                (self.reader.cursor, self.remaining) = before;
+                self.reader.cursor.rules = rules;
                 continue;
             }
             if self.remaining == 0 {

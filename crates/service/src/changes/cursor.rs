@@ -3,26 +3,23 @@
 use banyan_core::position::MessagePosition;
 use banyan_core::state::{HistoryError, Past, StateSnapshot};
 
-/// A position in the order of changes, as text `SHARD.REVISION[.ORDINAL[.BASE]][~RULES]`.
+/// The place of a reader in the order of changes, as text `SHARD.REVISION[.ORDINAL[.BASE]][~RULES]`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Position {
-    /// Everything before this revision was read.
-    pub revision: u64,
-    /// In this revision, everything up to this ordinal was read.
-    pub ordinal: u32,
-    /// The reader started without data, so it does not need deletions up to this revision, even if they are no longer
-    /// stored.
+pub struct FeedCursor {
+    /// The position up to which everything was read.
+    pub after: MessagePosition,
+    /// The revision up to which the reader needs no deletions, even if they are no longer stored: it started
+    /// without data.
     pub base: u64,
-    /// [`banyan_security::Readable::mark`] of what the reader could read; 0: everything.
+    /// The [mark](banyan_security::Readable::mark) of the topics that the reader could read; 0: everything.
     pub rules: u32,
 }
 
-impl Position {
+impl FeedCursor {
     /// Before everything in `snapshot`: the position of a reader without data.
     pub fn start(snapshot: &StateSnapshot) -> Self {
         Self {
-            revision: 0,
-            ordinal: u32::MAX,
+            after: MessagePosition::end_of(0),
             base: snapshot.compacted_revision,
             rules: 0,
         }
@@ -31,8 +28,7 @@ impl Position {
     /// After everything in `revision`.
     pub const fn behind(revision: u64) -> Self {
         Self {
-            revision,
-            ordinal: u32::MAX,
+            after: MessagePosition::end_of(revision),
             base: 0,
             rules: 0,
         }
@@ -67,8 +63,7 @@ impl Position {
             [Some(0), Some(revision), ordinal, base] => {
                 let ordinal = u32::try_from(ordinal.unwrap_or(u64::from(u32::MAX))).ok()?;
                 Some(Self {
-                    revision,
-                    ordinal,
+                    after: MessagePosition { revision, ordinal },
                     base: base.unwrap_or(0),
                     rules,
                 })
@@ -79,15 +74,14 @@ impl Position {
 
     /// Whether `snapshot` still contains all changes after this position, including deletions.
     pub fn is_complete_in(&self, snapshot: &StateSnapshot) -> bool {
-        let Self { revision, ordinal, .. } = *self;
-        self.base >= snapshot.compacted_revision || snapshot.has_deletions_after(MessagePosition { revision, ordinal })
+        self.base >= snapshot.compacted_revision || snapshot.has_deletions_after(self.after)
     }
 
     /// The position after which `past` is read: for a reader without data, the horizon.
     pub fn in_history(&self, past: &Past) -> Result<MessagePosition, HistoryError> {
-        let position = match *self {
-            Self { revision: 0, .. } => MessagePosition::end_of(past.horizon().revision),
-            Self { revision, ordinal, .. } => MessagePosition { revision, ordinal },
+        let position = match self.after.revision {
+            0 => MessagePosition::end_of(past.horizon().revision),
+            _ => self.after,
         };
         past.check(position).map(|()| position)
     }
@@ -99,18 +93,14 @@ impl Position {
 
     /// Whether the position is after the latest revision of `snapshot`.
     pub fn is_ahead_of(&self, snapshot: &StateSnapshot) -> bool {
-        self.revision.max(self.base) > snapshot.revision
+        self.after.revision.max(self.base) > snapshot.revision
     }
 }
 
-impl std::fmt::Display for Position {
+impl std::fmt::Display for FeedCursor {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self {
-            revision,
-            ordinal,
-            base,
-            rules,
-        } = *self;
+        let Self { after, base, rules } = *self;
+        let MessagePosition { revision, ordinal } = after;
         match (ordinal, base > revision) {
             (u32::MAX, false) => write!(f, "0.{revision}")?,
             (_, false) => write!(f, "0.{revision}.{ordinal}")?,
@@ -146,7 +136,7 @@ mod tests {
         ] {
             assert_eq!(parse(text).unwrap().to_string(), text);
         }
-        assert_eq!(parse("42").unwrap(), Position::behind(42));
+        assert_eq!(parse("42").unwrap(), FeedCursor::behind(42));
         assert_eq!(
             parse("0").unwrap().to_string(),
             "0.0.4294967295.5",
@@ -182,8 +172,8 @@ mod tests {
         );
     }
 
-    fn parse(text: &str) -> Option<Position> {
-        Position::parse(text, &snapshot())
+    fn parse(text: &str) -> Option<FeedCursor> {
+        FeedCursor::parse(text, &snapshot())
     }
 
     fn snapshot() -> StateSnapshot {
