@@ -6,9 +6,9 @@
 //! and the previous version can read the stored data, which permits a downgrade. `docs/adr` describes this guarantee.
 //!
 //! **To add a command, item or stored format, or to change the outcome of an existing one**: add a level to [`LEVELS`],
-//! unless the next version already has one. Return the level from [`crate::command::Operation::feature_level`] or
-//! [`crate::command::Item::feature_level`]. Check it in the node before proposing, or remove optional fields for lower
-//! levels in [`crate::command::Operation::lower_to`].
+//! unless the next version already has one. A new operation names the level in its row of `command/kinds.rs`, a new field in the
+//! methods of its `Body`, and a new item in [`crate::command::Item::feature_level`]. The origin removes optional fields for lower
+//! levels, and refuses a command that [needs](Need) more.
 
 use std::fmt;
 
@@ -144,6 +144,32 @@ pub const HAS_GROUP_POLICIES: FeatureLevel = FeatureLevel(5);
 
 /// The state contains sinks, and stores the messages that they have not sent.
 pub const HAS_SINKS: FeatureLevel = FeatureLevel(5);
+
+/// The level that a request needs, and the part of it that needs the level.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Need {
+    /// The lowest level at which the request is accepted.
+    pub level: FeatureLevel,
+    /// The subject of the error text, such as "a sink".
+    pub what: &'static str,
+}
+
+impl Need {
+    /// The need of a request that every level accepts.
+    pub const NONE: Self = Self::of(FeatureLevel::FIRST, "this request");
+
+    /// `what` needs `level`.
+    #[must_use]
+    pub const fn of(level: FeatureLevel, what: &'static str) -> Self {
+        Self { level, what }
+    }
+
+    /// The higher of both needs; this one if they are equal.
+    #[must_use]
+    pub fn and(self, other: Option<Self>) -> Self {
+        other.filter(|other| other.level > self.level).unwrap_or(self)
+    }
+}
 
 /// The changes of a level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

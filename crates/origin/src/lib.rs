@@ -172,7 +172,7 @@ impl Origin {
     /// As [`propose`](Self::propose), for a client with `access`, which is authorized when the command is sent.
     pub fn propose_as(&self, access: Option<&Arc<Access>>, command: impl Into<Command>, completion: Completion) {
         let command = command.into();
-        let bytes = message::command_bytes(&command);
+        let bytes = command.operation.held_bytes();
         let received = Instant::now();
         let deadline = received + self.shared.write_timeout;
         let mut queue = self.shared.queue.lock();

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use banyan_core::command::Operation;
+use banyan_core::command::{Operation, Proposer};
 use banyan_core::state::Outcome;
 use banyan_runtime::metrics::{Histogram, Recorded, Tally};
 use banyan_runtime::trace::{Reasons, SpanContext, Telemetry};
@@ -39,25 +39,12 @@ impl CommandSource {
 
     /// The source of `operation`, whose result goes to `completion`.
     fn of(operation: &Operation, completion: &Completion) -> Self {
-        match operation {
-            Operation::Put(_)
-            | Operation::Delete(_)
-            | Operation::DeleteFilter(_)
-            | Operation::Event(_)
-            | Operation::Blind(_)
-            | Operation::Transaction(_)
-            | Operation::SetDefaults(_)
-            | Operation::ChangeHistory(_)
-            | Operation::Revert(_)
-            | Operation::SetPresence(_)
-            | Operation::ChangeGroup(_)
-            | Operation::ChangeView(_)
-            | Operation::Sync(_)
-            | Operation::Security(_) => match completion.is_for_connection() {
+        match operation.kind().proposer() {
+            Proposer::Node | Proposer::Connection => Self::Session,
+            Proposer::Publisher | Proposer::Client | Proposer::Operator => match completion.is_for_connection() {
                 true => Self::Mqtt,
                 false => Self::Http,
             },
-            _ => Self::Session,
         }
     }
 }
@@ -316,36 +303,5 @@ impl BatchCounts {
                 }
             }
         }
-    }
-}
-
-/// The kind of an operation, and its subject.
-pub(crate) fn describe(operation: &Operation) -> (&'static str, String) {
-    let client = |id: &[u8]| String::from_utf8_lossy(id).into_owned();
-    match operation {
-        Operation::Put(put) => ("put", put.topic.to_string()),
-        Operation::Delete(delete) => ("delete", delete.topic.to_string()),
-        Operation::DeleteFilter(delete) => ("delete filter", delete.filter.to_string()),
-        Operation::Event(event) => ("event", event.topic.to_string()),
-        Operation::Connect(connect) => ("connect", client(&connect.client_id)),
-        Operation::Disconnect(_) => ("disconnect", String::new()),
-        Operation::Subscribe(subscribe) => ("subscribe", format!("{} filters", subscribe.subscriptions.len())),
-        Operation::Unsubscribe(_) => ("unsubscribe", String::new()),
-        Operation::Redirect(_) => ("redirect", String::new()),
-        Operation::Release(_) => ("release", String::new()),
-        Operation::Progress(_) => ("progress", String::new()),
-        Operation::CaughtUp(_) => ("caught up", String::new()),
-        Operation::Kick(kick) => ("kick", client(&kick.client_id)),
-        Operation::Security(_) => ("security", String::new()),
-        Operation::Transaction(transaction) => ("transaction", format!("{} operations", transaction.steps().count())),
-        Operation::ChangeHistory(change) => ("change history", change.name.clone()),
-        Operation::Revert(revert) => ("revert", revert.filter.to_string()),
-        Operation::ChangeGroup(_) => ("change group", String::new()),
-        Operation::ChangeSink(change) => ("change sink", change.job.name.clone()),
-        Operation::SetPresence(_) => ("set presence", String::new()),
-        Operation::SetDefaults(set) => ("set defaults", set.topic.to_string()),
-        Operation::Sync(sync) => ("sync", sync.topic.to_string()),
-        Operation::ChangeView(view) => ("change view", view.name.clone()),
-        Operation::Blind(operation) => describe(operation),
     }
 }

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use crate::completion::{Completion, ProposeError};
-use crate::measure::{BatchCounts, Notable, Waiter, WriteCounts, describe};
+use crate::measure::{BatchCounts, Notable, Waiter, WriteCounts};
 
 /// Maximum number of batches that are sealed and not yet applied here. One is on its way to the leader, one is being
 /// committed, one is being applied: more would only make batches smaller.
@@ -530,10 +530,9 @@ impl Stream {
             let Some((_, Ok(command))) = commands.find(|(place, _)| place == at) else {
                 return;
             };
-            let (verb, subject) = describe(&command.operation);
             let report = OperationReport {
-                kind: &format!("{} {verb}", source.name()),
-                subject: &subject,
+                kind: &format!("{} {}", source.name(), command.operation.kind().name()),
+                subject: &command.operation.subject(),
                 outcome: result.name(),
                 begun: *received,
                 ended: applied,

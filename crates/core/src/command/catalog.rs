@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::Condition;
+use super::body::Body;
 use crate::wire::{DecodeError, FieldReader, put_field, put_long_field};
 
 const PUT: u8 = 1;
@@ -39,8 +40,8 @@ pub enum ViewChange {
     Fail(u64),
 }
 
-impl ChangeView {
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+impl Body for ChangeView {
+    fn encode(&self, out: &mut Vec<u8>) {
         put_field(out, self.name.as_bytes());
         self.condition.encode(out);
         match &self.change {
@@ -54,7 +55,7 @@ impl ChangeView {
         }
     }
 
-    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let (name, condition) = (reader.text()?, Condition::decode(reader)?);
         let change = match reader.u8()? {
             PUT => ViewChange::Put {
@@ -72,5 +73,16 @@ impl ChangeView {
             condition,
             change,
         })
+    }
+
+    fn held_bytes(&self) -> usize {
+        match &self.change {
+            ViewChange::Put { text, .. } => text.len(),
+            _ => 0,
+        }
+    }
+
+    fn subject(&self) -> String {
+        self.name.clone()
     }
 }

@@ -3,7 +3,9 @@
 use bytes::Bytes;
 
 use super::Will;
+use super::body::Body;
 use crate::cause::Cause;
+use crate::feature::{FeatureLevel, HAS_CAUSES, HAS_CONDITIONAL_KICKS, HAS_SECURITY, Need};
 use crate::security::Credential;
 use crate::wire::{DecodeError, FieldReader, put_field};
 
@@ -31,8 +33,8 @@ pub struct Connect {
     pub reads: u32,
 }
 
-impl Connect {
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+impl Body for Connect {
+    fn encode(&self, out: &mut Vec<u8>) {
         let clean_start = if self.clean_start { CLEAN_START } else { 0 };
         let will = if self.will.is_some() { WILL } else { 0 };
         let credential = if self.credential.is_some() { CREDENTIAL } else { 0 };
@@ -51,7 +53,7 @@ impl Connect {
         }
     }
 
-    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let flags = reader.flags(CLEAN_START | WILL | CREDENTIAL | READS)?;
         let expiry_s = reader.u32()?;
         let client_id = reader.client_id()?;
@@ -76,6 +78,26 @@ impl Connect {
             reads,
         })
     }
+
+    fn held_bytes(&self) -> usize {
+        self.client_id.len() + self.will.as_ref().map_or(0, Will::content_bytes)
+    }
+
+    fn subject(&self) -> String {
+        String::from_utf8_lossy(&self.client_id).into_owned()
+    }
+
+    fn optional_level(&self) -> Option<FeatureLevel> {
+        let will = self.will.as_ref().map(|will| will.metadata.feature_level());
+        will.max(self.credential.as_ref().map(|_| HAS_SECURITY))
+    }
+
+    fn lower_to(&mut self, level: FeatureLevel) {
+        self.credential.take_if(|_| level < HAS_SECURITY);
+        if let Some(will) = &mut self.will {
+            will.metadata.lower_to(level);
+        }
+    }
 }
 
 const PUBLISHES_WILL: u8 = 0b01;
@@ -94,8 +116,8 @@ pub struct Disconnect {
     pub cause: Option<Cause>,
 }
 
-impl Disconnect {
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+impl Body for Disconnect {
+    fn encode(&self, out: &mut Vec<u8>) {
         let will = if self.publishes_will { PUBLISHES_WILL } else { 0 };
         let expiry = if self.expiry_s.is_some() { EXPIRY } else { 0 };
         let cause = if self.cause.is_some() { CAUSE } else { 0 };
@@ -106,7 +128,7 @@ impl Disconnect {
         out.extend(self.cause.map(|cause| cause as u8));
     }
 
-    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let flags = reader.flags(PUBLISHES_WILL | EXPIRY | CAUSE)?;
         let expiry_s = if flags & EXPIRY != 0 { Some(reader.u32()?) } else { None };
         let number = if flags & CAUSE != 0 { Some(reader.u8()?) } else { None };
@@ -117,6 +139,18 @@ impl Disconnect {
             publishes_will: flags & PUBLISHES_WILL != 0,
             cause: cause.transpose()?,
         })
+    }
+
+    fn held_bytes(&self) -> usize {
+        0
+    }
+
+    fn optional_level(&self) -> Option<FeatureLevel> {
+        self.cause.map(|_| HAS_CAUSES)
+    }
+
+    fn lower_to(&mut self, level: FeatureLevel) {
+        self.cause.take_if(|_| level < HAS_CAUSES);
     }
 }
 
@@ -129,15 +163,19 @@ pub struct Redirect {
     pub will_grace_s: u16,
 }
 
-impl Redirect {
-    pub(super) fn encode(self, out: &mut Vec<u8>) {
+impl Body for Redirect {
+    fn encode(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.will_grace_s.to_be_bytes());
     }
 
-    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let will_grace_s = reader.u16()?;
         reader.finish()?;
         Ok(Self { will_grace_s })
+    }
+
+    fn held_bytes(&self) -> usize {
+        0
     }
 }
 
@@ -156,16 +194,31 @@ impl Kick {
     pub const fn of(client_id: Bytes) -> Self {
         Self { client_id, fence: None }
     }
+}
 
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+impl Body for Kick {
+    fn encode(&self, out: &mut Vec<u8>) {
         put_field(out, &self.client_id);
         out.extend(self.fence.into_iter().flat_map(u64::to_be_bytes));
     }
 
-    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let client_id = reader.client_id()?;
         let fence = (!reader.is_at_end()).then(|| reader.u64()).transpose()?;
         reader.finish()?;
         Ok(Self { client_id, fence })
+    }
+
+    fn held_bytes(&self) -> usize {
+        0
+    }
+
+    fn subject(&self) -> String {
+        String::from_utf8_lossy(&self.client_id).into_owned()
+    }
+
+    fn need(&self) -> Option<Need> {
+        self.fence
+            .map(|_| Need::of(HAS_CONDITIONAL_KICKS, "ending sessions by `connected` or `address`"))
     }
 }

@@ -2,6 +2,7 @@
 
 use std::num::NonZeroU32;
 
+use super::body::Body;
 use crate::topic::TopicName;
 use crate::wire::{DecodeError, FieldReader, put_field};
 
@@ -33,14 +34,14 @@ pub struct SetDefaults {
     pub defaults: Option<Defaults>,
 }
 
-impl SetDefaults {
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+impl Body for SetDefaults {
+    fn encode(&self, out: &mut Vec<u8>) {
         put_field(out, self.topic.as_bytes());
         out.push(self.defaults.is_some().into());
         out.extend(self.defaults.into_iter().flat_map(Defaults::to_bytes));
     }
 
-    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let topic = reader.topic()?;
         let defaults = reader
             .flag()?
@@ -48,5 +49,13 @@ impl SetDefaults {
             .transpose()?;
         reader.finish()?;
         Ok(Self { topic, defaults })
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.topic.len()
+    }
+
+    fn subject(&self) -> String {
+        self.topic.to_string()
     }
 }

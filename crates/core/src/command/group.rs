@@ -7,6 +7,7 @@
 
 use std::num::{NonZeroU8, NonZeroU32};
 
+use super::body::Body;
 use crate::position::MessagePosition;
 use crate::topic::{SharedFilter, SubscriptionFilter, TopicName};
 use crate::wire::{DecodeError, FieldReader, put_field, put_option, put_position};
@@ -92,20 +93,8 @@ impl GroupPolicy {
     }
 }
 
-impl ChangeGroup {
-    /// The size of its texts, bytes.
-    #[must_use]
-    pub fn bytes(&self) -> usize {
-        match self {
-            Self::SetPolicy { name, policy } => {
-                let topic = policy.as_ref().and_then(|policy| policy.dead_letters.as_ref());
-                name.len() + topic.map_or(0, TopicName::len)
-            }
-            Self::Skip { filter, .. } => filter.as_bytes().len(),
-        }
-    }
-
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+impl Body for ChangeGroup {
+    fn encode(&self, out: &mut Vec<u8>) {
         match self {
             Self::SetPolicy { name, policy } => {
                 out.push(SET_POLICY);
@@ -120,7 +109,7 @@ impl ChangeGroup {
         }
     }
 
-    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let change = match reader.u8()? {
             SET_POLICY => Self::SetPolicy {
                 // This bounds its length.
@@ -135,5 +124,15 @@ impl ChangeGroup {
         };
         reader.finish()?;
         Ok(change)
+    }
+
+    fn held_bytes(&self) -> usize {
+        match self {
+            Self::SetPolicy { name, policy } => {
+                let topic = policy.as_ref().and_then(|policy| policy.dead_letters.as_ref());
+                name.len() + topic.map_or(0, TopicName::len)
+            }
+            Self::Skip { filter, .. } => filter.as_bytes().len(),
+        }
     }
 }

@@ -11,6 +11,7 @@
 use bytes::Bytes;
 
 use super::Condition;
+use super::body::Body;
 use crate::metadata::Metadata;
 use crate::topic::{TopicFilter, TopicName};
 use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_long_field, put_numbers, put_option};
@@ -94,14 +95,14 @@ impl HistoryDefinition {
     }
 }
 
-impl ChangeHistory {
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+impl Body for ChangeHistory {
+    fn encode(&self, out: &mut Vec<u8>) {
         put_field(out, self.name.as_bytes());
         self.condition.encode(out);
         put_option(out, self.definition.as_deref(), HistoryDefinition::encode);
     }
 
-    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let change = Self {
             name: reader.text()?,
             condition: Condition::decode(reader)?,
@@ -109,6 +110,15 @@ impl ChangeHistory {
         };
         reader.finish()?;
         Ok(change)
+    }
+
+    fn held_bytes(&self) -> usize {
+        let skipped = self.definition.iter().flat_map(|definition| &definition.skip);
+        skipped.map(|filter| filter.as_str().len()).sum()
+    }
+
+    fn subject(&self) -> String {
+        self.name.clone()
     }
 }
 
@@ -121,8 +131,10 @@ impl Revert {
             .map(|(topic, value)| topic.len() + value.as_ref().map_or(0, EarlierValue::bytes))
             .sum()
     }
+}
 
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+impl Body for Revert {
+    fn encode(&self, out: &mut Vec<u8>) {
         put_field(out, self.filter.as_bytes());
         put_numbers(out, &[self.unchanged_since]);
         put_field(out, &self.publisher);
@@ -133,7 +145,7 @@ impl Revert {
         }
     }
 
-    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let revert = Self {
             filter: reader.filter()?,
             unchanged_since: reader.u64()?,
@@ -142,6 +154,14 @@ impl Revert {
         };
         reader.finish()?;
         Ok(revert)
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.content_bytes()
+    }
+
+    fn subject(&self) -> String {
+        self.filter.to_string()
     }
 }
 

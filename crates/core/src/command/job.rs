@@ -9,6 +9,7 @@
 
 use bytes::Bytes;
 
+use super::body::Body;
 use crate::limits::JOB_NAME_BYTES_MAX;
 use crate::position::MessagePosition;
 use crate::topic::TopicFilter;
@@ -138,10 +139,18 @@ pub struct ChangeSink {
     pub hold: SinkHold,
 }
 
-impl ChangeSink {
-    /// Approximate size, bytes.
-    #[must_use]
-    pub fn bytes(&self) -> usize {
+impl Body for ChangeSink {
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.job.encode(out);
+        self.hold.write(out);
+    }
+
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        let (job, hold) = (ChangeJob::decode(reader)?, SinkHold::read(reader)?);
+        reader.finish().map(|()| Self { job, hold })
+    }
+
+    fn held_bytes(&self) -> usize {
         self.job.bytes()
             + self
                 .hold
@@ -151,13 +160,7 @@ impl ChangeSink {
                 .sum::<usize>()
     }
 
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
-        self.job.encode(out);
-        self.hold.write(out);
-    }
-
-    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        let (job, hold) = (ChangeJob::decode(reader)?, SinkHold::read(reader)?);
-        reader.finish().map(|()| Self { job, hold })
+    fn subject(&self) -> String {
+        self.job.name.clone()
     }
 }

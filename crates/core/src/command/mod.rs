@@ -16,12 +16,8 @@
 //! Batch      version u8 | node_id u64 | incarnation u64 | sequence u64 | deadline_us u64 | count u32 | command*
 //!            | rules u64 in version 2; 0 in version 1
 //! command    length u32 | key? | sender? | kind u8 | body
-//!                                                        1 Put, 2 Delete, 3 DeleteFilter, 4 Event, 5 Connect, 6 Disconnect,
-//!                                                        7 Subscribe, 8 Unsubscribe, 9 Release, 10 Progress, 11 CaughtUp,
-//!                                                        12 Kick, 13 Security, 14 Blind, 15 DeleteUnchanged,
-//!                                                        16 Transaction, 17 SetDefaults, 18 ChangeView, 19 Sync (see `sync.rs`), 20 Redirect,
-//!                                                        21 ChangeHistory, 22 Revert (see `history.rs`), 23 SetPresence (`presence.rs`),
-//!                                                        24 ChangeGroup (`group.rs`), 25 ChangeSink (`job.rs`)
+//!                                                        kind: see `kinds.rs`; 14 Blind, 15 DeleteUnchanged. Bodies that are
+//!                                                        not below are in `sync.rs`, `history.rs`, `presence.rs`, `group.rs`, `job.rs`
 //! key        0x21 u8 | id u128 | request u128
 //!            or 0x22 u8 | id u128 | request u128 | number u64, not 0: only with Put, Delete and Event, also Blind
 //! sender     0x20 u8 | fence u64 | packet_id u16         packet_id 0: none
@@ -87,6 +83,7 @@
 //! ```
 
 mod batch;
+mod body;
 mod catalog;
 mod connection;
 mod defaults;
@@ -96,6 +93,7 @@ mod group;
 mod header;
 mod history;
 mod job;
+mod kinds;
 mod member;
 mod operation;
 mod presence;
@@ -119,8 +117,8 @@ pub use group::{ChangeGroup, GroupPolicy};
 pub use header::Condition;
 pub use history::{ChangeHistory, EarlierValue, HistoryDefinition, Revert};
 pub use job::{ChangeJob, ChangeSink, JobChange, SinkHold};
+pub use kinds::{Operation, OperationKind, Proposer};
 pub use member::{MemberChange, MemberGoal, TokenHash};
-pub use operation::Operation;
 pub use presence::{ASSIGNED_CLIENT_ID_PREFIX, Presence, SetPresence};
 pub use progress::{CaughtUp, Progress, Release, Sent};
 pub use security::{ChangeSecurity, Rehash, SecurityChange};

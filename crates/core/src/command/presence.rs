@@ -4,6 +4,7 @@
 //! SetPresence  flag u8 | topic | keep_s u32; the last two if the flag is 1
 //! ```
 
+use super::body::Body;
 use crate::topic::TopicName;
 use crate::wire::{DecodeError, FieldReader, put_field, put_option};
 
@@ -48,14 +49,18 @@ impl Presence {
     }
 }
 
-impl SetPresence {
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+impl Body for SetPresence {
+    fn encode(&self, out: &mut Vec<u8>) {
         put_option(out, self.0.as_ref(), Presence::encode);
     }
 
-    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let presence = reader.option(Presence::decode)?;
         reader.finish()?;
         Ok(Self(presence))
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.0.as_ref().map_or(0, |presence| presence.topic.len())
     }
 }

@@ -1,7 +1,9 @@
 //! Records the progress of a session's messages, in both directions.
 
 use super::ReplayFrom;
+use super::body::{Body, PART_BYTES};
 use super::subscribe::{decode_replay, encode_replay, replay_kind};
+use crate::feature::{FeatureLevel, HAS_GROUP_WINDOWS, STORES_GAPS};
 use crate::gap::Gap;
 use crate::limits::CAUGHT_UP_FENCES_MAX;
 use crate::position::MessagePosition;
@@ -81,8 +83,10 @@ impl Progress {
             } if done.is_empty() && received.is_empty() && settled.is_empty() && sent.is_empty() && replayed.is_empty()
         )
     }
+}
 
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+impl Body for Progress {
+    fn encode(&self, out: &mut Vec<u8>) {
         let flag = |set: bool, flag: u8| if set { flag } else { 0 };
         out.push(
             flag(self.cursor.is_some(), CURSOR)
@@ -120,7 +124,7 @@ impl Progress {
         }
     }
 
-    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let flags = reader.flags(CURSOR | READS | CREDENTIAL | WINDOW | GAP | NOTICED)?;
         let cursor = if flags & CURSOR != 0 {
             Some(reader.position()?)
@@ -152,6 +156,21 @@ impl Progress {
         };
         reader.finish()?;
         Ok(progress)
+    }
+
+    fn held_bytes(&self) -> usize {
+        (self.settled.len() + self.sent.len() + self.replayed.len()) * PART_BYTES
+    }
+
+    fn optional_level(&self) -> Option<FeatureLevel> {
+        let gap = self.gap.or(self.noticed).map(|_| STORES_GAPS);
+        gap.max(self.window.map(|_| HAS_GROUP_WINDOWS))
+    }
+
+    fn lower_to(&mut self, level: FeatureLevel) {
+        self.window.take_if(|_| level < HAS_GROUP_WINDOWS);
+        self.gap.take_if(|_| level < STORES_GAPS);
+        self.noticed.take_if(|_| level < STORES_GAPS);
     }
 }
 
@@ -194,8 +213,8 @@ pub struct CaughtUp {
     pub fences: Vec<u64>,
 }
 
-impl CaughtUp {
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+impl Body for CaughtUp {
+    fn encode(&self, out: &mut Vec<u8>) {
         assert!(self.fences.len() <= CAUGHT_UP_FENCES_MAX, "too many connections");
         put_position(out, self.cursor);
         put_count(out, self.fences.len());
@@ -204,7 +223,7 @@ impl CaughtUp {
         }
     }
 
-    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let cursor = reader.position()?;
         let fences = reader.list(FieldReader::u64)?;
         reader.finish()?;
@@ -212,6 +231,10 @@ impl CaughtUp {
             return Err(DecodeError::TooManyFences(fences.len()));
         }
         Ok(Self { cursor, fences })
+    }
+
+    fn held_bytes(&self) -> usize {
+        size_of_val(&self.fences[..])
     }
 }
 
@@ -222,15 +245,19 @@ pub struct Release {
     pub packet_id: u16,
 }
 
-impl Release {
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+impl Body for Release {
+    fn encode(&self, out: &mut Vec<u8>) {
         assert!(self.packet_id != 0, "packet identifiers begin at 1 [MQTT-2.2.1-3]");
         out.extend_from_slice(&self.packet_id.to_be_bytes());
     }
 
-    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let packet_id = reader.packet_id()?;
         reader.finish()?;
         Ok(Self { packet_id })
+    }
+
+    fn held_bytes(&self) -> usize {
+        0
     }
 }

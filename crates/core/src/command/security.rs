@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use super::body::Body;
 use super::{Condition, Operation};
-use crate::feature::{FeatureLevel, HAS_CA_ISSUERS, HAS_IMPORTED_USERS, HAS_PROVIDERS, HAS_ROLE_LIMITS, HAS_SECURITY};
+use crate::feature::{HAS_CA_ISSUERS, HAS_IMPORTED_USERS, HAS_PROVIDERS, HAS_ROLE_LIMITS, Need};
 use crate::limits::{
     FETCHED_KEYS_BYTES_MAX, ISSUER_DENIED_MAX, ISSUER_KEYS_BYTES_MAX, SECURITY_LIST_MAX, SECURITY_TEXT_BYTES_MAX,
 };
@@ -115,24 +116,25 @@ pub struct Rehash {
 }
 
 impl SecurityChange {
-    /// The level at which members can apply it.
-    #[must_use]
-    pub fn feature_level(&self) -> FeatureLevel {
-        match self {
+    /// What the change needs beyond security itself.
+    fn need(&self) -> Option<Need> {
+        const ISSUER: &str = "an issuer with `ca`, `deny`, `keys_url` or its own claims";
+        const IMPORTED_USER: Need = Need::of(HAS_IMPORTED_USERS, "a user with such a name, or with `password_hash`");
+        Some(match self {
             Self::PutIssuer {
                 clears_denied: true, ..
-            } => HAS_CA_ISSUERS,
-            Self::PutIssuer { issuer, .. } => issuer.feature_level(),
-            Self::SetKeys { .. } => HAS_PROVIDERS,
+            } => Need::of(HAS_CA_ISSUERS, ISSUER),
+            Self::PutIssuer { issuer, .. } => Need::of(issuer.feature_level(), ISSUER),
+            Self::SetKeys { .. } => Need::of(HAS_PROVIDERS, ISSUER),
             Self::PutUser { name, user, .. }
                 if !is_name(name) || user.password.as_deref().is_some_and(is_imported_hash) =>
             {
-                HAS_IMPORTED_USERS
+                IMPORTED_USER
             }
-            Self::Rehash(_) => HAS_IMPORTED_USERS,
-            Self::PutRole { limits: Some(_), .. } => HAS_ROLE_LIMITS,
-            _ => HAS_SECURITY,
-        }
+            Self::Rehash(_) => IMPORTED_USER,
+            Self::PutRole { limits: Some(_), .. } => Need::of(HAS_ROLE_LIMITS, "a role with `limits`"),
+            _ => return None,
+        })
     }
 
     /// Whether all texts and lists are short enough. Only such a change can be encoded.
@@ -203,8 +205,10 @@ impl ChangeSecurity {
     pub fn is_about(&self, user: Option<&str>) -> bool {
         matches!(&self.change, SecurityChange::SetPassword { name, .. } if user == Some(name))
     }
+}
 
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+impl Body for ChangeSecurity {
+    fn encode(&self, out: &mut Vec<u8>) {
         self.condition.encode(out);
         match &self.change {
             SecurityChange::SetMode(mode) => out.extend_from_slice(&[SET_MODE, *mode as u8]),
@@ -277,7 +281,7 @@ impl ChangeSecurity {
         }
     }
 
-    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let condition = Condition::decode(reader)?;
         let change = match reader.u8()? {
             SET_MODE => SecurityChange::SetMode(reader.mode()?),
@@ -325,6 +329,15 @@ impl ChangeSecurity {
         };
         reader.finish()?;
         Ok(Self { condition, change })
+    }
+
+    fn held_bytes(&self) -> usize {
+        // At most some hundred rules.
+        16 * 1024
+    }
+
+    fn need(&self) -> Option<Need> {
+        self.change.need()
     }
 }
 

@@ -2,8 +2,8 @@
 
 use std::num::NonZeroU64;
 
-use super::{Operation, Step};
-use crate::feature::{FeatureLevel, HAS_SEQUENCES, HAS_TRANSACTIONS};
+use super::{Operation, Proposer, Step};
+use crate::feature::{FeatureLevel, HAS_SEQUENCES, HAS_TRANSACTIONS, Need};
 use crate::wire::{DecodeError, FieldReader};
 
 /// Kind byte of the prefix that contains the sender. No operation uses it.
@@ -36,6 +36,15 @@ pub struct RequestKey {
     pub request: u128,
     /// With a number, `id` names a writer, and the operation is one of its messages.
     pub number: Option<NonZeroU64>,
+}
+
+impl RequestKey {
+    const fn need(&self) -> Need {
+        match self.number {
+            None => Need::of(HAS_TRANSACTIONS, "an idempotency key"),
+            Some(_) => Need::of(HAS_SEQUENCES, "a numbered message"),
+        }
+    }
 }
 
 /// A connection of an MQTT client, as the replicated state identifies it. Commands of a connection that is no longer in
@@ -84,12 +93,16 @@ impl Command {
         self
     }
 
-    /// The level that the cluster must have before this command is proposed.
+    /// As [`Operation::need`], with the key.
+    #[must_use]
+    pub fn need(&self) -> Need {
+        self.operation.need().and(self.key.as_deref().map(RequestKey::need))
+    }
+
+    /// As [`Operation::feature_level`], with the key.
     #[must_use]
     pub fn feature_level(&self) -> FeatureLevel {
-        let of_key = self.key.as_ref().map_or(FeatureLevel::FIRST, |key| {
-            key.number.map_or(HAS_TRANSACTIONS, |_| HAS_SEQUENCES)
-        });
+        let of_key = self.key.as_ref().map_or(FeatureLevel::FIRST, |key| key.need().level);
         self.operation.feature_level().max(of_key)
     }
 
@@ -182,7 +195,7 @@ fn is_single_message(operation: &Operation) -> bool {
 }
 
 /// Whether `operation` may come from `sender`.
-const fn is_allowed(sender: Option<Sender>, operation: &Operation) -> bool {
+fn is_allowed(sender: Option<Sender>, operation: &Operation) -> bool {
     let (fence, packet_id) = match sender {
         Some(sender) => (Some(sender.fence), sender.packet_id),
         None => (None, None),
@@ -190,31 +203,17 @@ const fn is_allowed(sender: Option<Sender>, operation: &Operation) -> bool {
     if matches!(fence, Some(0)) || matches!(packet_id, Some(0)) {
         return false;
     }
-    match operation {
-        Operation::Put(_) | Operation::Delete(_) | Operation::Event(_) | Operation::Transaction(_) => true,
-        Operation::DeleteFilter(_) => packet_id.is_none(),
-        Operation::Blind(operation) => matches!(
-            **operation,
+    if let Operation::Blind(within) = operation {
+        return matches!(
+            **within,
             Operation::Put(_) | Operation::Delete(_) | Operation::Transaction(_)
-        ),
-        Operation::Connect(_)
-        | Operation::CaughtUp(_)
-        | Operation::Kick(_)
-        | Operation::Security(_)
-        | Operation::SetDefaults(_)
-        | Operation::ChangeHistory(_)
-        | Operation::Revert(_)
-        | Operation::SetPresence(_)
-        | Operation::ChangeGroup(_)
-        | Operation::ChangeSink(_)
-        | Operation::ChangeView(_)
-        | Operation::Sync(_) => fence.is_none(),
-        Operation::Disconnect(_)
-        | Operation::Subscribe(_)
-        | Operation::Unsubscribe(_)
-        | Operation::Redirect(_)
-        | Operation::Release(_)
-        | Operation::Progress(_) => fence.is_some() && packet_id.is_none(),
+        );
+    }
+    match operation.kind().proposer() {
+        Proposer::Publisher => true,
+        Proposer::Client => packet_id.is_none(),
+        Proposer::Operator | Proposer::Node => fence.is_none(),
+        Proposer::Connection => fence.is_some() && packet_id.is_none(),
     }
 }
 

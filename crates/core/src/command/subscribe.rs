@@ -1,5 +1,7 @@
 //! Adds subscriptions to a session, and removes them.
 
+use super::body::{Body, PART_BYTES};
+use crate::feature::{FeatureLevel, HAS_GROUP_POLICIES};
 use crate::position::MessagePosition;
 use crate::topic::{SubscriptionFilter, TopicName};
 use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_position};
@@ -69,18 +71,27 @@ pub enum ReplayFrom {
     },
 }
 
-impl Subscribe {
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+impl Body for Subscribe {
+    fn encode(&self, out: &mut Vec<u8>) {
         put_count(out, self.subscriptions.len());
         self.subscriptions
             .iter()
             .for_each(|subscription| subscription.encode(out));
     }
 
-    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let subscriptions = reader.list(SessionSubscription::decode)?;
         reader.finish()?;
         Ok(Self { subscriptions })
+    }
+
+    fn held_bytes(&self) -> usize {
+        let filters = self.subscriptions.iter().map(|subscription| &subscription.filter);
+        filters.map(|filter| PART_BYTES + filter.as_str().len()).sum()
+    }
+
+    fn subject(&self) -> String {
+        format!("{} filters", self.subscriptions.len())
     }
 }
 
@@ -183,8 +194,8 @@ pub struct Unsubscribe {
     pub sending: Vec<MessagePosition>,
 }
 
-impl Unsubscribe {
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+impl Body for Unsubscribe {
+    fn encode(&self, out: &mut Vec<u8>) {
         put_count(out, self.filters.len());
         self.filters.iter().for_each(|filter| put_field(out, filter.as_bytes()));
         if !self.sending.is_empty() {
@@ -193,7 +204,7 @@ impl Unsubscribe {
         }
     }
 
-    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let filters = reader.list(FieldReader::subscription_filter)?;
         let has_sending = !reader.is_at_end();
         let sending = if has_sending {
@@ -206,5 +217,20 @@ impl Unsubscribe {
             return Err(DecodeError::Truncated);
         }
         Ok(Self { filters, sending })
+    }
+
+    fn held_bytes(&self) -> usize {
+        let filters = self.filters.iter().map(|filter| PART_BYTES + filter.as_str().len());
+        filters.sum::<usize>() + size_of_val(&self.sending[..])
+    }
+
+    fn optional_level(&self) -> Option<FeatureLevel> {
+        (!self.sending.is_empty()).then_some(HAS_GROUP_POLICIES)
+    }
+
+    fn lower_to(&mut self, level: FeatureLevel) {
+        if level < HAS_GROUP_POLICIES {
+            self.sending.clear();
+        }
     }
 }

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::{Batch, Entry, Item, Operation};
+use super::{Batch, Entry, Item};
 
 impl Entry {
-    /// Its kinds of commands and housekeeping, with their numbers, such as `1 delete by filter, 12 put`. Contains no text of users.
+    /// Its kinds of commands and housekeeping, with their numbers, such as `1 delete filter, 12 put`. Contains no text of users.
     #[must_use]
     pub fn summary(&self) -> String {
         let mut counts = BTreeMap::<_, usize>::new();
@@ -22,7 +22,7 @@ fn names_of(item: Item) -> Vec<&'static str> {
         Item::Batch(bytes) => {
             let batch = Batch::parse(bytes);
             let commands = batch.iter().flat_map(Batch::commands).flatten();
-            return commands.map(|command| name_of(&command.operation)).collect();
+            return commands.map(|command| command.operation.kind().name()).collect();
         }
         Item::OpenOrigin { .. } => "start of a node",
         Item::Expire { .. } => "expiry",
@@ -38,29 +38,4 @@ fn names_of(item: Item) -> Vec<&'static str> {
         Item::DropReceipts { .. } => "removal of receipts",
         Item::ResetTime | Item::RaiseLevel(_) | Item::MemberChange(_) => "change of the cluster",
     }]
-}
-
-fn name_of(operation: &Operation) -> &'static str {
-    match operation {
-        Operation::Blind(operation) => name_of(operation),
-        Operation::Put(_) => "put",
-        Operation::Delete(_) => "delete",
-        Operation::DeleteFilter(_) => "delete by filter",
-        Operation::Event(_) => "event",
-        Operation::Connect(_) => "connect",
-        Operation::Disconnect(_) | Operation::Redirect(_) | Operation::Kick(_) => "disconnect",
-        Operation::Subscribe(_) => "subscribe",
-        Operation::Unsubscribe(_) => "unsubscribe",
-        Operation::Release(_) | Operation::Progress(_) | Operation::CaughtUp(_) => "progress of sessions",
-        Operation::Transaction(_) => "transaction",
-        Operation::Sync(_) => "sync",
-        Operation::Revert(_) => "revert",
-        Operation::ChangeGroup(_) => "change of a group",
-        Operation::ChangeSink(_) => "change of a sink",
-        Operation::Security(_)
-        | Operation::SetDefaults(_)
-        | Operation::ChangeView(_)
-        | Operation::ChangeHistory(_)
-        | Operation::SetPresence(_) => "change of a definition",
-    }
 }

@@ -15,8 +15,9 @@
 
 use bytes::Bytes;
 
+use super::body::Body;
 use super::{ChangeJob, Condition};
-use crate::feature::{FeatureLevel, HAS_LOCAL_KINDS, HAS_SYNC};
+use crate::feature::{HAS_LOCAL_KINDS, Need};
 use crate::sync::{BlobId, Content, DatabaseSettings, LocalKind, LocalName, Rev, RevId};
 use crate::topic::TopicName;
 use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_long_field, put_option};
@@ -225,14 +226,6 @@ impl ChangeSync {
         self.topic.len() + of_change
     }
 
-    pub(super) fn feature_level(&self) -> FeatureLevel {
-        match &self.change {
-            SyncChange::PutDatabase { settings, .. } if settings.shares_locals => HAS_LOCAL_KINDS,
-            SyncChange::PutLocal { name, .. } if name.kind != LocalKind::Own => HAS_LOCAL_KINDS,
-            _ => HAS_SYNC,
-        }
-    }
-
     /// Whether it stores content, and so is refused while disk space is low.
     pub(super) fn adds_data(&self) -> bool {
         match &self.change {
@@ -251,8 +244,10 @@ impl ChangeSync {
             SyncChange::PutLocal { .. } => self.bytes() > CHECKPOINT_BYTES_MAX,
         }
     }
+}
 
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+impl Body for ChangeSync {
+    fn encode(&self, out: &mut Vec<u8>) {
         put_field(out, self.topic.as_bytes());
         match &self.change {
             SyncChange::PutDatabase { condition, settings } => {
@@ -306,7 +301,7 @@ impl ChangeSync {
         }
     }
 
-    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let topic = reader.topic()?;
         let change = match reader.u8()? {
             kind @ (PUT_DATABASE | PUT_SHARING_DATABASE) => SyncChange::PutDatabase {
@@ -349,5 +344,22 @@ impl ChangeSync {
             other => return Err(DecodeError::Kind(other)),
         };
         reader.finish().map(|()| Self { topic, change })
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.bytes()
+    }
+
+    fn subject(&self) -> String {
+        self.topic.to_string()
+    }
+
+    fn need(&self) -> Option<Need> {
+        let has_kind = match &self.change {
+            SyncChange::PutDatabase { settings, .. } => settings.shares_locals,
+            SyncChange::PutLocal { name, .. } => name.kind != LocalKind::Own,
+            _ => false,
+        };
+        has_kind.then_some(Need::of(HAS_LOCAL_KINDS, "sharing local documents"))
     }
 }

@@ -4,7 +4,9 @@ use bytes::Bytes;
 
 use super::Found;
 use super::Operation;
+use super::body::{Body, PART_BYTES};
 use super::header::{EVENT_FLAGS, Header};
+use crate::feature::{BOUNDS_WORK, FeatureLevel, Need};
 use crate::store::Direction;
 use crate::topic::{TopicFilter, TopicName};
 use crate::wire::{DecodeError, FieldReader, put_block, put_count, put_field, put_long_field};
@@ -130,8 +132,10 @@ impl Transaction {
         });
         tests.chain(steps).sum()
     }
+}
 
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+impl Body for Transaction {
+    fn encode(&self, out: &mut Vec<u8>) {
         put_count(out, self.tests.len());
         self.tests.iter().for_each(|test| test.encode(out));
         for steps in [&self.then, &self.otherwise] {
@@ -140,7 +144,7 @@ impl Transaction {
         }
     }
 
-    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let transaction = Self {
             tests: reader.list(Test::decode)?,
             then: reader.list(Step::decode)?,
@@ -148,6 +152,34 @@ impl Transaction {
         };
         reader.finish()?;
         Ok(transaction)
+    }
+
+    fn held_bytes(&self) -> usize {
+        let found: usize = self.steps().filter_map(Step::found).map(Found::bytes).sum();
+        self.content_bytes() + found + (self.tests.len() + self.steps().count()) * PART_BYTES
+    }
+
+    fn subject(&self) -> String {
+        format!("{} operations", self.steps().count())
+    }
+
+    fn need(&self) -> Option<Need> {
+        self.writes().map(Operation::need).max_by_key(|need| need.level)
+    }
+
+    fn optional_level(&self) -> Option<FeatureLevel> {
+        let found = self.steps().find_map(Step::found).map(|_| BOUNDS_WORK);
+        found.max(self.writes().map(Operation::feature_level).max())
+    }
+
+    fn lower_to(&mut self, level: FeatureLevel) {
+        for step in self.then.iter_mut().chain(&mut self.otherwise) {
+            match step {
+                Step::Write(write) => write.lower_to(level),
+                Step::List(list) => drop(list.found.take_if(|_| level < BOUNDS_WORK)),
+                Step::Get(_) | Step::Patch(_) => {}
+            }
+        }
     }
 }
 

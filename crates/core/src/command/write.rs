@@ -4,7 +4,9 @@ use bytes::Bytes;
 
 use super::Condition;
 use super::Found;
+use super::body::Body;
 use super::header::{DELETE_FLAGS, EVENT_FLAGS, Header, PUT_FLAGS};
+use crate::feature::{BOUNDS_WORK, DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_NEVER_EXPIRES, HAS_TRANSACTIONS, Need};
 use crate::metadata::Metadata;
 use crate::topic::{TopicFilter, TopicName};
 use crate::wire::{DecodeError, FieldReader, put_field};
@@ -32,8 +34,8 @@ pub struct Put {
     pub qos: u8,
 }
 
-impl Put {
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+impl Body for Put {
+    fn encode(&self, out: &mut Vec<u8>) {
         assert!(!self.payload.is_empty(), "a put must have a payload");
         let Self {
             timestamp_us,
@@ -58,7 +60,7 @@ impl Put {
         out.extend_from_slice(&self.payload);
     }
 
-    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let Header {
             timestamp_us,
             expiry_s,
@@ -86,6 +88,24 @@ impl Put {
             qos,
         })
     }
+
+    fn held_bytes(&self) -> usize {
+        self.topic.len() + self.payload.len() + self.metadata.as_bytes().len()
+    }
+
+    fn subject(&self) -> String {
+        self.topic.to_string()
+    }
+
+    fn optional_level(&self) -> Option<FeatureLevel> {
+        let flag = self.never_expires.then_some(HAS_NEVER_EXPIRES);
+        flag.max(Some(self.metadata.feature_level()))
+    }
+
+    fn lower_to(&mut self, level: FeatureLevel) {
+        self.never_expires &= level >= HAS_NEVER_EXPIRES;
+        self.metadata.lower_to(level);
+    }
 }
 
 /// Deletes a topic's value: an empty retained PUBLISH, or HTTP DELETE.
@@ -108,8 +128,8 @@ pub struct Delete {
     pub is_publish: bool,
 }
 
-impl Delete {
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+impl Body for Delete {
+    fn encode(&self, out: &mut Vec<u8>) {
         let Self {
             timestamp_us,
             condition,
@@ -131,7 +151,7 @@ impl Delete {
         put_field(out, self.metadata.as_bytes());
     }
 
-    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let Header {
             timestamp_us,
             condition,
@@ -153,6 +173,24 @@ impl Delete {
             is_publish,
         })
     }
+
+    fn held_bytes(&self) -> usize {
+        self.topic.len() + self.metadata.as_bytes().len()
+    }
+
+    fn subject(&self) -> String {
+        self.topic.to_string()
+    }
+
+    fn optional_level(&self) -> Option<FeatureLevel> {
+        let flag = self.is_publish.then_some(DELIVERS_EMPTY_RETAINED);
+        flag.max(Some(self.metadata.feature_level()))
+    }
+
+    fn lower_to(&mut self, level: FeatureLevel) {
+        self.is_publish &= level >= DELIVERS_EMPTY_RETAINED;
+        self.metadata.lower_to(level);
+    }
 }
 
 /// Deletes matching topics, in key order and at one revision.
@@ -170,8 +208,8 @@ pub struct DeleteFilter {
     pub found: Option<Box<Found>>,
 }
 
-impl DeleteFilter {
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+impl Body for DeleteFilter {
+    fn encode(&self, out: &mut Vec<u8>) {
         out.extend(self.unchanged_since.into_iter().flat_map(u64::to_be_bytes));
         out.extend_from_slice(&self.limit.to_be_bytes());
         put_field(out, self.filter.as_bytes());
@@ -179,7 +217,8 @@ impl DeleteFilter {
         self.found.iter().for_each(|found| found.encode(out));
     }
 
-    pub(super) fn decode(unchanged_since: Option<u64>, reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+    /// Leaves `unchanged_since` to the caller, which has read the number of the kind.
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let limit = reader.u32()?;
         let filter = reader.filter()?;
         let publisher = reader.publisher()?;
@@ -188,10 +227,31 @@ impl DeleteFilter {
         Ok(Self {
             filter,
             limit,
-            unchanged_since,
+            unchanged_since: None,
             publisher,
             found,
         })
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.filter.as_str().len() + self.found.as_deref().map_or(0, Found::bytes)
+    }
+
+    fn subject(&self) -> String {
+        self.filter.to_string()
+    }
+
+    fn need(&self) -> Option<Need> {
+        self.unchanged_since
+            .map(|_| Need::of(HAS_TRANSACTIONS, "unchanged_since"))
+    }
+
+    fn optional_level(&self) -> Option<FeatureLevel> {
+        self.found.as_ref().map(|_| BOUNDS_WORK)
+    }
+
+    fn lower_to(&mut self, level: FeatureLevel) {
+        self.found.take_if(|_| level < BOUNDS_WORK);
     }
 }
 
@@ -213,8 +273,8 @@ pub struct Event {
     pub expiry_s: Option<u32>,
 }
 
-impl Event {
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+impl Body for Event {
+    fn encode(&self, out: &mut Vec<u8>) {
         let header = Header {
             timestamp_us: None,
             expiry_s: self.expiry_s,
@@ -230,7 +290,7 @@ impl Event {
         out.extend_from_slice(&self.payload);
     }
 
-    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let Header { expiry_s, qos, .. } = Header::decode(reader, EVENT_FLAGS)?;
         let topic = reader.topic()?;
         let publisher = reader.publisher()?;
@@ -244,5 +304,21 @@ impl Event {
             qos,
             expiry_s,
         })
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.topic.len() + self.payload.len() + self.metadata.as_bytes().len()
+    }
+
+    fn subject(&self) -> String {
+        self.topic.to_string()
+    }
+
+    fn optional_level(&self) -> Option<FeatureLevel> {
+        Some(self.metadata.feature_level())
+    }
+
+    fn lower_to(&mut self, level: FeatureLevel) {
+        self.metadata.lower_to(level);
     }
 }

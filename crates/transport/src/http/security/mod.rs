@@ -116,7 +116,7 @@ async fn apply(caller: &Caller, headers: &HeaderMap, change: SecurityChange) -> 
 }
 
 async fn apply_if(caller: &Caller, condition: Condition, change: SecurityChange) -> Result<Changed, Failure> {
-    let needed = change.feature_level();
+    let needed = Operation::from(change.clone()).need().level;
     let what = match change {
         _ if needed == HAS_SECURITY => "security",
         SecurityChange::PutUser { .. } => "a user with such a name, or with `password_hash`",

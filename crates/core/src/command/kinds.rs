@@ -1,0 +1,178 @@
+//! The table of operations. A new operation gets a row here, and its type implements [`Body`].
+
+use super::body::Body;
+use super::{
+    CaughtUp, ChangeGroup, ChangeHistory, ChangeSecurity, ChangeSink, ChangeSync, ChangeView, Connect, Delete,
+    DeleteFilter, Disconnect, Event, Kick, Progress, Put, Redirect, Release, Revert, SetDefaults, SetPresence,
+    Subscribe, Transaction, Unsubscribe,
+};
+use crate::feature::{
+    DELAYS_WILLS, HAS_GROUP_POLICIES, HAS_HISTORY, HAS_SECURITY, HAS_SINKS, HAS_SYNC, HAS_TRANSACTIONS, HAS_VIEWS, Need,
+};
+use crate::wire::{DecodeError, FieldReader};
+
+/// The number of [`Operation::Blind`], which precedes the number of the operation within.
+pub(super) const BLIND: u8 = 14;
+/// The number of a [`DeleteFilter`] with `unchanged_since`.
+pub(super) const DELETE_UNCHANGED: u8 = 15;
+
+/// The proposer of an operation. It determines the [`Sender`](super::Sender) that a command may have, and its label in metrics.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Proposer {
+    /// A client, with any sender or none.
+    Publisher,
+    /// A client, without a packet identifier.
+    Client,
+    /// A client over HTTP, or a node that acts as one; without a sender.
+    Operator,
+    /// A node for its sessions or sinks, without a sender.
+    Node,
+    /// A node for one connection: with its fence, and without a packet identifier.
+    Connection,
+}
+
+/// Defines [`Operation`] and [`OperationKind`] from rows of: number in the log, variant, name, proposer, and the level that added it.
+macro_rules! operations {
+    ($(
+        $(#[$doc:meta])+
+        $number:literal => $kind:ident($body:ident $(<$boxed:ident>)?), $name:literal, $proposer:ident, $need:expr;
+    )+) => {
+        /// One request of a client, or of a node on behalf of its clients. Each operation has its own outcome: a batch is not
+        /// atomic.
+        #[derive(Debug, Clone, PartialEq, Eq)]
+        pub enum Operation {
+            $($(#[$doc])+ $kind($body $(<$boxed>)?),)+
+            /// A [`Put`](Self::Put) or [`Delete`](Self::Delete) of a client that may not read the topic. It always takes a
+            /// revision, and its outcome does not depend on the value. In a [`Transaction`](Self::Transaction), this applies to
+            /// every put and delete.
+            Blind(Box<Self>),
+        }
+
+        /// An [`Operation`] without its fields. The discriminant is its number in the log.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+        #[repr(u8)]
+        pub enum OperationKind {
+            $($(#[$doc])+ $kind = $number,)+
+        }
+
+        impl OperationKind {
+            /// All kinds.
+            pub const ALL: &[Self] = &[$(Self::$kind,)+];
+
+            /// The name in traces and in the node's log.
+            #[must_use]
+            pub const fn name(self) -> &'static str {
+                match self { $(Self::$kind => $name,)+ }
+            }
+
+            /// The proposer of such operations.
+            #[must_use]
+            pub const fn proposer(self) -> Proposer {
+                match self { $(Self::$kind => Proposer::$proposer,)+ }
+            }
+
+            /// The level that added this kind.
+            #[must_use]
+            pub const fn need(self) -> Need {
+                match self { $(Self::$kind => $need,)+ }
+            }
+
+            /// The kind with `number` in the log; `None` for [`BLIND`] and for unknown numbers.
+            pub(super) const fn of_number(number: u8) -> Option<Self> {
+                match number {
+                    $($number => Some(Self::$kind),)+
+                    DELETE_UNCHANGED => Some(Self::DeleteFilter),
+                    _ => None,
+                }
+            }
+
+            pub(super) fn decode(self, reader: &mut FieldReader<'_>) -> Result<Operation, DecodeError> {
+                match self { $(Self::$kind => <operations!(@fields $body $($boxed)?)>::decode(reader).map(Operation::from),)+ }
+            }
+        }
+
+        impl Operation {
+            /// Its kind; for [`Blind`](Self::Blind), that of the operation within.
+            #[must_use]
+            pub fn kind(&self) -> OperationKind {
+                match self {
+                    $(Self::$kind(_) => OperationKind::$kind,)+
+                    Self::Blind(operation) => operation.kind(),
+                }
+            }
+
+            pub(super) fn body(&self) -> &dyn Body {
+                match self {
+                    $(Self::$kind(body) => body as &operations!(@fields $body $($boxed)?),)+
+                    Self::Blind(operation) => operation.body(),
+                }
+            }
+
+            pub(super) fn body_mut(&mut self) -> &mut dyn Body {
+                match self {
+                    $(Self::$kind(body) => body as &mut operations!(@fields $body $($boxed)?),)+
+                    Self::Blind(operation) => operation.body_mut(),
+                }
+            }
+        }
+
+        $(impl From<operations!(@fields $body $($boxed)?)> for Operation {
+            fn from(body: operations!(@fields $body $($boxed)?)) -> Self {
+                Self::$kind(body.into())
+            }
+        })+
+
+        const _: () = assert!($($number != BLIND && $number != DELETE_UNCHANGED)&&+);
+    };
+    (@fields Box $fields:ident) => { $fields };
+    (@fields $fields:ident) => { $fields };
+}
+
+operations! {
+    /// Write a topic.
+    1 => Put(Put), "put", Publisher, Need::NONE;
+    /// Delete a topic.
+    2 => Delete(Delete), "delete", Publisher, Need::NONE;
+    /// Delete all topics that match a filter.
+    3 => DeleteFilter(DeleteFilter), "delete filter", Client, Need::NONE;
+    /// Deliver a message without storing it.
+    4 => Event(Event), "event", Publisher, Need::NONE;
+    /// A client connects.
+    5 => Connect(Connect), "connect", Node, Need::NONE;
+    /// A connection ends.
+    6 => Disconnect(Disconnect), "disconnect", Connection, Need::NONE;
+    /// A session subscribes.
+    7 => Subscribe(Subscribe), "subscribe", Connection, Need::NONE;
+    /// A session unsubscribes.
+    8 => Unsubscribe(Unsubscribe), "unsubscribe", Connection, Need::NONE;
+    /// Release the packet identifier of a QoS 2 message from the client.
+    9 => Release(Release), "release", Connection, Need::NONE;
+    /// Record the progress of a session with its messages.
+    10 => Progress(Progress), "progress", Connection, Need::NONE;
+    /// Record that no messages wait for these sessions.
+    11 => CaughtUp(CaughtUp), "caught up", Node, Need::NONE;
+    /// End a session and its connection.
+    12 => Kick(Kick), "kick", Node, Need::NONE;
+    /// Change users, roles, tokens, or whether the rules apply.
+    13 => Security(Box<ChangeSecurity>), "security", Operator, Need::of(HAS_SECURITY, "security");
+    /// Read and write several topics at one revision.
+    16 => Transaction(Box<Transaction>), "transaction", Publisher, Need::of(HAS_TRANSACTIONS, "a transaction");
+    /// Set the defaults of a subtree.
+    17 => SetDefaults(SetDefaults), "set defaults", Operator, Need::of(HAS_TRANSACTIONS, "a default");
+    /// Define, replace or remove a view.
+    18 => ChangeView(ChangeView), "change view", Operator, Need::of(HAS_VIEWS, "a view");
+    /// Change a database or a document.
+    19 => Sync(Box<ChangeSync>), "sync", Operator, Need::of(HAS_SYNC, "a database");
+    /// A connection is about to be redirected to another node.
+    20 => Redirect(Redirect), "redirect", Connection, Need::of(DELAYS_WILLS, "delaying a will");
+    /// Create, change or delete a history.
+    21 => ChangeHistory(ChangeHistory), "change history", Operator, Need::of(HAS_HISTORY, "a history");
+    /// Give topics their earlier values.
+    22 => Revert(Revert), "revert", Operator, Need::of(HAS_HISTORY, "a revert");
+    /// Switch presence on or off.
+    23 => SetPresence(SetPresence), "set presence", Operator, Need::of(HAS_HISTORY, "presence");
+    /// Set the policy of a group, or take a message from it.
+    24 => ChangeGroup(Box<ChangeGroup>), "change group", Operator, Need::of(HAS_GROUP_POLICIES, "the policy of a group");
+    /// Set or remove a sink, or store its progress.
+    25 => ChangeSink(Box<ChangeSink>), "change sink", Node, Need::of(HAS_SINKS, "a sink");
+}
