@@ -13,6 +13,9 @@
 //! Commands of clients are authorized when their batch is sealed. If rights are taken away before it is applied, it goes back, is
 //! authorized again, and nothing newer is sealed before it.
 //!
+//! A command that needs a higher feature level than the cluster has is refused. The leader would reject its batch, and the origin
+//! would send that batch again and again, ahead of all later writes of this node.
+//!
 //! | module | responsibility |
 //! |---|---|
 //! | `completion`, `answers` | responses to waiting clients |
@@ -32,8 +35,8 @@ mod stream;
 mod stream_test;
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use banyan_consensus::leader::intake::Submission;
@@ -42,6 +45,7 @@ use banyan_consensus::requests::OPEN_ORIGIN;
 use banyan_consensus::types::NodeId;
 use banyan_consensus::{Leadership, Replica};
 use banyan_core::command::{Command, Operation};
+use banyan_core::feature::{FeatureLevel, Need};
 use banyan_core::security::Directory;
 use banyan_core::state::{BatchOutcome, OriginOpened, StateSnapshot};
 use banyan_peer::kinds::BATCH;
@@ -98,6 +102,8 @@ pub struct Origin {
 
 struct Shared {
     node_id: NodeId,
+    /// The replica, once the stream has started. It owns this origin as its observer.
+    replica: OnceLock<Weak<Replica>>,
     queue: Mutex<Queue>,
     /// Bytes of commands that wait to be packed, here and in the stream.
     waiting_bytes: Arc<AtomicUsize>,
@@ -149,6 +155,7 @@ impl Origin {
         let (sender, notices) = mpsc::unbounded_channel();
         let shared = Shared {
             node_id,
+            replica: OnceLock::new(),
             queue: Mutex::default(),
             waiting_bytes: Arc::default(),
             arrived: Notify::new(),
@@ -175,15 +182,12 @@ impl Origin {
         let bytes = command.operation.held_bytes();
         let received = Instant::now();
         let deadline = received + self.shared.write_timeout;
+        let too_low = self.check_level(command.need()).err();
         let mut queue = self.shared.queue.lock();
         let refusal = match Reserved::try_new(bytes, &self.shared.waiting_bytes, QUEUE_BYTES_MAX) {
             _ if queue.closed => "the node is stopping",
             _ if !queue.admits(&command) => stream::FOLLOWS_DROPPED,
-            None => {
-                queue.cut_off.extend(stream::ordered_sender(&command));
-                "too many commands are waiting on this node"
-            }
-            Some(reserved) => {
+            Some(reserved) if too_low.is_none() => {
                 let first = queue.waiting.is_empty();
                 queue.waiting.push(Queued {
                     command,
@@ -199,6 +203,12 @@ impl Origin {
                 }
                 return;
             }
+            _ => {
+                queue.cut_off.extend(stream::ordered_sender(&command));
+                too_low
+                    .as_deref()
+                    .unwrap_or("too many commands are waiting on this node")
+            }
         };
         drop(queue);
         self.refuse(
@@ -206,6 +216,20 @@ impl Origin {
             completion,
             ProposeError::Unavailable(refusal.to_owned()),
         );
+    }
+
+    /// Checks that the cluster has the level of `need`. A level never falls, so it still has it when the command is sent.
+    fn check_level(&self, Need { level: needed, what }: Need) -> Result<(), String> {
+        if needed == FeatureLevel::FIRST {
+            return Ok(());
+        }
+        let replica = self.shared.replica.get().and_then(Weak::upgrade);
+        match replica.map_or(FeatureLevel::FIRST, |replica| replica.feature_level()) {
+            level if level >= needed => Ok(()),
+            level => Err(format!(
+                "{what} needs feature level {needed}, and the cluster is at {level}"
+            )),
+        }
     }
 
     /// Reports individual operations.
@@ -276,6 +300,7 @@ impl Origin {
 impl Pending {
     /// Starts the stream: opens it with the next incarnation, then sends.
     pub fn start(self, replica: Arc<Replica>, peers: Peers, random: &Arc<dyn Random>, tasks: &Tasks) {
+        self.origin.shared.replica.get_or_init(|| Arc::downgrade(&replica));
         let nonce = random.next_u64();
         let driver = Driver {
             leadership: replica.follow_leadership(),
@@ -374,7 +399,7 @@ impl Driver {
         }
     }
 
-    /// Moves waiting commands into the stream, except those that members at the cluster's feature level cannot read.
+    /// Moves waiting commands into the stream, without the optional fields that members at the cluster's feature level cannot decode.
     fn enqueue(&mut self) {
         let level = self.replica.feature_level();
         self.origin.swap_queue(&mut self.arrived);

@@ -1,12 +1,13 @@
 //! Round trips of all commands, strict decoding, and arbitrary bytes.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::{MemberGoal, *};
-use crate::feature::{DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_SECURITY, KEEPS_PAYLOAD_FORMAT_0};
+use crate::feature::{DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_SECURITY, KEEPS_PAYLOAD_FORMAT_0, LEVELS};
 use crate::metadata::{Metadata, MetadataBuilder};
 use crate::position::MessagePosition;
 use crate::security::{Bounds, Claims, Credential, Issuer, Mode, Token, User};
@@ -236,6 +237,28 @@ fn operations() -> Vec<Operation> {
         };
         Some(ChangeSink { job, hold }.into())
     }));
+    let (name, filter) = ("n".to_owned(), TopicFilter::parse("a/+").unwrap());
+    operations.extend([
+        ChangeHistory {
+            name: name.clone(),
+            condition: Condition::Present,
+            definition: None,
+        }
+        .into(),
+        Revert {
+            filter,
+            unchanged_since: 7,
+            publisher: put().publisher,
+            topics: vec![(put().topic, None)],
+        }
+        .into(),
+        SetPresence(None).into(),
+        ChangeGroup::SetPolicy {
+            name,
+            policy: Some(GroupPolicy::default()),
+        }
+        .into(),
+    ]);
     operations.extend(security_changes().map(|change| {
         let condition = Condition::Revision(7);
         Operation::Security(Box::new(ChangeSecurity { condition, change }))
@@ -580,6 +603,31 @@ fn operations_are_lowered_to_a_level() {
         if command.operation.feature_level() <= level_2 {
             assert_eq!(lowered, command.operation);
         }
+    }
+}
+
+/// The origin checks the need of a command, and the leader the level of its bytes.
+#[test]
+fn a_lowered_command_has_no_field_above_its_need() {
+    let commands = commands();
+    let kinds = BTreeSet::from_iter(commands.iter().map(|command| command.operation.kind()));
+    assert_eq!(
+        Vec::from_iter(kinds),
+        OperationKind::ALL,
+        "add the new operation to `commands`"
+    );
+    for (command, level) in commands
+        .iter()
+        .flat_map(|command| LEVELS.map(|info| (command, info.level)))
+    {
+        let mut lowered = command.clone();
+        lowered.operation.lower_to(level);
+        let of_bytes = Batch::parse(batch_of(&[lowered])).unwrap().validate().unwrap();
+        assert_eq!(
+            of_bytes <= level,
+            command.need().level <= level,
+            "{command:?} at {level}"
+        );
     }
 }
 

@@ -7,6 +7,7 @@
 //! | [`level_4`] | their history and presence |
 //! | [`inputs`] | inputs for clusters of every feature level |
 //! | [`kept`] | opens the stored directories and verifies them |
+//! | [`levels`] | operations that need a higher level than the cluster has; the level of a new cluster |
 //! | [`make`] | creates them |
 //! | [`mixed`] | clusters in which one node has an older version |
 //! | [`rolling`] | an upgrade from the program of the previous version |
@@ -16,6 +17,7 @@ mod inputs;
 mod kept;
 mod level_3;
 mod level_4;
+mod levels;
 mod make;
 mod mixed;
 mod rolling;

@@ -1,0 +1,145 @@
+//! Operations that need a higher feature level than the cluster has, proposed without any check by their caller.
+
+use std::collections::BTreeSet;
+use std::num::NonZeroU64;
+
+use banyan_core::command::{
+    ChangeGroup, ChangeHistory, ChangeJob, ChangeSink, ChangeSync, ChangeView, Command, Condition, DeleteFilter, Event,
+    JobChange, Kick, Operation, OperationKind, Redirect, RequestKey, Revert, SecurityChange, SetDefaults, SetPresence,
+    SinkHold, SyncChange, Transaction, ViewChange,
+};
+use banyan_core::feature::{FeatureLevel, LEVELS};
+use banyan_core::metadata::Metadata;
+use banyan_core::position::MessagePosition;
+use banyan_core::security::Mode;
+use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_security::Access;
+use banyan_service::{Completion, ProposeError};
+use bytes::Bytes;
+
+use crate::in_process::Node;
+
+/// A command of each kind that is newer than the first level, and of each field without which an older kind cannot do.
+fn commands() -> Vec<Command> {
+    let (topic, filter) = (TopicName::parse("t").unwrap(), TopicFilter::parse("t/#").unwrap());
+    let (name, condition, publisher) = ("n".to_owned(), Condition::None, Bytes::from("test"));
+    let job = ChangeJob {
+        name: name.clone(),
+        revision: 1,
+        change: JobChange::Delete,
+    };
+    let operations: [Operation; 12] = [
+        SecurityChange::SetMode(Mode::Enforce).into(),
+        Transaction {
+            tests: Vec::new(),
+            then: Vec::new(),
+            otherwise: Vec::new(),
+        }
+        .into(),
+        SetDefaults {
+            topic: topic.clone(),
+            defaults: None,
+        }
+        .into(),
+        ChangeView {
+            name: name.clone(),
+            condition,
+            change: ViewChange::Delete,
+        }
+        .into(),
+        ChangeSync {
+            topic: topic.clone(),
+            change: SyncChange::Job(job.clone()),
+        }
+        .into(),
+        ChangeHistory {
+            name: name.clone(),
+            condition,
+            definition: None,
+        }
+        .into(),
+        Revert {
+            filter: filter.clone(),
+            unchanged_since: 1,
+            publisher: publisher.clone(),
+            topics: Vec::new(),
+        }
+        .into(),
+        SetPresence(None).into(),
+        ChangeGroup::SetPolicy { name, policy: None }.into(),
+        ChangeSink {
+            job,
+            hold: SinkHold {
+                filters: Vec::new(),
+                cursor: MessagePosition::default(),
+            },
+        }
+        .into(),
+        DeleteFilter {
+            filter,
+            limit: 1,
+            unchanged_since: Some(1),
+            publisher: publisher.clone(),
+            found: None,
+        }
+        .into(),
+        Kick {
+            client_id: publisher.clone(),
+            fence: Some(1),
+        }
+        .into(),
+    ];
+    let event = Operation::from(Event {
+        topic,
+        payload: Bytes::new(),
+        metadata: Metadata::default(),
+        publisher,
+        qos: 1,
+        expiry_s: None,
+    });
+    let with_key = |number| {
+        Command::from(event.clone()).with_key(Some(RequestKey {
+            id: 1,
+            request: 1,
+            number,
+        }))
+    };
+    let others = [
+        Command::of(1, Redirect { will_grace_s: 1 }),
+        with_key(None),
+        with_key(Some(NonZeroU64::MIN)),
+    ];
+    operations.into_iter().map(Command::from).chain(others).collect()
+}
+
+#[test]
+fn each_operation_is_refused_one_level_too_low_and_later_writes_go_on() {
+    let mut untested = BTreeSet::from_iter(
+        OperationKind::ALL
+            .iter()
+            .filter(|kind| kind.need().level > FeatureLevel::FIRST),
+    );
+    let mut commands = commands();
+    for level in LEVELS.map(|info| info.level) {
+        let too_new = Vec::from_iter(commands.extract_if(.., |command| command.need().level == level.next()));
+        if too_new.is_empty() {
+            continue;
+        }
+        let node = Node::start_with(|settings| settings.feature_level_max = level);
+        for command in too_new {
+            let (what, needed) = (command.need().what, level.next());
+            untested.remove(&command.operation.kind());
+            let (completion, mut reply) = Completion::oneshot();
+            node.service().writer().propose(&Access::free(), command, completion);
+            let refusal = format!("{what} needs feature level {needed}, and the cluster is at {level}");
+            assert_eq!(reply.try_recv(), Ok(Err(ProposeError::Unavailable(refusal))));
+            assert_eq!(
+                node.put(&format!("/v1/topics/after/{}", what.replace([' ', '`'], "-")), "1")
+                    .0,
+                201,
+                "{what}"
+            );
+        }
+    }
+    assert_eq!((untested, commands), (BTreeSet::new(), Vec::new()), "not proposed");
+}
