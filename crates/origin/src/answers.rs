@@ -42,11 +42,6 @@ impl Answers {
         self.tell(|news| news.results.push((id, reply)));
     }
 
-    /// Loads it into the processor's cache.
-    pub fn preload(self: &Arc<Self>) {
-        std::hint::black_box((Arc::strong_count(self), self.0.is_locked()));
-    }
-
     fn tell(&self, add: impl FnOnce(&mut News)) {
         let mut shared = self.0.lock();
         let was_empty = shared.news.is_empty();

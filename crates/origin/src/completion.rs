@@ -92,13 +92,6 @@ impl Completion {
         matches!(self.target, Some(Target::Connection { .. }))
     }
 
-    /// Loads the destination into the processor's cache.
-    pub(crate) fn preload(&self) {
-        if let Some(Target::Connection { answers, .. }) = &self.target {
-            answers.preload();
-        }
-    }
-
     /// Sends the result.
     pub fn complete(mut self, reply: Reply) {
         self.send(reply);

@@ -226,11 +226,6 @@ impl Waiter {
         }
     }
 
-    /// Loads what its answer needs into the processor's cache.
-    pub(crate) fn preload(&self) {
-        self.completion.preload();
-    }
-
     /// The parts that a command needs to wait again.
     pub(crate) fn into_parts(self) -> (Completion, Option<Arc<Access>>) {
         (self.completion, self.access)

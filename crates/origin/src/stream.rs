@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use banyan_core::authorize::Sight;
-use banyan_core::command::{Batch, BatchBuilder, BatchId, Command, Event, Operation, Put};
+use banyan_core::command::{Batch, BatchBuilder, BatchId, Command, Operation};
 use banyan_core::limits::{BATCH_BYTES_TARGET, BATCH_COMMANDS_MAX};
 use banyan_core::planted::{Bug, planted};
 use banyan_core::state::{BatchOutcome, Disposition, OriginOpened, Outcome};
@@ -62,29 +62,6 @@ pub struct Queued {
 }
 
 impl Queued {
-    /// Loads what its batch needs into the processor's cache. The commands of a batch come from as many connections: here their
-    /// loads overlap, while they would wait for each other between the atomic operations that follow.
-    fn preload(&self) {
-        let (Operation::Put(Put {
-            topic,
-            payload,
-            publisher,
-            ..
-        })
-        | Operation::Event(Event {
-            topic,
-            payload,
-            publisher,
-            ..
-        })) = &self.command.operation
-        else {
-            return;
-        };
-        for bytes in [topic.as_bytes(), payload, publisher] {
-            std::hint::black_box((bytes.first().copied(), bytes.last().copied(), bytes.is_unique()));
-        }
-    }
-
     /// Whether it must not take effect without the earlier commands of one of these connections.
     fn is_of_any(&self, fences: &BTreeSet<u64>) -> bool {
         ordered_sender(&self.command).is_some_and(|fence| fences.contains(&fence))
@@ -291,7 +268,6 @@ impl Stream {
         }
         let deadline = self.queue.front()?.deadline;
         let waiting = self.queue.iter().take(BATCH_COMMANDS_MAX);
-        waiting.clone().for_each(Queued::preload);
         let waiting_bytes: usize = waiting.map(|queued| queued.reserved.bytes).sum();
         let mut builder = BatchBuilder::with_capacity(waiting_bytes.min(BATCH_BYTES_TARGET));
         let mut waiters = Vec::with_capacity(self.queue.len().min(BATCH_COMMANDS_MAX));
@@ -489,7 +465,6 @@ impl Stream {
         if outcomes.first() == Some(&Outcome::Reauthorize) {
             return self.take_back(oldest, first);
         }
-        oldest.waiters.iter().for_each(Waiter::preload);
         let mut counts = BatchCounts::new(now);
         let answered = oldest.waiters.drain(..oldest.waiters.len().min(outcomes.len()));
         for (waiter, outcome) in answered.zip(outcomes) {
