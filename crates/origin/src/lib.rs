@@ -22,7 +22,7 @@
 //! | [`measure`] | durations and outcomes of commands |
 //! | [`message`] | events between nodes, which bypass the log |
 //! | `rejection` | rejected batches |
-//! | `stream` | the stream itself, without task or clock: packing, order, resend, outcomes |
+//! | `stream` | the stream itself, without its task: packing, order, resend, outcomes |
 //! | this one | the task that drives it |
 
 mod answers;

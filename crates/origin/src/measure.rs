@@ -212,7 +212,7 @@ pub struct Waiter {
     source: CommandSource,
     /// When the command was received.
     pub received: Instant,
-    /// What the client may do.
+    /// The rights of the client.
     pub(crate) access: Option<Arc<Access>>,
 }
 

@@ -1,4 +1,4 @@
-//! The origin stream without task or clock: packing, order, resend, outcomes.
+//! The origin stream without its task: packing, order, resend, outcomes.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -50,7 +50,7 @@ const SKIPPED_BY_SNAPSHOT: &str = "a snapshot was installed meanwhile";
 #[derive(Debug)]
 pub struct Queued {
     pub command: Command,
-    /// What its client may do; `None`: it comes from this node.
+    /// The rights of its client; `None` if it comes from this node.
     pub access: Option<Arc<Access>>,
     pub completion: Completion,
     /// Its share of the limit for waiting bytes.
@@ -178,7 +178,7 @@ pub struct Stream {
     nonce: u64,
     state: StreamState,
     next_sequence: u64,
-    /// In the order of their deadlines.
+    /// The commands that wait to be packed, in the order of their deadlines.
     queue: VecDeque<Queued>,
     /// Size of the commands that have overtaken others, less their share of the batches since.
     overtaking_bytes: usize,
