@@ -1,21 +1,24 @@
-//! The feature level of the cluster: the leader raises it once all members support the next one. A command that needs a
-//! level is proposed only after a check that the cluster has reached it. [`banyan_core::feature`] describes the levels.
+//! The feature level of the cluster: the leader raises it once all members support the next one. The origin refuses commands above
+//! it; [`Levels::require`] names the members that hold it back. [`banyan_core::feature`] describes the levels.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_consensus::Replica;
 use banyan_consensus::leader::intake::Submission;
-use banyan_core::feature::FeatureLevel;
+use banyan_core::feature::{FeatureLevel, Need};
+use banyan_origin::Origin;
 use tokio::time::Instant;
 
 use crate::layers::Layers;
+use crate::readiness::Readiness;
 use crate::status::{ClusterStatus, MemberStatus, Status};
 
 /// Interval at which the leader checks whether all members support a higher level.
 const RAISE_INTERVAL: Duration = Duration::from_secs(1);
-/// How long a request waits for it, and how often it looks.
+/// How long a request or a new node waits for a level that all members support.
 const RAISE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Interval at which it checks the level meanwhile.
 const RAISE_POLL: Duration = Duration::from_millis(50);
 
 /// A request needs a level that the cluster has not reached. Nothing has changed.
@@ -66,6 +69,7 @@ impl ClusterStatus {
 /// Checks and raises the feature level.
 pub struct Levels {
     replica: Arc<Replica>,
+    origin: Origin,
     status: Arc<Status>,
 }
 
@@ -73,6 +77,7 @@ impl Levels {
     pub(crate) fn new(layers: &Layers, status: &Arc<Status>) -> Self {
         Self {
             replica: Arc::clone(&layers.replica),
+            origin: layers.origin.clone(),
             status: Arc::clone(status),
         }
     }
@@ -83,26 +88,20 @@ impl Levels {
         self.replica.feature_level()
     }
 
-    /// Checks whether `what`, which needs the level `needed`, may be proposed. Waits while the level is being raised, as it is
-    /// for a moment after a new cluster has started.
+    /// Checks that the cluster has the level of `need`. Waits while the level is being raised, as it is for a moment after the last
+    /// member was upgraded.
     ///
     /// # Errors
     /// The cluster has not reached that level; the error names the members that prevent it.
-    pub async fn require(&self, needed: FeatureLevel, what: &'static str) -> Result<(), LevelTooLow> {
+    pub async fn require(&self, Need { level: needed, what }: Need) -> Result<(), LevelTooLow> {
         let level = self.current();
         if level >= needed {
             return Ok(());
         }
         let status = self.status.of_cluster().await;
         let knows = |member: &&MemberStatus| member.feature_level_max().is_some_and(|known| known >= needed);
-        if status.members.iter().all(|member| knows(&member)) {
-            let deadline = Instant::now() + RAISE_TIMEOUT;
-            while self.current() < needed && Instant::now() < deadline {
-                tokio::time::sleep(RAISE_POLL).await;
-            }
-            if self.current() >= needed {
-                return Ok(());
-            }
+        if status.members.iter().all(|member| knows(&member)) && self.reaches(needed).await {
+            return Ok(());
         }
         let holding = status.members.iter().filter(|member| !knows(member));
         let by = holding.map(|member| {
@@ -117,13 +116,40 @@ impl Levels {
         })
     }
 
+    /// Waits until the leader has raised the level to `needed`; returns whether it has in time.
+    async fn reaches(&self, needed: FeatureLevel) -> bool {
+        let deadline = Instant::now() + RAISE_TIMEOUT;
+        while self.current() < needed && Instant::now() < deadline {
+            tokio::time::sleep(RAISE_POLL).await;
+        }
+        self.current() >= needed
+    }
+
+    /// A new cluster begins at the first level, and its nodes are not ready until it has left that level. Ends this wait at once if a
+    /// member supports no other level, and after [`RAISE_TIMEOUT`] if one does not answer.
+    pub(crate) async fn limit_first_wait(self: Arc<Self>, readiness: Arc<Readiness>) {
+        const FIRST: FeatureLevel = FeatureLevel::FIRST;
+        let _ = self.origin.is_open().wait_for(|is_open| *is_open).await;
+        if self.current() == FIRST {
+            let members = self.status.of_cluster().await.members;
+            if !members.iter().any(|member| member.feature_level_max() == Some(FIRST)) {
+                self.reaches(FIRST.next()).await;
+            }
+        }
+        readiness.accept_first_level();
+    }
+
     /// While this node leads, raises the level to the highest one that all members support. Returns at the highest level of this node.
     pub(crate) async fn raise(self: Arc<Self>) {
         let own = self.replica.feature_level_max();
         let mut look = tokio::time::interval(RAISE_INTERVAL);
         look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut leadership = self.replica.follow_leadership();
         loop {
-            look.tick().await;
+            tokio::select! {
+                _ = look.tick() => {}
+                Ok(()) = leadership.changed() => {}
+            }
             let level = self.current();
             if level >= own {
                 // Levels never fall, and this program supports no higher one.

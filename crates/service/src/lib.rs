@@ -296,6 +296,7 @@ impl Service {
         } = &*self.0;
         let enforcer = Arc::new(Enforcer::new(layers, &parts.authenticator, settings.drain_rate));
         tasks.spawn_finite(Arc::clone(&parts.levels).raise());
+        tasks.spawn_finite(Arc::clone(&parts.levels).limit_first_wait(Arc::clone(&parts.readiness)));
         tasks.spawn("rules", enforcer.follow_rules());
         tasks.spawn("password cache", Arc::clone(&parts.logins).follow_password_checks());
         tasks.spawn("imported hashes", Arc::clone(&parts.logins).replace_imported_hashes());

@@ -9,7 +9,7 @@ pub use banyan_consensus::members::plan::quorum;
 pub use banyan_consensus::members::request::{MemberRequest, MemberRequestError};
 use banyan_consensus::time::TimeReset;
 use banyan_core::command::MemberChange;
-use banyan_core::feature::RESETS_TIME;
+use banyan_core::feature::{Need, RESETS_TIME};
 use banyan_core::limits::MEMBER_ADDRESS_BYTES_MAX;
 use banyan_peer::{Codec, Lane, PeerError, Peers, Request, kinds, wire};
 use banyan_runtime::random::Random;
@@ -157,7 +157,7 @@ impl Members {
     /// # Errors
     /// As [`change`](Self::change).
     pub async fn reset_time(&self, dry_run: bool) -> Result<TimeReset, MemberRequestError> {
-        let required = self.levels.require(RESETS_TIME, "a reset of the time").await;
+        let required = self.levels.require(Need::of(RESETS_TIME, "a reset of the time")).await;
         required.map_err(|error| MemberRequestError::Unsafe(error.to_string()))?;
         self.replica.reset_time(dry_run).await
     }
@@ -169,7 +169,7 @@ impl Members {
             if Instant::now() >= deadline {
                 let required = self
                     .levels
-                    .require(MemberChange::FEATURE_LEVEL, "membership change")
+                    .require(Need::of(MemberChange::FEATURE_LEVEL, "membership change"))
                     .await;
                 return required.map_err(|error| MemberRequestError::Unsafe(error.to_string()));
             }

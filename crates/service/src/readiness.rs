@@ -7,6 +7,7 @@ use std::time::Duration;
 use banyan_alarms::{AlarmKind, Alarms};
 use banyan_broker::Broker;
 use banyan_consensus::Replica;
+use banyan_core::feature::FeatureLevel;
 use banyan_origin::Origin;
 use banyan_peer::Peers;
 use banyan_runtime::tasks::Tasks;
@@ -43,8 +44,10 @@ pub struct Readiness {
     /// When this node was last in contact with the cluster, and had applied everything committed by then.
     heard: watch::Receiver<Option<Instant>>,
     while_copying: WhileCopying,
-    /// Cleared once the state shows this node as a member.
+    /// Whether requests may not use the state yet; cleared once the state shows this node as a member.
     is_hidden: AtomicBool,
+    /// Whether the node is ready although the cluster is at the first feature level.
+    accepts_first_level: AtomicBool,
 }
 
 impl Readiness {
@@ -68,7 +71,13 @@ impl Readiness {
             heard,
             while_copying,
             is_hidden: AtomicBool::new(while_copying != WhileCopying::All),
+            accepts_first_level: AtomicBool::new(false),
         }
+    }
+
+    /// Ends the wait for the feature level of a new cluster.
+    pub(crate) fn accept_first_level(&self) {
+        self.accepts_first_level.store(true, Ordering::Release);
     }
 
     /// Whether a request may use the state of this node; see [`WhileCopying`].
@@ -167,6 +176,9 @@ impl Readiness {
             return Err(format!(
                 "the first administrator (`admin_password_file`) does not exist yet{because}"
             ));
+        }
+        if !self.accepts_first_level.load(Ordering::Acquire) && self.replica.feature_level() == FeatureLevel::FIRST {
+            return Err("the new cluster is raising its feature level".to_owned());
         }
         Ok(())
     }

@@ -4,8 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_core::command::{ChangeSecurity, Condition, Operation, SecurityChange};
-use banyan_core::feature::HAS_SECURITY;
+use banyan_core::command::{ChangeSecurity, Condition, Operation, OperationKind, SecurityChange};
 use banyan_core::security::{ADMIN, Directory, Mode, User};
 use banyan_core::state::StateSnapshot;
 use banyan_runtime::files::secret::{password_in, surprise_in};
@@ -81,7 +80,7 @@ pub async fn create_administrator(service: Service, password: Arc<str>) {
     ];
     let log = LogLimit::fading();
     while service.authenticator().is_waiting() {
-        if let Err(reason) = service.levels().require(HAS_SECURITY, "security").await {
+        if let Err(reason) = service.levels().require(OperationKind::Security.need()).await {
             if service.status().summary().leader.is_some() && log.pass().is_some() {
                 tracing::warn!(%reason, "the first administrator cannot be created yet");
             }

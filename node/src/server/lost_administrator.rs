@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_core::command::{ChangeSecurity, Condition, Operation, SecurityChange};
-use banyan_core::feature::HAS_SECURITY;
 use banyan_core::security::{ADMIN, Bounds, User};
 use banyan_core::state::Outcome;
 use banyan_runtime::blocking;
@@ -47,14 +46,7 @@ async fn recover(service: &Service, request: &Request) {
                 keeps_password: false,
             },
         };
-        let outcome = match service.levels().require(HAS_SECURITY, "security").await {
-            Ok(()) => {
-                let (access, operation) = (Access::free(), Operation::Security(Box::new(change)));
-                let written = service.writer().write(&access, operation).await;
-                written.map_err(|error| error.to_string())
-            }
-            Err(error) => Err(error.to_string()),
-        };
+        let outcome = service.writer().write(&Access::free(), Operation::from(change)).await;
         match outcome {
             Ok(Outcome::SecurityChanged { revision, .. }) => {
                 tracing::warn!(target: "audit", user = %name, revision, "administrator recovered through the data directory");
@@ -67,7 +59,7 @@ async fn recover(service: &Service, request: &Request) {
                 return;
             }
             Err(reason) => {
-                tracing::info!(reason, "the recovery of an administrator waits");
+                tracing::info!(%reason, "the recovery of an administrator waits");
                 tokio::time::sleep(LOOK_INTERVAL).await;
             }
         }

@@ -73,7 +73,10 @@ pub(crate) async fn require_upgrade(service: &Service, what: &'static str) -> Re
 }
 
 pub(crate) async fn require_level(service: &Service, needed: FeatureLevel, what: &'static str) -> Result<(), Failure> {
-    let level = service.levels().require(needed, what).await;
+    let level = service
+        .levels()
+        .require(banyan_core::feature::Need::of(needed, what))
+        .await;
     level.map_err(|error| {
         // Without a quorum, this node may not have applied the level yet.
         let is_temporary = error.by.is_empty() || service.readiness().check().is_err();

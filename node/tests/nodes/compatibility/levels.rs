@@ -143,3 +143,11 @@ fn each_operation_is_refused_one_level_too_low_and_later_writes_go_on() {
     }
     assert_eq!((untested, commands), (BTreeSet::new(), Vec::new()), "not proposed");
 }
+
+#[test]
+fn a_new_cluster_has_its_level_when_it_is_ready() {
+    assert_eq!(Node::start().service().levels().current(), FeatureLevel::KNOWN);
+    for node in &Node::three() {
+        assert_eq!(node.service().levels().current(), FeatureLevel::KNOWN);
+    }
+}

@@ -9,7 +9,7 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
-use banyan_core::feature::FeatureLevel;
+use banyan_core::feature::{FeatureLevel, Need};
 use banyan_settings::Settings;
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::load::{Load, LoadOptions};
@@ -150,7 +150,10 @@ fn mixed_versions_agree_until_feature_level_rises() {
 fn new_features_refused_naming_the_outdated_node() {
     let ask = |nodes: &[Node; 3], asked: usize| {
         let runtime = Runtime::new().expect("a runtime");
-        let required = nodes[asked].service().levels().require(FeatureLevel::KNOWN, "a test");
+        let required = nodes[asked]
+            .service()
+            .levels()
+            .require(Need::of(FeatureLevel::KNOWN, "a test"));
         runtime.block_on(required).map_err(|error| error.to_string())
     };
     let is_held_back = |settings: &mut Settings| {
@@ -178,7 +181,7 @@ fn new_features_refused_naming_the_outdated_node() {
     drop(nodes);
     let nodes = Node::cluster_with(|_| {});
     for asked in 0..3 {
-        wait::until("the last level", READY_TIMEOUT, || ask(&nodes, asked).ok());
+        assert_eq!(ask(&nodes, asked), Ok(()));
     }
 }
 

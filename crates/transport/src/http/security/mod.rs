@@ -123,7 +123,11 @@ async fn apply_if(caller: &Caller, condition: Condition, change: SecurityChange)
         SecurityChange::PutRole { .. } => "a role with `limits`",
         _ => "an issuer with `ca`, `deny`, `keys_url` or its own claims",
     };
-    let level = caller.service.levels().require(needed, what).await;
+    let level = caller
+        .service
+        .levels()
+        .require(banyan_core::feature::Need::of(needed, what))
+        .await;
     level.map_err(|error| Failure::new(ProblemKind::UnsafeChange, sentence(&error)))?;
     if !change.is_within_limits() {
         return Err(refused(SecurityRefusal::TooLong));
