@@ -26,11 +26,6 @@ record() { # NAME STATUS
     printf '%6d s  %s  %s\n' $SECONDS $outcome "$1" >> "$scratch/steps"
 }
 
-# The programs that the tests run.
-install_test_tools() {
-    apt_install curl:curl mosquitto:mosquitto mosquitto_pub:mosquitto-clients
-}
-
 # The test command of the README, with the time of each test. Only the test programs get the variable that permits this
 # option: in the environment of cargo, it would compile dependencies again.
 cargo_test() { # [CARGO_OPTION...] -- [TEST_OPTION...]

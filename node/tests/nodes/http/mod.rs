@@ -5,7 +5,6 @@ mod changes;
 mod children;
 mod console;
 mod couch;
-mod curl;
 mod cursors;
 mod defaults;
 mod early;

@@ -2,7 +2,7 @@
 //!
 //! | module | about |
 //! |---|---|
-//! | [`bridge`] | a Mosquitto bridge: its CONNECT byte by byte, and the program itself if it is installed |
+//! | [`bridge`] | a Mosquitto bridge: its CONNECT byte by byte; `interop/mosquitto/bridge.mjs` runs the program itself |
 //! | [`home_assistant`] | thousands of topic filters, hundreds in one SUBSCRIBE |
 //! | [`large_packets`] | the device list of a large Zigbee network: more than 1 MB in one message |
 

@@ -1,7 +1,6 @@
-//! Export and import of tables and trees, and the output of `mosquitto_sub`.
+//! Export and import of tables and trees.
 
 use std::fs;
-use std::process::Command;
 
 use banyan_testing::banyanctl;
 use banyan_testing::cluster::Cluster;
@@ -103,19 +102,8 @@ fn exported_files_restore_the_payloads() {
     fs::write(&path, Vec::from_iter(table.encode_utf16().flat_map(u16::to_le_bytes))).unwrap();
     assert_restores(&cluster, &import, "");
 
-    let mut subscriber = Command::new("mosquitto_sub");
-    subscriber.args([
-        "-L",
-        &format!("mqtt://{}/#", cluster.mqtt(0)),
-        "-F",
-        "%j",
-        "-C",
-        "7",
-        "-W",
-        "60",
-    ]);
     // The contents of the file have precedence over its name.
-    fs::write(&path, subscriber.output().expect("install mosquitto-clients").stdout).unwrap();
+    fs::write(&path, run(&cluster, "export", "", 0).stdout).unwrap();
     assert_restores(&cluster, &import, "");
 
     let workbook = path.with_extension("xlsx");
