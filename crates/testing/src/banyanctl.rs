@@ -1,11 +1,14 @@
 //! Runs the program `banyanctl` as a user does.
 
 use std::fs;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::OnceLock;
 use std::time::SystemTime;
+
+use rustix::fs::{Mode, OFlags};
+use rustix::pty::{self, OpenptFlags};
 
 use super::cluster::Cluster;
 use super::programs;
@@ -60,6 +63,29 @@ pub fn run_with_input<'a>(endpoints: &str, words: impl IntoIterator<Item = &'a s
     let _ = stdin.write_all(input.as_bytes());
     drop(stdin);
     child.wait_with_output().expect("banyanctl ends").into()
+}
+
+/// Runs `banyanctl` with `words` against the nodes at `endpoints`, and returns what it has written to its terminal.
+pub fn run_on_terminal(endpoints: &str, words: &[&str]) -> String {
+    let screen = pty::openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).expect("a pseudo-terminal");
+    let name = pty::grantpt(&screen)
+        .and(pty::unlockpt(&screen))
+        .and(pty::ptsname(&screen, Vec::new()));
+    let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC;
+    let terminal = rustix::fs::open(name.expect("its name"), flags, Mode::empty()).expect("its other side");
+    let mut child = Command::new(program())
+        .env("BANYAN_ENDPOINT", endpoints)
+        .args(words)
+        .stdin(Stdio::null())
+        .stdout(terminal.try_clone().expect("a descriptor"))
+        .stderr(terminal)
+        .spawn()
+        .expect("banyanctl runs");
+    let mut shown = Vec::new();
+    // Linux reports the end of the output as an error.
+    let _ = fs::File::from(screen).read_to_end(&mut shown);
+    child.wait().expect("banyanctl ends");
+    String::from_utf8(shown).expect("text")
 }
 
 impl From<Output> for Ran {

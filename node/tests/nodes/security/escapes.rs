@@ -1,11 +1,9 @@
 //! Clients' text neither forges a line of the log nor controls a terminal.
 
-use std::process::{Command, Stdio};
-
+use banyan_testing::banyanctl;
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, ConnectOptions, SubscribeOptions};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::wait::until;
-use banyan_testing::{banyanctl, programs};
 
 use crate::in_process::Node;
 
@@ -40,23 +38,16 @@ fn banyanctl_escapes_on_a_terminal_but_not_in_a_pipe() {
     node.client("c").write("t", TEXT);
     assert_eq!(banyanctl::run_at(&endpoint, "get t").stdout, TEXT);
     for arguments in [
-        "get t",
-        "-o json get t",
-        "list --values",
-        "export",
-        "role set r \"$TEXT\"",
+        &["get", "t"][..],
+        &["-o", "json", "get", "t"],
+        &["list", "--values"],
+        &["export"],
+        &["role", "set", "r", TEXT],
     ] {
-        let line = format!("'{}' {arguments}", programs::folder().join("banyanctl").display());
-        let mut script = Command::new("script");
-        script
-            .args(["--quiet", "--command", &line, "/dev/null"])
-            .stdin(Stdio::null());
-        let ran = script.env("BANYAN_ENDPOINT", &endpoint).env("TEXT", TEXT).output();
-        let shown = ran.expect("install `script` of util-linux (Debian: bsdutils)").stdout;
-        let shown = String::from_utf8(shown).unwrap();
+        let shown = banyanctl::run_on_terminal(&endpoint, arguments);
         assert!(
             shown.contains("[2J") && has_no_control(&shown),
-            "{arguments}: {shown:?}"
+            "{arguments:?}: {shown:?}"
         );
     }
 }
