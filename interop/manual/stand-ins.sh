@@ -7,7 +7,13 @@ unsupported() {
 }
 
 # target/debug already links to the programs.
-cargo() { [[ $* == "build" ]] || unsupported cargo "$@"; }
+cargo() {
+    case $* in
+        build) ;;
+        "run -- "*) target/debug/banyan "${@:3}" ;;
+        *) unsupported cargo "$@" ;;
+    esac
+}
 
 chown() { [[ $* == "-R root:banyan "* ]] || unsupported chown "$@"; }
 
