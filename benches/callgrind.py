@@ -10,7 +10,11 @@ CACHES = "--cache-sim=yes --I1=32768,8,64 --D1=32768,8,64 --LL=1048576,16,64"
 EVENTS = {"instructions": ["Ir"], "cache misses": ["ILmr", "DLmr", "DLmw"], "system calls": ["sysCount"]}
 # Both the allocator and the polls of a task are reached by calls that no compiler can inline.
 CALLS = {
-    "allocations": ("mi_malloc_aligned", "mi_zalloc_aligned", "mi_realloc_aligned"),
+    "allocations": (
+        *("mi_wmalloc_small", "mi_malloc", "mi_malloc_aligned"),
+        *("mi_wzalloc_small", "mi_zalloc", "mi_zalloc_aligned"),
+        *("mi_realloc", "mi_realloc_aligned"),
+    ),
     "wake-ups": ("tokio::runtime::task::raw::poll",),
 }
 WORKER = "tokio::runtime::scheduler::multi_thread::worker::Context::run_task"
