@@ -12,12 +12,12 @@ WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/target \
-    cargo build --release --locked -p banyan-node -p banyan-cli \
+    cargo build --profile dist --locked -p banyan-node -p banyan-cli \
     && install -d -m 0755 /out/root/usr/local/bin /out/root/var/lib /out/data \
     && install -d -m 0700 /out/data/banyan \
     && install -d -m 1777 /out/root/tmp \
     && install -D -m 0644 /etc/ssl/certs/ca-certificates.crt /out/root/etc/ssl/certs/ca-certificates.crt \
-    && cp target/release/banyan target/release/banyanctl /out/root/usr/local/bin/
+    && cp target/dist/banyan target/dist/banyanctl /out/root/usr/local/bin/
 
 FROM scratch
 COPY --from=build /out/root/ /

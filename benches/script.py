@@ -25,7 +25,7 @@ def sized(full: T, smallest: T) -> T:
 
 
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"))
-PROGRAMS = Path(COMMON.bin or TARGET / sized("release", "debug")).resolve()
+PROGRAMS = Path(COMMON.bin or TARGET / sized("dist", "debug")).resolve()
 
 
 def program(name: str) -> str:

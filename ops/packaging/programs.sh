@@ -11,7 +11,7 @@ need_compiler() {
 # Sets the platform's folder in `programs`.
 compile() {
     local variables=() options=() folder=${CARGO_TARGET_DIR:-target} key=${target//-/_}
-    # Without --target, a native build shares its results with `cargo build --release`.
+    # Without --target, a native build shares its results with `cargo build --profile dist`.
     if [ "$platform" != "$host" ]; then
         variables+=("CARGO_TARGET_${key^^}_LINKER=$gnu-gcc")
         options+=(--target "$target")
@@ -21,8 +21,8 @@ compile() {
         variables+=(RUSTC_BOOTSTRAP=1)
         options+=(-Zbuild-std=std)
     fi
-    env "${variables[@]}" cargo build --release --locked --timings -p banyan-node -p banyan-cli "${options[@]}"
-    programs["$platform"]=$folder/release
+    env "${variables[@]}" cargo build --profile dist --locked --timings -p banyan-node -p banyan-cli "${options[@]}"
+    programs["$platform"]=$folder/dist
 }
 
 separate_symbols() { # PROGRAM STRIPPED SYMBOLS

@@ -206,7 +206,7 @@ fn own_build() -> Result<PathBuf, String> {
         .map(|program| program.with_file_name("banyan"))
         .filter(|program| program.is_file());
     beside.or_else(|| process::find("banyan")).ok_or_else(|| {
-        "there is no program `banyan` beside banyan-bench or on the PATH: build it with `cargo build --release \
+        "there is no program `banyan` beside banyan-bench or on the PATH: build it with `cargo build --profile dist \
          -p banyan-node`, or name one with --banyan LABEL=PATH"
             .to_owned()
     })
@@ -216,7 +216,7 @@ fn parse_build(text: &str) -> Result<Build, String> {
     let (label, path) = text
         .split_once('=')
         .filter(|(label, path)| !label.is_empty() && !path.is_empty())
-        .ok_or("write LABEL=PATH, such as new=target/release/banyan")?;
+        .ok_or("write LABEL=PATH, such as new=target/dist/banyan")?;
     let is_allowed = |char: char| char.is_ascii_alphanumeric() || "-_.".contains(char);
     if !label.chars().all(is_allowed) {
         return Err(format!(
