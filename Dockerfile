@@ -1,13 +1,12 @@
 # syntax=docker/dockerfile:1
-# An image with the two programs and the public CAs. It has no shell, and does not run as root.
+# An image with the two programs, their system libraries and the public CAs. It has no shell, and does not run as root.
 #
 #   docker build -t banyan .
 #   docker compose up        # three nodes, compose.yaml
 
 # ops/release replaces this stage with programs that are already built: see ops/packaging/image.sh.
-FROM rust:1.95-alpine AS build
-# For the C and assembler parts of the allocator, of TLS and of QuickJS. Alpine links statically, with musl.
-RUN apk add --no-cache build-base ca-certificates
+# Debian 12, like the build that the tests and the packages use.
+FROM rust:1.95-bookworm AS build
 WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
@@ -17,7 +16,9 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
     && install -d -m 0700 /out/data/banyan \
     && install -d -m 1777 /out/root/tmp \
     && install -D -m 0644 /etc/ssl/certs/ca-certificates.crt /out/root/etc/ssl/certs/ca-certificates.crt \
-    && cp target/dist/banyan target/dist/banyanctl /out/root/usr/local/bin/
+    && cp target/dist/banyan target/dist/banyanctl /out/root/usr/local/bin/ \
+    && ldd target/dist/banyan target/dist/banyanctl | grep -o '/lib[^ ]*' | sort -u \
+        | xargs cp --dereference --parents --target-directory /out/root
 
 FROM scratch
 COPY --from=build /out/root/ /
