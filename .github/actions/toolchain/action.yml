@@ -22,5 +22,5 @@ runs:
       uses: actions/setup-node@v6
       with: { node-version: 20, package-manager-cache: false }
     - if: runner.os == 'Linux'
-      uses: mamba-org/setup-micromamba@v2
+      uses: mamba-org/setup-micromamba@v3
       with: { init-shell: none, micromamba-binary-path: /usr/local/bin/micromamba }
