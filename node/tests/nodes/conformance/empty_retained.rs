@@ -3,32 +3,16 @@
 //! They are delivered like any message, and nothing is stored. Each test runs on three nodes, after the cluster has
 //! reached the feature level.
 
-use std::time::Duration;
-
-use banyan_core::feature::DELIVERS_EMPTY_RETAINED;
 use banyan_core::topic::TopicName;
 use banyan_mqtt::packet::{ProtocolVersion, QoS, Will};
 use banyan_testing::client::{Client, ConnectOptions, message, user_properties};
 use banyan_testing::packets::{VERSIONS, event, payload_of, topic_of};
-use banyan_testing::wait;
 use bytes::Bytes;
 
 use super::{at, kept, send, take};
 use crate::in_process::Node;
 
-/// Time for three nodes to raise the feature level. Generous: debug builds on busy machines.
-const RAISED_TIMEOUT: Duration = Duration::from_secs(60);
-
 const EACH_QOS: [QoS; 3] = [QoS::AtMostOnce, QoS::AtLeastOnce, QoS::ExactlyOnce];
-
-fn three_nodes() -> [Node; 3] {
-    let nodes = Node::three();
-    wait::until("feature level", RAISED_TIMEOUT, || {
-        let mut levels = nodes.iter().map(|node| node.service().levels().current());
-        levels.all(|level| level >= DELIVERS_EMPTY_RETAINED).then_some(())
-    });
-    nodes
-}
 
 /// Asserts that the next message is the empty one, at `qos`.
 #[track_caller]
@@ -64,7 +48,7 @@ fn assert_nothing_stored(nodes: &[Node; 3], topic: &str) {
 /// Shows 3.1.1 [MQTT-3.3.1-10], [MQTT-3.3.1-11].
 #[test]
 fn connected_subscribers_receive_empty_retained_message() {
-    let nodes = three_nodes();
+    let nodes = Node::three();
     for version in VERSIONS {
         let mut subscribers = nodes.each_ref().map(|node| {
             let mut client = node.client_of(version, &format!("subscriber-{}", node.service().node_id()));
@@ -97,7 +81,7 @@ fn connected_subscribers_receive_empty_retained_message() {
 /// An offline session receives those above QoS 0 when it resumes on another node.
 #[test]
 fn offline_sessions_receive_empty_retained_message() {
-    let nodes = three_nodes();
+    let nodes = Node::three();
     for version in VERSIONS {
         let session = kept(ConnectOptions::new(version, &format!("away-{version:?}")));
         let mut away = nodes[0].connect(&session);
@@ -120,7 +104,7 @@ fn offline_sessions_receive_empty_retained_message() {
 /// One member of a shared subscription receives it.
 #[test]
 fn one_shared_subscriber_receives_empty_retained_message() {
-    let nodes = three_nodes();
+    let nodes = Node::three();
     let mut members = [0, 2].map(|node| {
         let mut member = nodes[node].client(&format!("member-{node}"));
         member.subscribed(&at("$share/g/c/+", QoS::ExactlyOnce));
@@ -141,7 +125,7 @@ fn one_shared_subscriber_receives_empty_retained_message() {
 /// A retained will with an empty payload is such a message.
 #[test]
 fn will_with_empty_payload_is_delivered() {
-    let nodes = three_nodes();
+    let nodes = Node::three();
     let mut subscriber = nodes[0].client("subscriber");
     subscriber.subscribed(&at("d/#", QoS::ExactlyOnce));
     for qos in EACH_QOS {

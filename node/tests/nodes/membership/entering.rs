@@ -239,7 +239,12 @@ fn only_founder_of_a_grown_cluster_founds_no_second_one() {
     wait_for_feature_level(&cluster);
     start_new(&cluster, 1, &banyanctl::ok(&cluster, &[0], "member add --no-wait"));
     wait_for_role(&cluster, 0, 1, "voter");
-    assert!(cluster.log(0).contains("remove `bootstrap` and `members`"));
+    wait::until("the advice to the founder", READY_TIMEOUT, || {
+        cluster
+            .log(0)
+            .contains("remove `bootstrap` and `members`")
+            .then_some(())
+    });
     cluster.kill(0);
     std::fs::remove_dir_all(cluster.data_dir(0)).expect("its data");
     cluster.spawn(0);

@@ -1,22 +1,13 @@
 //! Control properties: their two spellings, and the names that subscribers never receive from a writer.
 
 use banyan_core::command::{Condition, Operation, Put};
-use banyan_core::feature::HAS_TRANSACTIONS;
 use banyan_mqtt::packet::{Publish, QoS, Will};
 use banyan_mqtt::reason::ReasonCode;
 use banyan_security::Access;
-use banyan_testing::client::{ANSWER_TIMEOUT, Client, ConnectOptions, SubscribeOptions, property, user_properties};
+use banyan_testing::client::{Client, ConnectOptions, SubscribeOptions, property, user_properties};
 use banyan_testing::packets::{event, state, transaction, with_properties};
-use banyan_testing::wait;
 
 use crate::in_process::Node;
-
-fn upgraded(node: Node) -> Node {
-    wait::until("the feature level", ANSWER_TIMEOUT, || {
-        (node.service().levels().current() >= HAS_TRANSACTIONS).then_some(())
-    });
-    node
-}
 
 pub(super) fn names(publish: &Publish) -> Vec<&str> {
     publish.metadata.user_properties().map(|(name, _)| name).collect()
@@ -31,7 +22,7 @@ pub(super) fn refusal(client: &mut Client, publish: Publish) -> String {
 
 #[test]
 fn a_received_message_can_be_published_again() {
-    let node = upgraded(Node::start());
+    let node = Node::start();
     let (mut reader, mut writer) = (node.client("reader"), node.client("writer"));
     reader.follow("t");
     let properties = [("write-id", "1"), ("unit", "C")];
@@ -112,7 +103,7 @@ fn listed_names_belong_to_the_clients() {
     let error = load("write_id").expect_err("an unknown name").to_string();
     assert!(error.contains("`write_id`") && error.contains("write-id"), "{error}");
     let listed = load("write-id,where").unwrap().with_node_id(1).control_names;
-    let node = upgraded(Node::start_with(|settings| settings.control_names = listed));
+    let node = Node::start_with(|settings| settings.control_names = listed);
     let mut client = node.client("client");
     client.subscribed(&SubscribeOptions::new("t").property("where", "kitchen"));
     for payload in ["1", "2"] {
@@ -182,7 +173,7 @@ fn own_properties_with_reserved_names_are_repeated_only_on_request() {
 
 #[test]
 fn names_with_the_prefix_are_observed_or_refused() {
-    let node = upgraded(Node::start());
+    let node = Node::start();
     let mut options = ConnectOptions::v5("client");
     options.connect.user_properties.push(property("banyan-annotate", "on"));
     let mut client = node.connect(&options);
@@ -214,7 +205,7 @@ fn names_with_the_prefix_are_observed_or_refused() {
 
 #[test]
 fn a_condition_beside_a_transaction_is_refused() {
-    let node = upgraded(Node::start());
+    let node = Node::start();
     let mut client = node.client("client");
     client.write("t", "kept");
     client.follow("reply");

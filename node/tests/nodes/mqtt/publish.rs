@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use banyan_core::feature::KEEPS_PAYLOAD_FORMAT_0;
 use banyan_core::metadata::MetadataBuilder;
 use banyan_mqtt::packet::{ProtocolVersion, QoS};
 use banyan_testing::client::{SubscribeOptions, message};
@@ -95,10 +94,6 @@ fn qos_0_reaches_subscribers_of_other_nodes() {
 #[test]
 fn publish_properties_are_forwarded_unchanged() {
     let nodes = Node::three();
-    wait::until("feature level", Duration::from_secs(60), || {
-        let mut levels = nodes.iter().map(|node| node.service().levels().current());
-        levels.all(|level| level >= KEEPS_PAYLOAD_FORMAT_0).then_some(())
-    });
     for payload_format in [0, 1] {
         metadata_arrives(&nodes, payload_format);
     }

@@ -1,20 +1,12 @@
 //! Messages with `banyan-sequence`.
 
-use banyan_core::feature::{HAS_SEQUENCES, HAS_TRANSACTIONS};
+use banyan_core::feature::HAS_TRANSACTIONS;
 use banyan_mqtt::packet::Publish;
-use banyan_testing::client::{ANSWER_TIMEOUT, property};
+use banyan_testing::client::property;
 use banyan_testing::packets::{event, state, with_properties};
-use banyan_testing::wait;
 
 use super::control::{names, refusal};
 use crate::in_process::Node;
-
-fn upgraded(node: Node) -> Node {
-    wait::until("the feature level", ANSWER_TIMEOUT, || {
-        (node.service().levels().current() >= HAS_SEQUENCES).then_some(())
-    });
-    node
-}
 
 fn numbered(message: Publish, value: &str) -> Publish {
     with_properties(message, &[("banyan-sequence", value)])
@@ -22,7 +14,7 @@ fn numbered(message: Publish, value: &str) -> Publish {
 
 #[test]
 fn repetitions_at_other_nodes_get_the_first_answers() {
-    let nodes = Node::three().map(upgraded);
+    let nodes = Node::three();
     let mut reader = nodes[0].client("reader");
     reader.follow("t");
     let messages = [
@@ -55,7 +47,7 @@ fn repetitions_at_other_nodes_get_the_first_answers() {
 
 #[test]
 fn a_number_that_would_have_no_effect_is_refused() {
-    let node = upgraded(Node::start());
+    let node = Node::start();
     let mut writer = node.client("writer");
     let malformed = ["", "w", "w:", ":1", "w:0", "w:+1", "w:18446744073709551616"];
     let others = [

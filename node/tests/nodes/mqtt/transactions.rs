@@ -1,12 +1,10 @@
 //! Transactions by request and response, and messages that count once.
 
-use banyan_core::feature::HAS_TRANSACTIONS;
 use banyan_core::timestamp::parse_timestamp_us;
 use banyan_mqtt::packet::{Packet, Publish, QoS};
 use banyan_mqtt::reason::ReasonCode;
-use banyan_testing::client::{ANSWER_TIMEOUT, Client, ConnectOptions, message, number_property, property};
+use banyan_testing::client::{Client, ConnectOptions, message, number_property, property};
 use banyan_testing::packets::{event, number, state, transaction, with_properties};
-use banyan_testing::wait;
 use serde_json::{Value, json};
 
 use crate::in_process::Node;
@@ -14,9 +12,6 @@ use crate::in_process::Node;
 const CREATE: &str = r#"{"if":[{"topic":"t/a","absent":true}],"then":[{"put":{"topic":"t/a","json":1}},{"put":{"topic":"t/b","json":2}}]}"#;
 
 fn annotated(node: &Node, client_id: &str) -> Client {
-    wait::until("the feature level", ANSWER_TIMEOUT, || {
-        (node.service().levels().current() >= HAS_TRANSACTIONS).then_some(())
-    });
     Client::connect_soon(node.mqtt(), &ConnectOptions::v5(client_id).annotated())
 }
 

@@ -1,6 +1,5 @@
 //! Documents have the rights of their topics.
 
-use banyan_core::feature::HAS_LOCAL_KINDS;
 use banyan_testing::cluster::READY_TIMEOUT;
 use banyan_testing::{banyanctl, wait};
 use serde_json::{Value, json};
@@ -129,9 +128,6 @@ fn copy_has_the_attachments_and_needs_the_rights_of_an_edit() {
 #[test]
 fn local_documents_are_shared_on_request_and_checkpoints_never() {
     let (node, token) = house();
-    wait::until("the feature level", READY_TIMEOUT, || {
-        (node.service().levels().current() >= HAS_LOCAL_KINDS).then_some(())
-    });
     let (_, reader) = add_token(&node, "guest", json!({"rules": ["allow read #"]}));
     let clients = [ADMIN, By::Token(&token), By::Token(&reader)];
     let url = |id: &str| format!("/couch/home/_local/{id}");

@@ -4,7 +4,7 @@ use banyan_mqtt::packet::{Publish, QoS};
 use banyan_testing::client::{Client, ConnectOptions, message, property, user_properties};
 use serde_json::Value;
 
-use super::{at_latest_level, lose, next_unacknowledged, resume, session};
+use super::{lose, next_unacknowledged, resume, session};
 use crate::in_process::Node;
 
 pub(super) fn with_cursors(mut options: ConnectOptions) -> ConnectOptions {
@@ -19,7 +19,7 @@ fn properties(publish: &Publish) -> Vec<(String, String)> {
 
 #[test]
 fn a_repeated_delivery_has_the_same_cursor_time_and_publisher() {
-    let nodes = Node::three().map(at_latest_level);
+    let nodes = Node::three();
     let options = with_cursors(session("reader"));
     let mut reader = resume(nodes[0].mqtt(), &options, false);
     let mut plain = Client::connect_soon(nodes[0].mqtt(), &ConnectOptions::v5("plain"));

@@ -34,7 +34,6 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use banyan_api::session::Session;
-use banyan_core::feature::FeatureLevel;
 use banyan_mqtt::packet::{Disconnect, Packet, Publish};
 use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, ClientError, ConnectOptions};
@@ -44,14 +43,6 @@ use crate::in_process::Node;
 
 /// How long to wait before concluding that no message arrives.
 const SILENCE: Duration = Duration::from_millis(700);
-
-/// `node`, once it has raised its feature level, as every new cluster does within seconds.
-pub(crate) fn at_latest_level(node: Node) -> Node {
-    until("the feature level", ANSWER_TIMEOUT, || {
-        (node.service().levels().current() == FeatureLevel::KNOWN).then_some(())
-    });
-    node
-}
 
 /// CONNECT of a session that outlives its connection.
 pub(crate) fn session(client_id: &str) -> ConnectOptions {

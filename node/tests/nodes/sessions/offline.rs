@@ -9,9 +9,7 @@ use banyan_testing::client::{ANSWER_TIMEOUT, Client, ConnectOptions, SubscribeOp
 use banyan_testing::packets::{ack, event, payload_of, state, topic_of, with_id};
 use banyan_testing::wait::until;
 
-use super::{
-    at_latest_level, expect_silence, go_away, lose, next_unacknowledged, publish_all, resume, session, session_once,
-};
+use super::{expect_silence, go_away, lose, next_unacknowledged, publish_all, resume, session, session_once};
 use crate::in_process::Node;
 
 /// Shows [MQTT-4.5.0-1].
@@ -267,7 +265,7 @@ fn session_offline_too_long_gets_gap_report() {
 fn gap_is_reported_until_its_notice_is_acknowledged() {
     const KEEP_BYTES: u64 = 64 * 1024;
     for filter in ["a", "$share/g/a"] {
-        let node = at_latest_level(Node::start_with(|settings| settings.message_keep_bytes = KEEP_BYTES));
+        let node = Node::start_with(|settings| settings.message_keep_bytes = KEEP_BYTES);
         let mut subscriber = resume(node.mqtt(), &session("s"), false);
         subscriber.follow(filter);
         go_away(subscriber, &node, "s");
@@ -303,7 +301,7 @@ fn command_of_a_sleeping_device_survives_the_readings_of_others() {
     const KEEP_BYTES: u64 = 256 * 1024;
     const READINGS: usize = 1_000;
     for is_online in [true, false] {
-        let node = at_latest_level(Node::start_with(|settings| settings.message_keep_bytes = KEEP_BYTES));
+        let node = Node::start_with(|settings| settings.message_keep_bytes = KEEP_BYTES);
         let backlogs = || serde_json::from_str::<Backlogs>(&node.get("/v1/backlogs").1).unwrap();
         let mut device = resume(node.mqtt(), &session("device"), false);
         device.follow("cmd/7");
@@ -336,7 +334,7 @@ fn command_of_a_sleeping_device_survives_the_readings_of_others() {
 
 #[test]
 fn session_far_behind_gets_small_and_large_messages_in_order() {
-    let node = at_latest_level(Node::start());
+    let node = Node::start();
     let mut device = resume(node.mqtt(), &session("device"), false);
     device.follow("own/#");
     go_away(device, &node, "device");

@@ -20,7 +20,7 @@ use banyan_testing::wait::{let_run, until};
 use serde_json::{Value, json};
 
 use super::cursors::with_cursors;
-use super::{at_latest_level, expect_silence, next_unacknowledged, publish_all, resume, session, session_once};
+use super::{expect_silence, next_unacknowledged, publish_all, resume, session, session_once};
 use crate::in_process::Node;
 
 const FILTER: &str = "$share/g/jobs/#";
@@ -141,7 +141,7 @@ fn dead_letters(node: &Node) -> Vec<Value> {
 
 #[test]
 fn without_a_policy_a_bad_job_stops_no_other_and_is_reported_until_it_is_skipped() {
-    let nodes = Node::three().map(at_latest_level);
+    let nodes = Node::three();
     let alarms = || nodes[1].get("/v1/cluster").1;
     with_bad_job(&nodes, || {
         let is_paused = |group: &Group| {
@@ -177,7 +177,7 @@ fn without_a_policy_a_bad_job_stops_no_other_and_is_reported_until_it_is_skipped
 #[test]
 fn with_a_policy_only_the_bad_job_becomes_a_dead_letter() {
     for key_levels in [None, Some(2)] {
-        let nodes = Node::three().map(at_latest_level);
+        let nodes = Node::three();
         set_policy(
             &nodes[1],
             &json!({ "key_levels": key_levels, "max_deliveries": 4, "dead_letters": "failed" }),
@@ -199,7 +199,7 @@ fn with_a_policy_only_the_bad_job_becomes_a_dead_letter() {
 
 #[test]
 fn the_jobs_of_a_worker_that_hangs_show_their_age_and_go_to_another_after_the_timeout() {
-    let nodes = Node::three().map(at_latest_level);
+    let nodes = Node::three();
     let mut hung = member(nodes[0].mqtt(), &session("hung"));
     // The age is that of the write, whatever its timestamp is.
     let_run(Duration::from_millis(1_100));
@@ -236,7 +236,7 @@ fn the_jobs_of_a_worker_that_hangs_show_their_age_and_go_to_another_after_the_ti
 
 #[test]
 fn a_slow_worker_that_acknowledges_stays_connected() {
-    let node = at_latest_level(Node::start());
+    let node = Node::start();
     set_policy(&node, &json!({ "ack_timeout_s": 3 }));
     let mut slow = member(node.mqtt(), &ConnectOptions::v5("slow"));
     publish(&node, (0..20).map(job));
@@ -250,7 +250,7 @@ fn a_slow_worker_that_acknowledges_stays_connected() {
 
 #[test]
 fn with_a_key_no_topic_ends_old_while_a_worker_restarts() {
-    let nodes = Node::three().map(at_latest_level);
+    let nodes = Node::three();
     set_policy(&nodes[0], &json!({ "key_levels": 2 }));
     let store = Mutex::new((BTreeMap::new(), [0; 3]));
     let handle = |number: usize, publish: &Publish| {
@@ -292,7 +292,7 @@ fn with_a_key_no_topic_ends_old_while_a_worker_restarts() {
 
 #[test]
 fn an_ordered_group_grants_qos_1_and_waits_for_a_member_that_unsubscribes() {
-    let node = at_latest_level(Node::start());
+    let node = Node::start();
     set_policy(&node, &json!({ "key_levels": 1 }));
     let mut leaver = Client::connect_soon(node.mqtt(), &with_cursors(ConnectOptions::v5("leaver")));
     for (qos, reason) in [
@@ -316,7 +316,7 @@ fn an_ordered_group_grants_qos_1_and_waits_for_a_member_that_unsubscribes() {
 
 #[test]
 fn a_suspect_is_alone_among_all_groups_but_holds_up_no_other_subscription() {
-    let node = at_latest_level(Node::start());
+    let node = Node::start();
     let mut worker = resume(node.mqtt(), &session("w"), false);
     for filter in [FILTER, "$share/h/other", "replies"] {
         worker.follow(filter);
@@ -340,7 +340,7 @@ fn a_suspect_is_alone_among_all_groups_but_holds_up_no_other_subscription() {
 
 #[test]
 fn mistakes_in_a_policy_are_refused_with_their_remedy() {
-    let node = at_latest_level(Node::start());
+    let node = Node::start();
     let long = "x".repeat(1_000);
     for (name, policy, remedy) in [
         ("g", json!({ "key_levels": 33 }), "1 to 32"),

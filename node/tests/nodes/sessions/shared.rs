@@ -10,7 +10,7 @@ use banyan_testing::cluster::Cluster;
 use banyan_testing::packets::{event, payload_of, topic_of};
 use banyan_testing::wait::until;
 
-use super::{at_latest_level, expect_silence, next_unacknowledged, publish_all, resume, session};
+use super::{expect_silence, next_unacknowledged, publish_all, resume, session};
 use crate::in_process::Node;
 
 /// Timeout of a poll for a subscriber without messages.
@@ -93,7 +93,7 @@ fn shared_message_goes_to_one_subscriber() {
 #[test]
 fn fast_member_gets_a_wider_window() {
     const WAITING: usize = 3_000;
-    let node = at_latest_level(Node::start());
+    let node = Node::start();
     let mut member = node.client("member");
     member.follow("$share/g/a");
     publish_all(

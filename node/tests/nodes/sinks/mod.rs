@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use self::hook::Hook;
 use crate::in_process::Node;
-use crate::sessions::{at_latest_level, publish_all};
+use crate::sessions::publish_all;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -77,7 +77,7 @@ fn lines(items: &[Value]) -> Vec<String> {
 
 #[test]
 fn a_webhook_gets_each_message_after_the_sink_was_added_in_order() {
-    let (node, hook) = (at_latest_level(Node::start()), Hook::start());
+    let (node, hook) = (Node::start(), Hook::start());
     publish(&node, [value("a/before", "0")]);
     add(&node, &hook, "");
     let large = vec![0xFF; 4_000_000];
@@ -112,7 +112,7 @@ fn a_webhook_gets_each_message_after_the_sink_was_added_in_order() {
 
 #[test]
 fn another_node_continues_with_the_messages_that_have_waited() {
-    let (mut nodes, hook) = (Node::three().map(at_latest_level), Hook::start());
+    let (mut nodes, hook) = (Node::three(), Hook::start());
     add(&nodes[0], &hook, "");
     publish(&nodes[0], (0..700).map(|number| value("a/1", number.to_string())));
     let mut items = hook.take_through("payload", "699");
@@ -161,7 +161,7 @@ fn around_a_gap() -> Vec<String> {
 
 #[test]
 fn a_refused_item_stops_the_sink_until_it_is_skipped() {
-    let (node, hook) = (at_latest_level(Node::start()), Hook::start());
+    let (node, hook) = (Node::start(), Hook::start());
     add(&node, &hook, "");
     publish_with_a_bad_one(&node, &hook);
     let sink = sink_once(&node, |sink| sink.progress.refused.is_some());
@@ -185,7 +185,7 @@ fn a_refused_item_stops_the_sink_until_it_is_skipped() {
 
 #[test]
 fn skip_refused_skips_only_what_the_target_objects_to() {
-    let (node, hook) = (at_latest_level(Node::start()), Hook::start());
+    let (node, hook) = (Node::start(), Hook::start());
     add(&node, &hook, "--skip-refused");
     publish_with_a_bad_one(&node, &hook);
     assert_eq!(lines(&hook.take_through("payload", "39")), around_a_gap());
@@ -206,7 +206,7 @@ fn skip_refused_skips_only_what_the_target_objects_to() {
 
 #[test]
 fn dropped_messages_become_a_gap_and_a_sleeping_device_keeps_its_command() {
-    let node = at_latest_level(Node::start_with(|settings| settings.message_keep_bytes = 1 << 20));
+    let node = Node::start_with(|settings| settings.message_keep_bytes = 1 << 20);
     let (hook, sleeper) = (Hook::start(), crate::sessions::session("sleeper"));
     let mut device = node.connect(&sleeper);
     device.follow("commands/1");
@@ -245,7 +245,7 @@ fn dropped_messages_become_a_gap_and_a_sleeping_device_keeps_its_command() {
 #[test]
 fn an_item_that_waits_for_five_minutes_raises_an_alarm() {
     let ((node, clock), hook) = (Node::with_clock(), Hook::start());
-    let node = at_latest_level(node);
+    let node = node;
     add(&node, &hook, "");
     hook.answer(|_, _| (StatusCode::TOO_MANY_REQUESTS, [("retry-after", "900")]));
     publish(&node, [event("a/secret", "1")]);
@@ -265,7 +265,7 @@ fn an_item_that_waits_for_five_minutes_raises_an_alarm() {
 
 #[test]
 fn a_state_sink_sends_all_values_and_then_the_latest_changes() {
-    let (node, hook) = (at_latest_level(Node::start()), Hook::start());
+    let (node, hook) = (Node::start(), Hook::start());
     publish(&node, [value("a/gone", "0"), value("a/gone", ""), value("b/0", "0")]);
     publish(&node, (0..499).map(|number| value(&format!("a/{number}"), "1")));
     add(&node, &hook, "--state");
@@ -302,7 +302,7 @@ fn a_state_sink_sends_all_values_and_then_the_latest_changes() {
 
 #[test]
 fn events_of_qos_0_are_sent_at_most_once_and_counted() {
-    let (nodes, hook) = (Node::three().map(at_latest_level), Hook::start());
+    let (nodes, hook) = (Node::three(), Hook::start());
     add(&nodes[0], &hook, "");
     publish(&nodes[0], [event("a/first", "")]);
     hook.take_through("topic", "a/first");

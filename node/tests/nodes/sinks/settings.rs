@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 use super::hook::Hook;
 use super::{ctl, event, publish, sink_once};
 use crate::in_process::Node;
-use crate::sessions::at_latest_level;
 
 const TOKEN: &str = "t0ken-of-the-receiver";
 
@@ -24,7 +23,7 @@ fn put(node: &Node, hook: &Hook, changes: &Value) -> (u16, String) {
 
 #[test]
 fn a_mistake_gets_one_error_that_says_what_to_do_and_sets_nothing() {
-    let (node, hook, closed) = (at_latest_level(Node::start()), Hook::start(), ReservedPort::new());
+    let (node, hook, closed) = (Node::start(), Hook::start(), ReservedPort::new());
     let closed = format!("127.0.0.1:{}", closed.number());
     let postgres = format!("postgres://u@{closed}/d");
     for (changes, status, advice) in [
@@ -80,7 +79,7 @@ fn a_mistake_gets_one_error_that_says_what_to_do_and_sets_nothing() {
 fn sync_remotes_applies_to_the_trial_and_to_the_runner() {
     let remotes = Remotes::parse(["127.0.0.2/32".to_owned()]).unwrap();
     let (node, hook) = (
-        at_latest_level(Node::start_with(|settings| settings.sync_remotes = remotes)),
+        Node::start_with(|settings| settings.sync_remotes = remotes),
         Hook::start(),
     );
     let add = format!("sink add s a/# --to {}", hook.url.replace("127.0.0.1", "localhost"));
@@ -98,7 +97,7 @@ fn sync_remotes_applies_to_the_trial_and_to_the_runner() {
 
 #[test]
 fn a_token_goes_only_to_its_server_and_is_never_shown() {
-    let (node, hook, other) = (at_latest_level(Node::start()), Hook::start(), Hook::start());
+    let (node, hook, other) = (Node::start(), Hook::start(), Hook::start());
     hook.answer(|headers, items| {
         match (
             headers.get("authorization").and_then(|value| value.to_str().ok()),
