@@ -1,4 +1,4 @@
-//! `meta`: verifies that a run is reproducible to the byte.
+//! `meta`: verifies that a run is reproducible to the byte, and breaks no promise.
 //!
 //! Each seed runs in two processes. Hash maps of the standard library are seeded anew in every process, memory
 //! addresses differ, and `BANYAN_HASH_SEED` guarantees a difference: any dependence on these shows in the traces.
@@ -69,5 +69,13 @@ fn trace_of(seed: u64, hash_seed: u64, options: &RunOptions) -> Result<String, S
         .stderr(Stdio::null())
         .output()
         .map_err(|error| error.to_string())?;
-    String::from_utf8(output.stdout).map_err(|error| error.to_string())
+    let trace = String::from_utf8(output.stdout).map_err(|error| error.to_string())?;
+    if !output.status.success() {
+        // Two equal failures would otherwise pass, and so would two empty traces.
+        let (status, last) = (output.status, trace.lines().last().unwrap_or_default());
+        return Err(format!(
+            "seed {seed} failed ({status}), as `replay {seed}` shows: {last}"
+        ));
+    }
+    Ok(trace)
 }

@@ -176,6 +176,20 @@ fn one_seed_repeats_itself() {
 }
 
 #[test]
+fn a_failed_run_does_not_count_as_repeated() {
+    let mut meta = Command::new(env!("CARGO_BIN_EXE_banyan-sim"));
+    let output = meta
+        .args(["meta", "--minutes", "0.1", "--seeds", "3..4", "--bug", "P-half"])
+        .output();
+    let output = output.expect("the simulator starts");
+    let complaint = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        !output.status.success() && complaint.contains("seed 3 failed"),
+        "{output:?}"
+    );
+}
+
+#[test]
 #[ignore = "slow"]
 fn seeds_repeat_themselves() {
     simulate(&["meta", "--minutes", "0.2", "--seeds", "0..3"]);
