@@ -30,8 +30,12 @@ fn map_all(function: &mut dyn Function, inputs: &[Input]) -> Vec<Output> {
 
 /// Runs `source` on both engines, which must agree.
 fn outputs(source: &str, documents: &[&str]) -> Vec<Output> {
+    outputs_for(Purpose::Trial, source, documents)
+}
+
+fn outputs_for(purpose: Purpose, source: &str, documents: &[&str]) -> Vec<Output> {
     let inputs: Vec<_> = documents.iter().copied().map(input).collect();
-    let run = |engine: &dyn Engine| map_all(&mut *engine.start(source, Purpose::Trial).expect(source), &inputs);
+    let run = |engine: &dyn Engine| map_all(&mut *engine.start(source, purpose).expect(source), &inputs);
     let outputs = run(&ChildProcesses::new(PROGRAM.into()));
     assert_eq!(outputs, run(&InPlace), "{source}");
     outputs
@@ -58,7 +62,8 @@ fn evaluate(expression: &str) -> String {
 /// Returns the fault of `statements`, which are line 2 of a function. The next record must be unaffected.
 fn fault(statements: &str) -> Fault {
     let source = format!("function (doc) {{ emit(1); if (doc.good) return;\n{statements} }}");
-    let mut outputs = outputs(&source, &["{}", r#"{"good":true}"#]);
+    // On a slow machine, the timeout of a trial would end an endless loop before the limit of steps does.
+    let mut outputs = outputs_for(Purpose::Index, &source, &["{}", r#"{"good":true}"#]);
     assert_eq!(
         outputs[1].rows,
         Ok(vec![("1".to_owned(), "null".to_owned())]),
