@@ -121,6 +121,13 @@ impl Node {
         wait::until("ready node", READY_TIMEOUT, || self.service().readiness().check().ok());
     }
 
+    /// Waits for the index of names, for which a new cluster reads all its topics once.
+    pub fn wait_for_names(&self) {
+        wait::until("the index of names", READY_TIMEOUT, || {
+            self.service().reader().local().has_names().then_some(())
+        });
+    }
+
     /// The node itself.
     pub fn server(&self) -> &Server {
         self.server.as_ref().expect("the node runs")

@@ -322,10 +322,7 @@ const NOT_SHOWN: &[&str] = &[
 impl Node {
     /// The rows of the state that this node reads during `work`.
     pub(crate) fn rows_read_by(&self, work: impl FnOnce()) -> f64 {
-        // A second after its founding, a cluster raises its feature level and reads all topics to index their names.
-        wait::until("the index of names", Duration::from_secs(60), || {
-            self.service().reader().local().has_names().then_some(())
-        });
+        self.wait_for_names();
         let total = || Scrape::of(self).value("banyan_state_rows_read_total");
         let before = total();
         work();

@@ -101,6 +101,10 @@ impl Node {
         self.node.service()
     }
 
+    pub(crate) fn wait_for_names(&self) {
+        self.node.wait_for_names();
+    }
+
     pub(crate) fn server(&self) -> &Server {
         self.node.server()
     }

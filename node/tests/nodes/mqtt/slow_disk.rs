@@ -130,6 +130,8 @@ fn node() -> (Node, Arc<Gate>) {
             ..components()
         },
     );
+    // Apply reads the topics for that index, and would wait at the gate.
+    node.wait_for_names();
     node.client("writer").put(state("a/b", "1"));
     (node, gate)
 }
@@ -141,7 +143,8 @@ fn many() -> usize {
 
 fn wait_for_readers(gate: &Gate) {
     wait::until("readers that wait all at once", PATIENCE, || {
-        (gate.waiting() == many()).then_some(())
+        // The verification of the digest, which a node begins at its start, may be among them.
+        (gate.waiting() >= many()).then_some(())
     });
 }
 
@@ -172,9 +175,9 @@ fn slow_lists_do_not_block_others() {
 #[test]
 fn slow_replays_do_not_block_others() {
     let (node, gate) = node();
-    let shut = Shut::new(&gate);
     let mut clients: Vec<_> = (0..many()).map(|at| node.client(&format!("client-{at}"))).collect();
     thread::scope(|scope| {
+        let shut = Shut::new(&gate);
         for client in &mut clients {
             scope.spawn(|| client.follow("a/#"));
         }
