@@ -39,6 +39,6 @@ pub(super) fn has_names(cluster: &Cluster) -> bool {
     metrics.contains("\nbanyan_names_indexed 1")
 }
 
-pub(super) fn wait_for_names(cluster: &Cluster) {
+pub(crate) fn wait_for_names(cluster: &Cluster) {
     wait::until("the index of names", READY_TIMEOUT, || has_names(cluster).then_some(()));
 }

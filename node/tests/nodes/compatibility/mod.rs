@@ -16,7 +16,7 @@ mod contents;
 mod inputs;
 mod kept;
 mod level_3;
-mod level_4;
+pub(crate) mod level_4;
 mod levels;
 mod make;
 mod mixed;
