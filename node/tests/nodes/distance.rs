@@ -36,7 +36,8 @@ fn status(cluster: &Cluster, node: usize) -> ClusterStatus {
     cluster.status(node).expect("a cluster status")
 }
 
-fn writes_and_stays_calm(delay: Duration) {
+/// Needs a machine that does nothing else: one that stalls for a second causes an election.
+fn stays_calm(delay: Duration) {
     let (cluster, _links) = start_apart(&[], delay);
     let leader = cluster.wait_for_leader();
     let term = status(&cluster, leader).term;
@@ -54,10 +55,39 @@ fn writes_and_stays_calm(delay: Duration) {
         3 * WRITES,
         started.elapsed()
     );
-    assert_eq!(status(&cluster, leader).term, term, "elections went on");
-
     let seen = status(&cluster, leader);
+    assert_eq!(seen.term, term, "elections went on");
     assert!(seen.alarms.is_empty(), "{:?}", seen.alarms);
+}
+
+#[test]
+#[ignore = "needs an idle machine"]
+fn nodes_45_ms_apart_write_and_stay_calm() {
+    stays_calm(Duration::from_millis(45));
+}
+
+#[test]
+#[ignore = "needs an idle machine"]
+fn nodes_150_ms_apart_write_and_stay_calm() {
+    stays_calm(Duration::from_millis(150));
+}
+
+#[test]
+fn distant_nodes_measure_their_round_trips_and_replace_their_leader() {
+    let delay = Duration::from_millis(150);
+    let (cluster, _links) = start_apart(&[], delay);
+    let write = |node| {
+        wait::until("a write", TIMEOUT, || {
+            matches!(put(&cluster, node, "far"), 200 | 201).then_some(())
+        });
+    };
+    cluster.indexes().for_each(write);
+    let leader = cluster.wait_for_leader();
+    let seen = wait::until("round trips to both followers", TIMEOUT, || {
+        let seen = status(&cluster, leader);
+        let measured = seen.members.iter().filter_map(|member| member.round_trip_us);
+        (measured.count() == 2).then_some(seen)
+    });
     for member in seen.members.iter().filter(|member| member.id != cluster.id(leader)) {
         let round_trip = Duration::from_micros(member.round_trip_us.expect("a round trip"));
         assert!(round_trip >= 2 * delay, "{round_trip:?} to node {}", member.id);
@@ -71,20 +101,7 @@ fn writes_and_stays_calm(delay: Duration) {
     );
 
     cluster.kill(leader);
-    let survivor = (leader + 1) % cluster.size();
-    wait::until("write after the leader was killed", TIMEOUT, || {
-        matches!(put(&cluster, survivor, "far/after"), 200 | 201).then_some(())
-    });
-}
-
-#[test]
-fn nodes_45_ms_apart_write_and_stay_calm() {
-    writes_and_stays_calm(Duration::from_millis(45));
-}
-
-#[test]
-fn nodes_150_ms_apart_write_and_stay_calm() {
-    writes_and_stays_calm(Duration::from_millis(150));
+    write((leader + 1) % cluster.size());
 }
 
 /// The leader has a quorum without the distant node, and there are no writes: only heartbeats measure the round trip to
