@@ -5,7 +5,7 @@ use std::process::Command;
 
 use banyan_testing::cluster::Cluster;
 
-use super::{SETTINGS, archive, contents, level_3, level_4};
+use super::{SETTINGS, archive, contents, level_3, level_4, level_5};
 
 /// For each level, the data directory of a node that was stopped, and of one that was killed.
 const KEPT: &[&str] = &[
@@ -17,6 +17,8 @@ const KEPT: &[&str] = &[
     "level-3-killed",
     "level-4-stopped",
     "level-4-killed",
+    "level-5-stopped",
+    "level-5-killed",
 ];
 
 #[test]
@@ -36,6 +38,9 @@ fn data_of_earlier_versions_is_readable() {
         // The current program can also reopen the data after it has written to it.
         cluster.restart(0);
         cluster.wait_until_equal();
+        if *name >= "level-5" {
+            level_5::check(&cluster);
+        }
         if *name >= "level-4" {
             level_4::check(&cluster);
         }

@@ -50,7 +50,7 @@ fn administer(cluster: &Cluster, method: &str, path: &str, body: &Value) -> Valu
     answer
 }
 
-fn read(cluster: &Cluster, path: &str) -> Value {
+pub(super) fn read(cluster: &Cluster, path: &str) -> Value {
     administer(cluster, "GET", path, &Value::Null)
 }
 

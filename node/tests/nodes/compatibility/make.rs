@@ -7,11 +7,11 @@
 
 use std::process::Command;
 
-use banyan_core::feature::{HAS_HISTORY, HAS_SYNC};
+use banyan_core::feature::{HAS_HISTORY, HAS_SINKS, HAS_SYNC};
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::{banyanctl, wait};
 
-use super::{SETTINGS, archive, contents, level_3, level_4};
+use super::{SETTINGS, archive, contents, level_3, level_4, level_5};
 
 /// The level that introduced join tokens and membership changes.
 const MEMBERS_LEVEL: u16 = 2;
@@ -35,6 +35,9 @@ fn make() {
         }
         if level >= Some(HAS_HISTORY.number()) {
             level_4::write(&cluster);
+        }
+        if level >= Some(HAS_SINKS.number()) {
+            level_5::write(&cluster);
         }
         if level >= Some(HAS_SYNC.number()) {
             level_3::write(&cluster);

@@ -5,6 +5,7 @@
 //! | [`contents`] | contents of the stored data directories |
 //! | [`level_3`] | their users, views and sync |
 //! | [`level_4`] | their history and presence |
+//! | [`level_5`] | their sinks, policies and limits |
 //! | [`inputs`] | inputs for clusters of every feature level |
 //! | [`kept`] | opens the stored directories and verifies them |
 //! | [`levels`] | operations that need a higher level than the cluster has; the level of a new cluster |
@@ -17,6 +18,7 @@ mod inputs;
 mod kept;
 mod level_3;
 pub(crate) mod level_4;
+mod level_5;
 mod levels;
 mod make;
 mod mixed;
