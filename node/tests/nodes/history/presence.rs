@@ -26,7 +26,9 @@ fn assert_online(cluster: &Cluster, expected: &[&str]) {
 #[test]
 fn presence_equals_the_sessions_after_kills_takeovers_and_a_restore() {
     let cluster = start(3, &[]);
-    banyanctl::run(&cluster, &[0], "leader transfer --to 1");
+    if cluster.wait_for_leader() != 0 {
+        banyanctl::ok(&cluster, &[0], "leader transfer --to 1");
+    }
     let connect = |node, id| {
         let mut options = ConnectOptions::v5(id);
         options.connect.keep_alive_s = 0;

@@ -15,7 +15,7 @@ use super::{TIMEOUT, assert_refused, column, get, import, run, start, write};
 fn values_are_listed_by_time_and_summed_up_by_steps() {
     let cluster = start(1, &[]);
     for (value, second) in [(1, 60), (5, 100), (3, 70), (3, 70), (9, 250)] {
-        banyanctl::run(&cluster, &[0], &format!("put plant/a {value} --timestamp {second}"));
+        banyanctl::ok(&cluster, &[0], &format!("put plant/a {value} --timestamp {second}"));
     }
     run(&cluster, "delete plant/a");
     run(&cluster, "put plant/b text");
