@@ -21,6 +21,7 @@ use banyan_service::Consistency;
 use futures_util::StreamExt;
 
 use super::respond::problem::{Answer, Failure};
+use super::routes::RouteState;
 use super::{Http, cors};
 use crate::request::audit::{Audit, CLUSTER_CHANGED, End, Route};
 pub(super) use crate::request::failure::sentence;
@@ -69,11 +70,11 @@ impl Deref for Caller {
     }
 }
 
-impl FromRequestParts<Http> for Caller {
+impl FromRequestParts<RouteState> for Caller {
     type Rejection = std::convert::Infallible;
 
-    async fn from_request_parts(parts: &mut Parts, http: &Http) -> Result<Self, Self::Rejection> {
-        Ok(Self::of(http, &parts.extensions))
+    async fn from_request_parts(parts: &mut Parts, state: &RouteState) -> Result<Self, Self::Rejection> {
+        Ok(Self::of(&state.http, &parts.extensions))
     }
 }
 

@@ -15,39 +15,48 @@ use super::cluster::metrics::Measured;
 use super::connection::forwarded;
 use super::cors::Page;
 use super::extract::body::Remainder;
-use super::routes::Checks;
+use super::routes::{Checks, RouteState};
 use super::{Http, budget, couch};
 
 pub(super) type Responding = BoxFuture<'static, Response>;
 
-/// A handler of any type.
-pub(super) struct AnyHandler(Box<dyn Fn(Request, Http) -> Responding + Send + Sync>);
+/// A handler of any type, with the state `S`.
+pub(super) struct AnyHandler<S>(Box<dyn Fn(Request, S) -> Responding + Send + Sync>);
 
-impl AnyHandler {
-    pub(super) fn of<T, H: Handler<T, Http, Future = Responding>>(handler: H) -> Self {
-        Self(Box::new(move |request, http| handler.clone().call(request, http)))
+impl<S> AnyHandler<S> {
+    pub(super) fn of<T, H: Handler<T, S, Future = Responding>>(handler: H) -> Self {
+        Self(Box::new(move |request, state| handler.clone().call(request, state)))
     }
 
-    pub(super) fn call(&self, http: &Http, request: Request) -> Responding {
-        self.0(request, http.clone())
+    pub(super) fn call(&self, state: S, request: Request) -> Responding {
+        self.0(request, state)
     }
 }
 
 /// A handler behind all steps. Cheap to clone.
 #[derive(Clone)]
-pub(super) struct Endpoint(Arc<(Option<Checks>, AnyHandler)>);
+pub(super) struct Endpoint(Arc<Responder>);
+
+enum Responder {
+    Route(Checks, AnyHandler<RouteState>),
+    Fallback(AnyHandler<Http>),
+}
 
 impl Endpoint {
-    /// Only routes have `checks`.
-    pub(super) fn new(checks: Option<Checks>, handler: AnyHandler) -> Self {
-        Self(Arc::new((checks, handler)))
+    pub(super) fn of_route(checks: Checks, handler: AnyHandler<RouteState>) -> Self {
+        Self(Arc::new(Responder::Route(checks, handler)))
+    }
+
+    /// The endpoint of requests that match no route.
+    pub(super) fn of_fallback(handler: AnyHandler<Http>) -> Self {
+        Self(Arc::new(Responder::Fallback(handler)))
     }
 
     /// The last steps: the checks, and the handler.
     pub(super) async fn respond(&self, http: &Http, request: Request) -> Response {
         match &*self.0 {
-            (Some(checks), handler) => checks.apply(http, request, handler).await.into_response(),
-            (None, handler) => handler.call(http, request).await,
+            Responder::Route(checks, handler) => checks.apply(http, request, handler).await.into_response(),
+            Responder::Fallback(handler) => handler.call(http.clone(), request).await,
         }
     }
 }

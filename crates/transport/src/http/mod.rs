@@ -184,8 +184,8 @@ impl Http {
 pub fn router(service: Service, settings: HttpSettings, shutdown: CancellationToken) -> Router {
     let http = Http::new(service, settings, shutdown);
     routes::router()
-        .fallback(Endpoint::new(None, AnyHandler::of(fallback::path)))
-        .method_not_allowed_fallback(Endpoint::new(None, AnyHandler::of(fallback::method)))
+        .fallback(Endpoint::of_fallback(AnyHandler::of(fallback::path)))
+        .method_not_allowed_fallback(Endpoint::of_fallback(AnyHandler::of(fallback::method)))
         .with_state(http)
 }
 

@@ -2,7 +2,7 @@
 //!
 //! | module | responsibility |
 //! |---|---|
-//! | `path` | topics and names in the path |
+//! | `target` | the query, and topics and names in the path |
 //! | `headers` | the metadata of a write |
 //! | `conditions` | `If-Match` and the like |
 //! | `body` | bodies of limited size |
@@ -15,3 +15,4 @@ pub(super) mod consistency;
 pub(super) mod headers;
 pub(super) mod idempotency;
 pub(super) mod path;
+pub(super) mod target;

@@ -38,6 +38,8 @@ pub struct Parameter {
     pub(super) name: &'static str,
     pub(super) place: &'static str,
     pub(super) is_required: bool,
+    /// Whether a query may have the parameter several times.
+    is_repeatable: bool,
     pub(super) values: Values,
     pub(super) text: &'static str,
 }
@@ -62,6 +64,7 @@ pub const fn query(name: &'static str, values: Values, text: &'static str) -> Pa
         name,
         place: "query",
         is_required: false,
+        is_repeatable: false,
         values,
         text,
     }
@@ -84,6 +87,11 @@ pub const fn path(name: &'static str, values: Values, text: &'static str) -> Par
 impl Parameter {
     pub const fn required(mut self) -> Self {
         self.is_required = true;
+        self
+    }
+
+    pub const fn repeatable(mut self) -> Self {
+        self.is_repeatable = true;
         self
     }
 }
@@ -191,6 +199,13 @@ impl Description {
     pub fn names_in(&self, place: &str) -> Vec<&'static str> {
         let parameters = self.parameters.iter().filter(|parameter| parameter.place == place);
         parameters.map(|parameter| parameter.name).collect()
+    }
+
+    /// Whether a query may have the parameter `name` several times.
+    pub fn repeats(&self, name: &str) -> bool {
+        self.parameters
+            .iter()
+            .any(|taken| taken.name == name && taken.is_repeatable)
     }
 
     pub fn has_body(&self) -> bool {

@@ -129,10 +129,14 @@ pub(super) fn members() -> Vec<Route> {
         .returns::<TimeReset>()
         .fails(&[UnsafeChange]);
     let mut routes = vec![
-        route(GET, "/v1/cluster", MONITOR, status::get_status).is(status),
+        route(GET, "/v1/cluster", MONITOR, status::get_status)
+            .leaving_query_to_handler()
+            .is(status),
         route(GET, "/v1/cluster/history", MONITOR, status::get_history).is(history),
         route(GET, "/v1/cluster/snapshot", ADMIN, snapshot::get).is(backup),
-        route(GET, "/v1/cluster/members", MONITOR, status::get_members).is(list),
+        route(GET, "/v1/cluster/members", MONITOR, status::get_members)
+            .leaving_query_to_handler()
+            .is(list),
         route(POST, "/v1/cluster/members", ADMIN, members::add).is(add),
         route(DELETE, "/v1/cluster/members/{id}", OPERATE, members::remove).is(remove),
         route(POST, "/v1/cluster/members/{id}/{action}", OPERATE, members::act).is(act),
@@ -165,9 +169,13 @@ fn drains() -> [Route; 3] {
         DRY_RUN,
     ]);
     [
-        route(GET, PATH, MONITOR, drain::progress).is(drain("get_drain", "Read the progress of a drain")),
+        route(GET, PATH, MONITOR, drain::progress)
+            .leaving_query_to_handler()
+            .is(drain("get_drain", "Read the progress of a drain")),
         route(POST, PATH, OPERATE, drain::begin).is(begin),
-        route(DELETE, PATH, OPERATE, drain::undo).is(drain("end_drain", "End a drain")),
+        route(DELETE, PATH, OPERATE, drain::undo)
+            .leaving_query_to_handler()
+            .is(drain("end_drain", "End a drain")),
     ]
 }
 
@@ -197,7 +205,7 @@ pub(super) fn node() -> Vec<Route> {
         "Works offline.",
         &[("text/html", schema::<String>)],
     );
-    vec![
+    let routes = [
         route(GET, "/metrics", MONITOR, metrics::get).is(metrics),
         route(GET, "/health/live", Nothing, health::live).is(live),
         route(GET, "/health/ready", Nothing, health::ready).is(ready),
@@ -207,5 +215,6 @@ pub(super) fn node() -> Vec<Route> {
         route(GET, "/docs", Nothing, openapi::html).is(html),
         route(GET, "/console/", Nothing, console::page),
         route(GET, "/console/{*file}", Nothing, console::file),
-    ]
+    ];
+    routes.map(Route::leaving_query_to_handler).into()
 }

@@ -49,8 +49,12 @@ pub(super) fn routes() -> [Route; 5] {
     [
         route(GET, "/v1/groups", OPERATE, groups::list).is(list),
         route(GET, "/v1/groups/{name}", OPERATE, groups::show).is(show),
-        route(PUT, POLICY, ADMIN, policies::put).is(put),
-        route(DELETE, POLICY, ADMIN, policies::delete).is(delete),
+        route(PUT, POLICY, ADMIN, policies::put)
+            .leaving_query_to_handler()
+            .is(put),
+        route(DELETE, POLICY, ADMIN, policies::delete)
+            .leaving_query_to_handler()
+            .is(delete),
         route(POST, "/v1/groups/{name}/skip", OPERATE, policies::skip).is(skip),
     ]
 }

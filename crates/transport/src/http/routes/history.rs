@@ -66,7 +66,9 @@ pub(super) fn routes() -> Vec<Route> {
             .with_entity_tags()
             .is(delete),
         route(GET, "/v1/presence", ADMIN, presence::get).is(get_presence),
-        route(PUT, "/v1/presence", ADMIN, presence::put).is(put_presence),
+        route(PUT, "/v1/presence", ADMIN, presence::put)
+            .leaving_query_to_handler()
+            .is(put_presence),
         route(DELETE, "/v1/presence", ADMIN, presence::delete).is(change("delete_presence", "Switch presence off")),
     ]
 }

@@ -1,4 +1,4 @@
-//! The routes: one table, from which the router, `Allow`, the check of rights and `/openapi.json` follow.
+//! The routes: one table, from which the router, `Allow`, the checks of rights and queries, and `/openapi.json` follow.
 //!
 //! | file | content |
 //! |---|---|
@@ -19,17 +19,20 @@ mod views;
 mod writes;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::Request;
+use axum::extract::{FromRef, Request};
 use axum::handler::Handler;
 use axum::http::Method;
+use axum::response::IntoResponse;
 use axum::routing::{MethodFilter, MethodRouter, on};
 use banyan_core::security::ClusterRight;
 
 use super::Http;
 use super::access::{Needs, Streaming, authorize};
 use super::extract::headers::name_ignored;
+use super::extract::target::TargetSyntax;
 use super::extract::{conditions, idempotency};
 use super::layers::{AnyHandler, Endpoint, Responding};
 use super::openapi::Description;
@@ -44,9 +47,26 @@ pub(super) struct Route {
     pub(super) description: Option<Description>,
     /// Whether the handler deals with `If-Match` and `If-None-Match`. Other routes refuse them.
     has_entity_tags: bool,
+    /// The form of its path and query, from which the handler gets names and parameters.
+    syntax: TargetSyntax,
+    /// Whether a query reaches the handler although the route has no parameters.
+    leaves_query_to_handler: bool,
     streaming: Streaming,
     filter: MethodFilter,
-    handler: AnyHandler,
+    handler: AnyHandler<RouteState>,
+}
+
+/// The state from which the arguments of a route's handler are extracted.
+#[derive(Clone)]
+pub(super) struct RouteState {
+    pub(super) http: Http,
+    pub(super) syntax: Arc<TargetSyntax>,
+}
+
+impl FromRef<RouteState> for Http {
+    fn from_ref(state: &RouteState) -> Self {
+        state.http.clone()
+    }
 }
 
 /// A method in both of the forms that axum has.
@@ -67,7 +87,7 @@ fn route<T: 'static>(
     Verb(method, filter): Verb,
     path: &'static str,
     needs: Needs,
-    handler: impl Handler<T, Http, Future = Responding>,
+    handler: impl Handler<T, RouteState, Future = Responding>,
 ) -> Route {
     Route {
         method,
@@ -75,6 +95,8 @@ fn route<T: 'static>(
         needs,
         description: None,
         has_entity_tags: false,
+        syntax: TargetSyntax::of_path(path),
+        leaves_query_to_handler: false,
         streaming: Streaming::Plain,
         filter,
         handler: AnyHandler::of(handler),
@@ -83,7 +105,21 @@ fn route<T: 'static>(
 
 impl Route {
     fn is(mut self, description: Description) -> Self {
+        self.syntax.set_parameters(&description);
         self.description = Some(description);
+        self
+    }
+
+    /// Takes the query parameters of another route, without appearing in `/openapi.json`.
+    fn with_query_of(mut self, description: &Description) -> Self {
+        self.syntax.set_parameters(description);
+        self
+    }
+
+    /// A route without parameters refuses any query before its handler runs. This is for handlers that ignore the
+    /// query, have a syntax of their own, or report other faults first.
+    fn leaving_query_to_handler(mut self) -> Self {
+        self.leaves_query_to_handler = true;
         self
     }
 
@@ -108,8 +144,10 @@ impl Route {
             has_entity_tags,
             input: of_write.map(|description| input::Taken::of(self.path, description, has_entity_tags)),
             takes_key: description.is_some_and(|description| description.takes(&parameters::IDEMPOTENCY_KEY)),
+            refuses_query: !self.syntax.has_parameters() && !self.leaves_query_to_handler,
+            syntax: Arc::new(self.syntax),
         };
-        on(self.filter, Endpoint::new(Some(checks), self.handler))
+        on(self.filter, Endpoint::of_route(checks, self.handler))
     }
 }
 
@@ -120,10 +158,12 @@ pub(super) struct Checks {
     has_entity_tags: bool,
     input: Option<input::Taken>,
     takes_key: bool,
+    refuses_query: bool,
+    syntax: Arc<TargetSyntax>,
 }
 
 impl Checks {
-    pub(super) async fn apply(&self, http: &Http, mut request: Request, handler: &AnyHandler) -> Answer {
+    pub(super) async fn apply(&self, http: &Http, mut request: Request, handler: &AnyHandler<RouteState>) -> Answer {
         let authorized = authorize(http, self.needs, self.streaming, &mut request).await?;
         let (mut parts, mut body) = request.into_parts();
         if !self.has_entity_tags {
@@ -136,7 +176,18 @@ impl Checks {
         if self.takes_key {
             Box::pin(idempotency::attach_key(http, &mut parts, &mut body)).await?;
         }
-        let mut response = handler.call(http, Request::from_parts(parts, body)).await;
+        // This refusal passes `confirm` like a response of the handler, so that the audit line has its status.
+        let mut response = if self.refuses_query
+            && let Err(failure) = self.syntax.query(&parts.uri)
+        {
+            failure.into_response()
+        } else {
+            let state = RouteState {
+                http: http.clone(),
+                syntax: Arc::clone(&self.syntax),
+            };
+            handler.call(state, Request::from_parts(parts, body)).await
+        };
         if response.status().is_success() {
             name_ignored(response.headers_mut(), ignored.iter().map(String::as_str));
         }

@@ -34,7 +34,8 @@ const FILTERS: Parameter = query(
     "filter",
     Like(schema::<Vec<TopicFilter>>),
     "Up to 32 MQTT topic filters; by default all topics.",
-);
+)
+.repeatable();
 const JSON: Parameter = query("json", Flag, "`false` returns JSON payloads as text, byte for byte.");
 const PAYLOADS: &[Parameter] = &[
     query("values", Flag, "`false` omits the payloads."),
@@ -83,7 +84,9 @@ pub(super) fn topics() -> Vec<Route> {
     )]);
     let of_topic = call("list_children", "List the children of a topic").with(&[TOPIC]);
     vec![
-        route(GET, "/v1/topics/", ByHandler, single::get_by_path).with_entity_tags(),
+        route(GET, "/v1/topics/", ByHandler, single::get_by_path)
+            .with_entity_tags()
+            .with_query_of(&get_topic()),
         route(GET, "/v1/topics/{*topic}", ByHandler, single::get_by_path)
             .with_entity_tags()
             .is(get_topic()),

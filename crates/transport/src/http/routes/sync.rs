@@ -29,11 +29,12 @@ pub(super) fn routes() -> Vec<Route> {
         routes.push(couch_route(GET, path));
     }
     routes.extend([GET, PUT, POST, DELETE].map(|verb| couch_route(verb, "/couch/{*path}")));
-    routes.extend([
+    let open = [
         route(GET, "/couch/_up", Nothing, health::ready),
         route(POST, SESSION, Nothing, session::log_in),
         route(DELETE, SESSION, Nothing, session::log_out),
-    ]);
+    ];
+    routes.extend(open.map(Route::leaving_query_to_handler));
     routes
 }
 
@@ -119,6 +120,7 @@ fn jobs() -> [Route; 5] {
 
 fn couch_route(verb: Verb, path: &'static str) -> Route {
     route(verb, path, ByHandler, couch::serve)
+        .leaving_query_to_handler()
         .with_entity_tags()
         .streams(Streaming::WithFirstRights)
 }

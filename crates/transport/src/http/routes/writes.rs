@@ -99,7 +99,9 @@ pub(super) fn defaults() -> Vec<Route> {
     vec![
         route(GET, "/v1/defaults", ADMIN, defaults::list).is(list),
         route(GET, "/v1/defaults/{*topic}", ADMIN, defaults::get).is(get),
-        route(PUT, "/v1/defaults/{*topic}", ADMIN, defaults::put).is(put),
+        route(PUT, "/v1/defaults/{*topic}", ADMIN, defaults::put)
+            .leaving_query_to_handler()
+            .is(put),
         route(DELETE, "/v1/defaults/{*topic}", ADMIN, defaults::delete).is(delete),
     ]
 }
