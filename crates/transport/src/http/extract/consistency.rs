@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri};
+use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::response::IntoResponse;
 use banyan_core::state::StateSnapshot;
 use banyan_service::Consistency;
 
 use crate::http::Http;
+use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::query::Query;
 
@@ -57,13 +58,18 @@ pub(crate) async fn read(http: &Http, query: &Query) -> Result<Read, Failure> {
     })
 }
 
+/// As [`read`], for a handler that needs no other parameter and does not report staleness.
+pub(crate) async fn snapshot(http: &Http, target: &RequestTarget) -> Result<StateSnapshot, Failure> {
+    Ok(read(http, &target.query()?).await?.snapshot)
+}
+
 /// Answers a request whose only parameter is its consistency, with what `select` returns for the state.
 pub(crate) async fn respond<T: IntoResponse>(
     http: &Http,
-    uri: &Uri,
+    target: &RequestTarget,
     select: impl FnOnce(&StateSnapshot) -> Result<T, Failure>,
 ) -> Answer {
-    let read = read(http, &Query::parse(uri.query(), &["consistency", "at_least"])?).await?;
+    let read = read(http, &target.query()?).await?;
     let mut response = select(&read.snapshot)?.into_response();
     read.annotate(response.headers_mut());
     Ok(response)

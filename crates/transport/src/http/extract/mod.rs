@@ -6,6 +6,7 @@
 //! | `headers` | the metadata of a write |
 //! | `conditions` | `If-Match` and the like |
 //! | `body` | bodies of limited size |
+//! | `json` | bodies that are one JSON object |
 //! | `consistency` | the consistency of a read |
 //! | `idempotency` | writes that are safe to repeat |
 
@@ -14,5 +15,6 @@ pub(super) mod conditions;
 pub(super) mod consistency;
 pub(super) mod headers;
 pub(super) mod idempotency;
+pub(super) mod json;
 pub(super) mod path;
 pub(super) mod target;

@@ -1,9 +1,8 @@
 //! `/v1/histories`
 
 use axum::Json;
-use axum::body::Body;
+use axum::http::HeaderMap;
 use axum::http::header::ETAG;
-use axum::http::{HeaderMap, Uri};
 use axum::response::IntoResponse;
 use banyan_api::past::{HistoryList, HistorySettings, HistoryStatus, Horizon, SettingChanged};
 use banyan_api::problem::ProblemKind;
@@ -17,13 +16,23 @@ use banyan_core::state::Outcome;
 use banyan_core::topic::TopicFilter;
 
 use crate::http::access::Caller;
-use crate::http::extract::{body, conditions, consistency};
+use crate::http::extract::json::JsonBody;
+use crate::http::extract::target::{NameRule, RequestTarget};
+use crate::http::extract::{conditions, consistency};
 use crate::http::respond::problem::{Answer, Failure};
-use crate::request::query::Query;
 use crate::request::require_level;
 
-pub(crate) async fn list(http: Caller, uri: Uri) -> Answer {
-    consistency::respond(&http, &uri, |snapshot| {
+const HISTORY_NAME: NameRule = NameRule {
+    is_encoded: false,
+    is_valid: is_view_name,
+    refusal: || {
+        let advice = "write up to 64 lowercase letters, digits, _ and -, beginning with a letter or digit.";
+        Failure::parameter("name", advice)
+    },
+};
+
+pub(crate) async fn list(http: Caller, target: RequestTarget) -> Answer {
+    consistency::respond(&http, &target, |snapshot| {
         let mut items: Vec<_> = snapshot.histories().iter().map(render).collect();
         items.sort_by(|one, other| one.name.cmp(&other.name));
         Ok(Json(HistoryList {
@@ -34,32 +43,41 @@ pub(crate) async fn list(http: Caller, uri: Uri) -> Answer {
     .await
 }
 
-pub(crate) async fn get(http: Caller, uri: Uri) -> Answer {
-    consistency::respond(&http, &uri, |snapshot| {
-        let history = snapshot.histories().named(name_of(&uri)?).ok_or_else(not_found)?;
+pub(crate) async fn get(http: Caller, target: RequestTarget) -> Answer {
+    consistency::respond(&http, &target, |snapshot| {
+        let name = target.name(&HISTORY_NAME)?;
+        let history = snapshot.histories().named(&name).ok_or_else(not_found)?;
         Ok(([(ETAG, format!("\"{}\"", history.revision))], Json(render(history))))
     })
     .await
 }
 
-pub(crate) async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
-    let is_forced = Query::parse(uri.query(), &["force"])?.flag("force", false)?;
-    let body = body::read_object(&http, &headers, body).await?;
-    let definition = parse(&serde_json::from_slice(&body).map_err(|error| Failure::body(format!("{error}.")))?)?;
+pub(crate) async fn put(
+    http: Caller,
+    target: RequestTarget,
+    headers: HeaderMap,
+    body: JsonBody<HistorySettings>,
+) -> Answer {
+    let is_forced = target.query()?.flag("force", false)?;
+    let definition = parse(&body.read().await?)?;
     if !is_forced {
-        check_room(&http, name_of(&uri)?, definition.keep_bytes)?;
+        check_room(&http, &target.name(&HISTORY_NAME)?, definition.keep_bytes)?;
     }
-    change(&http, &uri, &headers, Some(Box::new(definition))).await
+    change(&http, &target, &headers, Some(Box::new(definition))).await
 }
 
-pub(crate) async fn delete(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
-    Query::parse(uri.query(), &[])?;
-    change(&http, &uri, &headers, None).await
+pub(crate) async fn delete(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
+    change(&http, &target, &headers, None).await
 }
 
-async fn change(http: &Caller, uri: &Uri, headers: &HeaderMap, definition: Option<Box<HistoryDefinition>>) -> Answer {
+async fn change(
+    http: &Caller,
+    target: &RequestTarget,
+    headers: &HeaderMap,
+    definition: Option<Box<HistoryDefinition>>,
+) -> Answer {
     let change = ChangeHistory {
-        name: name_of(uri)?.to_owned(),
+        name: target.name(&HISTORY_NAME)?,
         condition: conditions::of_change(headers)?,
         definition,
     };
@@ -122,16 +140,6 @@ fn check_room(http: &Caller, name: &str, keep_bytes: u64) -> Result<(), Failure>
             ),
         )),
     }
-}
-
-fn name_of(uri: &Uri) -> Result<&str, Failure> {
-    let name = uri.path().rsplit('/').next().filter(|name| is_view_name(name));
-    name.ok_or_else(|| {
-        Failure::parameter(
-            "name",
-            "write up to 64 lowercase letters, digits, _ and -, beginning with a letter or digit.",
-        )
-    })
 }
 
 fn render(history: &History) -> HistoryStatus {

@@ -1,8 +1,6 @@
 //! `POST /v1/history/revert`: proposes the differences between an earlier state and the present one.
 
 use axum::Json;
-use axum::body::Body;
-use axum::http::{HeaderMap, Uri};
 use axum::response::IntoResponse;
 use banyan_api::past::RevertRequest;
 use banyan_core::command::Revert;
@@ -13,14 +11,12 @@ use banyan_service::Consistency;
 use banyan_service::past::{Comparison, Moment, Target};
 
 use crate::http::access::Caller;
-use crate::http::extract::body;
+use crate::http::extract::json::JsonBody;
 use crate::http::respond::problem::{Answer, Failure};
-use crate::request::query::{Query, parse_time};
+use crate::request::query::parse_time;
 
-pub(crate) async fn post(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
-    Query::parse(uri.query(), &[])?;
-    let body = body::read_object(&http, &headers, body).await?;
-    let request: RevertRequest = serde_json::from_slice(&body).map_err(|error| Failure::body(format!("{error}.")))?;
+pub(crate) async fn post(http: Caller, body: JsonBody<RevertRequest>) -> Answer {
+    let request = body.read().await?;
     let mut empty = Revert {
         filter: TopicFilter::parse(&request.filter)?,
         unchanged_since: 0,

@@ -1,8 +1,6 @@
 //! `/v1/presence`
 
 use axum::Json;
-use axum::body::Body;
-use axum::http::{HeaderMap, Uri};
 use axum::response::IntoResponse;
 use banyan_api::past::SettingChanged;
 use banyan_api::presence::PresenceSettings;
@@ -14,17 +12,18 @@ use banyan_core::state::Outcome;
 use banyan_core::topic::TopicName;
 
 use crate::http::access::Caller;
-use crate::http::extract::{body, consistency};
+use crate::http::extract::consistency;
+use crate::http::extract::json::JsonBody;
+use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::message::refuse_reserved;
-use crate::request::query::Query;
 use crate::request::require_level;
 
 /// Leaves room for the longest identifier, of which each byte may be encoded as three.
 const TEMPLATE_BYTES_MAX: usize = TOPIC_BYTES_MAX - 3 * CLIENT_ID_BYTES_MAX;
 
-pub(crate) async fn get(http: Caller, uri: Uri) -> Answer {
-    consistency::respond(&http, &uri, |snapshot| {
+pub(crate) async fn get(http: Caller, target: RequestTarget) -> Answer {
+    consistency::respond(&http, &target, |snapshot| {
         let presence = snapshot.presence().ok_or_else(|| {
             Failure::new(
                 ProblemKind::PresenceOff,
@@ -39,10 +38,8 @@ pub(crate) async fn get(http: Caller, uri: Uri) -> Answer {
     .await
 }
 
-pub(crate) async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
-    let body = body::read_object(&http, &headers, body).await?;
-    let PresenceSettings { topic, keep_s } =
-        serde_json::from_slice(&body).map_err(|error| Failure::body(format!("{error}.")))?;
+pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<PresenceSettings>) -> Answer {
+    let PresenceSettings { topic, keep_s } = body.read().await?;
     let topic = TopicName::parse(&topic)?;
     refuse_reserved(&topic)?;
     // In the first level, a client could choose to replace any topic there.
@@ -55,15 +52,15 @@ pub(crate) async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) 
     if keep_s == 0 {
         return Err(Failure::body("keep_s: write 1 or more."));
     }
-    set(&http, &uri, Some(Presence { topic, keep_s })).await
+    target.query()?;
+    set(&http, Some(Presence { topic, keep_s })).await
 }
 
-pub(crate) async fn delete(http: Caller, uri: Uri) -> Answer {
-    set(&http, &uri, None).await
+pub(crate) async fn delete(http: Caller) -> Answer {
+    set(&http, None).await
 }
 
-async fn set(http: &Caller, uri: &Uri, presence: Option<Presence>) -> Answer {
-    Query::parse(uri.query(), &[])?;
+async fn set(http: &Caller, presence: Option<Presence>) -> Answer {
     require_level(&http.service, HAS_HISTORY, "presence").await?;
     match http.write(SetPresence(presence)).await? {
         Outcome::Applied { revision, .. } => Ok(Json(SettingChanged { revision }).into_response()),
