@@ -11,7 +11,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::{HeaderMap, HeaderValue, Uri};
+use axum::http::{HeaderMap, HeaderValue};
 use axum::response::Response;
 use banyan_api::changes::ChangesPage;
 use banyan_api::list::{LIMIT_DEFAULT, LIMIT_MAX};
@@ -28,6 +28,7 @@ use crate::http::Http;
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
 use crate::http::extract::consistency::Read;
+use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::{gzip, render};
 use crate::request::query::Query;
@@ -81,8 +82,8 @@ pub(crate) enum Kind {
 }
 
 /// Returns changes as a page or as a stream.
-pub(crate) async fn get(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
-    let query = Query::parse_with_filters(uri.query(), PARAMETERS)?;
+pub(crate) async fn get(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
+    let query = target.query_among(PARAMETERS)?;
     serve(&query, |kind, limit| respond(&http, &query, &headers, kind, limit)).await
 }
 

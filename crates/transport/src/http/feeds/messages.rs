@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use axum::http::{HeaderMap, Uri};
+use axum::http::HeaderMap;
 use banyan_api::messages::{MessageCounts, RATE_DEFAULT, RATE_MAX};
 use banyan_api::problem::ProblemKind;
 use banyan_budget::SMALL_BYTES_MAX;
@@ -15,18 +15,18 @@ use tokio::time::Instant;
 
 use super::feed::{self, Format};
 use crate::http::access::Caller;
+use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::render::Shown;
 use crate::http::respond::stream::Writer;
 use crate::http::respond::{gzip, render, stream};
-use crate::request::query::Query;
 
 /// The period of `rate` and of the counts.
 const PERIOD: Duration = Duration::from_secs(1);
 
 /// Streams messages until the client disconnects, its rights change, or the node drains or stops.
-pub(crate) async fn get(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
-    let query = Query::parse_with_filters(uri.query(), &["filter", "rate", "values", "preview", "json"])?;
+pub(crate) async fn get(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
+    let query = target.query()?;
     let mut filters = query.filters()?;
     if filters.is_empty() {
         filters.push(TopicFilter::parse("#")?);

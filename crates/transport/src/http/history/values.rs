@@ -1,6 +1,6 @@
 //! `GET /v1/history`: earlier values, or their numbers by steps of time.
 
-use axum::http::{HeaderMap, Uri};
+use axum::http::HeaderMap;
 use banyan_api::list::{LIMIT_DEFAULT, ListEnd};
 use banyan_api::past::PastPage;
 use banyan_runtime::blocking;
@@ -8,16 +8,16 @@ use banyan_service::Service;
 use banyan_service::lists::PAGE_BYTES_MAX;
 
 use crate::http::access::Caller;
+use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::Answer;
 use crate::http::respond::stream::{CHUNK_BYTES, Writer};
 use crate::http::respond::{gzip, render};
 use crate::http::topics::list;
 use crate::http::topics::ndjson::{self, Broken};
 use crate::request::history::{Pages, parameter_names, row_count};
-use crate::request::query::Query;
 
-pub(in crate::http) async fn get(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
-    let query = Query::parse(uri.query(), &parameter_names())?;
+pub(in crate::http) async fn get(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
+    let query = target.query_among(&parameter_names())?;
     let is_stream = list::accepts_ndjson(&headers);
     let limit = query.limit(is_stream)?;
     let pages = Pages::begin(http.requester(), &query).await?;

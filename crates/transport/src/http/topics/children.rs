@@ -1,6 +1,6 @@
 //! `GET /v1/children/{topic}`: the next level below a topic, with the number of topics beneath each.
 
-use axum::http::{HeaderMap, Uri};
+use axum::http::HeaderMap;
 use banyan_api::children::{self, BENEATH_MAX, ChildrenPage};
 use banyan_api::list::LIMIT_DEFAULT;
 use banyan_core::keyspace::Selection;
@@ -12,14 +12,11 @@ use banyan_service::past::Coverage;
 use super::list;
 use super::moment;
 use crate::http::access::Caller;
-use crate::http::extract::path::topic_of_path;
+use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::render::Shown;
 use crate::http::respond::{gzip, render};
 use crate::request::query::Query;
-
-/// The path in front of the topic.
-const PATH_PREFIX: &str = "/v1/children/";
 
 /// All parameters; the first one is for topics that are not in the path.
 const PARAMETERS: [&str; 15] = [
@@ -40,14 +37,14 @@ const PARAMETERS: [&str; 15] = [
     "at_least",
 ];
 
-pub(crate) async fn get_root(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
-    let query = Query::parse(uri.query(), &PARAMETERS)?;
+pub(crate) async fn get_root(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
+    let query = target.query_among(&PARAMETERS)?;
     answer(&http, query.get("topic"), &query, &headers).await
 }
 
-pub(crate) async fn get_by_path(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
-    let query = Query::parse(uri.query(), &PARAMETERS[1..])?;
-    let parent = topic_of_path(&uri, PATH_PREFIX)?;
+pub(crate) async fn get_by_path(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
+    let query = target.query_among(&PARAMETERS[1..])?;
+    let parent = target.topic()?;
     answer(&http, Some(parent.as_str()), &query, &headers).await
 }
 

@@ -1,7 +1,7 @@
 //! `DELETE /v1/topics`: one topic with `topic=`, or all matching topics with `filter=`.
 
 use axum::Json;
-use axum::http::{HeaderMap, Uri};
+use axum::http::HeaderMap;
 use axum::response::IntoResponse;
 use banyan_api::list::LIMIT_DEFAULT;
 use banyan_api::write::{DELETE_FILTER_LIMIT_DEFAULT, DeleteFilterAnswer};
@@ -17,13 +17,14 @@ use banyan_service::lists::{Listing, PAGE_BYTES_MAX};
 use super::single;
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
+use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::query::Query;
 use crate::request::{cost, require_upgrade};
 
 /// Deletes one topic or many. Without either parameter the request is refused.
-pub(crate) async fn delete_root(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
-    let query = Query::parse(uri.query(), &["topic", "filter", "limit", "dry_run", "unchanged_since"])?;
+pub(crate) async fn delete_root(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
+    let query = target.query_among(&["topic", "filter", "limit", "dry_run", "unchanged_since"])?;
     match (query.topic("topic")?, query.filter()?) {
         (Some(topic), None) => match ["limit", "dry_run", "unchanged_since"]
             .iter()

@@ -2,7 +2,7 @@
 
 use axum::Json;
 use axum::http::header::{ACCEPT, VARY};
-use axum::http::{HeaderMap, HeaderValue, Uri};
+use axum::http::{HeaderMap, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use banyan_api::NDJSON;
 use banyan_api::list::{LIMIT_DEFAULT, ListEnd, ListPage};
@@ -14,6 +14,7 @@ use super::moment;
 use super::{ndjson, single};
 use crate::http::access::Caller;
 use crate::http::extract::consistency::Read;
+use crate::http::extract::target::RequestTarget;
 use crate::http::extract::{conditions, consistency};
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::render::Shown;
@@ -60,8 +61,8 @@ const LISTING_PARAMETERS: &[&str] = &[
 ];
 
 /// Returns one topic if `topic` is given, otherwise a list.
-pub(crate) async fn get_root(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
-    let query = Query::parse(uri.query(), PARAMETERS)?;
+pub(crate) async fn get_root(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
+    let query = target.query_among(PARAMETERS)?;
     if let Some(topic) = query.topic("topic")? {
         refuse(
             &query,

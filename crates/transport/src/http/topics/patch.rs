@@ -4,7 +4,7 @@
 
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
-use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{Condition, Expectation, Step, Test, Transaction};
@@ -16,23 +16,21 @@ use serde::de::IgnoredAny;
 use super::single;
 use crate::http::access::Caller;
 use crate::http::extract::headers::Described;
-use crate::http::extract::path::topic_of_path;
+use crate::http::extract::target::RequestTarget;
 use crate::http::extract::{body, headers};
 use crate::http::respond::problem;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::message::refuse_reserved;
-use crate::request::query::Query;
 use crate::request::{json_text, patch, require_upgrade, transaction, write_id};
 
 const MERGE_PATCH: &str = "application/merge-patch+json";
 
-pub(crate) async fn by_path(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
-    Query::parse(uri.query(), &[])?;
-    patch(&http, topic_of_path(&uri, single::PATH_PREFIX)?, &headers, body).await
+pub(crate) async fn by_path(http: Caller, target: RequestTarget, headers: HeaderMap, body: Body) -> Answer {
+    patch(&http, target.topic()?, &headers, body).await
 }
 
-pub(crate) async fn by_query(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
-    let query = Query::parse(uri.query(), &["topic"])?;
+pub(crate) async fn by_query(http: Caller, target: RequestTarget, headers: HeaderMap, body: Body) -> Answer {
+    let query = target.query()?;
     let topic = query
         .topic("topic")?
         .ok_or_else(|| Failure::parameter("topic", "missing: name the topic to change."))?;

@@ -2,7 +2,7 @@
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, Uri};
+use axum::http::HeaderMap;
 use axum::response::IntoResponse;
 use banyan_api::publish::{EVENTS_MAX, Publish, PublishAnswer, PublishResult};
 use banyan_core::command::{Condition, Operation, RequestKey, Transaction};
@@ -15,12 +15,10 @@ use crate::http::extract::{body, conditions, headers};
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::message::{self, Translated};
 use crate::request::never_expires::{self, ForcedDefaults};
-use crate::request::query::Query;
 use crate::request::{json_text, key, names, write_id};
 
 /// Publishes. If a message in an array fails, its result is a problem; the status is 200 nevertheless.
-pub(crate) async fn post(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
-    Query::parse(uri.query(), &[])?;
+pub(crate) async fn post(http: Caller, headers: HeaderMap, body: Body) -> Answer {
     let body = body::read_json(&http, &headers, body).await?;
     let text = json_text(&body)?;
     let is_array = text.trim_start().starts_with('[');

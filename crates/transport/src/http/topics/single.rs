@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::body::Body;
 use axum::http::header::{ACCEPT, CONTENT_RANGE, ETAG};
-use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use banyan_api::RECORD_JSON;
 use banyan_api::problem::ProblemKind;
@@ -21,7 +21,7 @@ use super::node_topics;
 use crate::http::access::Caller;
 use crate::http::extract::conditions::{Form, Verdict};
 use crate::http::extract::headers::Described;
-use crate::http::extract::path::topic_of_path;
+use crate::http::extract::target::RequestTarget;
 use crate::http::extract::{body, conditions, consistency, headers};
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::{problem, render};
@@ -30,33 +30,28 @@ use crate::request::message::{refuse_reserved, refuse_too_large};
 use crate::request::never_expires::ForcedDefaults;
 use crate::request::query::Query;
 
-/// The path in front of the topic.
-pub(crate) const PATH_PREFIX: &str = "/v1/topics/";
-
 /// Parameters for reading one topic, in addition to `topic`.
 const READ_PARAMETERS: &[&str] = &["view", "json", "qos", "as_of", "as_of_time", "consistency", "at_least"];
 
-pub(crate) async fn get_by_path(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
-    let query = Query::parse(uri.query(), READ_PARAMETERS)?;
-    read(&http, &topic_of_path(&uri, PATH_PREFIX)?, &query, &headers).await
+pub(crate) async fn get_by_path(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
+    let query = target.query_among(READ_PARAMETERS)?;
+    read(&http, &target.topic()?, &query, &headers).await
 }
 
-pub(crate) async fn put_by_path(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
-    Query::parse(uri.query(), &[])?;
-    put(&http, topic_of_path(&uri, PATH_PREFIX)?, &headers, body).await
+pub(crate) async fn put_by_path(http: Caller, target: RequestTarget, headers: HeaderMap, body: Body) -> Answer {
+    put(&http, target.topic()?, &headers, body).await
 }
 
-pub(crate) async fn put_by_query(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
-    let query = Query::parse(uri.query(), &["topic"])?;
+pub(crate) async fn put_by_query(http: Caller, target: RequestTarget, headers: HeaderMap, body: Body) -> Answer {
+    let query = target.query()?;
     let topic = query
         .topic("topic")?
         .ok_or_else(|| Failure::parameter("topic", "missing: name the topic to write."))?;
     put(&http, topic, &headers, body).await
 }
 
-pub(crate) async fn delete_by_path(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
-    Query::parse(uri.query(), &[])?;
-    delete(&http, topic_of_path(&uri, PATH_PREFIX)?, &headers).await
+pub(crate) async fn delete_by_path(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
+    delete(&http, target.topic()?, &headers).await
 }
 
 /// Returns the record in the requested form.
