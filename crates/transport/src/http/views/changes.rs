@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use axum::http::{HeaderMap, Uri};
+use axum::http::HeaderMap;
 use banyan_api::list::LIMIT_DEFAULT;
 use banyan_api::rows::{TopicRows, ViewChanges, ViewGroup};
 use banyan_budget::Reservation;
@@ -13,10 +13,11 @@ use banyan_views::{Since, ViewError, ViewFeed};
 use serde::Serialize;
 use tokio::time::Instant;
 
-use super::{name_of, selection};
+use super::{VIEW_NAME, selection};
 use crate::http::Http;
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
+use crate::http::extract::target::RequestTarget;
 use crate::http::feeds::changes::Kind;
 use crate::http::feeds::feed::{Ended, Format, RETRY, Reset};
 use crate::http::feeds::{changes, feed};
@@ -51,8 +52,8 @@ enum Rendered {
 
 type Page = ViewChanges<Rendered>;
 
-pub(in crate::http) async fn get(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
-    let (name, query) = (name_of(&uri)?, Query::parse(uri.query(), PARAMETERS)?);
+pub(in crate::http) async fn get(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
+    let (name, query) = (target.name(&VIEW_NAME)?, target.query_among(PARAMETERS)?);
     http.require_some(None)?;
     changes::serve(&query, |kind, limit| {
         respond(&http, name, &query, &headers, kind, limit)

@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::body::Body;
 use axum::http::header::ETAG;
-use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
 use banyan_api::problem::ProblemKind;
 use banyan_api::view::{ViewDefined, ViewList, ViewState};
@@ -18,21 +18,21 @@ use banyan_runtime::blocking;
 use banyan_service::Consistency;
 use banyan_views::ViewError;
 
-use super::name_of;
+use super::VIEW_NAME;
 use crate::http::access::Caller;
 use crate::http::extract::conditions::{Form, entity_tag};
+use crate::http::extract::target::RequestTarget;
 use crate::http::extract::{body, conditions, consistency};
 use crate::http::respond::problem::{Answer, Failure};
-use crate::request::query::Query;
 use crate::request::{require_level, require_upgrade};
 
-pub(in crate::http) async fn list(http: Caller, uri: Uri) -> Answer {
-    Ok(Json(read_all(&http, &uri).await?).into_response())
+pub(in crate::http) async fn list(http: Caller, target: RequestTarget) -> Answer {
+    Ok(Json(read_all(&http, &target).await?).into_response())
 }
 
-pub(in crate::http) async fn get(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
-    let name = name_of(&uri)?;
-    let view = read_all(&http, &uri)
+pub(in crate::http) async fn get(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
+    let name = target.name(&VIEW_NAME)?;
+    let view = read_all(&http, &target)
         .await?
         .items
         .into_iter()
@@ -44,9 +44,9 @@ pub(in crate::http) async fn get(http: Caller, uri: Uri, headers: HeaderMap) -> 
     Ok(([(ETAG, entity_tag(latest, Form::Payload))], Json(view)).into_response())
 }
 
-pub(in crate::http) async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
-    let name = name_of(&uri)?;
-    let is_dry_run = Query::parse(uri.query(), &["dry_run"])?.flag("dry_run", false)?;
+pub(in crate::http) async fn put(http: Caller, target: RequestTarget, headers: HeaderMap, body: Body) -> Answer {
+    let name = target.name(&VIEW_NAME)?;
+    let is_dry_run = target.query()?.flag("dry_run", false)?;
     let body = body::read_object(&http, &headers, body).await?;
     let definition = blocking::compute(move || Definition::parse(&body)).await?;
     let (views, refuse) = (http.service.views(), |error| Failure::of_view(&http.access, error));
@@ -83,9 +83,8 @@ pub(in crate::http) async fn put(http: Caller, uri: Uri, headers: HeaderMap, bod
         .into_response())
 }
 
-pub(in crate::http) async fn delete(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
-    Query::parse(uri.query(), &[])?;
-    match change(&http, &name_of(&uri)?, &headers, ViewChange::Delete).await? {
+pub(in crate::http) async fn delete(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
+    match change(&http, &target.name(&VIEW_NAME)?, &headers, ViewChange::Delete).await? {
         Outcome::Deleted { revision } => Ok(Json(DeleteAnswer {
             revision: Some(revision),
             deleted: true,
@@ -106,9 +105,8 @@ async fn check_database(http: &Caller, name: &TopicName) -> Result<(), Failure> 
     Ok(())
 }
 
-async fn read_all(http: &Caller, uri: &Uri) -> Result<ViewList, Failure> {
-    let query = Query::parse(uri.query(), &["consistency", "at_least"])?;
-    let state = consistency::read(http, &query).await?.snapshot;
+async fn read_all(http: &Caller, target: &RequestTarget) -> Result<ViewList, Failure> {
+    let state = consistency::snapshot(http, target).await?;
     Ok(ViewList {
         revision: state.revision,
         items: http.service.views().describe(state.catalog()).await,

@@ -12,7 +12,6 @@ pub(super) mod definitions;
 pub(super) mod rows;
 mod selection;
 
-use axum::http::Uri;
 use banyan_api::problem::ProblemKind;
 use banyan_api::view::is_view_name;
 use banyan_index::InvalidDefinition;
@@ -21,29 +20,22 @@ use banyan_service::lists::ListError;
 use banyan_views::ViewError;
 
 use super::access::sentence;
+use super::extract::target::NameRule;
 use super::respond::problem::Failure;
-use crate::request::query::percent_decode;
 
-const PATH_PREFIX: &str = "/v1/views/";
+const VIEW_NAME: NameRule = NameRule {
+    is_encoded: true,
+    is_valid: is_view_name,
+    refusal: || {
+        let advice = "write up to 64 lowercase letters, digits, _ and -, beginning with a letter or digit";
+        InvalidDefinition::new("name", advice).into()
+    },
+};
 
 /// Whether `path` is that of a view's feed.
 pub(super) fn is_feed(path: &str) -> bool {
-    path.strip_prefix(PATH_PREFIX)
+    path.strip_prefix("/v1/views/")
         .is_some_and(|rest| rest.ends_with("/changes"))
-}
-
-/// The name of the view in the path.
-fn name_of(uri: &Uri) -> Result<String, Failure> {
-    let encoded = uri
-        .path()
-        .strip_prefix(PATH_PREFIX)
-        .and_then(|rest| rest.split('/').next());
-    let name = encoded
-        .and_then(percent_decode)
-        .and_then(|name| String::from_utf8(name).ok());
-    let advice = "write up to 64 lowercase letters, digits, _ and -, beginning with a letter or digit";
-    name.filter(|name| is_view_name(name))
-        .ok_or_else(|| InvalidDefinition::new("name", advice).into())
 }
 
 impl From<InvalidDefinition> for Failure {

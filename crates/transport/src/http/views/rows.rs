@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use axum::http::{HeaderMap, Uri};
+use axum::http::HeaderMap;
 use banyan_api::list::{LIMIT_DEFAULT, ListEnd};
 use banyan_api::rows::{KeyValue, ViewGroup, ViewPage, ViewRow};
 use banyan_api::view::RecordError;
@@ -15,11 +15,12 @@ use banyan_security::Access;
 use banyan_views::Reading;
 use serde::Serialize;
 
-use super::{name_of, selection};
+use super::{VIEW_NAME, selection};
 use crate::http::Http;
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
 use crate::http::extract::consistency::Read;
+use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::render::Shown;
 use crate::http::respond::stream::Writer;
@@ -51,8 +52,8 @@ enum Rendered {
     Error(RecordError),
 }
 
-pub(in crate::http) async fn get(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
-    let query = Query::parse(uri.query(), &[SELECTING, &["count"], PAGING].concat())?;
+pub(in crate::http) async fn get(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
+    let query = target.query_among(&[SELECTING, &["count"], PAGING].concat())?;
     let subject = match (selection::group_level(&query)?, query.flag("records", false)?) {
         (None, false) => Subject::Rows,
         (None, true) => Subject::Records,
@@ -60,18 +61,12 @@ pub(in crate::http) async fn get(http: Caller, uri: Uri, headers: HeaderMap) -> 
         (Some(_), true) => return Err(Failure::parameter("records", "cannot be combined with group_level.")),
     };
     http.require_some(None)?;
-    respond(&http, name_of(&uri)?, subject, &query, &headers).await
+    respond(&http, target.name(&VIEW_NAME)?, subject, &query, &headers).await
 }
 
-pub(in crate::http) async fn get_errors(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
-    respond(
-        &http,
-        name_of(&uri)?,
-        Subject::Errors,
-        &Query::parse(uri.query(), PAGING)?,
-        &headers,
-    )
-    .await
+pub(in crate::http) async fn get_errors(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
+    let (name, query) = (target.name(&VIEW_NAME)?, target.query_among(PAGING)?);
+    respond(&http, name, Subject::Errors, &query, &headers).await
 }
 
 async fn respond(http: &Caller, name: String, subject: Subject, query: &Query, headers: &HeaderMap) -> Answer {
