@@ -16,5 +16,4 @@ pub(super) mod consistency;
 pub(super) mod headers;
 pub(super) mod idempotency;
 pub(super) mod json;
-pub(super) mod path;
 pub(super) mod target;

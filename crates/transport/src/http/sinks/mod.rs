@@ -4,7 +4,7 @@ mod settings;
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
 use banyan_api::problem::ProblemKind;
 use banyan_api::sink::{self as api, SinkList, SinkMode};
@@ -19,25 +19,26 @@ use banyan_service::sinks::{Definition, Report, command};
 
 use self::settings::Proposal;
 use crate::http::access::Caller;
-use crate::http::extract::path::job_name;
+use crate::http::extract::target::{JOB_NAME, RequestTarget};
 use crate::http::extract::{body, consistency};
 use crate::http::respond::problem::{Answer, Failure};
-use crate::request::query::Query;
 use crate::request::require_level;
 
-pub(crate) async fn list(http: Caller, uri: Uri) -> Answer {
-    let items = describe(&http, &read(&http, &uri).await?, None).await?;
+pub(crate) async fn list(http: Caller, target: RequestTarget) -> Answer {
+    let items = describe(&http, &consistency::snapshot(&http, &target).await?, None).await?;
     let now = http.service.log_time_us();
     Ok(Json(SinkList { now, items }).into_response())
 }
 
-pub(crate) async fn get(http: Caller, uri: Uri) -> Answer {
-    show(&http, &read(&http, &uri).await?, name_of(&uri)?).await
+pub(crate) async fn get(http: Caller, target: RequestTarget) -> Answer {
+    let snapshot = consistency::snapshot(&http, &target).await?;
+    show(&http, &snapshot, &target.name(&JOB_NAME)?).await
 }
 
-pub(crate) async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
-    let is_tried = Query::parse(uri.query(), &["try"])?.flag("try", true)?;
-    let (name, body) = (name_of(&uri)?, body::read_object(&http, &headers, body).await?);
+pub(crate) async fn put(http: Caller, target: RequestTarget, headers: HeaderMap, body: Body) -> Answer {
+    let is_tried = target.query()?.flag("try", true)?;
+    let name = &target.name(&JOB_NAME)?;
+    let body = body::read_object(&http, &headers, body).await?;
     require_level(&http.service, HAS_SINKS, "a sink").await?;
     let proposal = Proposal::new(&http, name, &body, &latest(&http).await?)?;
     if is_tried && !proposal.is_paused {
@@ -58,25 +59,23 @@ pub(crate) async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) 
 }
 
 /// Answers with the sink as it was.
-pub(crate) async fn delete(http: Caller, uri: Uri) -> Answer {
-    Query::parse(uri.query(), &[])?;
-    let (name, snapshot) = (name_of(&uri)?, latest(&http).await?);
+pub(crate) async fn delete(http: Caller, target: RequestTarget) -> Answer {
+    let (name, snapshot) = (&target.name(&JOB_NAME)?, latest(&http).await?);
     commit(&http, command(name, find(&snapshot, name)?, JobChange::Delete)).await?;
     show(&http, &snapshot, name).await
 }
 
-pub(crate) async fn pause(http: Caller, uri: Uri) -> Answer {
-    Query::parse(uri.query(), &[])?;
-    restart(&http, &uri, false, |_, definition| {
+pub(crate) async fn pause(http: Caller, target: RequestTarget) -> Answer {
+    restart(&http, &target, false, |_, definition| {
         definition.settings.paused = true;
         Ok(())
     })
     .await
 }
 
-pub(crate) async fn run(http: Caller, uri: Uri) -> Answer {
-    let starts_over = Query::parse(uri.query(), &["from_start"])?.flag("from_start", false)?;
-    restart(&http, &uri, starts_over, |_, definition| {
+pub(crate) async fn run(http: Caller, target: RequestTarget) -> Answer {
+    let starts_over = target.query()?.flag("from_start", false)?;
+    restart(&http, &target, starts_over, |_, definition| {
         if starts_over && definition.settings.mode != SinkMode::State {
             return Err(refused(
                 "Sent messages are not stored, so only a sink of the mode state can start again.",
@@ -88,12 +87,12 @@ pub(crate) async fn run(http: Caller, uri: Uri) -> Answer {
     .await
 }
 
-pub(crate) async fn skip(http: Caller, uri: Uri) -> Answer {
-    let query = Query::parse(uri.query(), &["cursor"])?;
+pub(crate) async fn skip(http: Caller, target: RequestTarget) -> Answer {
+    let query = target.query()?;
     let cursor = query
         .get("cursor")
         .ok_or_else(|| Failure::parameter("cursor", "write that of the item that the sink shows as refused."))?;
-    restart(&http, &uri, false, |sink, definition| {
+    restart(&http, &target, false, |sink, definition| {
         let item = Report::of(sink, definition)
             .progress
             .refused
@@ -108,11 +107,11 @@ pub(crate) async fn skip(http: Caller, uri: Uri) -> Answer {
 /// Stores a changed definition, at which the node of the sink starts it again.
 async fn restart(
     http: &Caller,
-    uri: &Uri,
+    target: &RequestTarget,
     starts_over: bool,
     change: impl FnOnce(&Sink, &mut Definition) -> Result<(), Failure>,
 ) -> Answer {
-    let (name, snapshot) = (name_of(uri)?, latest(http).await?);
+    let (name, snapshot) = (&target.name(&JOB_NAME)?, latest(http).await?);
     let sink = find(&snapshot, name)?;
     let mut definition = Definition::of(sink).map_err(refused)?;
     // A restore pauses a sink without changing its definition.
@@ -145,15 +144,6 @@ fn too_many() -> Failure {
     refused(format!(
         "A cluster can have {SINKS_MAX} sinks. Remove one, or give one several filters."
     ))
-}
-
-fn name_of(uri: &Uri) -> Result<&str, Failure> {
-    job_name(uri, 3)
-}
-
-async fn read(http: &Caller, uri: &Uri) -> Result<StateSnapshot, Failure> {
-    let query = Query::parse(uri.query(), &["consistency", "at_least"])?;
-    Ok(consistency::read(http, &query).await?.snapshot)
 }
 
 async fn latest(http: &Caller) -> Result<StateSnapshot, Failure> {

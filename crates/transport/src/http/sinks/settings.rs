@@ -11,6 +11,7 @@ use banyan_service::sinks::Definition;
 
 use super::{refused, too_many};
 use crate::http::access::Caller;
+use crate::http::extract::json;
 use crate::http::respond::problem::Failure;
 
 /// Largest body, bytes.
@@ -25,11 +26,7 @@ pub(super) struct Proposal {
 
 impl Proposal {
     pub(super) fn new(http: &Caller, name: &str, body: &[u8], snapshot: &StateSnapshot) -> Result<Self, Failure> {
-        if body.len() > BODY_BYTES_MAX {
-            return Err(Failure::body(format!("Write at most {BODY_BYTES_MAX} bytes.")));
-        }
-        let mut settings: SinkSettings =
-            serde_json::from_slice(body).map_err(|error| Failure::body(format!("{error}.")))?;
+        let mut settings: SinkSettings = json::parse_up_to(body, BODY_BYTES_MAX)?;
         let (filters, given) = (filters_of(&settings)?, take_credential(&mut settings)?);
         let sink = snapshot.sinks().get(name);
         let former = match sink {

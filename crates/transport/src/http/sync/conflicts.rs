@@ -1,8 +1,6 @@
 //! Lists and resolves the conflicts of documents.
 
 use axum::Json;
-use axum::body::Body;
-use axum::http::{HeaderMap, Uri};
 use axum::response::IntoResponse;
 use banyan_api::problem::ProblemKind;
 use banyan_api::record::Record;
@@ -21,15 +19,13 @@ use banyan_service::Consistency;
 use bytes::Bytes;
 
 use crate::http::access::Caller;
-use crate::http::extract::path::topic_of_path;
-use crate::http::extract::{body, consistency};
+use crate::http::extract::consistency;
+use crate::http::extract::json::JsonBody;
+use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::render;
 use crate::http::respond::render::Shown;
 use crate::request::message::refuse_too_large;
-use crate::request::query::Query;
-
-const PATH_PREFIX: &str = "/v1/sync/conflicts/";
 
 /// Default and maximum of `limit`.
 const PAGE_TOPICS: usize = 1_000;
@@ -42,11 +38,8 @@ const PREVIEW_BYTES: usize = 1024;
 /// A resolution is computed again if the winner changes before it is committed, so many times.
 const ATTEMPTS_MAX: usize = 20;
 
-pub async fn list(http: Caller, uri: Uri) -> Answer {
-    let query = Query::parse(
-        uri.query(),
-        &["filter", "after", "limit", "json", "consistency", "at_least"],
-    )?;
+pub async fn list(http: Caller, target: RequestTarget) -> Answer {
+    let query = target.query()?;
     let (filter, after, shown) = (
         query.filter()?,
         query.topic("after")?,
@@ -164,13 +157,10 @@ pub fn annotate(record: &mut Record, snapshot: &StateSnapshot, topic: &TopicName
     Ok(())
 }
 
-pub async fn resolve(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
-    Query::parse(uri.query(), &[])?;
-    let topic = topic_of_path(&uri, PATH_PREFIX)?;
+pub async fn resolve(http: Caller, target: RequestTarget, body: JsonBody<Resolution>) -> Answer {
+    let topic = target.topic()?;
     http.require(Action::Put, &topic)?;
-    let request = serde_json::from_slice(&body::read_object(&http, &headers, body).await?);
-    let request: Resolution =
-        request.map_err(|error| Failure::body(format!(r#"{error}. Write {{"keep":REVISION}}."#)))?;
+    let request = body.read_with_advice(r#"{"keep":REVISION}"#).await?;
     let merged = request.merged().map_err(Failure::body)?.map(Bytes::from);
     if merged.as_ref().is_some_and(Bytes::is_empty) {
         return Err(Failure::body(

@@ -1,8 +1,7 @@
 //! Lists, creates, sets and drops databases.
 
 use axum::Json;
-use axum::body::Body;
-use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use banyan_api::problem::ProblemKind;
 use banyan_api::sync::{self as api, DatabaseList};
@@ -13,15 +12,13 @@ use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_core::sync::DatabaseSettings;
 use banyan_core::topic::{TopicFilter, TopicName};
 
-use super::{read, sharing};
+use super::sharing;
 use crate::http::access::{Caller, sentence};
-use crate::http::extract::body;
-use crate::http::extract::path::topic_of_path;
+use crate::http::extract::consistency;
+use crate::http::extract::json::JsonBody;
+use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
-use crate::request::query::Query;
 use crate::request::require_upgrade;
-
-const PATH_PREFIX: &str = "/v1/sync/databases/";
 
 /// Limits of a name, which leave room for ids and for the status topic.
 const NAME_BYTES_MAX: usize = 255;
@@ -29,27 +26,24 @@ const NAME_LEVELS_MAX: usize = 16;
 /// Most filters in `skip`. Each document is compared with all of them.
 const SKIP_FILTERS_MAX: usize = 32;
 
-pub async fn list(http: Caller, uri: Uri) -> Answer {
-    let snapshot = read(&http, &uri).await?;
+pub async fn list(http: Caller, target: RequestTarget) -> Answer {
+    let snapshot = consistency::snapshot(&http, &target).await?;
     let items = snapshot.databases().iter().map(|database| render(&snapshot, database));
     let (revision, items) = (snapshot.revision, items.collect::<Result<_, _>>()?);
     Ok(Json(DatabaseList { revision, items }).into_response())
 }
 
-pub async fn get(http: Caller, uri: Uri) -> Answer {
-    let snapshot = read(&http, &uri).await?;
-    Ok(Json(render(&snapshot, find(&snapshot, &topic_of_path(&uri, PATH_PREFIX)?)?)?).into_response())
+pub async fn get(http: Caller, target: RequestTarget) -> Answer {
+    let snapshot = consistency::snapshot(&http, &target).await?;
+    Ok(Json(render(&snapshot, find(&snapshot, &target.topic()?)?)?).into_response())
 }
 
-pub async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
-    Query::parse(uri.query(), &[])?;
-    let name = topic_of_path(&uri, PATH_PREFIX)?;
+pub async fn put(http: Caller, target: RequestTarget, body: JsonBody<api::DatabaseSettings>) -> Answer {
+    let name = target.topic()?;
     check_name(&name).map_err(|reason| Failure::new(ProblemKind::InvalidTopic, sentence(&reason)))?;
-    let body = body::read_object(&http, &headers, body).await?;
-    let request = serde_json::from_slice(if body.is_empty() { b"{}" } else { &body });
-    let request = request.map_err(|error| Failure::body(format!("{error}.")))?;
+    let request = body.read_optional().await?;
     let status = loop {
-        let (condition, former) = match read(&http, &uri).await?.databases().get(&name) {
+        let (condition, former) = match consistency::snapshot(&http, &target).await?.databases().get(&name) {
             Some(database) => (Condition::Revision(database.revision), database.settings.clone()),
             None => (Condition::Absent, DatabaseSettings::default()),
         };
@@ -70,10 +64,9 @@ pub async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answ
 }
 
 /// Answers with the database as it was.
-pub async fn delete(http: Caller, uri: Uri) -> Answer {
-    Query::parse(uri.query(), &[])?;
-    let snapshot = read(&http, &uri).await?;
-    let database = find(&snapshot, &topic_of_path(&uri, PATH_PREFIX)?)?.clone();
+pub async fn delete(http: Caller, target: RequestTarget) -> Answer {
+    let snapshot = consistency::snapshot(&http, &target).await?;
+    let database = find(&snapshot, &target.topic()?)?.clone();
     let former = render(&snapshot, &database)?;
     drop(snapshot);
     remove(&http, &database, false).await?;

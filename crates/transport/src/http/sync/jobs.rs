@@ -2,7 +2,7 @@
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
 use banyan_api::job::{JobList, JobSettings};
 use banyan_api::problem::ProblemKind;
@@ -16,18 +16,17 @@ use banyan_service::Consistency;
 use banyan_service::jobs::{command, describe};
 use bytes::Bytes;
 
-use super::{databases, read};
+use super::databases;
 use crate::http::access::Caller;
-use crate::http::extract::body;
-use crate::http::extract::path::job_name;
+use crate::http::extract::target::{JOB_NAME, RequestTarget};
+use crate::http::extract::{body, consistency, json};
 use crate::http::respond::problem::{Answer, Failure};
-use crate::request::query::Query;
 
 /// Largest settings of a job, with its secret, bytes.
 const SETTINGS_BYTES_MAX: usize = 16 * 1024;
 
-pub async fn list(http: Caller, uri: Uri) -> Answer {
-    let snapshot = read(&http, &uri).await?;
+pub async fn list(http: Caller, target: RequestTarget) -> Answer {
+    let snapshot = consistency::snapshot(&http, &target).await?;
     let items = snapshot
         .jobs()
         .iter()
@@ -40,15 +39,16 @@ pub async fn list(http: Caller, uri: Uri) -> Answer {
     .into_response())
 }
 
-pub async fn get(http: Caller, uri: Uri) -> Answer {
-    show(&http, read(&http, &uri).await?.jobs(), name_of(&uri)?)
+pub async fn get(http: Caller, target: RequestTarget) -> Answer {
+    let snapshot = consistency::snapshot(&http, &target).await?;
+    show(&http, snapshot.jobs(), &target.name(&JOB_NAME)?)
 }
 
-pub async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
-    Query::parse(uri.query(), &[])?;
-    let name = name_of(&uri)?;
+pub async fn put(http: Caller, target: RequestTarget, headers: HeaderMap, body: Body) -> Answer {
+    let name = &target.name(&JOB_NAME)?;
     let (settings, secret) = parse(&body::read_object(&http, &headers, body).await?)?;
-    let (topic, snapshot) = (TopicName::parse(&settings.database)?, read(&http, &uri).await?);
+    let topic = TopicName::parse(&settings.database)?;
+    let snapshot = consistency::snapshot(&http, &target).await?;
     if !settings.paused || !snapshot.jobs().contains_key(name) {
         databases::find(&snapshot, &topic)?;
     }
@@ -87,16 +87,16 @@ pub async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answ
 }
 
 /// Answers with the job as it was.
-pub async fn delete(http: Caller, uri: Uri) -> Answer {
-    Query::parse(uri.query(), &[])?;
-    let (name, jobs) = (name_of(&uri)?, read(&http, &uri).await?.jobs().clone());
+pub async fn delete(http: Caller, target: RequestTarget) -> Answer {
+    let name = &target.name(&JOB_NAME)?;
+    let jobs = consistency::snapshot(&http, &target).await?.jobs().clone();
     commit(&http, command(name, find(&jobs, name)?, JobChange::Delete)).await?;
     show(&http, &jobs, name)
 }
 
-pub async fn run(http: Caller, uri: Uri) -> Answer {
-    let starts_over = Query::parse(uri.query(), &["from_start"])?.flag("from_start", false)?;
-    let name = name_of(&uri)?;
+pub async fn run(http: Caller, target: RequestTarget) -> Answer {
+    let starts_over = target.query()?.flag("from_start", false)?;
+    let name = &target.name(&JOB_NAME)?;
     let job = find(
         http.service.reader().read(Consistency::Linearizable).await?.jobs(),
         name,
@@ -117,10 +117,7 @@ pub async fn run(http: Caller, uri: Uri) -> Answer {
 
 /// The settings without their secret, and that as the header `Authorization`.
 fn parse(body: &[u8]) -> Result<(JobSettings, Option<Bytes>), Failure> {
-    if body.len() > SETTINGS_BYTES_MAX {
-        return Err(Failure::body(format!("Write at most {SETTINGS_BYTES_MAX} bytes.")));
-    }
-    let mut settings: JobSettings = serde_json::from_slice(body).map_err(|error| Failure::body(format!("{error}.")))?;
+    let mut settings: JobSettings = json::parse_up_to(body, SETTINGS_BYTES_MAX)?;
     RemoteUrl::parse(&settings.remote).map_err(|advice| Failure::body(format!("remote: {advice}.")))?;
     if let Some(filter) = &settings.filter {
         TopicFilter::parse(filter).and_then(|_| TopicFilter::parse(&format!("{}/{filter}", settings.database)))?;
@@ -152,10 +149,6 @@ async fn commit(http: &Caller, change: ChangeSync) -> Result<(), Failure> {
         }
         other => Err(Failure::of_outcome(&other)),
     }
-}
-
-fn name_of(uri: &Uri) -> Result<&str, Failure> {
-    job_name(uri, 4)
 }
 
 fn find<'a>(jobs: &'a Jobs, name: &str) -> Result<&'a Job, Failure> {
