@@ -2,7 +2,6 @@
 
 use axum::Json;
 use axum::extract::Path;
-use axum::http::Uri;
 use banyan_api::drain::Drain;
 use banyan_api::problem::ProblemKind;
 use banyan_core::security::ClusterRight;
@@ -10,18 +9,22 @@ use banyan_service::drain::{DrainOptions, DrainState};
 use banyan_service::drainer::{DrainError, DrainOrder, DrainReport};
 
 use crate::http::access::Caller;
+use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::Failure;
-use crate::request::query::Query;
 
 /// Returns the progress.
-pub(crate) async fn progress(http: Caller, Path(id): Path<String>, uri: Uri) -> Result<Json<Drain>, Failure> {
-    Query::parse(uri.query(), &[])?;
+pub(crate) async fn progress(
+    http: Caller,
+    Path(id): Path<String>,
+    target: RequestTarget,
+) -> Result<Json<Drain>, Failure> {
+    target.query()?;
     order(&http, &id, DrainOrder::Report).await
 }
 
 /// Starts a drain, or changes its rate; `dry_run=true` only returns what would happen.
-pub(crate) async fn begin(http: Caller, Path(id): Path<String>, uri: Uri) -> Result<Json<Drain>, Failure> {
-    let query = Query::parse(uri.query(), &["rate", "for_good", "force", "dry_run"])?;
+pub(crate) async fn begin(http: Caller, Path(id): Path<String>, target: RequestTarget) -> Result<Json<Drain>, Failure> {
+    let query = target.query()?;
     let options = DrainOptions {
         rate: query.number::<u32>("rate")?,
         for_good: query.flag("for_good", false)?,
@@ -32,8 +35,8 @@ pub(crate) async fn begin(http: Caller, Path(id): Path<String>, uri: Uri) -> Res
 }
 
 /// Ends the drain: the node serves again.
-pub(crate) async fn undo(http: Caller, Path(id): Path<String>, uri: Uri) -> Result<Json<Drain>, Failure> {
-    Query::parse(uri.query(), &[])?;
+pub(crate) async fn undo(http: Caller, Path(id): Path<String>, target: RequestTarget) -> Result<Json<Drain>, Failure> {
+    target.query()?;
     order(&http, &id, DrainOrder::Undo).await
 }
 

@@ -14,6 +14,7 @@ use banyan_service::MemberPlan;
 use banyan_service::members::{IssuedToken, MemberRequest, MemberRequestError, quorum};
 
 use crate::http::access::Caller;
+use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::query::Query;
 
@@ -23,8 +24,8 @@ const TOKEN_LIFETIME_S: u64 = 3600;
 const TOKEN_LIFETIME_MAX_S: u64 = 7 * 24 * 3600;
 
 /// Creates a join token.
-pub(crate) async fn add(http: Caller, uri: Uri) -> Answer {
-    let query = Query::parse(uri.query(), &["learner", "replaces", "expires_s", "dry_run"])?;
+pub(crate) async fn add(http: Caller, target: RequestTarget) -> Answer {
+    let query = target.query_among(&["learner", "replaces", "expires_s", "dry_run"])?;
     let dry_run = query.flag("dry_run", false)?;
     let voter = !query.flag("learner", false)?;
     let replaces = query.number("replaces")?;
@@ -51,18 +52,23 @@ pub(crate) async fn add(http: Caller, uri: Uri) -> Answer {
 }
 
 /// Removes a member.
-pub(crate) async fn remove(http: Caller, Path(id): Path<String>, uri: Uri) -> Answer {
-    let query = Query::parse(uri.query(), &["dry_run"])?;
+pub(crate) async fn remove(http: Caller, Path(id): Path<String>, target: RequestTarget) -> Answer {
+    let query = target.query()?;
     change(&http, MemberRequest::Remove(member_id(&id)?), &query).await
 }
 
 /// `promote`, `demote` and `replace`.
-pub(crate) async fn act(http: Caller, Path((id, action)): Path<(String, String)>, uri: Uri) -> Answer {
+pub(crate) async fn act(
+    http: Caller,
+    Path((id, action)): Path<(String, String)>,
+    uri: Uri,
+    target: RequestTarget,
+) -> Answer {
     let request = match action.as_str() {
         "promote" => MemberRequest::Promote,
         "demote" => MemberRequest::Demote,
         "replace" => {
-            let query = Query::parse(uri.query(), &["with", "dry_run"])?;
+            let query = target.query_among(&["with", "dry_run"])?;
             let new = query.number("with")?;
             let new = new.ok_or_else(|| Failure::parameter("with", "missing: name the member that takes over."))?;
             let old = member_id(&id)?;
@@ -70,13 +76,13 @@ pub(crate) async fn act(http: Caller, Path((id, action)): Path<(String, String)>
         }
         _ => return Err(crate::http::respond::problem::route_not_found(&uri)),
     };
-    let query = Query::parse(uri.query(), &["dry_run"])?;
+    let query = target.query_among(&["dry_run"])?;
     change(&http, request(member_id(&id)?), &query).await
 }
 
 /// Transfers the leadership to another member.
-pub(crate) async fn lead(http: Caller, uri: Uri) -> Answer {
-    let query = Query::parse(uri.query(), &["to", "dry_run"])?;
+pub(crate) async fn lead(http: Caller, target: RequestTarget) -> Answer {
+    let query = target.query_among(&["to", "dry_run"])?;
     change(&http, MemberRequest::Lead(query.number("to")?), &query).await
 }
 

@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 
-use axum::extract::RawQuery;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::response::Response;
@@ -19,11 +18,11 @@ use tokio::time::{Duration, Instant};
 
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
+use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::stream;
 use crate::http::respond::stream::Writer;
 use crate::request::audit::End;
-use crate::request::query::Query;
 
 const BANYAN_REVISION: HeaderName = HeaderName::from_static("banyan-revision");
 /// Digest of the state, hexadecimal.
@@ -35,8 +34,8 @@ const BANYAN_DATA_DIGEST: HeaderName = HeaderName::from_static("banyan-data-dige
 const RATE_DEFAULT: u64 = 32 * 1024 * 1024;
 
 /// Streams a backup.
-pub(crate) async fn get(http: Caller, RawQuery(query): RawQuery) -> Answer {
-    let query = Query::parse(query.as_deref(), &["consistency", "at_least", "rate", "history"])?;
+pub(crate) async fn get(http: Caller, target: RequestTarget) -> Answer {
+    let query = target.query_among(&["consistency", "at_least", "rate", "history"])?;
     let rate = query.number::<u64>("rate")?.unwrap_or(RATE_DEFAULT);
     let Ok(slot) = http.snapshots.clone().try_acquire_owned() else {
         return Err(Failure::new(

@@ -1,7 +1,7 @@
 //! `GET /v1/cluster`, `/v1/cluster/members` and `/v1/cluster/history`: the members and their progress.
 
 use axum::Json;
-use axum::http::{HeaderMap, Uri};
+use axum::http::HeaderMap;
 use banyan_api::cluster::{Alarm, ClusterStatus, Member, Members, OpenToken};
 use banyan_core::command::MemberGoal;
 use banyan_service::status::ClusterAlarm;
@@ -10,7 +10,6 @@ use banyan_service::{MemberRole, MemberStatus};
 use crate::http::access::Caller;
 use crate::http::respond::problem::Answer;
 use crate::http::respond::{gzip, render};
-use crate::request::query::Query;
 
 /// The cluster as this node sees it. Works without a quorum too.
 pub(crate) async fn get_status(http: Caller) -> Json<ClusterStatus> {
@@ -38,8 +37,7 @@ pub(crate) async fn get_members(http: Caller) -> Json<Members> {
 }
 
 /// The recent load of all members. Works without a quorum too.
-pub(crate) async fn get_history(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
-    Query::parse(uri.query(), &[])?;
+pub(crate) async fn get_history(http: Caller, headers: HeaderMap) -> Answer {
     let history = http.service.history().samples();
     let count = history.members.iter().map(|member| member.samples.len()).sum();
     let response = render::respond(count, move || history).await?;

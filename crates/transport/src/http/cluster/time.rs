@@ -1,18 +1,17 @@
 //! `POST /v1/cluster/time/reset`: the way back for a cluster whose time is ahead of its machines.
 
 use axum::Json;
-use axum::http::Uri;
 use axum::response::IntoResponse;
 use banyan_api::cluster::TimeReset;
 use banyan_core::security::ClusterRight;
 
 use crate::http::access::Caller;
+use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::Answer;
-use crate::request::query::Query;
 
 /// Needs an administrator, because credentials that have expired too early become valid again.
-pub(crate) async fn reset(http: Caller, uri: Uri) -> Answer {
-    let dry_run = Query::parse(uri.query(), &["dry_run"])?.flag("dry_run", false)?;
+pub(crate) async fn reset(http: Caller, target: RequestTarget) -> Answer {
+    let dry_run = target.query()?.flag("dry_run", false)?;
     http.require_latest(ClusterRight::Admin).await?;
     let text = (!dry_run).then(|| "time reset".to_owned());
     let reset = http

@@ -1,14 +1,13 @@
 //! `GET /v1/backlogs`: the filters for which the most messages are stored.
 
 use axum::Json;
-use axum::http::Uri;
 use axum::response::IntoResponse;
 use banyan_api::backlog::{Backlog, Backlogs};
 
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
+use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::Answer;
-use crate::request::query::Query;
 
 /// Number of filters without `limit`.
 const LIMIT_DEFAULT: usize = 20;
@@ -16,8 +15,8 @@ const LIMIT_DEFAULT: usize = 20;
 const LIMIT_MAX: usize = 1_000;
 
 /// The largest backlogs.
-pub(crate) async fn list(http: Caller, uri: Uri) -> Answer {
-    let query = Query::parse(uri.query(), &["limit", "consistency", "at_least"])?;
+pub(crate) async fn list(http: Caller, target: RequestTarget) -> Answer {
+    let query = target.query()?;
     let limit = query.number_up_to("limit", LIMIT_MAX)?.unwrap_or(LIMIT_DEFAULT);
     let read = consistency::read(&http, &query).await?;
     let items = read.snapshot.largest_backlogs().take(limit).map(|size| Backlog {

@@ -4,11 +4,12 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use axum::Json;
-use axum::http::{HeaderMap, Uri};
+use axum::http::HeaderMap;
 use axum::response::IntoResponse;
 use banyan_api::session::{EndedSessions, Kicked, Session, Sessions, Subscription};
 use banyan_core::command::Kick;
 use banyan_core::feature::HAS_CONDITIONAL_KICKS;
+use banyan_core::limits::CLIENT_ID_BYTES_MAX;
 use banyan_core::state::{self, Outcome};
 use banyan_core::topic::ViewFilter;
 use banyan_service::connections::{Found, Order};
@@ -20,20 +21,25 @@ use futures_util::future::try_join_all;
 use super::selection::{PAGING, Page, SELECTOR, Selection};
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
+use crate::http::extract::target::{NameRule, RequestTarget};
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::{gzip, problem};
-use crate::request::query::Query;
-use crate::request::{query, require_level};
+use crate::request::require_level;
 
-/// Path before the client identifier.
-const PATH_PREFIX: &str = "/v1/sessions/";
 /// Number of sessions that are ended at a time, so that the writes of other clients get their turns.
 const KICKS_MAX: usize = 100;
 
+/// An invalid client identifier has no session.
+const CLIENT_ID: NameRule = NameRule {
+    is_encoded: true,
+    is_valid: |id| (1..=CLIENT_ID_BYTES_MAX).contains(&id.len()) && !id.contains('\0'),
+    refusal: problem::session_not_found,
+};
+
 /// A page of sessions: by client identifier, or those that are furthest behind, or those that send most.
-pub(crate) async fn list(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
+pub(crate) async fn list(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
     let allowed = [&SELECTOR[..], &PAGING, &["order", "consistency", "at_least"]].concat();
-    let query = Query::parse(uri.query(), &allowed)?;
+    let query = target.query_among(&allowed)?;
     let selection = Selection::of(&query)?;
     let order = query.get("order").unwrap_or("client_id");
     // Lags and rates change all the time, so their orders have no further pages.
@@ -97,8 +103,8 @@ pub(crate) async fn list(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
 }
 
 /// Ends a page of the selected sessions.
-pub(crate) async fn kick_selected(http: Caller, uri: Uri) -> Answer {
-    let query = Query::parse(uri.query(), &[&SELECTOR[..], &PAGING, &["dry_run"]].concat())?;
+pub(crate) async fn kick_selected(http: Caller, target: RequestTarget) -> Answer {
+    let query = target.query_among(&[&SELECTOR[..], &PAGING, &["dry_run"]].concat())?;
     // A script whose variable is not set must not end all sessions.
     if let Some(name) = SELECTOR.iter().find(|name| query.get(name) == Some("")) {
         return Err(Failure::parameter(name, "is empty; write a text, or leave it out."));
@@ -150,9 +156,9 @@ pub(crate) async fn kick_selected(http: Caller, uri: Uri) -> Answer {
 }
 
 /// One session with its subscriptions.
-pub(crate) async fn show(http: Caller, uri: Uri) -> Answer {
-    let query = Query::parse(uri.query(), &["consistency", "at_least"])?;
-    let client_id = client_id_of_path(&uri)?;
+pub(crate) async fn show(http: Caller, target: RequestTarget) -> Answer {
+    let query = target.query()?;
+    let client_id = Bytes::from(target.name(&CLIENT_ID)?);
     let read = consistency::read(&http, &query).await?;
     let session = read
         .snapshot
@@ -179,26 +185,12 @@ pub(crate) async fn show(http: Caller, uri: Uri) -> Answer {
 }
 
 /// Ends a session and its connection.
-pub(crate) async fn kick(http: Caller, uri: Uri) -> Answer {
-    Query::parse(uri.query(), &[])?;
-    let client_id = client_id_of_path(&uri)?;
+pub(crate) async fn kick(http: Caller, target: RequestTarget) -> Answer {
+    let client_id = Bytes::from(target.name(&CLIENT_ID)?);
     match http.write(Kick::of(client_id)).await? {
         Outcome::SessionChanged => Ok(Json(Kicked { kicked: true }).into_response()),
         Outcome::NotFound => Err(problem::session_not_found()),
         other => Err(Failure::of_outcome(&other)),
-    }
-}
-
-/// The rest of the path, percent-decoded once. An invalid client identifier has no session.
-fn client_id_of_path(uri: &Uri) -> Result<Bytes, Failure> {
-    let raw = uri.path().strip_prefix(PATH_PREFIX).unwrap_or_default();
-    let decoded = query::percent_decode(raw).ok_or_else(problem::session_not_found)?;
-    let is_legal = (1..=banyan_core::limits::CLIENT_ID_BYTES_MAX).contains(&decoded.len())
-        && std::str::from_utf8(&decoded).is_ok_and(|text| !text.contains('\0'));
-    if is_legal {
-        Ok(Bytes::from(decoded))
-    } else {
-        Err(problem::session_not_found())
     }
 }
 

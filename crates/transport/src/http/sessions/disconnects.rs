@@ -1,24 +1,24 @@
 //! `/v1/disconnects`: the causes for which connections and attempts to connect have ended.
 
 use axum::Json;
-use axum::http::{HeaderMap, Uri};
+use axum::http::HeaderMap;
 use axum::response::IntoResponse;
 use banyan_core::cause::Cause;
 use banyan_service::disconnects::Search;
 
 use super::selection;
 use crate::http::access::Caller;
+use crate::http::extract::target::RequestTarget;
 use crate::http::respond::gzip;
 use crate::http::respond::problem::{Answer, Failure};
-use crate::request::query::Query;
 
 const LIMIT_DEFAULT: usize = 100;
 const LIMIT_MAX: usize = 1_000;
 
 /// The latest disconnects at all members. Needs no quorum.
-pub(crate) async fn list(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
+pub(crate) async fn list(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
     let allowed = [&selection::SELECTOR[..], &["client_id", "cause", "limit"]].concat();
-    let query = Query::parse(uri.query(), &allowed)?;
+    let query = target.query_among(&allowed)?;
     let cause = query.get("cause");
     if cause.is_some_and(|cause| !Cause::NAMES.contains(&cause)) {
         let names = Cause::NAMES.join(", ");

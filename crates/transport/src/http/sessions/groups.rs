@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::Json;
-use axum::http::{HeaderMap, Uri};
+use axum::http::HeaderMap;
 use axum::response::IntoResponse;
 use banyan_api::group::{Group, GroupMember, Groups, MEMBERS_LISTED_MAX, NamedGroups, OldestMessage};
 use banyan_api::record::encode_base64url;
@@ -17,16 +17,16 @@ use bytes::Bytes;
 use super::{policies, selection};
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
+use crate::http::extract::target::RequestTarget;
 use crate::http::respond::gzip;
 use crate::http::respond::problem::{Answer, Failure};
-use crate::request::query::Query;
 
 /// Default and maximum number of groups per page.
 const LIMIT: usize = 200;
 
 /// A page of groups.
-pub(crate) async fn list(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
-    let query = Query::parse(uri.query(), &["contains", "limit", "cursor", "consistency", "at_least"])?;
+pub(crate) async fn list(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
+    let query = target.query()?;
     let limit = query.number_up_to("limit", LIMIT)?.unwrap_or(LIMIT);
     let needle = query.needle("contains")?;
     let after = query.get("cursor").map(selection::cursor).transpose()?;
@@ -56,9 +56,9 @@ pub(crate) async fn list(http: Caller, uri: Uri, headers: HeaderMap) -> Answer {
 }
 
 /// The groups of one name, and their policy.
-pub(crate) async fn show(http: Caller, uri: Uri) -> Answer {
-    let name = policies::name_of(&uri)?;
-    let read = consistency::read(&http, &Query::parse(uri.query(), &["consistency", "at_least"])?).await?;
+pub(crate) async fn show(http: Caller, target: RequestTarget) -> Answer {
+    let name = target.name(&policies::GROUP_NAME)?;
+    let read = consistency::read(&http, &target.query()?).await?;
     let renderer = Renderer::new(&http);
     let named = http.service.inspector().run(&read.snapshot, move |snapshot| -> Answer {
         let (policy, groups) = (

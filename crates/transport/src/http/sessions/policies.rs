@@ -1,8 +1,6 @@
 //! `/v1/groups/{name}/policy` and `/v1/groups/{name}/skip`
 
 use axum::Json;
-use axum::body::Body;
-use axum::http::{HeaderMap, Uri};
 use axum::response::IntoResponse;
 use banyan_api::group::{self, Skipped};
 use banyan_api::past::SettingChanged;
@@ -16,17 +14,25 @@ use banyan_core::state::Outcome;
 use banyan_core::topic::TopicName;
 
 use crate::http::access::Caller;
-use crate::http::extract::{body, consistency};
+use crate::http::extract::consistency;
+use crate::http::extract::json::JsonBody;
+use crate::http::extract::target::{NameRule, RequestTarget};
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::message::refuse_reserved;
-use crate::request::query::{self, Query};
 use crate::request::require_level;
 
-pub(crate) async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
-    let name = name_of(&uri)?;
-    let body = body::read_object(&http, &headers, body).await?;
-    let settings: group::GroupPolicy =
-        serde_json::from_slice(&body).map_err(|error| Failure::body(format!("{error}.")))?;
+pub(super) const GROUP_NAME: NameRule = NameRule {
+    is_encoded: true,
+    is_valid: |name| !name.contains('/') && TopicName::parse(name).is_ok(),
+    refusal: || {
+        let advice = "write only the GROUP of $share/GROUP/FILTER, which contains no /, + or #.";
+        Failure::parameter("name", advice)
+    },
+};
+
+pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<group::GroupPolicy>) -> Answer {
+    let name = target.name(&GROUP_NAME)?;
+    let settings = body.read().await?;
     if settings
         .key_levels
         .is_some_and(|levels| usize::from(levels.get()) > TOPIC_LEVELS_MAX)
@@ -44,15 +50,15 @@ pub(crate) async fn put(http: Caller, uri: Uri, headers: HeaderMap, body: Body) 
         dead_letters,
     };
     dead_letter_topic(&policy, &name, MessagePosition::END)?;
-    set(&http, &uri, name, Some(policy)).await
+    set(&http, &target, name, Some(policy)).await
 }
 
-pub(crate) async fn delete(http: Caller, uri: Uri) -> Answer {
-    set(&http, &uri, name_of(&uri)?, None).await
+pub(crate) async fn delete(http: Caller, target: RequestTarget) -> Answer {
+    set(&http, &target, target.name(&GROUP_NAME)?, None).await
 }
 
-async fn set(http: &Caller, uri: &Uri, name: String, policy: Option<GroupPolicy>) -> Answer {
-    Query::parse(uri.query(), &[])?;
+async fn set(http: &Caller, target: &RequestTarget, name: String, policy: Option<GroupPolicy>) -> Answer {
+    target.query()?;
     require_level(&http.service, HAS_GROUP_POLICIES, "the policy of a group").await?;
     match http.write(ChangeGroup::SetPolicy { name, policy }).await? {
         Outcome::Applied { revision, .. } | Outcome::Deleted { revision } => {
@@ -70,8 +76,8 @@ async fn set(http: &Caller, uri: &Uri, name: String, policy: Option<GroupPolicy>
 }
 
 /// Makes a dead letter of one message.
-pub(crate) async fn skip(http: Caller, uri: Uri) -> Answer {
-    let (name, query) = (name_of(&uri)?, Query::parse(uri.query(), &["cursor"])?);
+pub(crate) async fn skip(http: Caller, target: RequestTarget) -> Answer {
+    let (name, query) = (target.name(&GROUP_NAME)?, target.query()?);
     let position = query.get("cursor").and_then(parse_cursor).ok_or_else(|| {
         Failure::parameter(
             "cursor",
@@ -107,19 +113,6 @@ fn dead_letter_topic(policy: &GroupPolicy, name: &str, position: MessagePosition
             "The topics of dead letters would be too long or too deep: shorten dead_letters, or the name of the group.",
         )
     })
-}
-
-/// The third segment of the path, percent-decoded once.
-pub(super) fn name_of(uri: &Uri) -> Result<String, Failure> {
-    let bytes = uri.path().split('/').nth(3).and_then(query::percent_decode);
-    let name = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
-    name.filter(|name| !name.contains('/') && TopicName::parse(name).is_ok())
-        .ok_or_else(|| {
-            Failure::parameter(
-                "name",
-                "write only the GROUP of $share/GROUP/FILTER, which contains no /, + or #.",
-            )
-        })
 }
 
 pub(super) fn render(policy: &GroupPolicy) -> group::GroupPolicy {
