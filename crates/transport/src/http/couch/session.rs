@@ -6,7 +6,7 @@ use axum::Json;
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::header::{AUTHORIZATION, CACHE_CONTROL, COOKIE, ORIGIN, SET_COOKIE};
-use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use banyan_api::problem::ProblemKind;
 use banyan_api::record::encode_base64;
@@ -103,7 +103,7 @@ pub(in crate::http) async fn log_out(State(http): State<Http>, mut request: Requ
                 .credential()
                 .is_some_and(|credential| token_in_use(&directory, &credential).is_some())
             {
-                sign_in::delete(caller, Uri::default(), HeaderMap::new()).await?;
+                sign_in::delete(caller, HeaderMap::new()).await?;
             }
         }
         Err(Failure(problem)) if problem.status == StatusCode::UNAUTHORIZED => {}

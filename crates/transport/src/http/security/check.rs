@@ -1,22 +1,19 @@
 //! `POST /v1/security/check`: which rule decides about an action.
 
 use axum::Json;
-use axum::body::Body;
-use axum::http::{HeaderMap, Uri};
 use axum::response::IntoResponse;
 use banyan_api::security::{Check, Checked};
 use banyan_core::security::{Action, COMMON_NAME, Claims, Credential, Directory, Rule, Subject, deciding_rule};
 use banyan_core::topic::TopicName;
 
 use super::me::rules_by_role;
-use super::{invalid, not_found, read};
+use super::{invalid, not_found};
 use crate::http::access::Caller;
+use crate::http::extract::json::JsonBody;
 use crate::http::respond::problem::{Answer, Failure};
-use crate::request::query::Query;
 
-pub(in crate::http) async fn post(caller: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
-    Query::parse(uri.query(), &[])?;
-    let check: Check = read(&caller, &headers, body).await?;
+pub(in crate::http) async fn post(caller: Caller, body: JsonBody<Check>) -> Answer {
+    let check = body.read().await?;
     let directory = caller.service.authenticator().rules().directory();
     let token = match &check.token {
         Some(id) => Some((id, directory.token(id).ok_or_else(not_found)?)),

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use axum::Json;
-use axum::body::Body;
-use axum::http::{HeaderMap, Uri};
+use axum::http::HeaderMap;
 use axum::response::IntoResponse;
 use banyan_api::security as api;
 use banyan_api::url::RemoteUrl;
@@ -16,25 +15,31 @@ use banyan_runtime::tasks;
 use banyan_security::{Cluster, usable_authorities, usable_keys};
 
 use super::users::end_sessions;
-use super::{answer, apply, change, invalid, list_of, name_of_path, one_of, read};
+use super::{ACCOUNT_NAME, answer, apply, change, invalid, list_of, one_of};
 use crate::http::access::{Caller, sentence};
+use crate::http::extract::json::JsonBody;
+use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
-use crate::request::query::Query;
 
-pub(in crate::http) async fn list(caller: Caller, uri: Uri) -> Answer {
-    list_of(&caller, &uri, Directory::issuers, render)
+pub(in crate::http) async fn list(caller: Caller, target: RequestTarget) -> Answer {
+    list_of(&caller, &target, Directory::issuers, render)
 }
 
-pub(in crate::http) async fn get(caller: Caller, uri: Uri) -> Answer {
-    one_of(&caller, &uri, Directory::issuers, |name, issuer| {
+pub(in crate::http) async fn get(caller: Caller, target: RequestTarget) -> Answer {
+    let name = target.name(&ACCOUNT_NAME)?;
+    one_of(&caller, &name, Directory::issuers, |name, issuer| {
         (issuer.revision, render(name, issuer))
     })
 }
 
-pub(in crate::http) async fn put(caller: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
-    Query::parse(uri.query(), &[])?;
-    let name: Arc<str> = Arc::from(name_of_path(&uri)?);
-    let settings: api::IssuerSettings = read(&caller, &headers, body).await?;
+pub(in crate::http) async fn put(
+    caller: Caller,
+    target: RequestTarget,
+    headers: HeaderMap,
+    body: JsonBody<api::IssuerSettings>,
+) -> Answer {
+    let name: Arc<str> = Arc::from(target.name(&ACCOUNT_NAME)?);
+    let settings = body.read().await?;
     let (keys, ca) = trust_of(&settings)?;
     let claims = claims_of(&settings)?;
     let url = settings.keys_url.as_deref().map(RemoteUrl::parse_document).transpose();
@@ -90,9 +95,8 @@ async fn fetch_keys(caller: &Caller, name: Arc<str>, url: &RemoteUrl) -> Vec<Str
 }
 
 /// `POST /v1/security/check-jwt`
-pub(in crate::http) async fn check_jwt(caller: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
-    Query::parse(uri.query(), &[])?;
-    let api::CheckJwt { token } = read(&caller, &headers, body).await?;
+pub(in crate::http) async fn check_jwt(caller: Caller, body: JsonBody<api::CheckJwt>) -> Answer {
+    let api::CheckJwt { token } = body.read().await?;
     Ok(Json(caller.service.authenticator().explain_jwt(&token).await).into_response())
 }
 
@@ -154,9 +158,8 @@ fn trust_of(settings: &api::IssuerSettings) -> Result<(String, Option<String>), 
 }
 
 /// Deletes an issuer, and the sessions of its users.
-pub(in crate::http) async fn delete(caller: Caller, uri: Uri, headers: HeaderMap) -> Answer {
-    Query::parse(uri.query(), &[])?;
-    let name = name_of_path(&uri)?;
+pub(in crate::http) async fn delete(caller: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
+    let name = target.name(&ACCOUNT_NAME)?;
     let directory = caller.service.authenticator().rules().directory();
     let former = directory.issuer(&name).map(|issuer| issuer.created);
     let answer = change(&caller, &headers, SecurityChange::DeleteIssuer(Arc::from(name))).await?;

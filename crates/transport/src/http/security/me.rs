@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use axum::Json;
-use axum::body::Body;
-use axum::http::{HeaderMap, Uri};
+use axum::http::HeaderMap;
 use axum::response::IntoResponse;
 use banyan_api::problem::ProblemKind;
 use banyan_api::security::{ChangePassword, Me};
@@ -13,13 +12,12 @@ use banyan_core::security::{ClusterRight, Credential, Directory, EVERYONE, Rule}
 use banyan_security::{Credentials, Login, Permissions};
 
 use super::passwords::PasswordChange;
-use super::read;
 use crate::http::access::Caller;
+use crate::http::extract::json::JsonBody;
+use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
-use crate::request::query::Query;
 
-pub(in crate::http) async fn get(caller: Caller, uri: Uri) -> Answer {
-    Query::parse(uri.query(), &[])?;
+pub(in crate::http) async fn get(caller: Caller) -> Answer {
     let directory = caller.service.authenticator().rules().directory();
     let credential = caller.access.credential();
     let texts = |rules: &[Rule]| rules.iter().map(ToString::to_string).collect::<Vec<_>>();
@@ -70,14 +68,19 @@ pub(super) fn rules_by_role(directory: &Directory, credential: Option<&Credentia
 }
 
 /// Replaces the password of the sender, who must know the present one.
-pub(in crate::http) async fn set_password(caller: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
+pub(in crate::http) async fn set_password(
+    caller: Caller,
+    target: RequestTarget,
+    headers: HeaderMap,
+    body: JsonBody<ChangePassword>,
+) -> Answer {
     // A misspelt parameter is refused before any password is checked.
-    Query::parse(uri.query(), &["keep_connections"])?;
+    let query = target.query()?;
     let Some(name) = caller.access.user() else {
         let detail = "Log in with a user name and its password (Authorization: Basic).";
         return Err(Failure::new(ProblemKind::CredentialsRequired, detail));
     };
-    let ChangePassword { old, new } = read(&caller, &headers, body).await?;
+    let ChangePassword { old, new } = body.read().await?;
     let login = Login {
         credentials: Credentials {
             user: Some(name.to_string()),
@@ -91,7 +94,7 @@ pub(in crate::http) async fn set_password(caller: Caller, uri: Uri, headers: Hea
     if !caller.service.authenticator().is_password_of(&login, &name).await {
         return Err(Failure::new(ProblemKind::Forbidden, "The old password is wrong."));
     }
-    let change = PasswordChange::begin(&caller, &uri, &name).await?;
+    let change = PasswordChange::begin(&caller, &query, &name).await?;
     let password = change.hash(new).await?;
     change
         .finish(&headers, SecurityChange::SetPassword { name, password })

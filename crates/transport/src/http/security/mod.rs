@@ -14,25 +14,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Json;
-use axum::body::Body;
 use axum::http::header::ETAG;
-use axum::http::{HeaderMap, HeaderValue, Uri};
+use axum::http::{HeaderMap, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use banyan_api::problem::ProblemKind;
 use banyan_api::security::{LIMIT_MAX, Refusal, Refusals, SecurityChanged, SecurityPage, SecurityStatus, SetMode};
 use banyan_core::command::{ChangeSecurity, Condition, Operation, SecurityChange};
 use banyan_core::feature::HAS_SECURITY;
-use banyan_core::security::{Directory, Mode, Rule, is_name, is_user_name};
+use banyan_core::security::{Directory, Mode, Rule, is_name};
 use banyan_core::state::{Outcome, SecurityRefusal};
 use imbl::OrdMap;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use super::access::{Caller, sentence};
-use super::extract::{body, conditions};
+use super::extract::conditions;
+use super::extract::json::JsonBody;
+use super::extract::target::{NameRule, RequestTarget};
 use super::respond::problem::{Answer, Failure};
-use crate::request::query;
 use crate::request::query::Query;
 
 /// How long a change that takes rights away waits for all members.
@@ -40,9 +39,19 @@ const SPREAD_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval at which they are asked.
 const SPREAD_INTERVAL: Duration = Duration::from_millis(50);
 
+/// The names of roles and issuers, and the identifiers of tokens.
+const ACCOUNT_NAME: NameRule = NameRule {
+    is_encoded: true,
+    is_valid: is_name,
+    refusal: || {
+        let detail =
+            "A name has 1 to 128 bytes, does not begin with $, and contains none of / + # : nor control characters.";
+        Failure::new(ProblemKind::InvalidParameter, detail)
+    },
+};
+
 /// `GET /v1/security`
-pub(super) async fn status(caller: Caller, uri: Uri) -> Answer {
-    Query::parse(uri.query(), &[])?;
+pub(super) async fn status(caller: Caller) -> Answer {
     let directory = caller.service.authenticator().rules().directory();
     let administrators = directory.administrators().iter().map(ToString::to_string);
     let status = SecurityStatus {
@@ -57,17 +66,15 @@ pub(super) async fn status(caller: Caller, uri: Uri) -> Answer {
 }
 
 /// `PUT /v1/security`
-pub(super) async fn set_mode(caller: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
-    Query::parse(uri.query(), &[])?;
-    let SetMode { mode } = read(&caller, &headers, body).await?;
+pub(super) async fn set_mode(caller: Caller, headers: HeaderMap, body: JsonBody<SetMode>) -> Answer {
+    let SetMode { mode } = body.read().await?;
     let known = Mode::ALL.into_iter().find(|known| known.name() == mode);
     let mode = known.ok_or_else(|| invalid("mode: write open, observe or enforce."))?;
     change(&caller, &headers, SecurityChange::SetMode(mode)).await
 }
 
 /// `GET /v1/security/refusals`
-pub(super) async fn refusals(caller: Caller, uri: Uri) -> Answer {
-    Query::parse(uri.query(), &[])?;
+pub(super) async fn refusals(caller: Caller) -> Answer {
     let (refusals, silent) = caller.service.logins().refusals().await;
     let mut items: Vec<_> = refusals
         .into_iter()
@@ -178,11 +185,6 @@ async fn pending(caller: &Caller, revision: u64) -> Vec<u64> {
     }
 }
 
-async fn read<T: DeserializeOwned>(caller: &Caller, headers: &HeaderMap, body: Body) -> Result<T, Failure> {
-    let body = body::read_object(caller, headers, body).await?;
-    serde_json::from_slice(&body).map_err(|error| invalid(&format!("{error}.")))
-}
-
 fn invalid(detail: &str) -> Failure {
     Failure::new(ProblemKind::InvalidBody, detail)
 }
@@ -211,24 +213,6 @@ fn rules(texts: &[String]) -> Result<Vec<Rule>, Failure> {
     texts.iter().enumerate().map(parse).collect()
 }
 
-/// The name at the end of the path, percent-decoded once.
-fn name_of_path(uri: &Uri) -> Result<String, Failure> {
-    let raw = uri.path().rsplit('/').next().unwrap_or_default();
-    let name = query::percent_decode(raw).and_then(|name| String::from_utf8(name).ok());
-    let (is_valid, detail): (fn(&str) -> bool, _) = match uri.path().starts_with("/v1/security/users/") {
-        true => (
-            is_user_name,
-            "The name of a user has 1 to 256 bytes, and no control characters.",
-        ),
-        false => (
-            is_name,
-            "A name has 1 to 128 bytes, does not begin with $, and contains none of / + # : nor control characters.",
-        ),
-    };
-    name.filter(|name| is_valid(name))
-        .ok_or_else(|| Failure::new(ProblemKind::InvalidParameter, detail))
-}
-
 /// An answer with the entity tag for `If-Match`.
 fn tagged(revision: u64, mut response: Response) -> Response {
     if let Ok(tag) = HeaderValue::from_str(&format!("\"{revision}\"")) {
@@ -240,11 +224,11 @@ fn tagged(revision: u64, mut response: Response) -> Response {
 /// All accounts of one kind, in pages.
 fn list_of<T, A: Serialize>(
     caller: &Caller,
-    uri: &Uri,
+    target: &RequestTarget,
     items: impl Fn(&Directory) -> &OrdMap<Arc<str>, Arc<T>>,
     render: impl Fn(&str, &T) -> A,
 ) -> Answer {
-    let query = Query::parse(uri.query(), &["limit", "cursor"])?;
+    let query = target.query()?;
     let directory = caller.service.authenticator().rules().directory();
     page(
         caller,
@@ -255,18 +239,16 @@ fn list_of<T, A: Serialize>(
     )
 }
 
-/// The account that the path names, with its revision.
+/// The account `name`, with its revision.
 fn one_of<T, A: Serialize>(
     caller: &Caller,
-    uri: &Uri,
+    name: &str,
     items: impl Fn(&Directory) -> &OrdMap<Arc<str>, Arc<T>>,
     render: impl Fn(&str, &T) -> (u64, A),
 ) -> Answer {
-    Query::parse(uri.query(), &[])?;
-    let name = name_of_path(uri)?;
     let directory = caller.service.authenticator().rules().directory();
-    let item = items(&directory).get(&*name).ok_or_else(not_found)?;
-    let (revision, answer) = render(&name, item);
+    let item = items(&directory).get(name).ok_or_else(not_found)?;
+    let (revision, answer) = render(name, item);
     Ok(tagged(revision, Json(answer).into_response()))
 }
 

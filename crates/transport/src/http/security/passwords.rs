@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use axum::http::{HeaderMap, Uri};
+use axum::http::HeaderMap;
 use banyan_core::command::{Condition, Operation, SecurityChange};
 use banyan_core::security::User;
 use banyan_security::{Access, TokenText, hash_successor, is_jwt};
@@ -23,8 +23,7 @@ pub(super) struct PasswordChange<'a> {
 }
 
 impl<'a> PasswordChange<'a> {
-    pub(super) async fn begin(caller: &'a Caller, uri: &Uri, name: &Arc<str>) -> Result<Self, Failure> {
-        let query = Query::parse(uri.query(), &["keep_connections"])?;
+    pub(super) async fn begin(caller: &'a Caller, query: &Query, name: &Arc<str>) -> Result<Self, Failure> {
         let keeps_connections = query.flag("keep_connections", false)?;
         // The new hash depends on the present one.
         caller.service.reader().read(Consistency::Linearizable).await?;

@@ -2,31 +2,35 @@
 
 use std::sync::Arc;
 
-use axum::body::Body;
-use axum::http::{HeaderMap, Uri};
+use axum::http::HeaderMap;
 use banyan_api::security as api;
 use banyan_core::command::SecurityChange;
 use banyan_core::security::{Directory, Limits, Role, warnings};
 
-use super::{answer, apply, change, list_of, name_of_path, one_of, read, rules};
+use super::{ACCOUNT_NAME, answer, apply, change, list_of, one_of, rules};
 use crate::http::access::Caller;
+use crate::http::extract::json::JsonBody;
+use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::Answer;
-use crate::request::query::Query;
 
-pub(in crate::http) async fn list(caller: Caller, uri: Uri) -> Answer {
-    list_of(&caller, &uri, Directory::roles, render)
+pub(in crate::http) async fn list(caller: Caller, target: RequestTarget) -> Answer {
+    list_of(&caller, &target, Directory::roles, render)
 }
 
-pub(in crate::http) async fn get(caller: Caller, uri: Uri) -> Answer {
-    one_of(&caller, &uri, Directory::roles, |name, role| {
+pub(in crate::http) async fn get(caller: Caller, target: RequestTarget) -> Answer {
+    one_of(&caller, &target.name(&ACCOUNT_NAME)?, Directory::roles, |name, role| {
         (role.revision, render(name, role))
     })
 }
 
-pub(in crate::http) async fn put(caller: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
-    Query::parse(uri.query(), &[])?;
-    let name = Arc::from(name_of_path(&uri)?);
-    let settings: api::RoleSettings = read(&caller, &headers, body).await?;
+pub(in crate::http) async fn put(
+    caller: Caller,
+    target: RequestTarget,
+    headers: HeaderMap,
+    body: JsonBody<api::RoleSettings>,
+) -> Answer {
+    let name = Arc::from(target.name(&ACCOUNT_NAME)?);
+    let settings = body.read().await?;
     let rules = rules(&settings.rules)?;
     let warnings = warnings(&rules);
     let limits = settings.limits.map(|limits| Limits {
@@ -38,9 +42,8 @@ pub(in crate::http) async fn put(caller: Caller, uri: Uri, headers: HeaderMap, b
     answer(&caller, &changed, warnings).await
 }
 
-pub(in crate::http) async fn delete(caller: Caller, uri: Uri, headers: HeaderMap) -> Answer {
-    Query::parse(uri.query(), &[])?;
-    let name = Arc::from(name_of_path(&uri)?);
+pub(in crate::http) async fn delete(caller: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
+    let name = Arc::from(target.name(&ACCOUNT_NAME)?);
     change(&caller, &headers, SecurityChange::DeleteRole(name)).await
 }
 

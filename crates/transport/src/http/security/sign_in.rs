@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Json;
-use axum::body::Body;
-use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
 use banyan_api::problem::ProblemKind;
 use banyan_api::security::{NewToken, SIGN_IN_S_MAX, SignIn};
@@ -16,18 +15,17 @@ use banyan_security::{LoginError, TokenText, sign_in};
 
 use super::{apply, change, invalid, tokens};
 use crate::http::access::{Caller, sentence};
-use crate::http::extract::{body, conditions};
+use crate::http::extract::conditions;
+use crate::http::extract::json::JsonBody;
 use crate::http::respond::problem::{Answer, Failure};
-use crate::request::query::Query;
 
 /// Longest time that a sign-in waits for those before it.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub(in crate::http) async fn post(caller: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
-    Query::parse(uri.query(), &[])?;
+pub(in crate::http) async fn post(caller: Caller, headers: HeaderMap, body: JsonBody<SignIn>) -> Answer {
     credential(&caller)?;
     conditions::refuse_tags(&headers)?;
-    let expires_s = expires_s(&body::read_object(&caller, &headers, body).await?)?;
+    let expires_s = expires_s(&body.read_optional().await?)?;
     Ok((StatusCode::CREATED, Json(exchange(&caller, expires_s).await?)).into_response())
 }
 
@@ -55,8 +53,7 @@ pub(in crate::http) async fn exchange(caller: &Caller, expires_s: u64) -> Result
 }
 
 /// Deletes only sign-in tokens: a token that was pasted into a page may be in use elsewhere.
-pub(in crate::http) async fn delete(caller: Caller, uri: Uri, headers: HeaderMap) -> Answer {
-    Query::parse(uri.query(), &[])?;
+pub(in crate::http) async fn delete(caller: Caller, headers: HeaderMap) -> Answer {
     let credential = credential(&caller)?;
     let Some(id) = sign_in::token_in_use(&caller.service.authenticator().rules().directory(), &credential) else {
         let detail = "The request has no sign-in token. Send the token to delete as Authorization: Bearer.";
@@ -76,11 +73,7 @@ fn credential(caller: &Caller) -> Result<Credential, Failure> {
         })
 }
 
-fn expires_s(body: &[u8]) -> Result<u64, Failure> {
-    let settings = match body {
-        [] => SignIn::default(),
-        body => serde_json::from_slice(body).map_err(|error| invalid(&format!("{error}.")))?,
-    };
+fn expires_s(settings: &SignIn) -> Result<u64, Failure> {
     match settings.expires_s.unwrap_or(SIGN_IN_S_MAX) {
         expires_s @ 1..=SIGN_IN_S_MAX => Ok(expires_s),
         _ => Err(invalid(&format!("expires_s: write 1 to {SIGN_IN_S_MAX}."))),

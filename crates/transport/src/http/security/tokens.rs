@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use axum::Json;
-use axum::body::Body;
-use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
 use banyan_api::security as api;
 use banyan_core::command::SecurityChange;
@@ -12,16 +11,17 @@ use banyan_core::security::{Token, warnings};
 use banyan_security::TokenText;
 
 use super::users::bounds;
-use super::{apply, change, invalid, name_of_path, not_found, page, read, rules, tagged};
+use super::{ACCOUNT_NAME, apply, change, invalid, not_found, page, rules, tagged};
 use crate::http::access::Caller;
+use crate::http::extract::json::JsonBody;
+use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
-use crate::request::query::Query;
 
 /// Shortest time after which a token ends by disuse, seconds: uses are recorded at intervals.
 const IDLE_S_MIN: u64 = 3_600;
 
-pub(in crate::http) async fn list(caller: Caller, uri: Uri) -> Answer {
-    let query = Query::parse(uri.query(), &["limit", "cursor", "user"])?;
+pub(in crate::http) async fn list(caller: Caller, target: RequestTarget) -> Answer {
+    let query = target.query()?;
     require(&caller, query.get("user"))?;
     let directory = caller.service.authenticator().rules().directory();
     let is_selected = |token: &Arc<Token>| query.get("user").is_none_or(|user| *token.user == *user);
@@ -30,9 +30,8 @@ pub(in crate::http) async fn list(caller: Caller, uri: Uri) -> Answer {
     })
 }
 
-pub(in crate::http) async fn get(caller: Caller, uri: Uri) -> Answer {
-    Query::parse(uri.query(), &[])?;
-    let id = name_of_path(&uri)?;
+pub(in crate::http) async fn get(caller: Caller, target: RequestTarget) -> Answer {
+    let id = target.name(&ACCOUNT_NAME)?;
     let directory = caller.service.authenticator().rules().directory();
     let token = directory.token(&id);
     require(&caller, token.map(|token| &*token.user))?;
@@ -41,9 +40,8 @@ pub(in crate::http) async fn get(caller: Caller, uri: Uri) -> Answer {
 }
 
 /// Creates a token, whose secret only this answer contains.
-pub(in crate::http) async fn post(caller: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
-    Query::parse(uri.query(), &[])?;
-    let settings: api::TokenSettings = read(&caller, &headers, body).await?;
+pub(in crate::http) async fn post(caller: Caller, headers: HeaderMap, body: JsonBody<api::TokenSettings>) -> Answer {
+    let settings = body.read().await?;
     let own = || caller.access.user().as_deref().map(str::to_owned);
     let user = settings
         .user
@@ -107,9 +105,8 @@ pub(super) async fn create(
     })
 }
 
-pub(in crate::http) async fn delete(caller: Caller, uri: Uri, headers: HeaderMap) -> Answer {
-    Query::parse(uri.query(), &[])?;
-    let id = Arc::from(name_of_path(&uri)?);
+pub(in crate::http) async fn delete(caller: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
+    let id = Arc::from(target.name(&ACCOUNT_NAME)?);
     change(&caller, &headers, SecurityChange::DeleteToken(id)).await
 }
 

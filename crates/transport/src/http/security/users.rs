@@ -2,44 +2,59 @@
 
 use std::sync::Arc;
 
-use axum::body::Body;
-use axum::http::{HeaderMap, Uri};
+use axum::http::HeaderMap;
+use banyan_api::problem::ProblemKind;
 use banyan_api::security as api;
 use banyan_core::command::{Kick, Operation, SecurityChange};
-use banyan_core::security::{Bounds, Credential, Directory, User, is_imported_hash, is_name};
+use banyan_core::security::{Bounds, Credential, Directory, User, is_imported_hash, is_name, is_user_name};
 use banyan_runtime::net::network::Network;
 use banyan_runtime::tasks;
 use banyan_security::{Access, is_reserved_name, is_usable_hash};
 use banyan_service::Service;
 
 use super::passwords::PasswordChange;
-use super::{change, invalid, list_of, name_of_path, one_of, read};
+use super::{change, invalid, list_of, one_of};
 use crate::http::access::Caller;
+use crate::http::extract::json::JsonBody;
+use crate::http::extract::target::{NameRule, RequestTarget};
 use crate::http::respond::problem::{Answer, Failure};
-use crate::request::query::Query;
 
 /// Sessions that are looked through at a time after their user was deleted.
 const SESSIONS_CHUNK: usize = 1_000;
 
-pub(in crate::http) async fn list(caller: Caller, uri: Uri) -> Answer {
-    list_of(&caller, &uri, Directory::users, render)
+const USER_NAME: NameRule = NameRule {
+    is_encoded: true,
+    is_valid: is_user_name,
+    refusal: || {
+        let detail = "The name of a user has 1 to 256 bytes, and no control characters.";
+        Failure::new(ProblemKind::InvalidParameter, detail)
+    },
+};
+
+pub(in crate::http) async fn list(caller: Caller, target: RequestTarget) -> Answer {
+    list_of(&caller, &target, Directory::users, render)
 }
 
-pub(in crate::http) async fn get(caller: Caller, uri: Uri) -> Answer {
-    one_of(&caller, &uri, Directory::users, |name, user| {
+pub(in crate::http) async fn get(caller: Caller, target: RequestTarget) -> Answer {
+    one_of(&caller, &target.name(&USER_NAME)?, Directory::users, |name, user| {
         (user.revision, render(name, user))
     })
 }
 
-pub(in crate::http) async fn put(caller: Caller, uri: Uri, headers: HeaderMap, body: Body) -> Answer {
-    Query::parse(uri.query(), &["keep_connections"])?;
-    let name = Arc::<str>::from(name_of_path(&uri)?);
+pub(in crate::http) async fn put(
+    caller: Caller,
+    target: RequestTarget,
+    headers: HeaderMap,
+    body: JsonBody<api::UserSettings>,
+) -> Answer {
+    let query = target.query()?;
+    let name = Arc::<str>::from(target.name(&USER_NAME)?);
     if is_reserved_name(&name) {
         return Err(invalid(
             "A user name must not begin like a token (bnyn_, eyJ) or a sync job (sync:).",
         ));
     }
-    let settings: api::UserSettings = read(&caller, &headers, body).await?;
+    let settings = body.read().await?;
     if let Some(wrong) = settings
         .attributes
         .keys()
@@ -49,7 +64,7 @@ pub(in crate::http) async fn put(caller: Caller, uri: Uri, headers: HeaderMap, b
         return Err(invalid(&format!("`{wrong}` is not a valid name.")));
     }
     let bounds = bounds(settings.client_ids, settings.networks)?;
-    let password_change = PasswordChange::begin(&caller, &uri, &name).await?;
+    let password_change = PasswordChange::begin(&caller, &query, &name).await?;
     let (keeps_password, password) = match (settings.password, settings.password_hash) {
         (None, None) => (true, None),
         (Some(None), None) => (false, None),
@@ -81,9 +96,8 @@ pub(in crate::http) async fn put(caller: Caller, uri: Uri, headers: HeaderMap, b
 }
 
 /// Deletes a user, its tokens and its sessions.
-pub(in crate::http) async fn delete(caller: Caller, uri: Uri, headers: HeaderMap) -> Answer {
-    Query::parse(uri.query(), &[])?;
-    let name = name_of_path(&uri)?;
+pub(in crate::http) async fn delete(caller: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
+    let name = target.name(&USER_NAME)?;
     let directory = caller.service.authenticator().rules().directory();
     let former = directory.user(&name).map(|user| user.created);
     let answer = change(&caller, &headers, SecurityChange::DeleteUser(Arc::from(name))).await?;
