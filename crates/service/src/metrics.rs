@@ -1,12 +1,14 @@
 //! All metrics below the transports, collected at each scrape.
+//!
+//! A metric is one row of a table here. Parts with private counters, such as sinks and views, add their own.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 
 use banyan_alarms::AlarmKind;
 use banyan_consensus::observe::Observation;
 use banyan_origin::measure::{CommandResult, CommandSource};
 use banyan_runtime::log_queue;
-use banyan_runtime::metrics::families::Unit;
+use banyan_runtime::metrics::sample::{counter, gauge, histogram, info};
 use banyan_runtime::metrics::{Families, Gauge, process};
 
 use crate::Service;
@@ -27,26 +29,21 @@ pub struct ConnectionGauges {
     pub websocket: Gauge,
 }
 
+#[rustfmt::skip] // one line a row
 impl Service {
     /// Adds all metrics of this node except those of its transports. Briefly takes the locks of log, state and index,
     /// and reads files.
     pub fn gather(&self, families: &mut Families) {
-        families.info(
-            "banyan_build",
-            "Version of the program.",
-            &[("version", env!("CARGO_PKG_VERSION"))],
-        );
-        self.gather_cluster(families);
+        self.gather_node(families);
         let seen = self.0.layers.replica.observe();
-        gather_raft(self.node_id(), &seen, families);
-        gather_round_trips(&seen, families);
-        self.gather_replica(families);
-        gather_log(&seen, families);
+        self.gather_raft(&seen, families);
+        self.gather_replica(&seen, families);
         self.gather_writes(families);
         self.gather_reads(families);
         self.gather_state(families);
         self.gather_histories(families);
         self.gather_sessions(families);
+        self.gather_connections(families);
         self.gather_mqtt(families);
         self.disconnects().recorder().gather(families);
         self.groups().gather(families);
@@ -54,258 +51,150 @@ impl Service {
         self.views().gather(families);
         self.scheduler().gather(families);
         self.sinks().gather(families);
-        let bytes = Unit::Bytes;
-        let help = "Changes in memory that are not in a checkpoint yet.";
-        families.gauge_of("banyan_state_layer", bytes, help, &[], seen.layer_bytes as f64);
-        let help = "Recent changes kept in memory until they are dispatched to subscribers.";
-        families.gauge_of("banyan_change_ring", bytes, help, &[], seen.ring_bytes as f64);
-        let help = "Log lines that were dropped because standard error was closed, full or not read.";
-        families.counter("banyan_log_lines_dropped", help, log_queue::dropped_count());
+        families.add([
+            gauge("banyan_state_layer", seen.layer_bytes, "Changes in memory that are not in a checkpoint yet.").bytes(),
+            gauge("banyan_change_ring", seen.ring_bytes, "Recent changes kept in memory until they are dispatched to subscribers.").bytes(),
+            counter("banyan_log_lines_dropped", log_queue::dropped_count(), "Log lines that were dropped because standard error was closed, full or not read."),
+        ]);
         process::gather(families, &self.0.settings.data_dir);
     }
 
-    fn gather_histories(&self, families: &mut Families) {
-        for history in self.reader().local().histories().iter() {
-            let name = ("history", &*history.name);
-            for (family, unit, help, value) in [
-                (
-                    "banyan_history_changes",
-                    Unit::None,
-                    "Changes in a history.",
-                    history.changes,
-                ),
-                (
-                    "banyan_history",
-                    Unit::Bytes,
-                    "Size of a history before compression.",
-                    history.bytes,
-                ),
-                (
-                    "banyan_history_horizon_revision",
-                    Unit::None,
-                    "Revision after which a history has all changes.",
-                    history.horizon(),
-                ),
-                (
-                    "banyan_history_horizon_timestamp",
-                    Unit::Seconds,
-                    "Unix time of that revision.",
-                    history.horizon_us / 1_000_000,
-                ),
-            ] {
-                families.gauge_of(family, unit, help, &[name], value as f64);
-            }
-            if let Some(bound) = history.limited_by {
-                let help = "1 for the bound that has last dropped a change of a history.";
-                families.gauge_of(
-                    "banyan_history_limited",
-                    Unit::None,
-                    help,
-                    &[name, ("by", bound.name())],
-                    1.0,
-                );
-            }
-        }
-    }
-
-    fn gather_cluster(&self, families: &mut Families) {
-        let cluster = format!("{:016x}", self.cluster_id());
-        families.info(
-            "banyan_node",
-            "Identity of this node and its cluster.",
-            &[("node", &self.node_id().to_string()), ("cluster", &cluster)],
-        );
-        families.gauge(
-            "banyan_ready",
-            "1 if the node can serve writes and linearizable reads: it has contact with a quorum and does not lag.",
-            u64::from(self.readiness().check().is_ok()),
-        );
-        let help = "Lead of the cluster's time over the clock of this machine; negative if it is behind.";
-        let lead_us = self.log_time_us() as f64 - self.machine_time_us() as f64;
-        families.gauge_of("banyan_time_offset", Unit::Seconds, help, &[], lead_us / 1e6);
-        let help = "Unix time at which this node last sent a complete backup; 0 if it never has.";
+    fn gather_node(&self, families: &mut Families) {
+        let (node, cluster) = (self.node_id().to_string(), format!("{:016x}", self.cluster_id()));
+        let is_ready = self.readiness().check().is_ok();
+        let lead_s = (self.log_time_us() as f64 - self.machine_time_us() as f64) / 1e6;
         let backup_s = self.last_backup().time_us().unwrap_or(0) / 1_000_000;
-        families.gauge_of("banyan_backup_timestamp", Unit::Seconds, help, &[], backup_s as f64);
+        families.add([
+            info("banyan_build", "Version of the program.").label("version", env!("CARGO_PKG_VERSION")),
+            info("banyan_node", "Identity of this node and its cluster.").label("node", node).label("cluster", cluster),
+            gauge("banyan_ready", is_ready, "1 if the node can serve writes and linearizable reads: it has contact with a quorum and does not lag."),
+            gauge("banyan_time_offset", lead_s, "Lead of the cluster's time over the clock of this machine; negative if it is behind.").seconds(),
+            gauge("banyan_backup_timestamp", backup_s, "Unix time at which this node last sent a complete backup; 0 if it never has.").seconds(),
+        ]);
         let raised = self.alarms().own();
-        for kind in AlarmKind::ALL {
+        families.add(AlarmKind::ALL.map(|kind| {
             let is_raised = raised.iter().any(|alarm| alarm.kind == kind);
-            families.gauge_of(
-                "banyan_alarm",
-                Unit::None,
-                "1 while this node has raised an alarm of this kind, about itself or another member.",
-                &[("alarm", kind.name())],
-                f64::from(u8::from(is_raised)),
-            );
-        }
-        if let Some(staleness) = self.readiness().staleness() {
-            families.gauge_of(
-                "banyan_staleness",
-                Unit::Seconds,
-                "Upper bound of the age of this node's state.",
-                &[],
-                staleness.as_secs_f64(),
-            );
-        }
+            gauge("banyan_alarm", is_raised, "1 while this node has raised an alarm of this kind, about itself or another member.").label("alarm", kind.name())
+        }));
+        families.add([
+            gauge("banyan_staleness", self.readiness().staleness(), "Upper bound of the age of this node's state.").seconds(),
+        ]);
     }
 
-    fn gather_replica(&self, families: &mut Families) {
+    fn gather_raft(&self, seen: &Observation, families: &mut Families) {
+        let (leader, progress) = (seen.leadership.leader, &seen.progress);
+        families.add([
+            gauge("banyan_raft_term", seen.leadership.term, "Term of this node."),
+            gauge("banyan_raft_is_leader", leader == Some(self.node_id()), "1 if this node leads."),
+            gauge("banyan_raft_has_leader", leader.is_some(), "1 if this node has a leader."),
+        ]);
+        families.add([("voter", seen.voters), ("learner", seen.learners)].map(|(role, count)| {
+            gauge("banyan_raft_members", count, "Members of the cluster, as seen by this node.").label("role", role)
+        }));
+        let indexes = [
+            ("last", progress.last_log_index),
+            ("committed", progress.committed_index),
+            ("applied", progress.applied_index),
+            ("snapshot", progress.snapshot_index),
+            ("purged", progress.purged_index),
+        ];
+        families.add(indexes.map(|(position, index)| {
+            gauge("banyan_raft_log_index", index, "Log indexes of this node.").label("position", position)
+        }));
+        for follower in &seen.followers {
+            families.add([
+                gauge("banyan_raft_follower_lag_entries", follower.lag_entries, "Log entries that a follower has not confirmed; reported by the leader."),
+                // No sample for a follower that has never answered: the time is unknown. Alerts can match the absent sample.
+                gauge("banyan_raft_follower_silence", follower.silent_for, "Time since the last answer of a follower; reported by the leader.").seconds(),
+            ].map(|sample| sample.label("peer", follower.node_id.to_string())));
+        }
+        families.add(seen.round_trips.iter().map(|&(peer, round_trip)| {
+            gauge("banyan_peer_round_trip", round_trip, "Round trip of a small message to another member.").seconds().label("peer", peer.to_string())
+        }));
+    }
+
+    fn gather_replica(&self, seen: &Observation, families: &mut Families) {
         let counts = self.0.layers.replica.counts();
-        let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        families.counter(
-            "banyan_raft_elections",
-            "Elections, including failed ones: the increase of the term.",
-            count(&counts.elections),
-        );
-        families.counter(
-            "banyan_raft_leader_changes",
-            "Changes of the leader.",
-            count(&counts.leader_changes),
-        );
-        families.counter(
-            "banyan_raft_snapshots_sent",
-            "Snapshots sent to followers that lag behind the start of the log.",
-            count(&counts.snapshots_sent),
-        );
-        families.counter(
-            "banyan_raft_snapshots_installed",
-            "Snapshots that have replaced the state of this node.",
-            count(&counts.snapshots_installed),
-        );
-        families.histogram(
-            "banyan_raft_read_index",
-            "Time until a reader received the committed log index.",
-            &[],
-            counts.read_index.read(),
-        );
-        families.histogram(
-            "banyan_apply",
-            "Time to apply a log entry to the state; an entry contains many commands.",
-            &[],
-            counts.apply.read(),
-        );
-        families.counter(
-            "banyan_apply_slow",
-            "Log entries that took more than 250 ms to apply; the log names their commands.",
-            counts.slow_entries.count(),
-        );
-        families.counter_of(
-            "banyan_write_pause",
-            Unit::Seconds,
-            "Time for which this node, as the leader, has paused writes because compaction was behind.",
-            &[],
-            counts.write_pause_us.load(Ordering::Relaxed) as f64 / 1e6,
-        );
-        families.histogram(
-            "banyan_checkpoint",
-            "Time to write a checkpoint.",
-            &[],
-            counts.checkpoint.read(),
-        );
+        let pause_s = counts.write_pause_us.load(Ordering::Relaxed) as f64 / 1e6;
+        families.add([
+            counter("banyan_raft_elections", &counts.elections, "Elections, including failed ones: the increase of the term."),
+            counter("banyan_raft_leader_changes", &counts.leader_changes, "Changes of the leader."),
+            counter("banyan_raft_snapshots_sent", &counts.snapshots_sent, "Snapshots sent to followers that lag behind the start of the log."),
+            counter("banyan_raft_snapshots_installed", &counts.snapshots_installed, "Snapshots that have replaced the state of this node."),
+            histogram("banyan_raft_read_index", counts.read_index.read(), "Time until a reader received the committed log index."),
+            histogram("banyan_apply", counts.apply.read(), "Time to apply a log entry to the state; an entry contains many commands."),
+            counter("banyan_apply_slow", counts.slow_entries.count(), "Log entries that took more than 250 ms to apply; the log names their commands."),
+            counter("banyan_write_pause", pause_s, "Time for which this node, as the leader, has paused writes because compaction was behind.").seconds(),
+            histogram("banyan_checkpoint", counts.checkpoint.read(), "Time to write a checkpoint."),
+            counter("banyan_log_appends", seen.log.appends, "Appends to the log."),
+            counter("banyan_log_entries", seen.log.entries, "Entries written to the log."),
+            counter("banyan_log_fsyncs", seen.log.fsyncs, "Syncs of log and vote."),
+            counter("banyan_log_written", seen.log.bytes, "Bytes written to segments of the log.").bytes(),
+            gauge("banyan_log", seen.log_bytes, "Records in all segments of the log.").bytes(),
+            histogram("banyan_log_fsync", seen.log_times.fsync.clone(), "Time to sync a segment of the log."),
+            histogram("banyan_log_append", seen.log_times.append.clone(), "Time from an append until it is on disk."),
+        ]);
     }
 
     fn gather_writes(&self, families: &mut Families) {
         let counts = self.0.layers.origin.counts();
+        families.add(CommandSource::ALL.map(|source| {
+            let times = counts.times(source).read();
+            histogram("banyan_write", times, "Time from the receipt of a command to its answer, for commands of clients and of their sessions.").label("service", source.name())
+        }));
         for source in CommandSource::ALL {
-            families.histogram(
-                "banyan_write",
-                "Time from the receipt of a command to its answer, for commands of clients and of their sessions.",
-                &[("service", source.name())],
-                counts.times(source).read(),
-            );
+            families.add(CommandResult::ALL.map(|result| {
+                let count = counts.count(source, result);
+                counter("banyan_writes", count, "Commands answered, by outcome.").label("service", source.name()).label("outcome", result.name())
+            }));
         }
-        for source in CommandSource::ALL {
-            for result in CommandResult::ALL {
-                families.counter_of(
-                    "banyan_writes",
-                    Unit::None,
-                    "Commands answered, by outcome.",
-                    &[("service", source.name()), ("outcome", result.name())],
-                    counts.count(source, result) as f64,
-                );
-            }
-        }
-        families.counter(
-            "banyan_write_batches",
-            "Batches of commands of this node that were applied.",
-            counts.batches(),
-        );
-        families.gauge(
-            "banyan_proposals_in_flight",
-            "Commands of this node that are waiting for their answer.",
-            counts.waiting(),
-        );
+        families.add([
+            counter("banyan_write_batches", counts.batches(), "Batches of commands of this node that were applied."),
+            gauge("banyan_proposals_in_flight", counts.waiting(), "Commands of this node that are waiting for their answer."),
+        ]);
     }
 
     fn gather_reads(&self, families: &mut Families) {
         let reads = &self.reader().counts;
-        for (name, times) in READS.iter().zip(&reads.times) {
-            families.histogram(
-                "banyan_read",
-                "Time until the state was as fresh as a reader requested.",
-                &[("consistency", name)],
-                times.read(),
-            );
-        }
-        families.counter(
-            "banyan_read_failures",
-            "Reads that could not be served: no quorum, or this node lags.",
-            reads.failed.load(Ordering::Relaxed),
-        );
+        families.add(READS.into_iter().zip(&reads.times).map(|(name, times)| {
+            histogram("banyan_read", times.read(), "Time until the state was as fresh as a reader requested.").label("consistency", name)
+        }));
+        families.add([
+            counter("banyan_read_failures", &reads.failed, "Reads that could not be served: no quorum, or this node lags."),
+        ]);
     }
 
     fn gather_state(&self, families: &mut Families) {
-        let snapshot = self.reader().local();
-        families.gauge("banyan_revision", "Revision of the keyspace.", snapshot.revision);
-        families.gauge("banyan_topics", "Topics that hold a value.", snapshot.topic_count);
-        families.gauge(
-            "banyan_tombstones",
-            "Tombstones of deleted topics.",
-            snapshot.tombstone_count,
-        );
-        families.gauge(
-            "banyan_receipts",
-            "Idempotency keys, write-ids and writers whose answers are stored.",
-            snapshot.receipts.count,
-        );
-        families.gauge(
-            "banyan_receipt_bytes",
-            "Size of the stored answers.",
-            snapshot.receipts.bytes,
-        );
-        families.counter(
-            "banyan_state_rows_read",
-            "Rows of the state that were read from memory or disk, for clients and by the node itself.",
-            snapshot.store().rows_read(),
-        );
-        families.gauge(
-            "banyan_names_indexed",
-            "1 once wildcards use the index of names; 0 until it is built after an upgrade or a restore.",
-            u64::from(snapshot.has_names()),
-        );
-        families.gauge(
-            "banyan_sessions",
-            "Sessions of the cluster, connected or not.",
-            snapshot.session_count() as u64,
-        );
-        families.gauge(
-            "banyan_messages_kept",
-            "Messages kept for sessions that have not received them.",
-            snapshot.message_count,
-        );
-        families.gauge_of(
-            "banyan_messages_kept",
-            Unit::Bytes,
-            "Size of the messages kept for sessions that have not received them.",
-            &[],
-            snapshot.message_bytes as f64,
-        );
-        families.gauge(
-            "banyan_dispatch_lag_revisions",
-            "Revisions that are applied on this node and not yet dispatched to subscribers.",
-            snapshot
-                .revision
-                .saturating_sub(self.0.layers.broker.dispatched_revision()),
-        );
+        let state = self.reader().local();
+        let dispatch_lag = state.revision.saturating_sub(self.0.layers.broker.dispatched_revision());
+        families.add([
+            gauge("banyan_revision", state.revision, "Revision of the keyspace."),
+            gauge("banyan_topics", state.topic_count, "Topics that hold a value."),
+            gauge("banyan_tombstones", state.tombstone_count, "Tombstones of deleted topics."),
+            gauge("banyan_receipts", state.receipts.count, "Idempotency keys, write-ids and writers whose answers are stored."),
+            gauge("banyan_receipt_bytes", state.receipts.bytes, "Size of the stored answers."),
+            counter("banyan_state_rows_read", state.store().rows_read(), "Rows of the state that were read from memory or disk, for clients and by the node itself."),
+            gauge("banyan_names_indexed", state.has_names(), "1 once wildcards use the index of names; 0 until it is built after an upgrade or a restore."),
+            gauge("banyan_sessions", state.session_count(), "Sessions of the cluster, connected or not."),
+            gauge("banyan_messages_kept", state.message_count, "Messages kept for sessions that have not received them."),
+            gauge("banyan_messages_kept", state.message_bytes, "Size of the messages kept for sessions that have not received them.").bytes(),
+            gauge("banyan_dispatch_lag_revisions", dispatch_lag, "Revisions that are applied on this node and not yet dispatched to subscribers."),
+        ]);
+    }
+
+    fn gather_histories(&self, families: &mut Families) {
+        for history in self.reader().local().histories().iter() {
+            let name = &*history.name;
+            families.add([
+                gauge("banyan_history_changes", history.changes, "Changes in a history."),
+                gauge("banyan_history", history.bytes, "Size of a history before compression.").bytes(),
+                gauge("banyan_history_horizon_revision", history.horizon(), "Revision after which a history has all changes."),
+                gauge("banyan_history_horizon_timestamp", history.horizon_us / 1_000_000, "Unix time of that revision.").seconds(),
+            ].map(|sample| sample.label("history", name)));
+            families.add(history.limited_by.map(|bound| {
+                gauge("banyan_history_limited", true, "1 for the bound that has last dropped a change of a history.").label("history", name).label("by", bound.name())
+            }));
+        }
     }
 
     fn gather_sessions(&self, families: &mut Families) {
@@ -313,247 +202,62 @@ impl Service {
         let connections = broker.connections();
         let persistent = connections.iter().filter(|outbox| outbox.is_persistent()).count();
         let behind = connections.iter().filter(|outbox| outbox.is_behind()).count();
-        for (kind, count) in [("clean", connections.len() - persistent), ("persistent", persistent)] {
-            families.gauge_of(
-                "banyan_mqtt_clients",
-                Unit::None,
-                "MQTT clients connected to this node.",
-                &[("session", kind)],
-                count as f64,
-            );
-        }
-        families.gauge(
-            "banyan_sessions_behind",
-            "Connected sessions that are served from storage because they have fallen behind.",
-            behind as u64,
-        );
-        families.gauge(
-            "banyan_subscriptions",
-            "Subscriptions of connected clients.",
-            broker.subscription_count() as u64,
-        );
-        families.counter(
-            "banyan_deliveries",
-            "Messages delivered to connections.",
-            broker.delivered_count(),
-        );
-        families.counter(
-            "banyan_deliveries_dropped",
-            "QoS 0 messages dropped because their connections read too slowly.",
-            broker.dropped_count(),
-        );
-        families.counter(
-            "banyan_sessions_fallen_behind",
-            "How often a connected session fell behind because it read too slowly.",
-            broker.fallen_behind_count(),
-        );
-        families.counter(
-            "banyan_session_gaps",
-            "How often a session was notified that undelivered messages were dropped.",
-            broker.gap_count(),
-        );
+        families.add([("clean", connections.len() - persistent), ("persistent", persistent)].map(|(kind, count)| {
+            gauge("banyan_mqtt_clients", count, "MQTT clients connected to this node.").label("session", kind)
+        }));
+        families.add([
+            gauge("banyan_sessions_behind", behind, "Connected sessions that are served from storage because they have fallen behind."),
+            gauge("banyan_subscriptions", broker.subscription_count(), "Subscriptions of connected clients."),
+            counter("banyan_deliveries", broker.delivered_count(), "Messages delivered to connections."),
+            counter("banyan_deliveries_dropped", broker.dropped_count(), "QoS 0 messages dropped because their connections read too slowly."),
+            counter("banyan_sessions_fallen_behind", broker.fallen_behind_count(), "How often a connected session fell behind because it read too slowly."),
+            counter("banyan_session_gaps", broker.gap_count(), "How often a session was notified that undelivered messages were dropped."),
+        ]);
     }
 
-    fn gather_mqtt(&self, families: &mut Families) {
-        let open = &self.0.settings.connections;
-        for (listener, gauge) in [
+    fn gather_connections(&self, families: &mut Families) {
+        let (open, authenticator) = (&self.0.settings.connections, self.authenticator());
+        let listeners = [
             ("mqtt", &open.mqtt),
             ("mqtts", &open.mqtts),
             ("http", &open.http),
             ("https", &open.https),
             ("websocket", &open.websocket),
-        ] {
-            families.gauge_of(
-                "banyan_connections",
-                Unit::None,
-                "Open client connections; MQTT over WebSocket counts here and at its HTTP listener.",
-                &[("listener", listener)],
-                gauge.read() as f64,
-            );
-        }
-        families.counter(
-            "banyan_refusals",
-            "Requests that the rules have refused, or would refuse while the cluster observes them.",
-            self.authenticator().rules().refusals().total(),
-        );
-        families.counter(
-            "banyan_login_failures",
-            "Logins with wrong credentials that were refused.",
-            self.authenticator().failure_count(),
-        );
-        families.counter(
-            "banyan_issuer_unknown_keys",
-            "JSON Web Tokens that were refused because their issuer has no such key.",
-            self.authenticator().unknown_key_count(),
-        );
-        families.counter(
-            "banyan_issuer_fetch_failures",
-            "Failed attempts to fetch the keys of an issuer.",
-            self.issuer_keys().failure_count(),
-        );
+        ];
+        families.add(listeners.map(|(listener, count)| {
+            gauge("banyan_connections", count.read(), "Open client connections; MQTT over WebSocket counts here and at its HTTP listener.").label("listener", listener)
+        }));
+        let refusals = authenticator.rules().refusals().total();
+        families.add([
+            counter("banyan_refusals", refusals, "Requests that the rules have refused, or would refuse while the cluster observes them."),
+            counter("banyan_login_failures", authenticator.failure_count(), "Logins with wrong credentials that were refused."),
+            counter("banyan_issuer_unknown_keys", authenticator.unknown_key_count(), "JSON Web Tokens that were refused because their issuer has no such key."),
+            counter("banyan_issuer_fetch_failures", self.issuer_keys().failure_count(), "Failed attempts to fetch the keys of an issuer."),
+        ]);
+    }
+
+    fn gather_mqtt(&self, families: &mut Families) {
         let traffic = self.0.layers.broker.traffic();
         let counts = traffic.counts();
-        families.counter("banyan_mqtt_connects", "CONNECTs accepted.", counts.connections);
-        for (direction, kind, packets) in [
-            ("received", "publish", counts.publishes_received),
-            (
-                "received",
-                "other",
-                counts.packets_received.saturating_sub(counts.publishes_received),
-            ),
-            ("sent", "publish", counts.publishes_sent),
-            (
-                "sent",
-                "other",
-                counts.packets_sent.saturating_sub(counts.publishes_sent),
-            ),
+        families.add([counter("banyan_mqtt_connects", counts.connections, "CONNECTs accepted.")]);
+        for (direction, packets, publishes, bytes) in [
+            ("received", counts.packets_received, counts.publishes_received, counts.bytes_received),
+            ("sent", counts.packets_sent, counts.publishes_sent, counts.bytes_sent),
         ] {
-            families.counter_of(
-                "banyan_mqtt_packets",
-                Unit::None,
-                "MQTT control packets received and sent.",
-                &[("direction", direction), ("type", kind)],
-                packets as f64,
-            );
+            families.add([("publish", publishes), ("other", packets.saturating_sub(publishes))].map(|(kind, count)| {
+                counter("banyan_mqtt_packets", count, "MQTT control packets received and sent.").label("direction", direction).label("type", kind)
+            }));
+            families.add([
+                counter("banyan_mqtt", bytes, "Bytes of MQTT received and sent.").bytes().label("direction", direction),
+            ]);
         }
-        for (direction, bytes) in [("received", counts.bytes_received), ("sent", counts.bytes_sent)] {
-            families.counter_of(
-                "banyan_mqtt",
-                Unit::Bytes,
-                "Bytes of MQTT received and sent.",
-                &[("direction", direction)],
-                bytes as f64,
-            );
-        }
-        families.histogram(
-            "banyan_mqtt_subscribe",
-            "Time from SUBSCRIBE to SUBACK.",
-            &[],
-            traffic.subscribe_times().read(),
-        );
-        for (name, help, count) in [
-            (
-                "banyan_mqtt_publishes_refused",
-                "PUBLISHes refused, whether or not the protocol can report it to the client.",
-                counts.publishes_refused,
-            ),
-            (
-                "banyan_mqtt_publishes_superseded",
-                "PUBLISHes discarded because the topic has a newer timestamp.",
-                counts.publishes_superseded,
-            ),
-            (
-                "banyan_mqtt_publishes_repeated",
-                "QoS 2 PUBLISHes of a message that was already received.",
-                counts.publishes_repeated,
-            ),
-            (
-                "banyan_mqtt_deliveries_too_large",
-                "Messages not sent because they exceed the client's Maximum Packet Size.",
-                counts.deliveries_too_large,
-            ),
-            (
-                "banyan_mqtt_filters_refused",
-                "Topic filters of SUBSCRIBEs that were refused.",
-                counts.filters_refused,
-            ),
-        ] {
-            families.counter(name, help, count);
-        }
+        families.add([
+            histogram("banyan_mqtt_subscribe", traffic.subscribe_times().read(), "Time from SUBSCRIBE to SUBACK."),
+            counter("banyan_mqtt_publishes_refused", counts.publishes_refused, "PUBLISHes refused, whether or not the protocol can report it to the client."),
+            counter("banyan_mqtt_publishes_superseded", counts.publishes_superseded, "PUBLISHes discarded because the topic has a newer timestamp."),
+            counter("banyan_mqtt_publishes_repeated", counts.publishes_repeated, "QoS 2 PUBLISHes of a message that was already received."),
+            counter("banyan_mqtt_deliveries_too_large", counts.deliveries_too_large, "Messages not sent because they exceed the client's Maximum Packet Size."),
+            counter("banyan_mqtt_filters_refused", counts.filters_refused, "Topic filters of SUBSCRIBEs that were refused."),
+        ]);
     }
-}
-
-fn gather_raft(node_id: u64, seen: &Observation, families: &mut Families) {
-    let leads = seen.leadership.leader == Some(node_id);
-    families.gauge("banyan_raft_term", "Term of this node.", seen.leadership.term);
-    families.gauge("banyan_raft_is_leader", "1 if this node leads.", u64::from(leads));
-    families.gauge(
-        "banyan_raft_has_leader",
-        "1 if this node has a leader.",
-        u64::from(seen.leadership.leader.is_some()),
-    );
-    for (role, count) in [("voter", seen.voters), ("learner", seen.learners)] {
-        let help = "Members of the cluster, as seen by this node.";
-        families.gauge_of("banyan_raft_members", Unit::None, help, &[("role", role)], count as f64);
-    }
-    for (position, index) in [
-        ("last", seen.progress.last_log_index),
-        ("committed", seen.progress.committed_index),
-        ("applied", seen.progress.applied_index),
-        ("snapshot", seen.progress.snapshot_index),
-        ("purged", seen.progress.purged_index),
-    ] {
-        families.gauge_of(
-            "banyan_raft_log_index",
-            Unit::None,
-            "Log indexes of this node.",
-            &[("position", position)],
-            index as f64,
-        );
-    }
-    for follower in &seen.followers {
-        families.gauge_of(
-            "banyan_raft_follower_lag_entries",
-            Unit::None,
-            "Log entries that a follower has not confirmed; reported by the leader.",
-            &[("peer", &follower.node_id.to_string())],
-            follower.lag_entries as f64,
-        );
-    }
-    for follower in &seen.followers {
-        // No sample for a follower that has never answered: the time is unknown. Alerts can match the absent sample.
-        if let Some(silent_for) = follower.silent_for {
-            families.gauge_of(
-                "banyan_raft_follower_silence",
-                Unit::Seconds,
-                "Time since the last answer of a follower; reported by the leader.",
-                &[("peer", &follower.node_id.to_string())],
-                silent_for.as_secs_f64(),
-            );
-        }
-    }
-}
-
-fn gather_round_trips(seen: &Observation, families: &mut Families) {
-    for (node_id, round_trip) in &seen.round_trips {
-        families.gauge_of(
-            "banyan_peer_round_trip",
-            Unit::Seconds,
-            "Round trip of a small message to another member.",
-            &[("peer", &node_id.to_string())],
-            round_trip.as_secs_f64(),
-        );
-    }
-}
-
-fn gather_log(seen: &Observation, families: &mut Families) {
-    families.counter("banyan_log_appends", "Appends to the log.", seen.log.appends);
-    families.counter("banyan_log_entries", "Entries written to the log.", seen.log.entries);
-    families.counter("banyan_log_fsyncs", "Syncs of log and vote.", seen.log.fsyncs);
-    families.counter_of(
-        "banyan_log_written",
-        Unit::Bytes,
-        "Bytes written to segments of the log.",
-        &[],
-        seen.log.bytes as f64,
-    );
-    families.gauge_of(
-        "banyan_log",
-        Unit::Bytes,
-        "Records in all segments of the log.",
-        &[],
-        seen.log_bytes as f64,
-    );
-    families.histogram(
-        "banyan_log_fsync",
-        "Time to sync a segment of the log.",
-        &[],
-        seen.log_times.fsync.clone(),
-    );
-    families.histogram(
-        "banyan_log_append",
-        "Time from an append until it is on disk.",
-        &[],
-        seen.log_times.append.clone(),
-    );
 }

@@ -137,19 +137,26 @@ fn older(text: &str) -> String {
 mod tests {
     use super::*;
     use crate::metrics::Histogram;
+    use crate::metrics::sample::{counter, gauge, histogram, info};
 
     fn families() -> Families {
+        let waits = Histogram::default();
+        waits.record(std::time::Duration::from_millis(1));
+        waits.record(std::time::Duration::from_secs(60));
+        let kept = |kind, bytes: f64| {
+            gauge("banyan_kept", bytes, "Bytes of a kind.")
+                .bytes()
+                .label("kind", kind)
+        };
         let mut families = Families::default();
-        families.info("banyan_build", "The program.", &[("version", "1.2")]);
-        families.counter("banyan_things", "Things.", 7);
-        let help = "Bytes of a kind.";
-        for (kind, bytes) in [("a", 1.0), ("b\"\n", 2.5)] {
-            families.gauge_of("banyan_kept", Unit::Bytes, help, &[("kind", kind)], bytes);
-        }
-        let histogram = Histogram::default();
-        histogram.record(std::time::Duration::from_millis(1));
-        histogram.record(std::time::Duration::from_secs(60));
-        families.histogram("banyan_wait", "Waits.", &[], histogram.read());
+        families.add([
+            info("banyan_build", "The program.").label("version", "1.2"),
+            counter("banyan_things", 7_u64, "Things."),
+            kept("a", 1.0),
+            kept("b\"\n", 2.5),
+            gauge("banyan_unknown", None::<u64>, "Has no value."),
+            histogram("banyan_wait", waits.read(), "Waits."),
+        ]);
         families
     }
 
@@ -170,6 +177,7 @@ mod tests {
         ] {
             assert!(text.lines().any(|found| found == line), "{line}\n{text}");
         }
+        assert!(!text.contains("banyan_unknown"));
         assert!(text.ends_with("# EOF\n"));
     }
 

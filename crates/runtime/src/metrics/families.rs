@@ -1,6 +1,7 @@
 //! The metric families of a scrape, in output order.
 
 use super::histogram::Recorded;
+use super::sample::Sample;
 
 /// Labels of a sample.
 pub type Labels = Vec<(&'static str, String)>;
@@ -34,11 +35,11 @@ pub enum Value {
 pub struct Family {
     /// Name without unit and `_total`.
     pub name: &'static str,
-    /// One sentence.
+    /// The description, one sentence.
     pub help: &'static str,
     /// Unit of all samples.
     pub unit: Unit,
-    /// At least one.
+    /// The samples, at least one.
     pub samples: Vec<(Labels, Value)>,
 }
 
@@ -47,6 +48,15 @@ pub struct Family {
 pub struct Families(Vec<Family>);
 
 impl Families {
+    /// Adds the `samples` that have a value.
+    pub fn add(&mut self, samples: impl IntoIterator<Item = Sample>) {
+        for sample in samples {
+            if let Some(value) = sample.value {
+                self.push(sample.name, sample.unit, sample.help, sample.labels, value);
+            }
+        }
+    }
+
     /// Adds a sample to the family `name`, which is created by its first sample. A name may appear only once in a scrape.
     fn push(&mut self, name: &'static str, unit: Unit, help: &'static str, labels: Labels, value: Value) {
         let mut newest_first = self.0.iter_mut().rev();
@@ -93,28 +103,6 @@ impl Families {
         value: f64,
     ) {
         self.push(name, unit, help, owned(labels), Value::Gauge(value));
-    }
-
-    /// Adds a histogram of durations.
-    pub fn histogram(
-        &mut self,
-        name: &'static str,
-        help: &'static str,
-        labels: &[(&'static str, &str)],
-        value: Recorded,
-    ) {
-        self.push(
-            name,
-            Unit::Seconds,
-            help,
-            owned(labels),
-            Value::Histogram(Box::new(value)),
-        );
-    }
-
-    /// Adds information in labels.
-    pub fn info(&mut self, name: &'static str, help: &'static str, labels: &[(&'static str, &str)]) {
-        self.push(name, Unit::None, help, owned(labels), Value::Info);
     }
 
     /// The collected families.

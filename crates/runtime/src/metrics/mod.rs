@@ -9,6 +9,7 @@
 //! | [`histogram`] | durations, counted in buckets |
 //! | [`window`] | recent values |
 //! | [`gauge`] | counts of existing objects |
+//! | [`sample`] | one value of a metric, as a row of a table |
 //! | [`families`] | the values of a scrape |
 //! | [`exposition`] | their text format; the only module that uses the Prometheus library |
 //! | [`process`] | values of the operating system for this process |
@@ -21,6 +22,7 @@ pub mod families;
 pub mod gauge;
 pub mod histogram;
 pub mod process;
+pub mod sample;
 pub mod window;
 
 pub use families::Families;

@@ -6,7 +6,7 @@ use std::path::Path;
 use sysinfo::{ProcessRefreshKind, ProcessesToUpdate, System};
 
 use super::Families;
-use super::families::Unit;
+use super::sample::{counter, gauge};
 
 /// Size of all files in `directory` and below, bytes. Files that disappear meanwhile are ignored.
 fn bytes_in(directory: &Path) -> u64 {
@@ -76,52 +76,25 @@ fn open_files_max() -> Option<u64> {
 
 /// Adds the values of this process, under the names that all Prometheus clients use, and of the disk with its data
 /// directory. Reads files, and blocks meanwhile.
+#[rustfmt::skip] // one line a row
 pub fn gather(families: &mut Families, data_dir: &Path) {
-    if let Some((used_s, started_s)) = times() {
-        families.counter_of(
-            "process_cpu",
-            Unit::Seconds,
-            "Time that the process has had a processor.",
-            &[],
-            used_s,
-        );
-        families.gauge_of(
-            "process_start_time",
-            Unit::Seconds,
-            "When the process began, since the Unix epoch.",
-            &[],
-            started_s,
-        );
-    }
-    if let Some(bytes) = resident_bytes() {
-        let help = "Memory of the process that is in use.";
-        families.gauge_of("process_resident_memory", Unit::Bytes, help, &[], bytes as f64);
-    }
-    if let Ok(open) = fs::read_dir("/proc/self/fd") {
-        families.gauge(
-            "process_open_fds",
-            "Files and sockets that are open.",
-            open.count() as u64,
-        );
-    }
-    if let Some(most) = open_files_max() {
-        families.gauge("process_max_fds", "Files and sockets that may be open.", most);
-    }
-    for part in ["log", "state", "views"] {
-        families.gauge_of(
-            "banyan_disk_used",
-            Unit::Bytes,
-            "Files of the log and of the state.",
-            &[("part", part)],
-            bytes_in(&data_dir.join(part)) as f64,
-        );
-    }
-    if let Some((free, size)) = disk_space(data_dir) {
-        let help = "What is free on the file system of the data directory.";
-        families.gauge_of("banyan_disk_free", Unit::Bytes, help, &[], free as f64);
-        let help = "Size of the file system of the data directory.";
-        families.gauge_of("banyan_disk_size", Unit::Bytes, help, &[], size as f64);
-    }
+    let (used_s, started_s) = times().unzip();
+    let open_count = fs::read_dir("/proc/self/fd").ok().map(Iterator::count);
+    families.add([
+        counter("process_cpu", used_s, "Time that the process has had a processor.").seconds(),
+        gauge("process_start_time", started_s, "When the process began, since the Unix epoch.").seconds(),
+        gauge("process_resident_memory", resident_bytes(), "Memory of the process that is in use.").bytes(),
+        gauge("process_open_fds", open_count, "Files and sockets that are open."),
+        gauge("process_max_fds", open_files_max(), "Files and sockets that may be open."),
+    ]);
+    families.add(["log", "state", "views"].map(|part| {
+        gauge("banyan_disk_used", bytes_in(&data_dir.join(part)), "Files of the log and of the state.").bytes().label("part", part)
+    }));
+    let (free, size) = disk_space(data_dir).unzip();
+    families.add([
+        gauge("banyan_disk_free", free, "What is free on the file system of the data directory.").bytes(),
+        gauge("banyan_disk_size", size, "Size of the file system of the data directory.").bytes(),
+    ]);
 }
 
 #[cfg(test)]

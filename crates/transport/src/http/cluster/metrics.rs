@@ -8,7 +8,7 @@ use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use banyan_runtime::blocking;
 use banyan_runtime::metrics::exposition::Format;
-use banyan_runtime::metrics::families::Unit;
+use banyan_runtime::metrics::sample::{counter, gauge, histogram};
 use banyan_runtime::metrics::{Families, Histogram, exposition};
 use banyan_runtime::trace::{OperationReport, SpanContext};
 use tokio::time::Instant;
@@ -173,42 +173,24 @@ pub(crate) async fn get(State(http): State<Http>, headers: HeaderMap) -> Respons
 }
 
 impl Http {
+    #[rustfmt::skip] // one line a row
     fn gather(&self, families: &mut Families) {
-        for ((_, about), times) in ABOUT.iter().zip(&self.counts.times) {
-            families.histogram(
-                "banyan_http_request",
-                "Time until the answer to an HTTP request began.",
-                &[("about", about)],
-                times.read(),
-            );
-        }
-        for ((_, about), answers) in ABOUT.iter().zip(&self.counts.answers) {
-            for (status, count) in STATUSES.iter().zip(answers) {
-                families.counter_of(
-                    "banyan_http_requests",
-                    Unit::None,
-                    "HTTP requests answered.",
-                    &[("about", about), ("status", status)],
-                    count.load(Ordering::Relaxed) as f64,
-                );
-            }
+        families.add(ABOUT.iter().zip(&self.counts.times).map(|(&(_, about), times)| {
+            histogram("banyan_http_request", times.read(), "Time until the answer to an HTTP request began.").label("about", about)
+        }));
+        for (&(_, about), answers) in ABOUT.iter().zip(&self.counts.answers) {
+            families.add(STATUSES.into_iter().zip(answers).map(|(status, count)| {
+                counter("banyan_http_requests", count, "HTTP requests answered.").label("about", about).label("status", status)
+            }));
         }
         let feeds = self.settings.feeds_max.saturating_sub(self.feeds.available_permits());
-        families.gauge("banyan_http_feeds", "Change feeds that are open.", feeds as u64);
-        let streams = self
-            .settings
-            .list_streams_max
-            .saturating_sub(self.list_streams.available_permits());
-        families.gauge(
-            "banyan_http_list_streams",
-            "Lists that are being streamed.",
-            streams as u64,
-        );
-        families.gauge(
-            "banyan_http_list_views",
-            "Moments of the state that are held for cursors of lists.",
-            self.service.lists().lease_count() as u64,
-        );
+        let streams = self.settings.list_streams_max.saturating_sub(self.list_streams.available_permits());
+        let leases = self.service.lists().lease_count();
+        families.add([
+            gauge("banyan_http_feeds", feeds, "Change feeds that are open."),
+            gauge("banyan_http_list_streams", streams, "Lists that are being streamed."),
+            gauge("banyan_http_list_views", leases, "Moments of the state that are held for cursors of lists."),
+        ]);
     }
 }
 
