@@ -11,7 +11,7 @@ use axum::http::request::Parts;
 use axum::http::{Extensions, HeaderMap};
 use axum::response::Response;
 use banyan_api::problem::ProblemKind;
-use banyan_core::command::{ChangeSync, Command, Operation, RequestKey, Transaction};
+use banyan_core::command::{ChangeSync, Command, Operation, OperationKind, RequestKey, Transaction};
 use banyan_core::security::{ANONYMOUS, Action, ClusterRight};
 use banyan_core::state::Outcome;
 use banyan_core::topic::{TopicFilter, TopicName};
@@ -26,7 +26,7 @@ use super::{Http, cors};
 use crate::request::audit::{Audit, CLUSTER_CHANGED, End, Route};
 pub(super) use crate::request::failure::sentence;
 use crate::request::query::Query;
-use crate::request::{Requester, transaction};
+use crate::request::{Requester, require_level, transaction};
 
 /// The way in, for a node that requires credentials while nobody can create any.
 const FIRST_ADMINISTRATOR: &str = "This node has allow_anonymous = false, and the cluster has no administrator yet. Create one on \
@@ -164,12 +164,10 @@ impl Caller {
         operation: Operation,
         key: Option<RequestKey>,
     ) -> Result<Outcome, Failure> {
-        let pending = self.audit.as_ref().map(|audit| audit.begin(&operation));
-        let written = self
-            .service
-            .writer()
-            .write(&self.access, Command::from(operation).with_key(key))
-            .await;
+        let command = Command::from(operation).with_key(key);
+        require_level(&self.service, command.need()).await?;
+        let pending = self.audit.as_ref().map(|audit| audit.begin(&command.operation));
+        let written = self.service.writer().write(&self.access, command).await;
         pending.into_iter().for_each(|pending| pending.reply(&written));
         written.map_err(|error| Failure::not_written(&self.access, error))
     }
@@ -182,6 +180,7 @@ impl Caller {
 
     /// Carries out `change` and waits for its outcome.
     pub(super) async fn change_sync(&self, change: ChangeSync) -> Result<Outcome, Failure> {
+        require_level(&self.service, OperationKind::Sync.need()).await?;
         let pending = self.audit.as_ref().map(|audit| audit.begin(&change.clone().into()));
         let changed = self.service.writer().change_sync(&self.access, change).await;
         pending.into_iter().for_each(|pending| pending.reply(&changed));

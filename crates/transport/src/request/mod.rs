@@ -37,7 +37,7 @@ use std::sync::Arc;
 
 use banyan_api::problem::ProblemKind;
 use banyan_api::record::within_bounds;
-use banyan_core::feature::{FeatureLevel, HAS_SYNC, HAS_TRANSACTIONS, HAS_VIEWS};
+use banyan_core::feature::{FeatureLevel, HAS_TRANSACTIONS, Need};
 use banyan_security::Access;
 use banyan_service::Service;
 use bytes::Bytes;
@@ -67,16 +67,20 @@ pub(crate) const fn record_bytes_max(packet_bytes_max: u32) -> u32 {
     packet_bytes_max.saturating_sub(PUBLISH_OVERHEAD_BYTES_MAX)
 }
 
-/// Refuses `what`, which came with transactions, views and databases, until all members support it.
+/// Refuses `what`, which came with transactions, until all members support it.
 pub(crate) async fn require_upgrade(service: &Service, what: &'static str) -> Result<(), Failure> {
-    require_level(service, HAS_TRANSACTIONS.max(HAS_VIEWS).max(HAS_SYNC), what).await
+    require_level(service, Need::of(HAS_TRANSACTIONS, what)).await
 }
 
-pub(crate) async fn require_level(service: &Service, needed: FeatureLevel, what: &'static str) -> Result<(), Failure> {
-    let level = service
-        .levels()
-        .require(banyan_core::feature::Need::of(needed, what))
-        .await;
+/// Refuses a request with `need` until all members support it, and names those that do not.
+///
+/// Each write over HTTP passes this check. A handler calls it earlier if it acts or reads before it writes.
+pub(crate) async fn require_level(service: &Service, need: Need) -> Result<(), Failure> {
+    if need.level == FeatureLevel::FIRST {
+        return Ok(());
+    }
+    // Boxed, so that the future of every write stays small.
+    let level = Box::pin(service.levels().require(need)).await;
     level.map_err(|error| {
         // Without a quorum, this node may not have applied the level yet.
         let is_temporary = error.by.is_empty() || service.readiness().check().is_err();

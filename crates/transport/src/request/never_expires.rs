@@ -4,7 +4,7 @@
 //! only such writes are refused.
 
 use banyan_core::command::Operation;
-use banyan_core::feature::HAS_NEVER_EXPIRES;
+use banyan_core::feature::{HAS_NEVER_EXPIRES, Need};
 use banyan_core::state::StateSnapshot;
 use banyan_service::Consistency;
 
@@ -29,7 +29,7 @@ impl ForcedDefaults {
         if snapshot.defaults().is_empty() {
             return Ok(Self(None));
         }
-        let level = require_level(service, HAS_NEVER_EXPIRES, "refusing a default expiry").await;
+        let level = require_level(service, Need::of(HAS_NEVER_EXPIRES, "refusing a default expiry")).await;
         Ok(Self(level.err().map(|failure| (snapshot, failure))))
     }
 

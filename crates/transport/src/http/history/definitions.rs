@@ -8,7 +8,6 @@ use banyan_api::past::{HistoryList, HistorySettings, HistoryStatus, Horizon, Set
 use banyan_api::problem::ProblemKind;
 use banyan_api::view::is_view_name;
 use banyan_core::command::{ChangeHistory, HistoryDefinition};
-use banyan_core::feature::HAS_HISTORY;
 use banyan_core::keyspace::history::History;
 use banyan_core::limits::HISTORY_SKIPS_MAX;
 use banyan_core::security::meet;
@@ -20,7 +19,6 @@ use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::{NameRule, RequestTarget};
 use crate::http::extract::{conditions, consistency};
 use crate::http::respond::problem::{Answer, Failure};
-use crate::request::require_level;
 
 const HISTORY_NAME: NameRule = NameRule {
     is_encoded: false,
@@ -81,7 +79,6 @@ async fn change(
         condition: conditions::of_change(headers)?,
         definition,
     };
-    require_level(&http.service, HAS_HISTORY, "a history").await?;
     match http.write(change).await? {
         Outcome::Applied { revision, .. } | Outcome::Unchanged { revision } | Outcome::Deleted { revision } => {
             Ok(Json(SettingChanged { revision }).into_response())

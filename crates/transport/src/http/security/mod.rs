@@ -20,7 +20,6 @@ use axum::response::{IntoResponse, Response};
 use banyan_api::problem::ProblemKind;
 use banyan_api::security::{LIMIT_MAX, Refusal, Refusals, SecurityChanged, SecurityPage, SecurityStatus, SetMode};
 use banyan_core::command::{ChangeSecurity, Condition, Operation, SecurityChange};
-use banyan_core::feature::HAS_SECURITY;
 use banyan_core::security::{Directory, Mode, Rule, is_name};
 use banyan_core::state::{Outcome, SecurityRefusal};
 use imbl::OrdMap;
@@ -123,23 +122,14 @@ async fn apply(caller: &Caller, headers: &HeaderMap, change: SecurityChange) -> 
 }
 
 async fn apply_if(caller: &Caller, condition: Condition, change: SecurityChange) -> Result<Changed, Failure> {
-    let needed = Operation::from(change.clone()).need().level;
-    let what = match change {
-        _ if needed == HAS_SECURITY => "security",
-        SecurityChange::PutUser { .. } => "a user with such a name, or with `password_hash`",
-        SecurityChange::PutRole { .. } => "a role with `limits`",
-        _ => "an issuer with `ca`, `deny`, `keys_url` or its own claims",
-    };
-    let level = caller
-        .service
-        .levels()
-        .require(banyan_core::feature::Need::of(needed, what))
-        .await;
+    let is_within_limits = change.is_within_limits();
+    let operation = Operation::from(ChangeSecurity { condition, change });
+    // These routes report the refusal with a kind of their own.
+    let level = caller.service.levels().require(operation.need()).await;
     level.map_err(|error| Failure::new(ProblemKind::UnsafeChange, sentence(&error)))?;
-    if !change.is_within_limits() {
+    if !is_within_limits {
         return Err(refused(SecurityRefusal::TooLong));
     }
-    let operation = Operation::Security(Box::new(ChangeSecurity { condition, change }));
     match caller.write(operation).await? {
         Outcome::SecurityChanged { revision, revokes } => Ok(Changed {
             number: revision,

@@ -8,7 +8,7 @@ use axum::http::HeaderMap;
 use axum::response::IntoResponse;
 use banyan_api::session::{EndedSessions, Kicked, Session, Sessions, Subscription};
 use banyan_core::command::Kick;
-use banyan_core::feature::HAS_CONDITIONAL_KICKS;
+use banyan_core::feature::{HAS_CONDITIONAL_KICKS, Need};
 use banyan_core::limits::CLIENT_ID_BYTES_MAX;
 use banyan_core::state::{self, Outcome};
 use banyan_core::topic::ViewFilter;
@@ -120,8 +120,7 @@ pub(crate) async fn kick_selected(http: Caller, target: RequestTarget) -> Answer
     if is_about_connections {
         require_level(
             &http.service,
-            HAS_CONDITIONAL_KICKS,
-            "ending sessions by `connected` or `address`",
+            Need::of(HAS_CONDITIONAL_KICKS, "ending sessions by `connected` or `address`"),
         )
         .await?;
     }

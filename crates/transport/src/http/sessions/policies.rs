@@ -7,7 +7,7 @@ use banyan_api::past::SettingChanged;
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{ChangeGroup, GroupPolicy};
 use banyan_core::control::parse_cursor;
-use banyan_core::feature::HAS_GROUP_POLICIES;
+use banyan_core::feature::{HAS_GROUP_POLICIES, Need};
 use banyan_core::limits::{GROUP_POLICIES_MAX, TOPIC_LEVELS_MAX};
 use banyan_core::position::MessagePosition;
 use banyan_core::state::Outcome;
@@ -59,7 +59,6 @@ pub(crate) async fn delete(http: Caller, target: RequestTarget) -> Answer {
 
 async fn set(http: &Caller, target: &RequestTarget, name: String, policy: Option<GroupPolicy>) -> Answer {
     target.query()?;
-    require_level(&http.service, HAS_GROUP_POLICIES, "the policy of a group").await?;
     match http.write(ChangeGroup::SetPolicy { name, policy }).await? {
         Outcome::Applied { revision, .. } | Outcome::Deleted { revision } => {
             Ok(Json(SettingChanged { revision }).into_response())
@@ -84,7 +83,7 @@ pub(crate) async fn skip(http: Caller, target: RequestTarget) -> Answer {
             "write that of the message, such as 0.412.0. GET /v1/groups has that of the oldest.",
         )
     })?;
-    require_level(&http.service, HAS_GROUP_POLICIES, "skipping a message").await?;
+    require_level(&http.service, Need::of(HAS_GROUP_POLICIES, "skipping a message")).await?;
     let snapshot = consistency::read(&http, &query).await?.snapshot;
     let policy = snapshot.group_policy(&name).cloned().unwrap_or_default();
     let dead_letter = dead_letter_topic(&policy, &name, position)?.to_string();

@@ -6,7 +6,6 @@ use banyan_api::past::SettingChanged;
 use banyan_api::presence::PresenceSettings;
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{Presence, SetPresence};
-use banyan_core::feature::HAS_HISTORY;
 use banyan_core::limits::{CLIENT_ID_BYTES_MAX, TOPIC_BYTES_MAX};
 use banyan_core::state::Outcome;
 use banyan_core::topic::TopicName;
@@ -17,7 +16,6 @@ use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::message::refuse_reserved;
-use crate::request::require_level;
 
 /// Leaves room for the longest identifier, of which each byte may be encoded as three.
 const TEMPLATE_BYTES_MAX: usize = TOPIC_BYTES_MAX - 3 * CLIENT_ID_BYTES_MAX;
@@ -61,7 +59,6 @@ pub(crate) async fn delete(http: Caller) -> Answer {
 }
 
 async fn set(http: &Caller, presence: Option<Presence>) -> Answer {
-    require_level(&http.service, HAS_HISTORY, "presence").await?;
     match http.write(SetPresence(presence)).await? {
         Outcome::Applied { revision, .. } => Ok(Json(SettingChanged { revision }).into_response()),
         other => Err(Failure::of_outcome(&other)),

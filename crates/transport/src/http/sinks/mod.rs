@@ -8,8 +8,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
 use banyan_api::problem::ProblemKind;
 use banyan_api::sink::{self as api, SinkList, SinkMode};
-use banyan_core::command::{ChangeSink, JobChange};
-use banyan_core::feature::HAS_SINKS;
+use banyan_core::command::{ChangeSink, JobChange, OperationKind};
 use banyan_core::keyspace::sync::Sink;
 use banyan_core::limits::SINKS_MAX;
 use banyan_core::state::{Outcome, StateSnapshot, SyncRefusal};
@@ -39,7 +38,7 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, headers: HeaderMap,
     let is_tried = target.query()?.flag("try", true)?;
     let name = &target.name(&JOB_NAME)?;
     let body = body::read_object(&http, &headers, body).await?;
-    require_level(&http.service, HAS_SINKS, "a sink").await?;
+    require_level(&http.service, OperationKind::ChangeSink.need()).await?;
     let proposal = Proposal::new(&http, name, &body, &latest(&http).await?)?;
     if is_tried && !proposal.is_paused {
         let tried = Box::pin(proposal.target.try_once()).await;

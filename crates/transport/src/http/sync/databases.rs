@@ -18,7 +18,6 @@ use crate::http::extract::consistency;
 use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
-use crate::request::require_upgrade;
 
 /// Limits of a name, which leave room for ids and for the status topic.
 const NAME_BYTES_MAX: usize = 255;
@@ -92,7 +91,6 @@ pub async fn store(
     condition: Condition,
     settings: DatabaseSettings,
 ) -> Result<Outcome, Failure> {
-    require_upgrade(&http.service, "a database").await?;
     let change = SyncChange::PutDatabase { condition, settings };
     http.change_sync(ChangeSync { topic, change }).await
 }

@@ -15,7 +15,6 @@ use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::message::refuse_reserved;
-use crate::request::require_upgrade;
 
 pub(crate) async fn list(http: Caller, target: RequestTarget) -> Answer {
     consistency::respond(&http, &target, |snapshot| {
@@ -55,7 +54,6 @@ pub(crate) async fn delete(http: Caller, target: RequestTarget) -> Answer {
 async fn set(http: &Caller, target: &RequestTarget, defaults: Option<Defaults>) -> Answer {
     let topic = target.topic()?;
     refuse_reserved(&topic)?;
-    require_upgrade(&http.service, "a default").await?;
     match http.write(SetDefaults { topic, defaults }).await? {
         Outcome::DefaultsChanged { revision } => Ok(Json(DefaultsChanged { revision }).into_response()),
         Outcome::NotFound => Err(not_found()),

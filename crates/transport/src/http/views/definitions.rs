@@ -9,7 +9,7 @@ use banyan_api::problem::ProblemKind;
 use banyan_api::view::{ViewDefined, ViewList, ViewState};
 use banyan_api::write::DeleteAnswer;
 use banyan_core::command::{ChangeView, ViewChange};
-use banyan_core::feature::HAS_DATABASE_VIEWS;
+use banyan_core::feature::{HAS_DATABASE_VIEWS, Need};
 use banyan_core::limits::{FUNCTION_VIEWS_MAX, VIEWS_MAX};
 use banyan_core::state::Outcome;
 use banyan_core::topic::TopicName;
@@ -24,7 +24,7 @@ use crate::http::extract::conditions::{Form, entity_tag};
 use crate::http::extract::target::RequestTarget;
 use crate::http::extract::{body, conditions, consistency};
 use crate::http::respond::problem::{Answer, Failure};
-use crate::request::{require_level, require_upgrade};
+use crate::request::require_level;
 
 pub(in crate::http) async fn list(http: Caller, target: RequestTarget) -> Answer {
     Ok(Json(read_all(&http, &target).await?).into_response())
@@ -96,7 +96,7 @@ pub(in crate::http) async fn delete(http: Caller, target: RequestTarget, headers
 }
 
 async fn check_database(http: &Caller, name: &TopicName) -> Result<(), Failure> {
-    require_level(&http.service, HAS_DATABASE_VIEWS, "a view of a database").await?;
+    require_level(&http.service, Need::of(HAS_DATABASE_VIEWS, "a view of a database")).await?;
     let state = http.service.reader().read(Consistency::Linearizable).await?;
     if state.databases().enclosing(name).is_none() {
         let advice = format!("{name} does not exist; create it with `banyanctl sync create`");
@@ -115,7 +115,6 @@ async fn read_all(http: &Caller, target: &RequestTarget) -> Result<ViewList, Fai
 
 async fn change(http: &Caller, name: &str, headers: &HeaderMap, change: ViewChange) -> Result<Outcome, Failure> {
     let condition = conditions::of_change(headers)?;
-    require_upgrade(&http.service, "a view").await?;
     http.write(ChangeView {
         name: name.to_owned(),
         condition,
