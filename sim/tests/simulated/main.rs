@@ -1,4 +1,6 @@
-//! Runs of the simulator. They take processor time, so the run on real processes is a program of its own.
+//! Runs of the simulator, and one on real processes.
 
 mod network;
+mod real;
+mod repeats;
 mod seeds;

@@ -18,7 +18,7 @@ fn number(variable: &str, default: f64) -> f64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow"]
+#[ignore = "needs an idle machine"]
 async fn promises_hold_under_faults_of_real_processes() {
     assert!(
         programs::banyan().exists(),

@@ -1,6 +1,6 @@
 //! The same seed gives the same run, and a run without faults has no violations.
 //!
-//! It is a program of its own, because it captures the log of the whole process.
+//! It captures the log of the whole process, so run it with `--test-threads 1`.
 
 use banyan_sim::faults::plan::Plan;
 use banyan_sim::run::{self, Outcome, Pulse, RunConfig};
@@ -16,7 +16,7 @@ fn run_seed(seed: u64, safety_s: u64) -> Outcome {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "needs its process for itself"]
 fn the_same_seed_gives_the_same_trace() {
     trace::install(false);
     // A different seed in between must leave no state behind.
