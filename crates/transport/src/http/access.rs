@@ -20,12 +20,12 @@ use banyan_security::{Access, Credentials, Login, LoginError, Permissions};
 use banyan_service::Consistency;
 use futures_util::StreamExt;
 
+use super::extract::target::TargetSyntax;
 use super::respond::problem::{Answer, Failure};
 use super::routes::RouteState;
 use super::{Http, cors};
 use crate::request::audit::{Audit, CLUSTER_CHANGED, End, Route};
 pub(super) use crate::request::failure::sentence;
-use crate::request::query::Query;
 use crate::request::{Requester, require_level, transaction};
 
 /// The way in, for a node that requires credentials while nobody can create any.
@@ -229,8 +229,8 @@ impl Caller {
 pub(super) enum Streaming {
     /// The handler follows changes of the rules itself, if it streams at all.
     Plain,
-    /// Likewise, and `feed=eventsource` may come with `access_token` among these parameters.
-    EventSource(&'static [&'static str]),
+    /// Likewise, and `feed=eventsource` may come with the parameter `access_token`.
+    EventSource,
     /// The response is read with the rights of its beginning, and aborted when the access ends.
     WithFirstRights,
 }
@@ -240,18 +240,15 @@ pub(super) async fn authorize(
     http: &Http,
     needs: Needs,
     streaming: Streaming,
+    url_token: Option<String>,
     request: &mut Request,
 ) -> Result<Option<Authorized>, Failure> {
     if needs == Needs::Nothing {
         return Ok(None);
     }
-    let in_url = match streaming {
-        Streaming::EventSource(parameters) => token_in_url(request, parameters)?,
-        Streaming::Plain | Streaming::WithFirstRights => None,
-    };
     let peer = request.extensions().get::<Peer>();
     let login = Login {
-        credentials: match &in_url {
+        credentials: match &url_token {
             Some(token) => Credentials {
                 user: None,
                 password: Some(token.clone().into_bytes()),
@@ -268,7 +265,7 @@ pub(super) async fn authorize(
         is_exposed: peer.is_some_and(|peer| peer.is_exposed),
     };
     let access = admit(http, needs, &login).await?;
-    if in_url.is_some() && !access.only_reads() {
+    if url_token.is_some() && !access.only_reads() {
         return Err(Failure::parameter(
             "access_token",
             "its rules allow more than read. URLs end up in logs and histories: make a token that only reads.",
@@ -343,13 +340,13 @@ fn until_ended(body: Body, access: Arc<Access>) -> Body {
 }
 
 /// `access_token` of a feed for `EventSource`, which cannot send headers. No other request may have its credentials in the URL.
-fn token_in_url(request: &Request, parameters: &'static [&'static str]) -> Result<Option<String>, Failure> {
+pub(super) fn token_in_url(request: &Request, syntax: &TargetSyntax) -> Result<Option<String>, Failure> {
     let has_token = |query: &str| query.split('&').any(|pair| pair.starts_with("access_token="));
     let uri = request.uri();
     if request.headers().contains_key(AUTHORIZATION) || !uri.query().is_some_and(has_token) {
         return Ok(None);
     }
-    let query = Query::parse_with_filters(uri.query(), parameters)?;
+    let query = syntax.query(uri)?;
     match query.get("feed") {
         Some("eventsource") => Ok(query.get("access_token").map(str::to_owned)),
         _ => Err(Failure::parameter(

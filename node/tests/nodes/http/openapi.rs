@@ -43,25 +43,15 @@ fn every_route_is_described_and_every_link_resolves() {
     assert!(!document.to_string().contains("[`"), "a description links to Rust code");
 }
 
-/// A handler names its parameters when it refuses an unknown one.
 #[test]
-fn described_parameters_are_those_of_the_handlers() {
+fn answers_to_an_unknown_parameter_are_described() {
     let node = Node::start();
     for (method, path, operation) in operations(&node.get("/openapi.json").json()) {
-        let parameters = operation["parameters"].as_array().expect("parameters");
-        let in_query = parameters.iter().filter(|parameter| parameter["in"] == "query");
-        let described = BTreeSet::from_iter(in_query.filter_map(|parameter| parameter["name"].as_str()));
         let target = path.replace("{action}", "replace").replace(['{', '}'], "");
         let answer = node.call(&method, &format!("{target}?unknown"), &[], b"");
         assert!(
             operation["responses"][answer.status.to_string()].is_object(),
             "{method} {path}: {answer:?}"
         );
-        let known = answer
-            .text()
-            .split_once("Known: ")
-            .and_then(|(_, rest)| rest.split('.').next());
-        let known = known.unwrap_or("none").split(", ").filter(|name| *name != "none");
-        assert_eq!(described, known.collect(), "{method} {path}");
     }
 }

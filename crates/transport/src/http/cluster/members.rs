@@ -25,7 +25,7 @@ const TOKEN_LIFETIME_MAX_S: u64 = 7 * 24 * 3600;
 
 /// Creates a join token.
 pub(crate) async fn add(http: Caller, target: RequestTarget) -> Answer {
-    let query = target.query_among(&["learner", "replaces", "expires_s", "dry_run"])?;
+    let query = target.query()?;
     let dry_run = query.flag("dry_run", false)?;
     let voter = !query.flag("learner", false)?;
     let replaces = query.number("replaces")?;
@@ -68,7 +68,7 @@ pub(crate) async fn act(
         "promote" => MemberRequest::Promote,
         "demote" => MemberRequest::Demote,
         "replace" => {
-            let query = target.query_among(&["with", "dry_run"])?;
+            let query = target.query()?;
             let new = query.number("with")?;
             let new = new.ok_or_else(|| Failure::parameter("with", "missing: name the member that takes over."))?;
             let old = member_id(&id)?;
@@ -82,7 +82,7 @@ pub(crate) async fn act(
 
 /// Transfers the leadership to another member.
 pub(crate) async fn lead(http: Caller, target: RequestTarget) -> Answer {
-    let query = target.query_among(&["to", "dry_run"])?;
+    let query = target.query()?;
     change(&http, MemberRequest::Lead(query.number("to")?), &query).await
 }
 

@@ -35,7 +35,7 @@ const RATE_DEFAULT: u64 = 32 * 1024 * 1024;
 
 /// Streams a backup.
 pub(crate) async fn get(http: Caller, target: RequestTarget) -> Answer {
-    let query = target.query_among(&["consistency", "at_least", "rate", "history"])?;
+    let query = target.query()?;
     let rate = query.number::<u64>("rate")?.unwrap_or(RATE_DEFAULT);
     let Ok(slot) = http.snapshots.clone().try_acquire_owned() else {
         return Err(Failure::new(

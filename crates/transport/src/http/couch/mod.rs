@@ -69,7 +69,7 @@ pub(super) fn is_copy(request: &Request) -> bool {
 
 /// The router has no filter for this method, so it arrives without the checks of a route.
 pub(super) async fn serve_copy(http: &Http, mut request: Request) -> problem::Answer {
-    authorize(http, Needs::ByHandler, Streaming::Plain, &mut request).await?;
+    authorize(http, Needs::ByHandler, Streaming::Plain, None, &mut request).await?;
     Ok(serve(Caller::of(http, request.extensions()), request).await)
 }
 

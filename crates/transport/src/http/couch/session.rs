@@ -113,7 +113,7 @@ pub(in crate::http) async fn log_out(State(http): State<Http>, mut request: Requ
 }
 
 async fn admit(http: &Http, request: &mut Request) -> Result<Caller, Failure> {
-    authorize(http, Needs::ByHandler, Streaming::Plain, request).await?;
+    authorize(http, Needs::ByHandler, Streaming::Plain, None, request).await?;
     Ok(Caller::of(http, request.extensions()))
 }
 

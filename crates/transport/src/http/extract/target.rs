@@ -110,9 +110,14 @@ impl RequestTarget {
         self.syntax.query(&self.uri)
     }
 
-    /// As [`query`](Self::query), but accepts only `allowed`. A refusal lists them in this order.
+    /// As [`query`](Self::query), for a request to which only the parameters `allowed` apply.
     pub(in crate::http) fn query_among(&self, allowed: &[&str]) -> Result<Query, Failure> {
         self.syntax.query_among(&self.uri, allowed)
+    }
+
+    /// The names of the route's query parameters.
+    pub(in crate::http) fn parameters(&self) -> &[&'static str] {
+        &self.syntax.parameters
     }
 
     /// The name in the path.

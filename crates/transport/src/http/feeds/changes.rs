@@ -47,25 +47,6 @@ const PAGE_EXAMINED_MAX: usize = 100_000;
 
 /// The path of the feeds.
 pub(crate) const PATH: &str = "/v1/changes";
-/// Their parameters.
-pub(crate) const PARAMETERS: &[&str] = &[
-    "access_token",
-    "filter",
-    "where",
-    "since",
-    "every",
-    "feed",
-    "limit",
-    "values",
-    "preview",
-    "details",
-    "qos",
-    "json",
-    "timeout",
-    "interval_ms",
-    "consistency",
-    "at_least",
-];
 
 pub(crate) fn invalid_since() -> Failure {
     Failure::parameter(
@@ -83,7 +64,7 @@ pub(crate) enum Kind {
 
 /// Returns changes as a page or as a stream.
 pub(crate) async fn get(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
-    let query = target.query_among(PARAMETERS)?;
+    let query = target.query()?;
     serve(&query, |kind, limit| respond(&http, &query, &headers, kind, limit)).await
 }
 

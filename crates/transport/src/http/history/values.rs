@@ -14,10 +14,10 @@ use crate::http::respond::stream::{CHUNK_BYTES, Writer};
 use crate::http::respond::{gzip, render};
 use crate::http::topics::list;
 use crate::http::topics::ndjson::{self, Broken};
-use crate::request::history::{Pages, parameter_names, row_count};
+use crate::request::history::{Pages, row_count};
 
 pub(in crate::http) async fn get(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
-    let query = target.query_among(&parameter_names())?;
+    let query = target.query()?;
     let is_stream = list::accepts_ndjson(&headers);
     let limit = query.limit(is_stream)?;
     let pages = Pages::begin(http.requester(), &query).await?;

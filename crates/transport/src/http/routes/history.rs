@@ -124,3 +124,17 @@ fn list_values() -> Description {
         )
         .fails(&[InvalidFilter, InvalidTopic, InvalidCursor, NoHistory])
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::request::history::parameter_names;
+
+    #[test]
+    fn earlier_values_have_the_same_parameters_over_http_and_mqtt() {
+        let over_http = BTreeSet::from_iter(list_values().names_in("query"));
+        assert_eq!(over_http, BTreeSet::from_iter(parameter_names()));
+    }
+}

@@ -30,7 +30,7 @@ use axum::routing::{MethodFilter, MethodRouter, on};
 use banyan_core::security::ClusterRight;
 
 use super::Http;
-use super::access::{Needs, Streaming, authorize};
+use super::access::{Needs, Streaming, authorize, token_in_url};
 use super::extract::headers::name_ignored;
 use super::extract::target::TargetSyntax;
 use super::extract::{conditions, idempotency};
@@ -164,7 +164,11 @@ pub(super) struct Checks {
 
 impl Checks {
     pub(super) async fn apply(&self, http: &Http, mut request: Request, handler: &AnyHandler<RouteState>) -> Answer {
-        let authorized = authorize(http, self.needs, self.streaming, &mut request).await?;
+        let url_token = match self.streaming {
+            Streaming::EventSource => token_in_url(&request, &self.syntax)?,
+            Streaming::Plain | Streaming::WithFirstRights => None,
+        };
+        let authorized = authorize(http, self.needs, self.streaming, url_token, &mut request).await?;
         let (mut parts, mut body) = request.into_parts();
         if !self.has_entity_tags {
             conditions::refuse_tags(&parts.headers)?;

@@ -101,7 +101,7 @@ pub(super) fn topics() -> Vec<Route> {
 pub(super) fn feeds() -> Vec<Route> {
     vec![
         route(GET, changes::PATH, ByHandler, changes::get)
-            .streams(Streaming::EventSource(changes::PARAMETERS))
+            .streams(Streaming::EventSource)
             .is(get_changes()),
         route(GET, "/v1/messages", ByHandler, messages::get).is(sample_messages()),
     ]

@@ -68,7 +68,7 @@ pub(super) fn routes() -> Vec<Route> {
             .is(delete.fails(&[InvalidView, ViewNotFound, ConditionFailed, UpgradeIncomplete])),
         route(GET, "/v1/views/{name}/rows", ByHandler, rows::get).is(query_view()),
         route(GET, "/v1/views/{name}/changes", ByHandler, changes::get)
-            .streams(Streaming::EventSource(changes::PARAMETERS))
+            .streams(Streaming::EventSource)
             .is(follow_view()),
         route(GET, "/v1/views/{name}/errors", ADMIN, rows::get_errors).is(list_errors()),
     ]

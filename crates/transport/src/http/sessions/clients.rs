@@ -18,7 +18,7 @@ use banyan_service::sessions::{Lag, lags};
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 
-use super::selection::{PAGING, Page, SELECTOR, Selection};
+use super::selection::{Page, SELECTOR, Selection};
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
 use crate::http::extract::target::{NameRule, RequestTarget};
@@ -38,8 +38,7 @@ const CLIENT_ID: NameRule = NameRule {
 
 /// A page of sessions: by client identifier, or those that are furthest behind, or those that send most.
 pub(crate) async fn list(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
-    let allowed = [&SELECTOR[..], &PAGING, &["order", "consistency", "at_least"]].concat();
-    let query = target.query_among(&allowed)?;
+    let query = target.query()?;
     let selection = Selection::of(&query)?;
     let order = query.get("order").unwrap_or("client_id");
     // Lags and rates change all the time, so their orders have no further pages.
@@ -104,7 +103,7 @@ pub(crate) async fn list(http: Caller, target: RequestTarget, headers: HeaderMap
 
 /// Ends a page of the selected sessions.
 pub(crate) async fn kick_selected(http: Caller, target: RequestTarget) -> Answer {
-    let query = target.query_among(&[&SELECTOR[..], &PAGING, &["dry_run"]].concat())?;
+    let query = target.query()?;
     // A script whose variable is not set must not end all sessions.
     if let Some(name) = SELECTOR.iter().find(|name| query.get(name) == Some("")) {
         return Err(Failure::parameter(name, "is empty; write a text, or leave it out."));

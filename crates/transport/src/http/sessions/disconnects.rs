@@ -17,8 +17,7 @@ const LIMIT_MAX: usize = 1_000;
 
 /// The latest disconnects at all members. Needs no quorum.
 pub(crate) async fn list(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
-    let allowed = [&selection::SELECTOR[..], &["client_id", "cause", "limit"]].concat();
-    let query = target.query_among(&allowed)?;
+    let query = target.query()?;
     let cause = query.get("cause");
     if cause.is_some_and(|cause| !Cause::NAMES.contains(&cause)) {
         let names = Cause::NAMES.join(", ");

@@ -16,8 +16,6 @@ use crate::request::query::Query;
 
 /// The parameters of a [`Selector`].
 pub(super) const SELECTOR: [&str; 4] = ["prefix", "contains", "user", "address"];
-/// The further parameters of a [`Selection`].
-pub(super) const PAGING: [&str; 3] = ["connected", "limit", "cursor"];
 /// Default and maximum number of sessions per page.
 const LIMIT: usize = 1_000;
 

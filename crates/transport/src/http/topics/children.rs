@@ -18,32 +18,13 @@ use crate::http::respond::render::Shown;
 use crate::http::respond::{gzip, render};
 use crate::request::query::Query;
 
-/// All parameters; the first one is for topics that are not in the path.
-const PARAMETERS: [&str; 15] = [
-    "topic",
-    "start",
-    "limit",
-    "cursor",
-    "snapshot",
-    "beneath_max",
-    "values",
-    "preview",
-    "details",
-    "qos",
-    "json",
-    "as_of",
-    "as_of_time",
-    "consistency",
-    "at_least",
-];
-
 pub(crate) async fn get_root(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
-    let query = target.query_among(&PARAMETERS)?;
+    let query = target.query()?;
     answer(&http, query.get("topic"), &query, &headers).await
 }
 
 pub(crate) async fn get_by_path(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
-    let query = target.query_among(&PARAMETERS[1..])?;
+    let query = target.query()?;
     let parent = target.topic()?;
     answer(&http, Some(parent.as_str()), &query, &headers).await
 }

@@ -24,7 +24,7 @@ use crate::request::{cost, require_upgrade};
 
 /// Deletes one topic or many. Without either parameter the request is refused.
 pub(crate) async fn delete_root(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
-    let query = target.query_among(&["topic", "filter", "limit", "dry_run", "unchanged_since"])?;
+    let query = target.query()?;
     match (query.topic("topic")?, query.filter()?) {
         (Some(topic), None) => match ["limit", "dry_run", "unchanged_since"]
             .iter()

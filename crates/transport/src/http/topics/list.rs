@@ -21,32 +21,6 @@ use crate::http::respond::render::Shown;
 use crate::http::respond::{gzip, render};
 use crate::request::query::Query;
 
-/// All parameters of this route.
-const PARAMETERS: &[&str] = &[
-    "topic",
-    "view",
-    "filter",
-    "prefix",
-    "start",
-    "end",
-    "contains",
-    "value_contains",
-    "where",
-    "limit",
-    "cursor",
-    "order",
-    "values",
-    "preview",
-    "details",
-    "qos",
-    "json",
-    "count",
-    "as_of",
-    "as_of_time",
-    "consistency",
-    "at_least",
-];
-
 /// The parameters that select the contents of a list. A cursor contains their values.
 const LISTING_PARAMETERS: &[&str] = &[
     "filter",
@@ -62,11 +36,11 @@ const LISTING_PARAMETERS: &[&str] = &[
 
 /// Returns one topic if `topic` is given, otherwise a list.
 pub(crate) async fn get_root(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
-    let query = target.query_among(PARAMETERS)?;
+    let query = target.query()?;
     if let Some(topic) = query.topic("topic")? {
         refuse(
             &query,
-            PARAMETERS,
+            target.parameters(),
             &[
                 "topic",
                 "view",

@@ -30,11 +30,8 @@ use crate::request::message::{refuse_reserved, refuse_too_large};
 use crate::request::never_expires::ForcedDefaults;
 use crate::request::query::Query;
 
-/// Parameters for reading one topic, in addition to `topic`.
-const READ_PARAMETERS: &[&str] = &["view", "json", "qos", "as_of", "as_of_time", "consistency", "at_least"];
-
 pub(crate) async fn get_by_path(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
-    let query = target.query_among(READ_PARAMETERS)?;
+    let query = target.query()?;
     read(&http, &target.topic()?, &query, &headers).await
 }
 

@@ -26,23 +26,6 @@ use crate::http::respond::stream::{CHUNK_ROWS, Writer};
 use crate::http::respond::{gzip, render};
 use crate::request::query::Query;
 
-pub(in crate::http) const PARAMETERS: &[&str] = &[
-    "key",
-    "keys",
-    "startkey",
-    "endkey",
-    "inclusive_end",
-    "prefix",
-    "group_level",
-    "since",
-    "feed",
-    "limit",
-    "timeout",
-    "access_token",
-    "consistency",
-    "at_least",
-];
-
 #[derive(Serialize)]
 #[serde(untagged)]
 enum Rendered {
@@ -53,7 +36,7 @@ enum Rendered {
 type Page = ViewChanges<Rendered>;
 
 pub(in crate::http) async fn get(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
-    let (name, query) = (target.name(&VIEW_NAME)?, target.query_among(PARAMETERS)?);
+    let (name, query) = (target.name(&VIEW_NAME)?, target.query()?);
     http.require_some(None)?;
     changes::serve(&query, |kind, limit| {
         respond(&http, name, &query, &headers, kind, limit)

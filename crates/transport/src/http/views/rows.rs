@@ -29,8 +29,6 @@ use crate::http::topics::ndjson::Broken;
 use crate::http::topics::{list, ndjson};
 use crate::request::query::Query;
 
-const PAGING: &[&str] = &["limit", "cursor", "consistency", "at_least"];
-
 /// The parameters that a cursor contains.
 const SELECTING: &[&str] = &[
     "key",
@@ -53,7 +51,7 @@ enum Rendered {
 }
 
 pub(in crate::http) async fn get(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
-    let query = target.query_among(&[SELECTING, &["count"], PAGING].concat())?;
+    let query = target.query()?;
     let subject = match (selection::group_level(&query)?, query.flag("records", false)?) {
         (None, false) => Subject::Rows,
         (None, true) => Subject::Records,
@@ -65,7 +63,7 @@ pub(in crate::http) async fn get(http: Caller, target: RequestTarget, headers: H
 }
 
 pub(in crate::http) async fn get_errors(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
-    let (name, query) = (target.name(&VIEW_NAME)?, target.query_among(PAGING)?);
+    let (name, query) = (target.name(&VIEW_NAME)?, target.query()?);
     respond(&http, name, Subject::Errors, &query, &headers).await
 }
 
