@@ -7,7 +7,7 @@ use banyan_alarms::AlarmKind;
 use banyan_core::security::Directory;
 use banyan_runtime::clock::format_rough;
 use banyan_runtime::metrics::Families;
-use banyan_runtime::metrics::families::Unit;
+use banyan_runtime::metrics::sample::gauge;
 use banyan_runtime::net::tls::validity::{
     CLIENT_CERTIFICATE, ISSUER_CA, KINDS, PEER_CA, PEER_CERTIFICATE, TOKEN, Validity,
 };
@@ -39,13 +39,9 @@ impl Expiry {
                 .lock()
                 .get(kind)
                 .map_or(0, |validity| validity.until_us / 1_000_000);
-            families.gauge_of(
-                "banyan_expiry_timestamp",
-                Unit::Seconds,
-                help,
-                &[("kind", kind)],
-                until_s as f64,
-            );
+            families.add([gauge("banyan_expiry_timestamp", until_s, help)
+                .seconds()
+                .label("kind", kind)]);
         }
     }
 

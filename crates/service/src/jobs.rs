@@ -11,7 +11,7 @@ use banyan_core::command::{ChangeJob, ChangeSync, JobChange, Operation, SyncChan
 use banyan_core::keyspace::sync::Job;
 use banyan_core::state::{Definitions, Jobs, Outcome};
 use banyan_runtime::metrics::Families;
-use banyan_runtime::metrics::families::Unit;
+use banyan_runtime::metrics::sample::{counter, gauge};
 use banyan_security::Access;
 use futures_util::future::{join, join_all};
 use serde::{Deserialize, Serialize};
@@ -181,77 +181,27 @@ impl Scheduler {
     }
 
     /// Adds the samples of databases and jobs, which are the same on all nodes.
+    #[rustfmt::skip] // one line a row
     pub(crate) fn gather(&self, families: &mut Families) {
-        for database in self.replica.definitions().databases.iter() {
-            let (labels, count) = ([("database", database.name.as_str())], database.conflict_count as f64);
-            families.gauge_of(
-                "banyan_sync_conflicts",
-                Unit::None,
-                "Documents in conflict.",
-                &labels,
-                count,
-            );
-        }
-        for (name, job) in self.replica.definitions().jobs.iter().filter(|(_, job)| !job.is_paused) {
+        let definitions = self.replica.definitions();
+        families.add(definitions.databases.iter().map(|database| {
+            gauge("banyan_sync_conflicts", database.conflict_count, "Documents in conflict.").label("database", database.name.as_str())
+        }));
+        for (name, job) in definitions.jobs.iter().filter(|(_, job)| !job.is_paused) {
             let progress = describe(name, job).progress;
+            let lag_s = progress.lag_s(self.replica.log_time_us());
             // Prometheus itself uses the label `job`.
-            let link = ("link", name.as_str());
-            let mut gauge = |metric, unit, help, labels: &[_], value: Option<u64>| {
-                if let Some(value) = value {
-                    families.gauge_of(metric, unit, help, labels, value as f64);
-                }
-            };
-            let (is_waiting, lag_s) = (
-                progress.state == JobState::Waiting,
-                progress.lag_s(self.replica.log_time_us()),
-            );
-            gauge(
-                "banyan_sync_waiting",
-                Unit::None,
-                "1 while a job waits after an error.",
-                &[link],
-                Some(is_waiting.into()),
-            );
-            gauge(
-                "banyan_sync_lag",
-                Unit::Seconds,
-                "Time since a job last had all changes.",
-                &[link],
-                Some(lag_s),
-            );
-            gauge(
-                "banyan_sync_equal",
-                Unit::None,
-                "1 if both sides of a job have one digest.",
-                &[link],
-                progress.in_sync.map(u64::from),
-            );
-            let flows = [("push", &progress.push), ("pull", &progress.pull)]
-                .map(|(way, flow)| ([link, ("direction", way)], flow));
-            for (labels, flow) in &flows {
-                gauge(
-                    "banyan_sync_pending",
-                    Unit::None,
-                    "Changed documents that wait.",
-                    labels,
-                    flow.pending,
-                );
-                gauge(
-                    "banyan_sync_refused",
-                    Unit::None,
-                    "Documents that were refused.",
-                    labels,
-                    Some(flow.refused.len() as u64),
-                );
-            }
-            for (labels, flow) in &flows {
-                families.counter_of(
-                    "banyan_sync_revisions",
-                    Unit::None,
-                    "Revisions that were copied.",
-                    labels,
-                    flow.revisions as f64,
-                );
+            families.add([
+                gauge("banyan_sync_waiting", progress.state == JobState::Waiting, "1 while a job waits after an error."),
+                gauge("banyan_sync_lag", lag_s, "Time since a job last had all changes.").seconds(),
+                gauge("banyan_sync_equal", progress.in_sync, "1 if both sides of a job have one digest."),
+            ].map(|sample| sample.label("link", name.as_str())));
+            for (direction, flow) in [("push", &progress.push), ("pull", &progress.pull)] {
+                families.add([
+                    gauge("banyan_sync_pending", flow.pending, "Changed documents that wait."),
+                    gauge("banyan_sync_refused", flow.refused.len(), "Documents that were refused."),
+                    counter("banyan_sync_revisions", flow.revisions, "Revisions that were copied."),
+                ].map(|sample| sample.label("link", name.as_str()).label("direction", direction)));
             }
         }
     }

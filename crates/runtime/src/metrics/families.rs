@@ -71,50 +71,9 @@ impl Families {
         }
     }
 
-    /// Adds a counter.
-    pub fn counter(&mut self, name: &'static str, help: &'static str, value: u64) {
-        self.counter_of(name, Unit::None, help, &[], value as f64);
-    }
-
-    /// Adds a counter with labels or a unit.
-    pub fn counter_of(
-        &mut self,
-        name: &'static str,
-        unit: Unit,
-        help: &'static str,
-        labels: &[(&'static str, &str)],
-        value: f64,
-    ) {
-        self.push(name, unit, help, owned(labels), Value::Counter(value));
-    }
-
-    /// Adds a gauge.
-    pub fn gauge(&mut self, name: &'static str, help: &'static str, value: u64) {
-        self.gauge_of(name, Unit::None, help, &[], value as f64);
-    }
-
-    /// Adds a gauge with labels or a unit.
-    pub fn gauge_of(
-        &mut self,
-        name: &'static str,
-        unit: Unit,
-        help: &'static str,
-        labels: &[(&'static str, &str)],
-        value: f64,
-    ) {
-        self.push(name, unit, help, owned(labels), Value::Gauge(value));
-    }
-
     /// The collected families.
     #[must_use]
     pub fn into_inner(self) -> Vec<Family> {
         self.0
     }
-}
-
-fn owned(labels: &[(&'static str, &str)]) -> Labels {
-    labels
-        .iter()
-        .map(|(name, value)| (*name, (*value).to_owned()))
-        .collect()
 }

@@ -17,7 +17,7 @@ use banyan_core::state::Closed;
 use banyan_peer::{Codec, Peers, Request, kinds};
 use banyan_runtime::clock::Clock;
 use banyan_runtime::metrics::Families;
-use banyan_runtime::metrics::families::Unit;
+use banyan_runtime::metrics::sample::counter;
 use banyan_runtime::net::Peer;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -130,16 +130,11 @@ impl Recorder {
         found.take(search.limit.saturating_add(1)).map(render).collect()
     }
 
+    #[rustfmt::skip] // one line a row
     pub(crate) fn gather(&self, families: &mut Families) {
-        for (name, count) in Cause::NAMES.iter().zip(&self.counts) {
-            families.counter_of(
-                "banyan_mqtt_disconnects",
-                Unit::None,
-                "MQTT connections that have ended, and failed attempts to connect.",
-                &[("cause", name)],
-                count.load(Ordering::Relaxed) as f64,
-            );
-        }
+        families.add(Cause::NAMES.iter().zip(&self.counts).map(|(name, count)| {
+            counter("banyan_mqtt_disconnects", count, "MQTT connections that have ended, and failed attempts to connect.").label("cause", *name)
+        }));
     }
 }
 

@@ -17,7 +17,7 @@ use banyan_alarms::AlarmKind;
 use banyan_broker::Closing;
 use banyan_runtime::blocking;
 use banyan_runtime::metrics::Families;
-use banyan_runtime::metrics::families::Unit;
+use banyan_runtime::metrics::sample::{counter, gauge};
 use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior};
 
@@ -88,25 +88,14 @@ impl Groups {
         }
     }
 
+    #[rustfmt::skip] // one line a row
     pub(crate) fn gather(&self, families: &mut Families) {
-        families.counter(
-            "banyan_dead_letters",
-            "Messages that groups have given up.",
-            self.layers.registry.dead_letter_count(),
-        );
+        let dead_letter_count = self.layers.registry.dead_letter_count();
         let report = self.report.lock();
-        let help = "Age of the oldest unacknowledged message of all groups.";
-        families.gauge_of(
-            "banyan_group_oldest",
-            Unit::Seconds,
-            help,
-            &[],
-            report.age.as_secs_f64(),
-        );
-        families.gauge(
-            "banyan_group_oldest_deliveries",
-            "Deliveries of that message.",
-            report.deliveries.into(),
-        );
+        families.add([
+            counter("banyan_dead_letters", dead_letter_count, "Messages that groups have given up."),
+            gauge("banyan_group_oldest", report.age, "Age of the oldest unacknowledged message of all groups.").seconds(),
+            gauge("banyan_group_oldest_deliveries", u64::from(report.deliveries), "Deliveries of that message."),
+        ]);
     }
 }

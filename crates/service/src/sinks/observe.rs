@@ -10,7 +10,7 @@ use banyan_core::keyspace::sync::Sink;
 use banyan_core::state::StateSnapshot;
 use banyan_core::store::StoreError;
 use banyan_runtime::metrics::Families;
-use banyan_runtime::metrics::families::Unit;
+use banyan_runtime::metrics::sample::{counter, gauge};
 
 use super::Sinks;
 use super::place::{ItemKey, Place};
@@ -127,46 +127,18 @@ impl Sinks {
     }
 
     /// Adds the samples of sinks, which are the same on all nodes.
+    #[rustfmt::skip] // one line a row
     pub(crate) fn gather(&self, families: &mut Families) {
         let now_us = self.layers.replica.log_time_us();
         for (name, sink) in self.all().iter().filter(|(_, sink)| !sink.is_paused) {
-            let (progress, labels) = (describe(name, sink).0.progress, [("sink", name.as_str())]);
-            let is_waiting = progress.state == JobState::Waiting;
-            for (metric, unit, help, value) in [
-                (
-                    "banyan_sink_waiting",
-                    Unit::None,
-                    "1 while a sink waits after an error.",
-                    is_waiting.into(),
-                ),
-                (
-                    "banyan_sink_oldest",
-                    Unit::Seconds,
-                    "Age of the oldest unconfirmed item.",
-                    progress.oldest_s(now_us),
-                ),
-            ] {
-                families.gauge_of(metric, unit, help, &labels, value as f64);
-            }
-            for (metric, help, value) in [
-                (
-                    "banyan_sink_items",
-                    "Items that the target has confirmed.",
-                    progress.sent,
-                ),
-                (
-                    "banyan_sink_skipped",
-                    "Refused items that were replaced by a gap.",
-                    progress.skipped,
-                ),
-                (
-                    "banyan_sink_dropped_events",
-                    "Events of QoS 0 that a sink has dropped.",
-                    progress.qos0_dropped,
-                ),
-            ] {
-                families.counter_of(metric, Unit::None, help, &labels, value as f64);
-            }
+            let progress = describe(name, sink).0.progress;
+            families.add([
+                gauge("banyan_sink_waiting", progress.state == JobState::Waiting, "1 while a sink waits after an error."),
+                gauge("banyan_sink_oldest", progress.oldest_s(now_us), "Age of the oldest unconfirmed item.").seconds(),
+                counter("banyan_sink_items", progress.sent, "Items that the target has confirmed."),
+                counter("banyan_sink_skipped", progress.skipped, "Refused items that were replaced by a gap."),
+                counter("banyan_sink_dropped_events", progress.qos0_dropped, "Events of QoS 0 that a sink has dropped."),
+            ].map(|sample| sample.label("sink", name.as_str())));
         }
     }
 }
