@@ -146,7 +146,7 @@ fn persistent(broker: &Broker, cursor: u64, bytes_max: usize) -> Arc<Outbox> {
 /// Fills the outboxes that are behind until there is nothing left to do.
 fn feed(broker: &Broker, writer: &mut Writer) {
     let snapshot = writer.state.snapshot();
-    let mut turns = Turns::default();
+    let mut turns = CatchUpOrder::default();
     while broker.feed_lagging(&mut turns, || snapshot.clone()).unwrap() {}
 }
 
@@ -186,7 +186,7 @@ fn many_returning_sessions_share_few_reads() {
     let batches: Vec<_> = (1..=6_000).map(|id| writer.write_to(&format!("site/{id}"))).collect();
     broker.dispatch_batches(&batches);
     let sessions = returning(&broker, 3_000, |id| format!("+/{}", 2 * id));
-    let (snapshot, mut turns, mut reads) = (writer.state.snapshot(), Turns::default(), 0);
+    let (snapshot, mut turns, mut reads) = (writer.state.snapshot(), CatchUpOrder::default(), 0);
     while broker.feed_lagging(&mut turns, || snapshot.clone()).unwrap() {
         reads += 1;
     }
@@ -203,7 +203,11 @@ fn long_read_ends_early_if_all_sessions_need_all_of_it() {
     broker.dispatch_batches(&batches);
     let sessions = returning(&broker, 400, |_| "#".to_owned());
     let snapshot = writer.state.snapshot();
-    assert!(broker.feed_lagging(&mut Turns::default(), || snapshot.clone()).unwrap());
+    assert!(
+        broker
+            .feed_lagging(&mut CatchUpOrder::default(), || snapshot.clone())
+            .unwrap()
+    );
     sessions
         .iter()
         .for_each(|outbox| assert_eq!(drain(outbox), live(1..=256)));
@@ -364,7 +368,7 @@ fn the_index_is_free_while_stored_messages_are_read() {
         );
         snapshot.clone()
     };
-    let mut turns = Turns::default();
+    let mut turns = CatchUpOrder::default();
     while broker.feed_lagging(&mut turns, take_snapshot).unwrap() {}
     assert!(!outbox.is_behind());
     assert_eq!(drain(&outbox), live([1]));
@@ -379,7 +383,7 @@ fn a_session_goes_live_only_once_it_has_what_was_dispatched_while_it_read() {
     let earlier = writer.state.snapshot();
     batches.push(writer.write_anew());
     broker.dispatch_batches(&batches);
-    let mut turns = Turns::default();
+    let mut turns = CatchUpOrder::default();
     assert!(broker.feed_lagging(&mut turns, || earlier.clone()).unwrap());
     assert!(outbox.is_behind(), "revision 2 was delivered to live connections");
     feed(&broker, &mut writer);
@@ -463,7 +467,7 @@ fn slow_client_also_receives_the_topic_that_changes_most_often() {
     let mut writer = Writer::new();
     let broker = Broker::new();
     let outbox = slow_client(&broker, QoS::AtMostOnce, 50_000);
-    let mut turns = Turns::default();
+    let mut turns = CatchUpOrder::default();
     let mut received_hot = 0;
     // Faster than the client in every round: it reads 50 messages while 500 topics and `hot` change.
     for step in 0..200 {
@@ -579,7 +583,11 @@ fn replay_of_a_subscribe_during_a_read_is_not_lost() {
     let earlier = writer.state.snapshot();
     batches.push(writer.write_anew());
     subscribe(&broker, &outbox, 7, "t", &mut writer.state);
-    assert!(broker.feed_lagging(&mut Turns::default(), || earlier.clone()).unwrap());
+    assert!(
+        broker
+            .feed_lagging(&mut CatchUpOrder::default(), || earlier.clone())
+            .unwrap()
+    );
     broker.dispatch_batches(&batches);
     feed(&broker, &mut writer);
     assert_eq!(drain(&outbox), [Got::Live(1), Got::Live(2), Got::Replay(7)]);
@@ -595,7 +603,7 @@ async fn snapshot_of_a_stuck_client_is_dropped() {
     broker.dispatch_batches(&batches);
     assert!(outbox.is_behind());
     take(&outbox, usize::MAX);
-    let mut turns = Turns::default();
+    let mut turns = CatchUpOrder::default();
     let snapshot = writer.state.snapshot();
     while broker.feed_lagging(&mut turns, || snapshot.clone()).unwrap() {}
     let deadline = turns.deadline().expect("the client has not read everything");

@@ -51,7 +51,7 @@ type Ids = RangeInclusive<ConnectionId>;
 
 /// The order in which connections are served. Each that has room gets a chunk before any gets another turn.
 #[derive(Default)]
-pub struct Turns {
+pub struct CatchUpOrder {
     /// The connections that had room when the queue was last empty, by position.
     queue: VecDeque<ConnectionId>,
     /// Their number at that time.
@@ -78,7 +78,7 @@ impl Broker {
     /// The state could not be read.
     pub fn feed_lagging(
         &self,
-        turns: &mut Turns,
+        turns: &mut CatchUpOrder,
         take_snapshot: impl Fn() -> StateSnapshot,
     ) -> Result<bool, StoreError> {
         let Some((after, id)) = turns.next(&self.index.lock()) else {
@@ -209,7 +209,7 @@ impl Broker {
     }
 }
 
-impl Turns {
+impl CatchUpOrder {
     /// The position and id of the next connection to serve.
     fn next(&mut self, index: &Index) -> Option<(MessagePosition, ConnectionId)> {
         let turn_of = |outbox: &Arc<Outbox>| Some((outbox.refill_from()?, outbox.id()));

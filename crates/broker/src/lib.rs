@@ -56,7 +56,7 @@ use tokio::sync::Notify;
 pub use self::activity::{Activity, ClientInfo};
 pub use self::index::DeliveryOptions;
 use self::index::Index;
-pub use self::lagging::Turns;
+pub use self::lagging::CatchUpOrder;
 pub use self::message::{MARKER_TOPIC, Marker, Message, qos_of, send_retained};
 pub use self::outbox::{Closing, Delivery, Item, Outbox, Workload};
 pub use self::taps::{Tap, TapCounts, Taps};

@@ -1,7 +1,7 @@
 //! The memory and processor time that all clients of a node share, whatever their number, transport and route.
 //!
 //! Clients wait for their share as tasks, never as threads. A client that holds memory while others wait must keep its
-//! [`Pace`], or it is disconnected. `docs/reference/limits.md` lists the resulting bounds.
+//! [`TransferPace`], or it is disconnected. `docs/reference/limits.md` lists the resulting bounds.
 //!
 //! | module | responsibility |
 //! |---|---|
@@ -23,7 +23,7 @@ use banyan_runtime::simulation;
 
 pub use self::bytes::{Budget, Reservation, SMALL_BYTES_MAX, TINY_BYTES_MAX, Waiting};
 pub use self::conditions::{ConditionError, Conditions};
-pub use self::pace::Pace;
+pub use self::pace::TransferPace;
 pub use self::turns::{Busy, Turn, Turns};
 
 /// Longest time for which a request waits for memory or for a turn.

@@ -13,14 +13,14 @@ const TRANSFER_TIME_MAX: Duration = Duration::from_secs(128);
 
 /// The progress of one client in one direction.
 #[derive(Debug)]
-pub struct Pace {
+pub struct TransferPace {
     /// How long it may still pause. Each check takes one interval, also if it is late: the node may be the slow side.
     credit: Duration,
     moved_bytes: usize,
     next_check: Instant,
 }
 
-impl Pace {
+impl TransferPace {
     /// Starts with the full credit.
     #[must_use]
     pub fn start() -> Self {
@@ -63,7 +63,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn silent_and_dripping_clients_are_stalled_and_slow_ones_are_not() {
         for (rate, expected) in [(0, Some(3)), (16 * 1024, Some(6)), (32 * 1024, None)] {
-            let (mut pace, mut stalled_at) = (Pace::start(), None);
+            let (mut pace, mut stalled_at) = (TransferPace::start(), None);
             for second in 1..100 {
                 pace.moved(rate);
                 tokio::time::advance(INTERVAL).await;

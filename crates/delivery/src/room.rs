@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use banyan_budget::{Budget, Budgets, Pace, Reservation, SMALL_BYTES_MAX, TINY_BYTES_MAX, Waiting};
+use banyan_budget::{Budget, Budgets, Reservation, SMALL_BYTES_MAX, TINY_BYTES_MAX, TransferPace, Waiting};
 use tokio::time::Instant;
 
 use crate::Driver;
@@ -25,7 +25,7 @@ pub(crate) struct Room {
     turn: Option<Reservation>,
     waiting: Option<(Awaited, Waiting)>,
     /// Set while more than a few bytes of messages wait for the client.
-    pace: Option<Pace>,
+    pace: Option<TransferPace>,
 }
 
 #[derive(Clone, Copy)]
@@ -81,7 +81,7 @@ impl Room {
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.pace.as_ref().map(Pace::deadline)
+        self.pace.as_ref().map(TransferPace::deadline)
     }
 }
 
@@ -114,7 +114,7 @@ impl Driver {
             room.granted = None;
         }
         match buffer_bytes > 0 && bytes > TINY_BYTES_MAX || owes_acknowledgements {
-            true => _ = room.pace.get_or_insert_with(Pace::start),
+            true => _ = room.pace.get_or_insert_with(TransferPace::start),
             false => room.pace = None,
         }
     }

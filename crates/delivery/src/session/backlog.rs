@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use banyan_broker::{Broker, Turns};
+use banyan_broker::{Broker, CatchUpOrder};
 use banyan_storage::fatal::{Fatal, FatalError};
 
 use crate::session::TakeSnapshot;
 
 /// Fills the outboxes of lagging connections of `broker` from stored state, until the process ends.
 pub async fn run(broker: Arc<Broker>, take_snapshot: TakeSnapshot, fatal: Fatal) {
-    let mut turns = Turns::default();
+    let mut turns = CatchUpOrder::default();
     loop {
         match broker.feed_lagging(&mut turns, &*take_snapshot) {
             // Let the connections that send these messages run on this thread.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use banyan_broker::{Broker, Turns};
+use banyan_broker::{Broker, CatchUpOrder};
 use banyan_consensus::changes::{ChangeBatch, ChangeRing};
 use banyan_core::command::{BatchBuilder, BatchId, Command, Connect, EntryBuilder, Event, Item};
 use banyan_core::feature::FeatureLevel;
@@ -59,7 +59,7 @@ pub struct Node {
     pub registry: Registry,
     pub context: Arc<Context>,
     state: Arc<Applied>,
-    turns: Turns,
+    turns: CatchUpOrder,
     /// Number of applied entries.
     applied: u64,
     /// Sequence number of the last batch.
@@ -89,7 +89,7 @@ impl Node {
             }),
             broker,
             state,
-            turns: Turns::default(),
+            turns: CatchUpOrder::default(),
             applied: 0,
             sequence: 0,
             waiting: Vec::new(),

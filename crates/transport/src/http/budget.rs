@@ -12,7 +12,7 @@ use axum::http::header::CONTENT_ENCODING;
 use axum::http::{HeaderName, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use banyan_api::problem::ProblemKind;
-use banyan_budget::{Budget, Budgets, Busy, Pace, Reservation, SMALL_BYTES_MAX, TINY_BYTES_MAX, WAIT_MAX};
+use banyan_budget::{Budget, Budgets, Busy, Reservation, SMALL_BYTES_MAX, TINY_BYTES_MAX, TransferPace, WAIT_MAX};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use hyper::body::{Frame, SizeHint};
@@ -191,7 +191,7 @@ struct Upload {
     announced_bytes: usize,
     reserved_bytes: usize,
     received_bytes: usize,
-    pace: Pace,
+    pace: TransferPace,
     progress: Arc<Mutex<Progress>>,
 }
 
@@ -225,7 +225,7 @@ impl Upload {
                 announced_bytes: announced.unwrap_or(0),
                 reserved_bytes: 0,
                 received_bytes: 0,
-                pace: Pace::start(),
+                pace: TransferPace::start(),
                 progress: Arc::clone(&progress),
             };
             Body::from_stream(stream::unfold(Some(upload), Self::next_item))
@@ -248,7 +248,7 @@ impl Upload {
         if self.reserved_bytes < self.needed_bytes {
             let reservation = self.reserve().await?;
             self.progress.lock().reservation = Some(reservation);
-            (self.reserved_bytes, self.pace) = (self.needed_bytes, Pace::start());
+            (self.reserved_bytes, self.pace) = (self.needed_bytes, TransferPace::start());
         }
         loop {
             let received = timeout_at(self.pace.deadline(), self.chunks.next()).await;

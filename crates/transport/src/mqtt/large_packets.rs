@@ -5,7 +5,7 @@
 
 use std::task::{Context, Poll, ready};
 
-use banyan_budget::{Budget, Pace, Reservation, Waiting};
+use banyan_budget::{Budget, Reservation, TransferPace, Waiting};
 use banyan_core::limits::PACKET_BYTES_LIMIT;
 use futures_util::FutureExt;
 use tokio::time::Instant;
@@ -21,7 +21,7 @@ pub(super) enum LargePacket {
     /// Waiting for the budget. The node does not read from the client.
     Waiting(Box<Waiting>),
     /// The packet can be received.
-    Granted(Box<(Reservation, Pace)>),
+    Granted(Box<(Reservation, TransferPace)>),
 }
 
 impl LargePacket {
@@ -30,7 +30,7 @@ impl LargePacket {
         if announced > READ_BYTES && matches!(self, Self::None) {
             let bytes = announced.min(PACKET_BYTES_LIMIT as usize);
             *self = match input.try_reserve(bytes) {
-                Some(reservation) => Self::Granted(Box::new((reservation, Pace::start()))),
+                Some(reservation) => Self::Granted(Box::new((reservation, TransferPace::start()))),
                 None => Self::Waiting(Box::new(input.reserve(bytes))),
             };
         }
@@ -47,7 +47,7 @@ impl LargePacket {
             return Poll::Pending;
         };
         let reservation = ready!(waiting.poll_unpin(cx));
-        *self = Self::Granted(Box::new((reservation, Pace::start())));
+        *self = Self::Granted(Box::new((reservation, TransferPace::start())));
         Poll::Ready(())
     }
 
@@ -71,7 +71,7 @@ impl LargePacket {
         let Self::Granted(granted) = self else { return false };
         let (reservation, pace) = &mut **granted;
         if is_pausing {
-            *pace = Pace::start();
+            *pace = TransferPace::start();
         }
         pace.is_stalled(reservation.bytes()) && input.is_contended()
     }

@@ -10,7 +10,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody};
-use banyan_budget::{Budgets, Pace};
+use banyan_budget::{Budgets, TransferPace};
 use bytes::Bytes;
 use hyper::body::{Frame, SizeHint};
 use parking_lot::Mutex;
@@ -74,7 +74,7 @@ impl Activity {
         loop {
             budgets.output.contended().await;
             self.0.inner.lock().sent_bytes = 0;
-            let mut pace = Pace::start();
+            let mut pace = TransferPace::start();
             loop {
                 tokio::time::sleep_until(pace.deadline()).await;
                 let mut inner = self.0.inner.lock();

@@ -14,7 +14,7 @@ use crate::http::respond::problem::Failure;
 use crate::http::respond::stream::{CHUNK_BYTES, CHUNK_ROWS};
 
 /// A reader of the feed of a subtree.
-pub(super) struct ChangeReader {
+pub(super) struct DocumentFeed {
     /// In descending order, the changes before its position are unread.
     pub(super) seq: Seq,
     pub(super) direction: Direction,
@@ -55,7 +55,7 @@ pub(super) fn start(snapshot: &ScopeSnapshot, since: Option<&str>, direction: Di
     })
 }
 
-impl ChangeReader {
+impl DocumentFeed {
     /// Refuses a reader that has missed a deletion for good.
     pub(super) fn check_age(&self, snapshot: &ScopeSnapshot) -> Result<()> {
         let dropped = snapshot

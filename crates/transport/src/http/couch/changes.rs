@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use super::call::Call;
-use super::change_reader::{self, ChangeReader};
+use super::change_reader::{self, DocumentFeed};
 use super::error::{Answer, CouchError, Result};
 use super::filter::Filter;
 use super::output::{self, JSON, Output};
@@ -55,7 +55,7 @@ struct Feed {
     scope: Scope,
     subtree: Arc<OpenSubtree>,
     changed: watch::Receiver<()>,
-    reader: ChangeReader,
+    reader: DocumentFeed,
     kind: Kind,
     heartbeat: Duration,
     timeout: Duration,
@@ -292,7 +292,7 @@ impl Feed {
     }
 }
 
-async fn reader_of(scope: &Scope, call: &Call) -> Result<ChangeReader> {
+async fn reader_of(scope: &Scope, call: &Call) -> Result<DocumentFeed> {
     let filter = Filter::of(scope, call).await?;
     let since = call
         .header("last-event-id")
@@ -308,7 +308,7 @@ async fn reader_of(scope: &Scope, call: &Call) -> Result<ChangeReader> {
         true => scope.complete_snapshot().await?,
         false => scope.snapshot()?,
     };
-    let reader = ChangeReader {
+    let reader = DocumentFeed {
         seq: change_reader::start(&snapshot, since, direction)?,
         direction,
         remaining: call.query.number("limit")?.unwrap_or(usize::MAX),
