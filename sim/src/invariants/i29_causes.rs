@@ -22,10 +22,12 @@ fn is_possible(cause: Cause, departure: Option<Departure>, is_calm: bool) -> boo
     match (cause, departure) {
         (Cause::Closed, departure) => departure == Some(Departure::Disconnect),
         (Cause::ProtocolError | Cause::Kicked | Cause::Refused | Cause::Tls, _) => false,
-        // The connection has not lasted until its client has ended it.
-        (_, None) => true,
         (Cause::Network, Some(Departure::Cut)) => true,
-        (_, Some(_)) => !is_calm,
+        // Calm runs also have takeovers, rules that begin to apply, and nodes that are stopped. A client that has given up on such a
+        // node closes its socket.
+        (Cause::TakenOver | Cause::AccessEnded, None) => true,
+        (Cause::Drained | Cause::Unavailable | Cause::NodeLost | Cause::Network, None) => true,
+        _ => !is_calm,
     }
 }
 
@@ -75,6 +77,13 @@ mod tests {
 
     use super::super::sessions::testing::{run, will};
     use super::*;
+
+    #[test]
+    fn a_calm_run_blames_no_device_that_has_stayed() {
+        for cause in [Cause::KeepAlive, Cause::Limit, Cause::Closed] {
+            assert!(!is_possible(cause, None, true), "{cause:?}");
+        }
+    }
 
     #[test]
     fn the_cause_follows_from_what_was_injected() {
