@@ -17,8 +17,6 @@ use banyan_sim::invariants::coverage::{
 /// Together these contain every event in [`MUST_SEE`]. Rarer events are required of a set of a hundred seeds
 /// ([`banyan_sim::invariants::coverage::REQUIRED`]).
 const FIXED: Range<u64> = 8..16;
-/// Duration of faults in each seed: short enough for a build without optimization.
-const ARGUMENTS: [&str; 2] = ["--minutes", "0.5"];
 const MUST_SEE: [&str; 5] = [
     LEADER_CHANGES,
     SNAPSHOT_INSTALLS,
@@ -31,8 +29,9 @@ const JOBS: u64 = 2;
 /// Seeds in which a scenario may search for a missing event.
 const FURTHER_SEEDS_MAX: u64 = 30;
 
-/// Runs `seeds`. Returns their coverage and violations.
-fn run_seeds(seeds: &Range<u64>) -> (Coverage, Vec<String>) {
+/// Runs `seeds` with `minutes` of faults each. They must break no promise, and together contain each of `events`.
+fn check_seeds(seeds: Range<u64>, minutes: &str, events: &[&str]) {
+    let arguments = ["--minutes", minutes];
     let next = AtomicU64::new(seeds.start);
     let seen = Mutex::new((Coverage::default(), Vec::new()));
     std::thread::scope(|scope| {
@@ -44,21 +43,26 @@ fn run_seeds(seeds: &Range<u64>) -> (Coverage, Vec<String>) {
                         return;
                     }
                     let program = Path::new(env!("CARGO_BIN_EXE_banyan-sim"));
-                    let told = apart::run(program, seed, &ARGUMENTS).expect("the simulator runs");
+                    let told = apart::run(program, seed, &arguments).expect("the simulator runs");
                     let mut seen = seen.lock().expect("no thread panics here");
                     seen.0.merge(&told.coverage);
                     seen.1.extend(told.violation.map(|violation| {
                         let text = violation.text;
                         format!(
-                            "{text}\nagain: cargo run --profile sim -p banyan-sim -- replay {seed} {}",
-                            ARGUMENTS.join(" ")
+                            "{text}\nagain: cargo run --profile sim -p banyan-sim -- replay {seed} --minutes {minutes}"
                         )
                     }));
                 }
             });
         }
     });
-    seen.into_inner().expect("no thread panics here")
+    let (coverage, broken) = seen.into_inner().expect("no thread panics here");
+    for (name, count) in coverage.iter() {
+        println!("  {name:<26} {count:>8}");
+    }
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
+    let never: Vec<_> = events.iter().filter(|name| coverage.get(name) == 0).collect();
+    assert!(never.is_empty(), "these seeds never contained {never:?}");
 }
 
 /// Runs the simulator, which must report success.
@@ -170,6 +174,12 @@ fn a_planted_bug_is_found() {
     simulate(&["bugs", "--bases", "1", "P-half"]);
 }
 
+/// Short enough for a build without optimisation.
+#[test]
+fn four_seeds_break_no_promise() {
+    check_seeds(8..12, "0.25", &[LEADER_CHANGES, ORIGIN_RESENDS, "acknowledged writes"]);
+}
+
 #[test]
 fn one_seed_repeats_itself() {
     simulate(&["meta", "--minutes", "0.1", "--seeds", "3..4"]);
@@ -198,11 +208,5 @@ fn seeds_repeat_themselves() {
 #[test]
 #[ignore = "slow"]
 fn seeds_break_no_promise() {
-    let (coverage, broken) = run_seeds(&FIXED);
-    for (name, count) in coverage.iter() {
-        println!("  {name:<26} {count:>8}");
-    }
-    assert!(broken.is_empty(), "{}", broken.join("\n"));
-    let never: Vec<_> = MUST_SEE.iter().filter(|name| coverage.get(name) == 0).collect();
-    assert!(never.is_empty(), "these seeds never contained {never:?}");
+    check_seeds(FIXED, "0.5", &MUST_SEE);
 }
