@@ -56,12 +56,12 @@ pub(super) fn banyanctl(program: &Path) -> String {
     let folder = program.parent().unwrap_or(program);
     let path = std::env::var_os("PATH").unwrap_or_default();
     let is_in_path = std::env::split_paths(&path).any(|listed| listed == folder);
-    // `cargo run` builds only the program that it runs, and sets this variable.
+    // `cargo run` builds only the program that it runs, and sets this variable. With `-p`, it would compile the dependencies again.
     let is_run_by_cargo = std::env::var_os("CARGO").is_some();
     match folder.file_name().and_then(|name| name.to_str()) {
-        Some("release") if is_run_by_cargo => "cargo run --release -p banyan-cli --".to_owned(),
+        Some("release") if is_run_by_cargo => "cargo run --release --bin banyanctl --".to_owned(),
         _ if beside.exists() && !is_in_path => command_line(&beside, &[]),
-        Some("debug") if is_run_by_cargo => "cargo run -p banyan-cli --".to_owned(),
+        Some("debug") if is_run_by_cargo => "cargo run --bin banyanctl --".to_owned(),
         _ => "banyanctl".to_owned(),
     }
 }
