@@ -354,6 +354,7 @@ pub fn record_decode() -> Vec<Vec<u8>> {
         ordinal: 1,
         timestamp_us: 7,
         deleted_at_us: 8,
+        expired_at_us: Some(7),
     };
     let origin = OriginRow {
         incarnation: 1,

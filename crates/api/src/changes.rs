@@ -16,9 +16,12 @@ pub struct ChangeItem {
     /// Whether the topic was deleted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deleted: bool,
-    /// From a history: whether this deletion is the expiry of the value.
+    /// Whether this deletion is the expiry of the value.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub expired: bool,
+    /// With `expired`: the time at which the value expired, microseconds since the Unix epoch. A history has it in `timestamp`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expired_at: Option<u64>,
     /// From a history: whether it has lost by its timestamp, and never was the state of the topic.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub late: bool,
@@ -44,6 +47,7 @@ struct Position {
     deleted: bool,
     #[serde(default)]
     expired: bool,
+    expired_at: Option<u64>,
     #[serde(default)]
     late: bool,
     replaced_by: Option<u64>,
@@ -110,6 +114,7 @@ impl<'de> Deserialize<'de> for FeedLine {
                 cursor,
                 deleted,
                 expired,
+                expired_at,
                 late,
                 replaced_by,
                 user,
@@ -124,6 +129,7 @@ impl<'de> Deserialize<'de> for FeedLine {
                 cursor,
                 deleted,
                 expired,
+                expired_at,
                 late,
                 replaced_by,
                 user,

@@ -17,7 +17,7 @@ use std::fmt;
 pub struct FeatureLevel(u16);
 
 /// The changes of each level, in order.
-pub const LEVELS: [LevelInfo; 5] = [
+pub const LEVELS: [LevelInfo; 6] = [
     LevelInfo {
         level: FeatureLevel(1),
         version: "0.1",
@@ -42,6 +42,11 @@ pub const LEVELS: [LevelInfo; 5] = [
         level: FeatureLevel(5),
         version: "0.4",
         what: "the index of names; the work of each log entry is bounded, and filters are searched before the log; log time can be set back; presence names the cause of a disconnect; histories name the user of a change; limits of roles; a kick can spare a client that has reconnected; groups have policies, and send failing messages alone; sinks",
+    },
+    LevelInfo {
+        level: FeatureLevel(6),
+        version: "0.5",
+        what: "tombstones mark an expiry",
     },
 ];
 
@@ -144,6 +149,9 @@ pub const HAS_GROUP_POLICIES: FeatureLevel = FeatureLevel(5);
 
 /// The state contains sinks, and stores the messages that they have not sent.
 pub const HAS_SINKS: FeatureLevel = FeatureLevel(5);
+
+/// The tombstone and the stored message of an expiry contain the time at which the value expired.
+pub const MARKS_EXPIRIES: FeatureLevel = FeatureLevel(6);
 
 /// The level that a request needs, and the part of it that needs the level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

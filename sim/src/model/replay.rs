@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use banyan_core::command::{
     Batch, BatchId, ChangeSecurity, Command, Entry, Item, MemberChange, MemberGoal, Operation, Sender,
 };
-use banyan_core::feature::{FeatureLevel, RESTARTS_REVISIONS};
+use banyan_core::feature::{FeatureLevel, MARKS_EXPIRIES, RESTARTS_REVISIONS};
 use banyan_core::keyspace::origin::{OriginRow, origin_key};
 use banyan_core::keyspace::tombstone::tombstone_key;
 use banyan_core::keyspace::{RecordFields, Tombstone, topic_key};
@@ -490,7 +490,7 @@ impl Replay {
         };
         self.revision += u64::from(ordinal == 0);
         self.change(index, ordinal, delete.topic.as_str(), What::Delete { timestamp_us });
-        self.bury(key, ordinal, timestamp_us);
+        self.bury(key, ordinal, timestamp_us, None);
         let revision = self.revision;
         (Outcome::Done { revision }, Some(timestamp_us))
     }
@@ -509,7 +509,7 @@ impl Replay {
         for (ordinal, key) in (0..).zip(keys) {
             let timestamp_us = self.stamp_us(self.topics.get(&key));
             self.change(index, ordinal, &topic_of(&key), What::Delete { timestamp_us });
-            self.bury(key, ordinal, timestamp_us);
+            self.bury(key, ordinal, timestamp_us, None);
         }
         let revision = self.revision;
         Outcome::Done { revision }
@@ -531,9 +531,10 @@ impl Replay {
             return;
         }
         self.revision += 1;
-        for (ordinal, (_, key, timestamp_us)) in (0..).zip(due) {
+        for (ordinal, (expired_at_us, key, timestamp_us)) in (0..).zip(due) {
             self.change(index, ordinal, &topic_of(&key), What::Expired { timestamp_us });
-            self.bury(key, ordinal, timestamp_us);
+            let expired_at_us = Some(expired_at_us).filter(|_| self.feature_level >= MARKS_EXPIRIES);
+            self.bury(key, ordinal, timestamp_us, expired_at_us);
         }
     }
 
@@ -561,12 +562,13 @@ impl Replay {
         }
     }
 
-    fn bury(&mut self, key: String, ordinal: u32, timestamp_us: u64) {
+    fn bury(&mut self, key: String, ordinal: u32, timestamp_us: u64, expired_at_us: Option<u64>) {
         let tombstone = TopicState::Tombstone {
             revision: self.revision,
             ordinal,
             timestamp_us,
             deleted_at_us: self.log_time_us,
+            expired_at_us,
         };
         self.set_topic(key, Some(tombstone));
     }
@@ -589,12 +591,14 @@ impl Replay {
                 ordinal,
                 timestamp_us,
                 deleted_at_us,
+                expired_at_us,
             }) => {
                 let tombstone = Tombstone {
                     revision: *revision,
                     ordinal: *ordinal,
                     timestamp_us: *timestamp_us,
                     deleted_at_us: *deleted_at_us,
+                    expired_at_us: *expired_at_us,
                 };
                 (None, Some(tombstone.encode()))
             }

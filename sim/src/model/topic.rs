@@ -14,6 +14,7 @@ pub(super) enum TopicState {
         ordinal: u32,
         timestamp_us: u64,
         deleted_at_us: u64,
+        expired_at_us: Option<u64>,
     },
 }
 

@@ -15,7 +15,7 @@
 //! | 25 | | topic, UTF-8 |
 //! | | | publisher, UTF-8 |
 //! | | | metadata in its [canonical encoding](crate::metadata) |
-//! | | | put: the unchanged [record](super::record); event: the payload, to the end; delete: nothing |
+//! | | | put: the unchanged [record](super::record); event: the payload, to the end; delete: the time at which its value expired, 8 bytes, unless that is the storage time or a client has deleted it |
 //!
 //! Decoded fields are slices of the row.
 
@@ -78,8 +78,8 @@ pub enum MessageContent {
         metadata: Metadata,
         /// QoS of the delete, 0 to 2.
         qos: u8,
-        /// Whether the delete was caused by expiry.
-        expired: bool,
+        /// The time at which the value expired, if no client has deleted it.
+        expired_at_us: Option<u64>,
     },
     /// A PUBLISH that changed no topic.
     Event {
@@ -115,6 +115,11 @@ impl Message {
     /// If a QoS is above 2, or a publisher longer than 65,535 bytes.
     #[must_use]
     pub fn encode(&self) -> Bytes {
+        let expiry_time = match self.content {
+            MessageContent::Delete { expired_at_us, .. } => expired_at_us.filter(|at_us| *at_us != self.kept_at_us),
+            _ => None,
+        };
+        let expiry_time = expiry_time.map(u64::to_be_bytes);
         let Parts {
             kind,
             flags,
@@ -123,6 +128,7 @@ impl Message {
             metadata,
             rest,
         } = self.content.parts();
+        let rest = expiry_time.as_ref().map_or(rest, |time| time);
         let length = |field: &[u8]| u16::try_from(field.len()).expect("topic, publisher and metadata are limited");
         let topic = self.topic.as_bytes();
         let row_bytes = HEADER_BYTES + topic.len() + publisher.len() + metadata.len() + rest.len();
@@ -215,12 +221,16 @@ impl Message {
         let content = match kind {
             _ if qos > 2 => return Err(malformed("has unknown flags")),
             PUT if is_bare && flags == 0 => MessageContent::Put(TopicRecord::parse(rest)?),
-            DELETE if rest.is_empty() && !retain => MessageContent::Delete {
+            DELETE if !retain => MessageContent::Delete {
                 timestamp_us: number,
                 publisher,
                 metadata,
                 qos,
-                expired: expiry,
+                expired_at_us: match rest[..].try_into().map(u64::from_be_bytes) {
+                    _ if rest.is_empty() => expiry.then_some(kept_at_us),
+                    Ok(at_us) if expiry && at_us != kept_at_us => Some(at_us),
+                    _ => return Err(malformed("has a malformed time of expiry")),
+                },
             },
             EVENT if expiry || number == 0 => MessageContent::Event {
                 payload: rest,
@@ -265,10 +275,10 @@ impl MessageContent {
                 publisher,
                 metadata,
                 qos,
-                expired,
+                expired_at_us,
             } => Parts {
                 kind: DELETE,
-                flags: flags(*qos, *expired),
+                flags: flags(*qos, expired_at_us.is_some()),
                 number: *timestamp_us,
                 publisher,
                 metadata: metadata.as_bytes(),
@@ -348,13 +358,13 @@ mod tests {
         message(MessageContent::Put(fields.encode()))
     }
 
-    fn delete(expired: bool) -> Message {
+    fn delete(expired_at_us: Option<u64>) -> Message {
         message(MessageContent::Delete {
             timestamp_us: u64::MAX,
             publisher: Bytes::from_static(b"probe"),
             metadata: metadata(),
             qos: 2,
-            expired,
+            expired_at_us,
         })
     }
 
@@ -373,8 +383,9 @@ mod tests {
     fn messages() -> Vec<Message> {
         vec![
             put(),
-            delete(false),
-            delete(true),
+            delete(None),
+            delete(Some(9)),
+            delete(Some(8)),
             event(None, "now"),
             event(None, ""),
             event(Some(0), "now"),
@@ -428,11 +439,11 @@ mod tests {
             }
         }
         assert!(changed(&put(), 2, 1).is_err(), "flags of a put");
-        assert!(changed(&delete(false), 2, 10).is_err(), "RETAIN of a delete");
+        assert!(changed(&delete(None), 2, 10).is_err(), "RETAIN of a delete");
         assert!(changed(&put(), 18, 1).is_err(), "timestamp of a put");
         assert!(changed(&event(None, "now"), 18, 1).is_err(), "expiry without its flag");
         assert!(changed(&event(Some(7), "now"), 14, 1).is_err(), "expiry out of range");
-        let mut longer = delete(true).encode().to_vec();
+        let mut longer = delete(Some(9)).encode().to_vec();
         longer.push(0);
         assert!(Message::parse(&Bytes::from(longer)).is_err());
     }

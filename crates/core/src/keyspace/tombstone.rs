@@ -5,11 +5,12 @@
 //!
 //! | offset | bytes | field of the tombstone |
 //! |---|---|---|
-//! | 0 | 1 | format version, 1 |
+//! | 0 | 1 | format version: 2 for the expiry of a value, otherwise 1 |
 //! | 1 | 8 | revision of the delete |
 //! | 9 | 4 | ordinal of the topic within its revision |
 //! | 13 | 8 | timestamp of the delete, microseconds since the Unix epoch |
 //! | 21 | 8 | log time of the delete, microseconds since the Unix epoch |
+//! | 29 | 8 | in version 2: the time at which the value expired, microseconds since the Unix epoch |
 //!
 //! | key of kind 0x14 | value |
 //! |---|---|
@@ -23,7 +24,9 @@ use super::record::FormatError;
 use crate::position::MessagePosition;
 
 const VERSION: u8 = 1;
+const VERSION_EXPIRED: u8 = 2;
 const BYTES: usize = 29;
+const EXPIRED_BYTES: usize = BYTES + 8;
 
 /// A tombstone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,6 +39,8 @@ pub struct Tombstone {
     pub timestamp_us: u64,
     /// Log time of the delete, microseconds since the Unix epoch: the beginning of its retention.
     pub deleted_at_us: u64,
+    /// The time at which the value expired, if no client has deleted it.
+    pub expired_at_us: Option<u64>,
 }
 
 impl Tombstone {
@@ -51,17 +56,22 @@ impl Tombstone {
     /// The stored form.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        Bytes::copy_from_slice(&self.to_bytes())
+        self.with_bytes(Bytes::copy_from_slice)
     }
 
-    /// The stored form, on the stack.
-    pub(crate) fn to_bytes(self) -> [u8; BYTES] {
-        let mut bytes = [VERSION; BYTES];
+    /// Passes the stored form to `visit`, on the stack.
+    pub(crate) fn with_bytes<R>(self, visit: impl FnOnce(&[u8]) -> R) -> R {
+        let mut bytes = [VERSION; EXPIRED_BYTES];
         bytes[1..9].copy_from_slice(&self.revision.to_be_bytes());
         bytes[9..13].copy_from_slice(&self.ordinal.to_be_bytes());
         bytes[13..21].copy_from_slice(&self.timestamp_us.to_be_bytes());
-        bytes[21..].copy_from_slice(&self.deleted_at_us.to_be_bytes());
-        bytes
+        bytes[21..BYTES].copy_from_slice(&self.deleted_at_us.to_be_bytes());
+        let Some(expired_at_us) = self.expired_at_us else {
+            return visit(&bytes[..BYTES]);
+        };
+        bytes[0] = VERSION_EXPIRED;
+        bytes[BYTES..].copy_from_slice(&expired_at_us.to_be_bytes());
+        visit(&bytes)
     }
 
     /// Reads the stored form.
@@ -69,18 +79,19 @@ impl Tombstone {
     /// # Errors
     /// The bytes are not a tombstone: storage is damaged, or a newer version wrote it.
     pub fn parse(bytes: &[u8]) -> Result<Self, FormatError> {
-        let [version, rest @ ..]: [u8; BYTES] = bytes
-            .try_into()
-            .map_err(|_| FormatError::new("tombstone", "has a wrong length"))?;
-        if version != VERSION {
-            return Err(FormatError::new("tombstone", "has an unknown version"));
-        }
+        let (rest, is_expiry) = match (bytes, bytes.len()) {
+            ([VERSION, rest @ ..], BYTES) => (rest, false),
+            ([VERSION_EXPIRED, rest @ ..], EXPIRED_BYTES) => (rest, true),
+            ([VERSION | VERSION_EXPIRED, ..], _) => return Err(FormatError::new("tombstone", "has a wrong length")),
+            _ => return Err(FormatError::new("tombstone", "has an unknown version")),
+        };
         let u64_at = |at: usize| u64::from_be_bytes(std::array::from_fn(|i| rest[at + i]));
         Ok(Self {
             revision: u64_at(0),
             ordinal: u32::from_be_bytes(std::array::from_fn(|i| rest[8 + i])),
             timestamp_us: u64_at(12),
             deleted_at_us: u64_at(20),
+            expired_at_us: is_expiry.then(|| u64_at(28)),
         })
     }
 }
@@ -121,6 +132,7 @@ mod tests {
         ordinal: 2,
         timestamp_us: 3,
         deleted_at_us: 4,
+        expired_at_us: None,
     };
 
     #[test]
@@ -128,6 +140,12 @@ mod tests {
         let bytes = TOMBSTONE.encode();
         assert_eq!(bytes[..13], [1, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 2]);
         assert_eq!(Tombstone::parse(&bytes), Ok(TOMBSTONE));
+        let expiry = Tombstone {
+            expired_at_us: Some(5),
+            ..TOMBSTONE
+        };
+        assert_eq!(expiry.encode(), [&[2], &bytes[1..], &5_u64.to_be_bytes()].concat());
+        assert_eq!(Tombstone::parse(&expiry.encode()), Ok(expiry));
     }
 
     #[test]

@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use super::rows::{Current, TopicKey};
 use super::{ApplyError, Change, DeleteCause, Deletion, State};
+use crate::feature::MARKS_EXPIRIES;
 use crate::keyspace::expiry::{expiry_key, expiry_of_key};
 use crate::keyspace::record::FormatError;
 use crate::keyspace::sync::due_key;
@@ -87,7 +88,13 @@ impl State {
                 publisher: Bytes::new(),
                 metadata: Metadata::empty(),
                 qos: 2,
-                cause: DeleteCause::Expired,
+                cause: DeleteCause::Expired {
+                    at_us: if self.position.feature_level >= MARKS_EXPIRIES {
+                        time
+                    } else {
+                        self.position.log_time_us
+                    },
+                },
             };
             changes.push(self.bury(topic, &key, &current, MessagePosition { revision, ordinal }, deletion)?);
         }

@@ -18,7 +18,7 @@ use bytes::Bytes;
 
 use super::interest::Awaiting;
 use super::rows::TopicKey;
-use super::{ApplyError, Change, ChangeKind, DeleteCause, State};
+use super::{ApplyError, Change, ChangeKind, State};
 use crate::feature::HAS_BACKLOGS;
 use crate::keyspace::backlog::BacklogEntry;
 use crate::keyspace::message::message_key;
@@ -105,7 +105,7 @@ impl State {
                 publisher: deletion.publisher.clone(),
                 metadata: deletion.metadata.clone(),
                 qos: deletion.qos,
-                expired: deletion.cause == DeleteCause::Expired,
+                expired_at_us: deletion.cause.expired_at_us(),
             },
             ChangeKind::Event { event, retain, .. } => MessageContent::Event {
                 payload: event.payload.clone(),

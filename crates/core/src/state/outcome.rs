@@ -274,7 +274,26 @@ pub enum DeleteCause {
     /// A client deleted the topic.
     Client,
     /// The value expired.
-    Expired,
+    Expired {
+        /// The time of that, microseconds since the Unix epoch. Below [`MARKS_EXPIRIES`](crate::feature::MARKS_EXPIRIES), the time of
+        /// the deletion.
+        at_us: u64,
+    },
+}
+
+impl DeleteCause {
+    pub(super) fn of(expired_at_us: Option<u64>) -> Self {
+        expired_at_us.map_or(Self::Client, |at_us| Self::Expired { at_us })
+    }
+
+    /// The time at which the value expired, if it has.
+    #[must_use]
+    pub const fn expired_at_us(self) -> Option<u64> {
+        match self {
+            Self::Client => None,
+            Self::Expired { at_us } => Some(at_us),
+        }
+    }
 }
 
 /// A connection that the state has ended without a request of its node, or from which only the end is still accepted,

@@ -272,9 +272,7 @@ impl State {
         self.read_ahead.remove(stored_topic);
         let key = tombstone_key(stored_topic);
         self.recent.retire_tombstone(tombstone);
-        self.position
-            .topics_digest
-            .replace_row(&key, Some(&tombstone.to_bytes()), None);
+        tombstone.with_bytes(|row| self.position.topics_digest.replace_row(&key, Some(row), None));
         self.position.tombstone_count -= 1;
         self.index_name(KeyKind::Tombstone, stored_topic, false);
         self.layer.delete(&key);

@@ -308,17 +308,13 @@ pub(super) fn change_of_message(position: MessagePosition, row: &Bytes) -> Resul
             publisher,
             metadata,
             qos,
-            expired,
+            expired_at_us,
         } => ChangeKind::Delete(Box::new(Deletion {
             timestamp_us,
             publisher,
             metadata,
             qos,
-            cause: if expired {
-                DeleteCause::Expired
-            } else {
-                DeleteCause::Client
-            },
+            cause: DeleteCause::of(expired_at_us),
         })),
         MessageContent::Event {
             payload,
@@ -362,7 +358,7 @@ impl From<ChangeRow> for WaitingRow {
                 publisher: Bytes::new(),
                 metadata: Metadata::empty(),
                 qos: 0,
-                cause: DeleteCause::Client,
+                cause: DeleteCause::of(tombstone.and_then(|tombstone| tombstone.expired_at_us)),
             })),
         };
         Self {

@@ -10,6 +10,7 @@ use super::winner::{condition_failed, not_newer};
 use super::work::ROW_WORK;
 use super::{ApplyError, Change, ChangeKind, DeleteCause, Deletion, Outcome, State};
 use crate::command::{Delete, Event, Put};
+use crate::feature::MARKS_EXPIRIES;
 use crate::keyspace::history::{Version, VersionContent};
 use crate::keyspace::{RecordFields, Tombstone};
 use crate::planted::{Bug, planted};
@@ -214,7 +215,7 @@ impl State {
         let timestamp_us = deletion.timestamp_us;
         let user = self.user_for(&topic, &deletion.publisher);
         let version = || match (deletion.cause, current) {
-            (DeleteCause::Expired, Current::Record(record)) => Version::new(
+            (DeleteCause::Expired { .. }, Current::Record(record)) => Version::new(
                 timestamp_us.max(record.head.expires_at_us.unwrap_or(0)),
                 position,
                 VersionContent::Expired,
@@ -233,6 +234,10 @@ impl State {
             ordinal: position.ordinal,
             timestamp_us,
             deleted_at_us: self.position.log_time_us,
+            expired_at_us: deletion
+                .cause
+                .expired_at_us()
+                .filter(|_| self.position.feature_level >= MARKS_EXPIRIES),
         };
         self.store_tombstone(&topic, key, current, &tombstone)?;
         // In advance: groups get the deletions of a command only after the last one.

@@ -287,9 +287,12 @@ impl ChangeReader {
                 ..Record::default()
             },
         };
+        let expired_at = row.tombstone.and_then(|tombstone| tombstone.expired_at_us);
         ChangeItem {
             cursor: self.cursor.to_string(),
             deleted: row.record.is_none(),
+            expired: expired_at.is_some(),
+            expired_at,
             record,
             ..ChangeItem::default()
         }

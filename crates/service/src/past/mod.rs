@@ -72,6 +72,7 @@ pub(crate) fn item(topic: &TopicName, version: &Version, shown: Shown) -> Change
         cursor: format!("0.{}.{}", position.revision, position.ordinal),
         deleted: version.record().is_none(),
         expired: version.content == VersionContent::Expired,
+        expired_at: None,
         late: version.is_late,
         replaced_by: version.replaced_by,
         committed_at: None,

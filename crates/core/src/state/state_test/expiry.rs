@@ -20,7 +20,7 @@ fn due_records_are_deleted_earliest_first() {
         let seen = applied.changes.into_iter().map(|change| {
             let expired = matches!(
                 &change.kind,
-                ChangeKind::Delete(deletion) if deletion.cause == DeleteCause::Expired
+                ChangeKind::Delete(deletion) if matches!(deletion.cause, DeleteCause::Expired { .. })
             );
             assert!(expired, "{change:?}");
             (change.revision, change.ordinal, change.topic.as_str().to_owned())
@@ -111,4 +111,28 @@ fn a_later_write_sets_the_expiry_anew() {
     assert_eq!(node.state.next_expiry_us(u64::MAX), Ok(Some(START_US + 5_000_000)));
     node.run(put("a", "3"));
     assert_eq!(node.state.next_expiry_us(u64::MAX), Ok(None));
+}
+
+#[test]
+fn an_expiry_is_stored_with_its_own_time() {
+    for (level, expected) in [(5, None), (6, Some(START_US + 2_000_000))] {
+        let mut node = Harness::at(crate::feature::FeatureLevel::new(level).unwrap());
+        let session = node.connect("sleeper", false, 60);
+        node.subscribe(session, "a", 1);
+        node.run(Put {
+            expiry_s: Some(2),
+            ..put("a", "1")
+        });
+        node.now_us += 9_000_000;
+        let [change] = &node.items(&[Item::Expire { limit: 10 }]).changes[..] else {
+            panic!()
+        };
+        assert_eq!(node.tombstone("a").unwrap().expired_at_us, expected);
+        let stored = node.state.snapshot().message_at(change.position()).unwrap();
+        assert_eq!(stored.as_ref(), Some(change));
+        let at_us = expected.unwrap_or(node.now_us);
+        assert!(
+            matches!(&change.kind, ChangeKind::Delete(deletion) if deletion.cause == DeleteCause::Expired { at_us })
+        );
+    }
 }

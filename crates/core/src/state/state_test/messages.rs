@@ -242,7 +242,7 @@ fn expired_records_are_moved_only_if_held() {
     assert_eq!(kept(&mut h), [2, 3, 3]);
     assert!(matches!(
         h.state.snapshot().message_at(at(3)).unwrap().unwrap().kind,
-        ChangeKind::Delete(deletion) if deletion.cause == DeleteCause::Expired
+        ChangeKind::Delete(deletion) if matches!(deletion.cause, DeleteCause::Expired { .. })
     ));
 }
 
