@@ -46,7 +46,7 @@ pub const LEVELS: [LevelInfo; 6] = [
     LevelInfo {
         level: FeatureLevel(6),
         version: "0.5",
-        what: "tombstones mark an expiry",
+        what: "tombstones mark an expiry; sinks, groups and sessions count their messages; members of groups report failures and return unsent messages; groups with a policy outlive their members",
     },
 ];
 
@@ -152,6 +152,15 @@ pub const HAS_SINKS: FeatureLevel = FeatureLevel(5);
 
 /// The tombstone and the stored message of an expiry contain the time at which the value expired.
 pub const MARKS_EXPIRIES: FeatureLevel = FeatureLevel(6);
+
+/// Sinks, groups and persistent sessions have a [tally](crate::tally), and a `Progress` names the messages that were not delivered.
+pub const COUNTS_MESSAGES: FeatureLevel = FeatureLevel(6);
+
+/// A member of a group may report a failed delivery, and return messages that it has not sent. Its orderly end is no failure.
+pub const HAS_VERDICTS: FeatureLevel = FeatureLevel(6);
+
+/// A group with a policy outlives its last member.
+pub const HAS_IDLE_GROUPS: FeatureLevel = FeatureLevel(6);
 
 /// The level that a request needs, and the part of it that needs the level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

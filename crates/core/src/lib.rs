@@ -25,6 +25,7 @@
 //! | [`timestamp`] | timestamps as decimal numbers |
 //! | [`position`] | the place of a message in the order of all changes |
 //! | [`gap`] | revisions whose messages a session has missed |
+//! | [`tally`] | the numbers of messages that were delivered, given up or dropped |
 //! | [`cause`] | the causes for which a connection ends |
 //! | [`wire`] | the fields of commands and rows as bytes |
 //! | [`authorize`] | whether the rights of a client permit an operation |
@@ -48,6 +49,7 @@ pub mod spelling;
 pub mod state;
 pub mod store;
 pub mod sync;
+pub mod tally;
 pub mod timestamp;
 pub mod topic;
 pub mod wire;

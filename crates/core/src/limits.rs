@@ -266,7 +266,7 @@ pub const RULES_PER_TOKEN_MAX: usize = 64;
 /// Maximum number of shared-group messages that one entry assigns.
 pub const ASSIGN_CHUNK_MESSAGES_MAX: u32 = 1_000;
 
-/// A member of a shared group gets no further messages while it has this many unacknowledged ones, unless its node has widened
+/// A member of a shared group gets no further messages while it has this many unacknowledged ones, unless its node has changed
 /// this *window*.
 pub const GROUP_WINDOW_MIN: u16 = 128;
 
@@ -287,6 +287,12 @@ pub const GROUP_PAUSED_MAX: usize = 1_000;
 
 /// In an ordered group, only this many connected members own keys.
 pub const GROUP_OWNERS_MAX: usize = 256;
+
+/// Most groups without members, in the cluster and of one name. A further one ends with its last member.
+pub const IDLE_GROUPS_MAX: (usize, usize) = (4_096, 64);
+
+/// Longest text that describes a failed delivery, bytes.
+pub const FAILURE_TEXT_BYTES_MAX: usize = 512;
 
 /// Maximum number of policies of groups.
 pub const GROUP_POLICIES_MAX: usize = 1_000;

@@ -206,11 +206,7 @@ impl Run {
             settled,
             sent,
             replayed: replayed.into_iter().collect(),
-            reads: None,
-            credential: None,
-            window: None,
-            noticed: None,
-            gap: None,
+            ..Progress::default()
         }
     }
 }

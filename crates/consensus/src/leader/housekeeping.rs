@@ -125,7 +125,7 @@ impl Housekeeper {
                 keep_us: self.retention.keep_us,
             });
         }
-        if state.assign_due() || state.is_pause_ending(now_us) {
+        if state.assign_due() || state.is_pause_ending(now_us) || state.is_idle_group_ending(now_us) {
             entry.push_item(&Item::Assign {
                 limit: ASSIGN_CHUNK_MESSAGES_MAX,
             });

@@ -456,6 +456,12 @@ fn session_operations() -> Vec<Operation> {
         Operation::Redirect(Redirect { will_grace_s: 30 }),
         Operation::Progress(Progress::default()),
         Operation::Progress(Progress {
+            undelivered: vec![
+                Undelivered::InFlight(1, Verdict::Failed("no database".to_owned())),
+                Undelivered::InFlight(65_535, Verdict::Dropped(crate::tally::DropCause::TooLarge)),
+                Undelivered::Assigned(position, Verdict::Unsent),
+                Undelivered::Passed(crate::tally::DropCause::Expired, 3),
+            ],
             reads: Some(7),
             window: None,
             noticed: None,

@@ -3,11 +3,13 @@
 //! ```text
 //! ChangeGroup  kind u8 | body         1 SetPolicy: name | flag u8 | policy if it is 1      2 Skip: filter | position
 //! policy       key_levels u8 | ack_timeout_s u32 | max_deliveries u32 | flag u8 | topic if it is 1        numbers: 0 for none
+//!              | idle_timeout_s u32, if it is set
 //! ```
 
 use std::num::{NonZeroU8, NonZeroU32};
 
 use super::body::Body;
+use crate::feature::{HAS_IDLE_GROUPS, Need};
 use crate::position::MessagePosition;
 use crate::topic::{SharedFilter, SubscriptionFilter, TopicName};
 use crate::wire::{DecodeError, FieldReader, put_field, put_option, put_position};
@@ -19,6 +21,8 @@ const SKIP: u8 = 2;
 const DEAD_LETTERS: &str = "dead-letters";
 /// One member that hangs stops a whole ordered group.
 const ORDERED_ACK_TIMEOUT_S: u32 = 60;
+/// Long enough for workers that fail overnight.
+const IDLE_TIMEOUT_S: u32 = 24 * 3_600;
 
 /// The settings of all groups that have one name.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -31,6 +35,8 @@ pub struct GroupPolicy {
     pub max_deliveries: Option<NonZeroU32>,
     /// Dead letters are written beneath this topic.
     pub dead_letters: Option<TopicName>,
+    /// A group ends this many seconds after its last member has left; `None` for the default.
+    pub idle_timeout_s: Option<u32>,
 }
 
 /// A request of an operator.
@@ -60,6 +66,12 @@ impl GroupPolicy {
         self.ack_timeout_s.map(NonZeroU32::get).or(default)
     }
 
+    /// The time for which a group outlives its members, seconds.
+    #[must_use]
+    pub fn effective_idle_timeout_s(&self) -> u32 {
+        self.idle_timeout_s.unwrap_or(IDLE_TIMEOUT_S)
+    }
+
     /// The topic beneath which the groups called `name` write their dead letters.
     #[must_use]
     pub fn dead_letters_of(&self, name: &str) -> String {
@@ -81,6 +93,7 @@ impl GroupPolicy {
         put_option(out, self.dead_letters.as_ref(), |topic, out| {
             put_field(out, topic.as_bytes());
         });
+        out.extend(self.idle_timeout_s.into_iter().flat_map(u32::to_be_bytes));
     }
 
     pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
@@ -89,6 +102,7 @@ impl GroupPolicy {
             ack_timeout_s: NonZeroU32::new(reader.u32()?),
             max_deliveries: NonZeroU32::new(reader.u32()?),
             dead_letters: reader.option(FieldReader::topic)?.as_ref().map(TopicName::detach),
+            idle_timeout_s: (!reader.is_at_end()).then(|| reader.u32()).transpose()?,
         })
     }
 }
@@ -134,5 +148,13 @@ impl Body for ChangeGroup {
             }
             Self::Skip { filter, .. } => filter.as_bytes().len(),
         }
+    }
+
+    fn need(&self) -> Option<Need> {
+        let Self::SetPolicy { policy, .. } = self else {
+            return None;
+        };
+        let timeout = policy.as_ref()?.idle_timeout_s;
+        timeout.map(|_| Need::of(HAS_IDLE_GROUPS, "idle_timeout_s"))
     }
 }

@@ -47,7 +47,7 @@
 //! position   revision u64 | ordinal u32
 //! Unsubscribe  count u16 | filter* | if there are any: count u16 | position*
 //! Release    packet_id u16
-//! Progress   flags u8: bit 0 cursor | position if bit 0 | done | received | settled | sent | replayed
+//! Progress   flags u8: bit 0 cursor | position if bit 0 | done | received | settled | sent | replayed | undelivered if bit 6
 //! done, received     count u16 | packet_id u16 *
 //! settled    count u16 | position*
 //! sent       count u16 | (position | packet_id u16 | flags u8: bits 0-1 QoS, bit 2 shared)*
@@ -104,6 +104,7 @@ mod subscribe;
 mod summary;
 mod sync;
 mod transaction;
+mod undelivered;
 mod will;
 mod write;
 
@@ -126,6 +127,7 @@ pub use sender::{Command, RequestKey, Sender};
 pub use subscribe::{ReplayFrom, SessionSubscription, StoredOptions, Subscribe, Unsubscribe};
 pub use sync::{ChangeSync, DocumentWrite, IncomingRev, SyncChange};
 pub use transaction::{Expectation, ListStep, Patch, Step, Test, Transaction};
+pub use undelivered::{Undelivered, Verdict, failure_text};
 pub use will::Will;
 pub use write::{Delete, DeleteFilter, Event, Put};
 

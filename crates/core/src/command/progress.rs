@@ -1,9 +1,9 @@
 //! Records the progress of a session's messages, in both directions.
 
-use super::ReplayFrom;
 use super::body::{Body, PART_BYTES};
 use super::subscribe::{decode_replay, encode_replay, replay_kind};
-use crate::feature::{FeatureLevel, HAS_GROUP_WINDOWS, STORES_GAPS};
+use super::{ReplayFrom, Undelivered};
+use crate::feature::{COUNTS_MESSAGES, FeatureLevel, HAS_GROUP_WINDOWS, STORES_GAPS};
 use crate::gap::Gap;
 use crate::limits::CAUGHT_UP_FENCES_MAX;
 use crate::position::MessagePosition;
@@ -17,6 +17,7 @@ const CREDENTIAL: u8 = 0b100;
 const WINDOW: u8 = 0b1000;
 const GAP: u8 = 0b1_0000;
 const NOTICED: u8 = 0b10_0000;
+const UNDELIVERED: u8 = 0b100_0000;
 const SENT_QOS: u8 = 0b011;
 const SENT_SHARED: u8 = 0b100;
 
@@ -47,6 +48,8 @@ pub struct Progress {
     pub noticed: Option<Gap>,
     /// A gap to store in the session; processed after `noticed`.
     pub gap: Option<Gap>,
+    /// The finished messages that were not delivered. All others count as delivered.
+    pub undelivered: Vec<Undelivered>,
 }
 
 /// A message with its packet identifier.
@@ -80,7 +83,8 @@ impl Progress {
                 settled,
                 sent,
                 replayed,
-            } if done.is_empty() && received.is_empty() && settled.is_empty() && sent.is_empty() && replayed.is_empty()
+                undelivered,
+            } if undelivered.is_empty() && done.is_empty() && received.is_empty() && settled.is_empty() && sent.is_empty() && replayed.is_empty()
         )
     }
 }
@@ -94,7 +98,8 @@ impl Body for Progress {
                 | flag(self.credential.is_some(), CREDENTIAL)
                 | flag(self.window.is_some(), WINDOW)
                 | flag(self.gap.is_some(), GAP)
-                | flag(self.noticed.is_some(), NOTICED),
+                | flag(self.noticed.is_some(), NOTICED)
+                | flag(!self.undelivered.is_empty(), UNDELIVERED),
         );
         if let Some(cursor) = self.cursor {
             put_position(out, cursor);
@@ -122,10 +127,14 @@ impl Body for Progress {
             out.push(replay_kind(replay.as_ref()));
             encode_replay(replay.as_ref(), out);
         }
+        if !self.undelivered.is_empty() {
+            put_count(out, self.undelivered.len());
+            self.undelivered.iter().for_each(|undelivered| undelivered.encode(out));
+        }
     }
 
     fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        let flags = reader.flags(CURSOR | READS | CREDENTIAL | WINDOW | GAP | NOTICED)?;
+        let flags = reader.flags(CURSOR | READS | CREDENTIAL | WINDOW | GAP | NOTICED | UNDELIVERED)?;
         let cursor = if flags & CURSOR != 0 {
             Some(reader.position()?)
         } else {
@@ -153,24 +162,32 @@ impl Body for Progress {
                 let kind = reader.u8()?;
                 Ok((filter, decode_replay(kind, reader)?))
             })?,
+            undelivered: match flags & UNDELIVERED {
+                0 => Vec::new(),
+                _ => Some(reader.list(Undelivered::decode)?)
+                    .filter(|list| !list.is_empty())
+                    .ok_or(DecodeError::Flags(flags))?,
+            },
         };
         reader.finish()?;
         Ok(progress)
     }
 
     fn held_bytes(&self) -> usize {
-        (self.settled.len() + self.sent.len() + self.replayed.len()) * PART_BYTES
+        (self.settled.len() + self.sent.len() + self.replayed.len() + self.undelivered.len()) * PART_BYTES
     }
 
     fn optional_level(&self) -> Option<FeatureLevel> {
         let gap = self.gap.or(self.noticed).map(|_| STORES_GAPS);
-        gap.max(self.window.map(|_| HAS_GROUP_WINDOWS))
+        let undelivered = self.undelivered.first().map(|_| COUNTS_MESSAGES);
+        gap.max(self.window.map(|_| HAS_GROUP_WINDOWS)).max(undelivered)
     }
 
     fn lower_to(&mut self, level: FeatureLevel) {
         self.window.take_if(|_| level < HAS_GROUP_WINDOWS);
         self.gap.take_if(|_| level < STORES_GAPS);
         self.noticed.take_if(|_| level < STORES_GAPS);
+        self.undelivered.retain(|_| level >= COUNTS_MESSAGES);
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! | key | value | present while |
 //! |---|---|---|
-//! | text of the subscription, `$share/GROUP/FILTER` | [`GroupRow`] | the group has members |
+//! | text of the subscription, `$share/GROUP/FILTER` | [`GroupRow`] | the group has members, or outlives them |
 //! | text, 0x00, position (revision u64, ordinal u32) | empty | the message was returned by a lost member and is not assigned again yet |
 //! | text, 0x00, position, 0x01 | [`Retry`]: failed deliveries u32, end of the pause u64 or 0 | a delivery of the message has failed, and the message is not finished |
 //! | 0xFE, name of a group | version 1 u8, and the [`GroupPolicy`] as in its command | the policy is set |
@@ -11,13 +11,15 @@
 //!
 //! | offset | bytes | field of the group's row |
 //! |---|---|---|
-//! | 0 | 1 | format version: 1 without gaps, 2 with gaps, 3 while an ordered group waits |
+//! | 0 | 1 | format version: 1 without gaps, 2 with gaps, 3 while an ordered group waits, 4 with counts or without members |
 //! | 1 | 1 | 1 if messages wait behind the cursor, otherwise 0 |
 //! | 2 | 8 + 4 | cursor: revision, ordinal; 0 if none |
 //! | | 4 | number of gaps; not in version 1 |
 //! | | 8 + 8 | of each gap: last revision before it, last revision in it |
-//! | | 1 | in version 3: 1 during a handover, otherwise 0 |
-//! | | 2 + n | in version 3: client identifier of the awaited member, may be empty |
+//! | | 1 | from version 3 on: 1 during a handover, otherwise 0 |
+//! | | 2 + n | from version 3 on: client identifier of the awaited member, may be empty |
+//! | | 8 + 8 | in version 4: the number of messages after the cursor; the log time at which the last member left, or 0 |
+//! | | ≥ 2 | in version 4: the [`Tally`] |
 //! | | | client identifier of the member that received the latest message, to the end, may be empty |
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -27,12 +29,16 @@ use super::record::{FormatError, read_versioned};
 use crate::command::GroupPolicy;
 use crate::limits::{CLIENT_ID_BYTES_MAX, STORE_KEY_BYTES_MAX, TOPIC_BYTES_MAX};
 use crate::position::MessagePosition;
+use crate::tally::Tally;
+use crate::wire::{DecodeError, FieldReader, put_numbers};
 
 const VERSION: u8 = 1;
 /// Format with gaps: from feature level 3 on, and only while messages from before a restore are waiting.
 const VERSION_GAPS: u8 = 2;
 /// Format of an ordered group that waits: from feature level 5 on.
 const VERSION_WAITING: u8 = 3;
+/// Format with a [`GroupBook`]: from feature level 6 on.
+const VERSION_COUNTED: u8 = 4;
 const RETRY_SUFFIX: u8 = 1;
 const HEADER_BYTES: usize = 1 + 1 + POSITION_BYTES;
 const POSITION_BYTES: usize = 8 + 4;
@@ -64,6 +70,41 @@ pub struct GroupRow {
     pub is_handing_over: bool,
     /// The owner of the next message, which had no room for it.
     pub awaited: Option<Bytes>,
+    /// Its counts.
+    pub book: GroupBook,
+}
+
+/// The counts of a group, and the start of its time without members.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct GroupBook {
+    /// The fates of its messages.
+    pub tally: Tally,
+    /// Number of its messages after the cursor, apart from those that a lower feature level has left there.
+    pub unread_count: u64,
+    /// While it has no members: the log time at which the last one left, microseconds.
+    pub idle_since_us: Option<u64>,
+}
+
+impl GroupBook {
+    fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::with_capacity(64);
+        put_numbers(&mut out, &[self.unread_count, self.idle_since_us.unwrap_or(0)]);
+        self.tally.encode(&mut out);
+        out
+    }
+
+    /// Takes it from the front of `bytes`.
+    fn take(bytes: &mut &[u8]) -> Result<Self, DecodeError> {
+        let source = Bytes::copy_from_slice(bytes);
+        let mut reader = FieldReader::new(&source, 0..source.len());
+        let book = Self {
+            unread_count: reader.u64()?,
+            idle_since_us: Some(reader.u64()?).filter(|since_us| *since_us > 0),
+            tally: Tally::decode(&mut reader)?,
+        };
+        bytes.advance(source.len() - reader.rest().len());
+        Ok(book)
+    }
 }
 
 /// The failed deliveries of a message.
@@ -109,6 +150,7 @@ impl GroupRow {
         let MessagePosition { revision, ordinal } = self.cursor.unwrap_or_default();
         let mut bytes = BytesMut::with_capacity(HEADER_BYTES + self.latest.len());
         let version = match self.gaps.is_empty() {
+            _ if self.book != GroupBook::default() => VERSION_COUNTED,
             _ if self.is_handing_over || self.awaited.is_some() => VERSION_WAITING,
             true => VERSION,
             false => VERSION_GAPS,
@@ -124,11 +166,14 @@ impl GroupRow {
             bytes.put_u64(gap.after);
             bytes.put_u64(gap.through);
         }
-        if version == VERSION_WAITING {
+        if version >= VERSION_WAITING {
             let awaited = self.awaited.as_deref().unwrap_or_default();
             bytes.put_u8(self.is_handing_over.into());
             bytes.put_u16(awaited.len() as u16);
             bytes.put_slice(awaited);
+        }
+        if version == VERSION_COUNTED {
+            bytes.put_slice(&self.book.encode());
         }
         bytes.put_slice(&self.latest);
         bytes.freeze()
@@ -145,12 +190,18 @@ impl GroupRow {
         let [version, behind, position @ ..] = *header;
         let gaps = match version {
             VERSION => Vec::new(),
-            VERSION_GAPS | VERSION_WAITING => take_gaps(&mut latest).ok_or_else(|| malformed("has malformed gaps"))?,
+            VERSION_GAPS..=VERSION_COUNTED => take_gaps(&mut latest).ok_or_else(|| malformed("has malformed gaps"))?,
             _ => return Err(malformed("has an unknown version")),
         };
         let (is_handing_over, awaited) = match version {
-            VERSION_WAITING => take_wait(&mut latest).ok_or_else(|| malformed("has a malformed wait"))?,
-            _ => (false, None),
+            VERSION | VERSION_GAPS => (false, None),
+            _ => take_wait(&mut latest)
+                .filter(|wait| version == VERSION_COUNTED || *wait != (false, None))
+                .ok_or_else(|| malformed("has a malformed wait"))?,
+        };
+        let book = match version {
+            VERSION_COUNTED => GroupBook::take(&mut latest).map_err(|_| malformed("has malformed counts"))?,
+            _ => GroupBook::default(),
         };
         let position = position_of(position);
         let cursor = match behind {
@@ -167,6 +218,7 @@ impl GroupRow {
             latest: Bytes::copy_from_slice(latest),
             is_handing_over,
             awaited,
+            book,
         })
     }
 }
@@ -270,7 +322,7 @@ fn take_wait(bytes: &mut &[u8]) -> Option<(bool, Option<Bytes>)> {
     let flag = bytes.try_get_u8().ok().filter(|flag| *flag <= 1)?;
     let length = bytes.try_get_u16().ok()?;
     let awaited = bytes.split_off(..usize::from(length))?;
-    (flag == 1 || length > 0).then(|| (flag == 1, (length > 0).then(|| Bytes::copy_from_slice(awaited))))
+    Some((flag == 1, (length > 0).then(|| Bytes::copy_from_slice(awaited))))
 }
 
 fn position_of(bytes: [u8; POSITION_BYTES]) -> MessagePosition {
@@ -307,6 +359,11 @@ mod tests {
                         latest: Bytes::from_static(latest.as_bytes()),
                         is_handing_over: cursor.is_some(),
                         awaited: (gaps.len() == 1).then(|| Bytes::from_static(b"owner")),
+                        book: GroupBook {
+                            unread_count: latest.len() as u64,
+                            idle_since_us: (gaps.len() == 2).then_some(7),
+                            ..GroupBook::default()
+                        },
                     };
                     assert_eq!(GroupRow::parse(&row.encode()), Ok(row));
                 }

@@ -7,7 +7,8 @@ use super::interruptions::is_interruption_forced;
 use super::work::ROW_WORK;
 use super::write::MissingExpiry;
 use super::{
-    AppliedId, Assigned, BatchOutcome, Change, Closed, Disposition, OriginOpened, Outcome, Retention, State, invariants,
+    AppliedId, Assigned, BatchOutcome, Change, Closed, Disposition, Fates, OriginOpened, Outcome, Retention, State,
+    invariants,
 };
 use crate::authorize::Sight;
 use crate::command::{Batch, BatchId, Command, Entry, Item, Operation, Sender};
@@ -34,6 +35,8 @@ pub struct Applied {
     pub assigned: Vec<Assigned>,
     /// The topics of new dead letters, which are among the changes.
     pub dead_letters: Vec<TopicName>,
+    /// The messages that were delivered, given up or dropped.
+    pub fates: Fates,
 }
 
 /// A committed entry cannot be applied. The node must stop, because the entry is partly applied.
@@ -104,6 +107,7 @@ impl State {
                 } => self.lose_node(node_id, through_fence, limit, &mut applied)?,
                 Item::Assign { limit } => {
                     self.end_pauses(&mut applied)?;
+                    self.end_idle_groups()?;
                     self.assign(limit, &mut applied.assigned)?;
                 }
                 Item::DropReceipts { limit } => self.drop_receipts(limit)?,
@@ -129,6 +133,7 @@ impl State {
         self.settle_sessions();
         self.settle_histories()?;
         self.read_ahead.clear();
+        applied.fates = std::mem::take(&mut self.scratch.fates);
         invariants::assert_entry(&before, &self.position, &applied);
         Ok(applied)
     }
@@ -275,7 +280,7 @@ impl State {
             (Operation::Subscribe(subscribe), _) => self.subscribe(&client_id, &subscribe),
             (Operation::Unsubscribe(unsubscribe), _) => self.unsubscribe(&client_id, &unsubscribe),
             (Operation::Release(release), _) => self.release_inbound(&client_id, release),
-            (Operation::Progress(progress), _) => self.progress(&client_id, &progress),
+            (Operation::Progress(progress), _) => self.progress(&client_id, &progress, applied),
             (write, packet_id) => self.by_author(Author::Connection(fence), |state| match packet_id {
                 Some(packet_id) => state.receive(&client_id, packet_id, write, applied),
                 None => state.write(write, applied),

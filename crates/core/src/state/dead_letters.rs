@@ -9,10 +9,31 @@ use crate::command::{Condition, Put};
 use crate::feature::HAS_GROUP_POLICIES;
 use crate::metadata::Metadata;
 use crate::position::MessagePosition;
+use crate::tally::Fate;
 use crate::timestamp::format_timestamp_us;
 use crate::topic::SHARED_PREFIX;
 
 const CURSOR: &str = "dead-cursor";
+
+/// The reason why a message was given up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum LetterCause {
+    /// A worker has reported that it failed.
+    Failed,
+    /// Its workers were lost, or exceeded their timeout.
+    Unacknowledged,
+    /// An operator has skipped it.
+    Skipped,
+}
+
+/// The end of the deliveries of a message.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Failure<'a> {
+    pub(super) cause: LetterCause,
+    /// The receiver's description; may be empty.
+    pub(super) error: &'a str,
+    pub(super) deliveries: u32,
+}
 
 impl Group {
     /// Whether `change` writes a dead letter of a group with this name.
@@ -52,7 +73,12 @@ impl State {
         if !is_held && holder.is_none() {
             return Ok(Outcome::NotFound);
         }
-        let Some(outcome) = self.write_dead_letter(text, position, deliveries, applied)? else {
+        let failure = Failure {
+            cause: LetterCause::Skipped,
+            error: "",
+            deliveries,
+        };
+        let Some(outcome) = self.give_up_for_group(text, position, failure, applied)? else {
             return Ok(Outcome::NotFound);
         };
         if is_held {
@@ -66,26 +92,28 @@ impl State {
 
     /// Writes the dead letter of a message; the caller then takes the message from the group. Returns the outcome of the write, or `None`
     /// if the message is not stored any more, or the group's name leaves no room for the topic.
-    pub(super) fn write_dead_letter(
+    pub(super) fn give_up_for_group(
         &mut self,
         text: &Bytes,
         position: MessagePosition,
-        deliveries: u32,
+        failure: Failure<'_>,
         applied: &mut Applied,
     ) -> Result<Option<Outcome>, ApplyError> {
         let change = self.read_positions(|reader| reader.message_at(position))?;
         let letter = self.groups.get(text).zip(change);
-        let Some(put) = letter.and_then(|(group, change)| letter_of(group, &change, deliveries)) else {
+        let has_cause = self.counts();
+        let Some(put) = letter.and_then(|(group, change)| letter_of(group, &change, failure, has_cause)) else {
             return Ok(None);
         };
         self.scratch.work.add(ROW_WORK + put.payload.len());
+        self.count_for_group(text, Fate::DeadLetter, 1);
         applied.dead_letters.push(put.topic.clone());
         self.by_author(Author::User(None), |state| state.write(put.into(), applied))
             .map(Some)
     }
 }
 
-fn letter_of(group: &Group, change: &Change, deliveries: u32) -> Option<Put> {
+fn letter_of(group: &Group, change: &Change, failure: Failure<'_>, has_cause: bool) -> Option<Put> {
     let (kind, payload, metadata, publisher, time_us) = match &change.kind {
         ChangeKind::Put { record, .. } => (
             "value",
@@ -114,7 +142,7 @@ fn letter_of(group: &Group, change: &Change, deliveries: u32) -> Option<Put> {
     let (cursor, time, deliveries) = (
         change.position().to_string(),
         format_timestamp_us(time_us),
-        deliveries.to_string(),
+        failure.deliveries.to_string(),
     );
     let publisher = String::from_utf8_lossy(&publisher).replace('\0', "\u{FFFD}");
     let mut own = vec![
@@ -125,6 +153,17 @@ fn letter_of(group: &Group, change: &Change, deliveries: u32) -> Option<Put> {
         ("dead-publisher", publisher.as_str()),
         ("dead-deliveries", deliveries.as_str()),
     ];
+    if has_cause {
+        own.push((
+            "dead-cause",
+            match failure.cause {
+                LetterCause::Failed => "failed",
+                LetterCause::Unacknowledged => "unacknowledged",
+                LetterCause::Skipped => "skipped",
+            },
+        ));
+        own.extend((!failure.error.is_empty()).then_some(("dead-error", failure.error)));
+    }
     // A value cannot be empty.
     own.extend(payload.is_empty().then_some(("dead-empty", "on")));
     let metadata = metadata.with_user_properties(&own).or_else(|_| {

@@ -16,10 +16,11 @@ use imbl::{OrdMap, OrdSet};
 
 use super::StateSnapshot;
 use crate::command::GroupPolicy;
-use crate::keyspace::group::{Retry, RevisionGap};
+use crate::keyspace::group::{GroupBook, Retry, RevisionGap};
 use crate::limits::{GROUP_OWNERS_MAX, GROUP_PAUSED_MAX};
 use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
+use crate::tally::Tally;
 use crate::topic::{FilterTrie, SHARED_PREFIX, SharedFilter, TopicName};
 
 /// A session as a member of a group.
@@ -68,6 +69,8 @@ pub struct Group {
     pub(super) is_handing_over: bool,
     /// The owner of the next message, which had no room for it.
     pub(super) awaited: Option<Bytes>,
+    /// Its counts.
+    pub(super) book: GroupBook,
 }
 
 impl Group {
@@ -87,6 +90,7 @@ impl Group {
             policy: None,
             is_handing_over: false,
             awaited: None,
+            book: GroupBook::default(),
         }
     }
 
@@ -100,6 +104,18 @@ impl Group {
     #[must_use]
     pub fn policy(&self) -> Option<&GroupPolicy> {
         self.policy.as_deref()
+    }
+
+    /// The fates of its messages.
+    #[must_use]
+    pub const fn tally(&self) -> &Tally {
+        &self.book.tally
+    }
+
+    /// Number of its messages that no member has.
+    #[must_use]
+    pub fn waiting_count(&self) -> u64 {
+        self.book.unread_count + (self.returned.len() + self.paused.len()) as u64
     }
 
     /// Number of members that are connected.
@@ -197,6 +213,9 @@ impl Group {
     pub(super) fn set_cursor(&mut self, cursor: Option<MessagePosition>) -> Option<MessagePosition> {
         self.gaps
             .retain(|gap| cursor.is_some_and(|cursor| cursor.revision < gap.through));
+        if cursor.is_none() {
+            self.book.unread_count = 0;
+        }
         std::mem::replace(&mut self.cursor, cursor)
     }
 
@@ -227,7 +246,7 @@ impl Group {
 
     /// Whether messages of QoS 1 or 2 wait if no member has room.
     pub(super) const fn is_patient(&self) -> bool {
-        self.acknowledging > 0
+        self.acknowledging > 0 || self.book.idle_since_us.is_some()
     }
 
     /// Adds a member, or changes its QoS. `unacknowledged`: messages of this group that the session has not finished,

@@ -47,6 +47,7 @@ impl State {
                     latest: group.latest.clone(),
                     is_handing_over: group.is_handing_over,
                     awaited: group.awaited.clone(),
+                    book: group.book,
                 };
                 row.encode()
             });
@@ -85,6 +86,13 @@ impl State {
         for row in base.range(&lower, Some(&POLICY_PREFIX), Direction::Ascending) {
             let (key, value) = row?;
             let (text, kind) = group_of_key(&key)?;
+            if kind == GroupKey::Group
+                && let Some(since_us) = GroupRow::parse(&value)?.book.idle_since_us
+                && let Ok(Ok(SubscriptionFilter::Shared(filter))) = str::from_utf8(&text).map(SubscriptionFilter::parse)
+            {
+                self.groups.open(&filter);
+                self.set_idle(filter.as_bytes(), Some(since_us));
+            }
             let Some(group) = self.groups.get_mut(&text) else {
                 return Err(FormatError::new("shared group", "has no members").into());
             };
@@ -93,6 +101,7 @@ impl State {
                     let row = GroupRow::parse(&value)?;
                     (group.latest, group.gaps) = (row.latest, row.gaps);
                     (group.is_handing_over, group.awaited) = (row.is_handing_over, row.awaited);
+                    group.book = row.book;
                     self.set_group_cursor(&text, row.cursor);
                 }
                 GroupKey::Retry(position) => {

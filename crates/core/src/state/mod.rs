@@ -44,6 +44,8 @@
 //! | `group`, `group_rows` | the members of a shared subscription, and its rows |
 //! | `shared`, `receiver` | assigning messages to members |
 //! | `group_policy`, `group_order` | the policies of groups; the owners of keys |
+//! | `idle_groups` | groups that outlive their members |
+//! | `fates` | counting the messages that are delivered, given up or dropped |
 //! | `retries`, `dead_letters` | messages that members fail to acknowledge |
 //! | `recent` | the indexes by position, until the next checkpoint |
 //! | `security` | users, roles and tokens |
@@ -97,6 +99,8 @@
 //! 18. A change enters the history of its topic in the same step. So does a write without a condition that loses by its timestamp: it
 //!     takes a revision, unless the history has it already.
 //! 19. An entry that has done its share of work interrupts a batch between two commands. The next copy of the batch continues there.
+//! 20. Each message of a sink, a group or a persistent session waits, or is counted once: as delivered, as a dead letter, or as dropped
+//!     with its cause.
 
 mod alter;
 mod appended;
@@ -112,12 +116,14 @@ mod definitions;
 mod delete_filter;
 mod digest;
 mod expire;
+mod fates;
 mod founding;
 mod group;
 mod group_order;
 mod group_policy;
 mod group_rows;
 mod history;
+mod idle_groups;
 mod image;
 mod interest;
 mod interruptions;
@@ -182,6 +188,7 @@ pub use self::defaults::DefaultsByTopic;
 pub use self::definitions::Definitions;
 pub use self::digest::Digest;
 pub use self::expire::TombstoneBounds;
+pub use self::fates::{Dropped, Fates};
 pub use self::founding::{founding_id, founding_position};
 pub use self::group::Group;
 pub use self::history::{Histories, HistoryError, HistoryRefusal, Horizon, JournalEntry, Past, Reverted};

@@ -1,7 +1,7 @@
 //! The results of an entry: outcomes for the senders of commands, changes for subscribers, and effects on connections for
 //! the nodes that hold them.
 
-use std::num::NonZeroU8;
+use std::num::{NonZeroU8, NonZeroU32};
 
 use bytes::Bytes;
 
@@ -353,4 +353,8 @@ pub struct Assignment {
     pub is_alone: bool,
     /// In an ordered group, this many levels of the topic are its key.
     pub key_levels: Option<NonZeroU8>,
+    /// The number of this delivery, from 1; `None` if no group has assigned the message.
+    pub delivery: Option<NonZeroU32>,
+    /// The message becomes a dead letter if this many deliveries fail.
+    pub deliveries_max: Option<NonZeroU32>,
 }

@@ -3,20 +3,32 @@
 //! A member that crashes returns all its messages, and any of them may be the cause. So each counts a failed delivery, and after
 //! [`GROUP_SUSPECT_DELIVERIES`] it is a *suspect*: its connection sends it [alone](Assignment::is_alone). An innocent suspect is then
 //! acknowledged. One that fails alone pauses, longer each time, and may become a [dead letter](super::dead_letters) when the pause ends.
+//! A member can also report the failure of one message, which then pauses at once.
 //!
 //! A message of a group is in one place: after the cursor, returned, paused, or with a session.
 
 use std::collections::BTreeSet;
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::dead_letters::{Failure, LetterCause};
 use super::work::ROW_WORK;
 use super::{Applied, ApplyError, Assignment, Group, Session, State, StateSnapshot};
 use crate::feature::HAS_GROUP_POLICIES;
 use crate::keyspace::group::{Retry, retry_key};
 use crate::limits::{GROUP_PAUSE_MAX_US, GROUP_PAUSE_MIN_US, GROUP_SUSPECT_DELIVERIES};
 use crate::position::MessagePosition;
+
+/// The evidence that a message has caused a failed delivery.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Blame {
+    /// Its member was lost, and may have had others.
+    Suspected,
+    /// Its member has reported the failure.
+    Certain,
+}
 
 /// A message that a group has assigned at least once, and that no member has acknowledged.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,8 +59,11 @@ impl Group {
     /// How the message at `position` must be sent.
     #[must_use]
     pub fn assignment_of(&self, position: MessagePosition) -> Assignment {
+        let failure_count = self.retry_of(position).deliveries;
         Assignment {
-            is_alone: self.retry_of(position).deliveries >= GROUP_SUSPECT_DELIVERIES,
+            is_alone: failure_count >= GROUP_SUSPECT_DELIVERIES,
+            delivery: NonZeroU32::new(failure_count.saturating_add(1)),
+            deliveries_max: self.policy().and_then(|policy| policy.max_deliveries),
             key_levels: self.key_levels(),
         }
     }
@@ -98,12 +113,17 @@ impl State {
     }
 
     /// Counts a failed delivery of a message that is being returned. Returns whether it pauses.
-    pub(super) fn count_failure(&mut self, text: &Bytes, position: MessagePosition) -> bool {
+    pub(super) fn count_failure(&mut self, text: &Bytes, position: MessagePosition, blame: Blame) -> bool {
         let Some(group) = self.groups.get(text) else {
             return false;
         };
         let deliveries = group.retry_of(position).deliveries.saturating_add(1);
-        let due_us = deliveries.checked_sub(GROUP_SUSPECT_DELIVERIES + 1).map(|doublings| {
+        let without_pause = if blame == Blame::Certain {
+            0
+        } else {
+            GROUP_SUSPECT_DELIVERIES
+        };
+        let due_us = deliveries.checked_sub(without_pause + 1).map(|doublings| {
             let pause_us = GROUP_PAUSE_MIN_US.saturating_mul(2_u64.saturating_pow(doublings));
             let pause_us = if group.is_exhausted(deliveries) {
                 0
@@ -114,6 +134,32 @@ impl State {
         });
         self.set_retry(text, position, Some(Retry { deliveries, due_us }));
         due_us.is_some()
+    }
+
+    /// Handles the report of a member that the message at `position`, which it still holds, has failed with `error`.
+    pub(super) fn fail_delivery(
+        &mut self,
+        text: &Bytes,
+        position: MessagePosition,
+        error: &str,
+        applied: &mut Applied,
+    ) -> Result<(), ApplyError> {
+        let Some(group) = self.groups.get(text).filter(|group| !group.holds(position)) else {
+            self.take_back(text, position);
+            return Ok(());
+        };
+        let deliveries = group.retry_of(position).deliveries.saturating_add(1);
+        let failure = Failure {
+            cause: LetterCause::Failed,
+            error,
+            deliveries,
+        };
+        if !(group.is_exhausted(deliveries) && self.give_up_for_group(text, position, failure, applied)?.is_some()) {
+            self.hold(position);
+            self.count_failure(text, position, Blame::Certain);
+            self.touch_group(text);
+        }
+        Ok(())
     }
 
     /// Removes the counts of the messages of the group with `text` that `old` has and `new` has not, unless they were returned.
@@ -207,7 +253,12 @@ impl State {
                     }),
                 );
                 self.put_returned(&text, position);
-                if is_exhausted && self.write_dead_letter(&text, position, deliveries, applied)?.is_some() {
+                let failure = Failure {
+                    cause: LetterCause::Unacknowledged,
+                    error: "",
+                    deliveries,
+                };
+                if is_exhausted && self.give_up_for_group(&text, position, failure, applied)?.is_some() {
                     self.drop_held(&text, position)?;
                 }
             }

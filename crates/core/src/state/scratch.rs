@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use super::Fates;
 use super::history::Author;
 use super::work::Work;
 use crate::keyspace::history::JournalChange;
@@ -21,6 +22,8 @@ pub(super) struct EntryScratch {
     /// Waiting messages that it has read for groups, counted against
     /// [`ENTRY_SERVE_ROWS_MAX`](crate::limits::ENTRY_SERVE_ROWS_MAX).
     pub(super) served_rows: usize,
+    /// The fates that it has decided.
+    pub(super) fates: Fates,
     /// The source of the changes that are being applied.
     pub(super) author: Author,
     /// The previous rows of the sessions that it has changed, by client identifier.

@@ -12,7 +12,7 @@
 //!   flight are the exception, because they may have arrived and must not arrive twice: they stay with the session
 //!   [MQTT-4.8.2-4] and end with it [MQTT-4.8.2-5].
 //! - A message that is returned repeatedly is [sent alone, and pauses](super::retries).
-//! - Messages that a member receives with QoS 0 are not tracked. If no member is connected, they are lost.
+//! - Messages that a member receives with QoS 0 are not tracked. If no member is connected, they are dropped.
 //!
 //! Code that changes a session calls this module to update its groups. Only [`State::assign_to`] changes sessions from
 //! here. Rows of groups are written once per entry, however many messages it contains ([`super::group_rows`]).
@@ -24,10 +24,11 @@ use bytes::Bytes;
 use super::group::Group;
 use super::interest::Wants;
 use super::receiver::receiver;
+use super::retries::Blame;
 use super::waiting::{PositionReader, Waiting};
 use super::work::{ROW_WORK, SMALL_WORK};
 use super::{ApplyError, Assigned, Change, ChangeKind, Session, State};
-use crate::feature::{HAS_GROUP_WINDOWS, SERVES_GROUPS_ALIKE};
+use crate::feature::{COUNTS_MESSAGES, HAS_GROUP_WINDOWS, SERVES_GROUPS_ALIKE};
 use crate::gap::Gap;
 use crate::keyspace::FormatError;
 use crate::keyspace::backlog::BacklogName;
@@ -38,6 +39,7 @@ use crate::limits::{
 };
 use crate::position::MessagePosition;
 use crate::store::StoreError;
+use crate::tally::{DropCause, Fate};
 use crate::topic::SharedFilter;
 
 /// Groups that need attention, by the texts of their subscriptions.
@@ -47,6 +49,8 @@ pub(super) struct GroupMarks {
     behind: BTreeSet<Bytes>,
     /// Groups with messages that pause; derived from the groups.
     pub(super) pausing: BTreeSet<Bytes>,
+    /// Groups without members; derived from the groups.
+    pub(super) idle: BTreeSet<Bytes>,
     /// Groups that the current command has changed, so that a member may have room.
     pub(super) touched: BTreeSet<Bytes>,
     /// Groups whose rows may have changed in the current entry.
@@ -59,15 +63,19 @@ impl State {
         let unacknowledged = session.unacknowledged_of(filter.as_bytes());
         let group = self.groups.open(filter);
         group.join(&session.client_id, qos, session.open_window(), unacknowledged);
+        self.set_idle(filter.as_bytes(), None);
         self.touch_group(filter.as_bytes());
     }
 
     /// Removes a session from the group. Its messages must have been returned before.
     pub(super) fn group_leave(&mut self, text: &Bytes, client_id: &Bytes) -> Result<(), ApplyError> {
         if let Some(group) = self.groups.get_mut(text) {
+            let was_patient = group.is_patient();
             group.leave(client_id);
             if group.is_empty() {
-                self.end_group(text)?;
+                if !(was_patient && self.begin_idle(text)) {
+                    self.end_group(text)?;
+                }
             } else if group.key_levels().is_some() {
                 // It may have waited for this member.
                 self.touch_group(text);
@@ -104,6 +112,7 @@ impl State {
     ) -> Result<(), ApplyError> {
         let Some(group) = self.groups.get_mut(text) else {
             // The group ended while the message was in flight.
+            self.count_for_group(text, Fate::Dropped(DropCause::Ended), 1);
             return self.release(position);
         };
         group.finished(client_id, 1);
@@ -111,11 +120,24 @@ impl State {
             // Both a member that left with the message in flight and its next receiver have returned it: hold it only
             // once.
             self.release(position)?;
-        } else if !(has_failed && self.count_failure(text, position)) {
+        } else if !(has_failed && self.count_failure(text, position, Blame::Suspected)) {
             self.put_returned(text, position);
         }
         self.touch_group(text);
         Ok(())
+    }
+
+    /// Returns the message at `position` to the group with `text`, while its member still holds it.
+    pub(super) fn take_back(&mut self, text: &Bytes, position: MessagePosition) {
+        match self.groups.get(text).map(|group| group.holds(position)) {
+            None => self.count_for_group(text, Fate::Dropped(DropCause::Ended), 1),
+            Some(true) => {}
+            Some(false) => {
+                self.scratch.work.add(ROW_WORK);
+                self.hold(position);
+                self.put_returned(text, position);
+            }
+        }
     }
 
     pub(super) fn touch_group(&mut self, text: &Bytes) {
@@ -163,6 +185,14 @@ impl State {
         }
         if waits && !must_wait {
             self.await_owner(text, &change.topic);
+        }
+        match self.groups.get_mut(text).filter(|_| waits) {
+            Some(group) if self.position.feature_level >= COUNTS_MESSAGES => {
+                group.book.unread_count += 1;
+                self.group_marks.changed.insert(text.clone());
+            }
+            Some(_) => {}
+            None => self.count_for_group(text, Fate::Dropped(DropCause::Qos0), 1),
         }
         Ok(waits)
     }
@@ -255,6 +285,7 @@ impl State {
             .work
             .add(ROW_WORK + change.as_ref().map_or(0, payload_bytes));
         let mut is_tracked = false;
+        let cause = change.as_ref().map_or(DropCause::Retention, |_| DropCause::Expired);
         if let Some(change) = change.filter(|change| !self.is_expired(change)) {
             let next = self.groups.get(text).and_then(|group| group.next_ready(&change.topic));
             let Some(client_id) = next.cloned() else {
@@ -262,6 +293,8 @@ impl State {
                 return Ok(());
             };
             is_tracked = self.assign_to(text, &client_id, &change, assigned)?;
+        } else {
+            self.count_for_group(text, Fate::Dropped(cause), 1);
         }
         self.take_returned(text, position);
         // The session holds the message instead of the group; if it is not tracked, it is no longer held.
@@ -293,7 +326,12 @@ impl State {
                 return Ok(());
             };
             let is_matched = change.qos() > 0 && group.filter.filter().matches(&change.topic);
-            if !is_matched || self.is_expired(&change) || self.is_withheld(group, &change) {
+            if !is_matched || self.is_withheld(group, &change) {
+                continue;
+            }
+            if self.is_expired(&change) {
+                self.count_read(text, 1);
+                self.count_for_group(text, Fate::Dropped(DropCause::Expired), 1);
                 continue;
             }
             let Some(client_id) = group.next_ready(&change.topic).cloned() else {
@@ -301,12 +339,20 @@ impl State {
                 self.await_owner(text, &change.topic);
                 return Ok(());
             };
+            self.count_read(text, 1);
             if self.assign_to(text, &client_id, &change, assigned)? {
                 self.hold(change.position());
             }
         }
         self.set_group_cursor(text, waiting.next);
         Ok(())
+    }
+
+    /// Records that `count` messages after the cursor of the group with `text` wait no longer.
+    pub(super) fn count_read(&mut self, text: &Bytes, count: u64) {
+        if let Some(group) = self.groups.get_mut(text) {
+            group.book.unread_count = group.book.unread_count.saturating_sub(count);
+        }
     }
 
     /// The waiting messages that the group may have to assign next, and the cursor after them.
@@ -358,6 +404,8 @@ impl State {
             group.awaited = None;
             group.assigned(client_id);
             self.session_assigned(client_id, (change.position(), text.clone()), qos);
+        } else {
+            self.count_for_group(text, Fate::Delivered, 1);
         }
         assigned.push(Assigned {
             node_id: receiver.node_id,
@@ -422,7 +470,10 @@ impl State {
     }
 
     /// Ends a group after its last member has left, and releases its messages.
-    fn end_group(&mut self, text: &Bytes) -> Result<(), ApplyError> {
+    pub(super) fn end_group(&mut self, text: &Bytes) -> Result<(), ApplyError> {
+        let waiting_count = self.groups.get(text).map_or(0, Group::waiting_count);
+        self.count_for_group(text, Fate::Dropped(DropCause::Ended), waiting_count);
+        self.set_idle(text, None);
         self.set_group_cursor(text, None);
         if let Some(group) = self.groups.get(text).cloned() {
             for position in group

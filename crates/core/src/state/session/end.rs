@@ -6,12 +6,22 @@ use bytes::Bytes;
 
 use super::connect::closed;
 use super::presence::Attendance;
+use super::replace::returned;
 use crate::cause::Cause;
 use crate::command::{Disconnect, Kick};
+use crate::feature::HAS_VERDICTS;
 use crate::keyspace::Session;
 use crate::keyspace::session::seconds_after;
 use crate::position::MessagePosition;
 use crate::state::{Applied, ApplyError, CloseReason, Outcome, State};
+
+/// Whether a connection has ended in order, or by a decision of the cluster, so that no message of a group can have been the cause.
+const fn is_blameless(disconnect: Disconnect) -> bool {
+    match disconnect.cause {
+        Some(Cause::Drained | Cause::Unavailable | Cause::AccessEnded | Cause::Kicked) => true,
+        _ => !disconnect.publishes_will,
+    }
+}
 
 impl State {
     /// Ends a client's connection, as reported by its node.
@@ -21,6 +31,9 @@ impl State {
         disconnect: Disconnect,
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
+        if is_blameless(disconnect) {
+            self.return_without_blame(client_id)?;
+        }
         let Some(old) = self.sessions.get(client_id) else {
             return Ok(Outcome::Fenced);
         };
@@ -57,6 +70,7 @@ impl State {
         let Some(session) = self.sessions.get(&kick.client_id).filter(is_meant) else {
             return Ok(Outcome::NotFound);
         };
+        let session = self.return_without_blame(&kick.client_id)?.unwrap_or(session);
         applied.closed.extend(closed(&session, CloseReason::Kicked));
         self.end_session(&session, applied)?;
         if session.connection.is_some() {
@@ -85,6 +99,7 @@ impl State {
             });
             Ok(())
         })?;
+        self.return_without_blame(client_id)?;
         if let Some(session) = self
             .sessions
             .get(client_id)
@@ -117,9 +132,29 @@ impl State {
 
     /// Ends a connection whose node is lost.
     pub(super) fn lose_connection(&mut self, session: &Session, applied: &mut Applied) -> Result<(), ApplyError> {
+        let relieved = self.return_without_blame(&session.client_id)?;
+        let session = relieved.as_deref().unwrap_or(session);
         applied.closed.extend(closed(session, CloseReason::NodeLost));
         self.end_connection(session, session.clone(), applied)?;
         self.announce(&session.client_id, Attendance::Lost(Some(Cause::NodeLost)), applied)
+    }
+
+    /// Returns the unfinished messages of a member to their groups, without counting a failure. Its connection must end next. Returns
+    /// its session if that has changed.
+    fn return_without_blame(&mut self, client_id: &Bytes) -> Result<Option<Arc<Session>>, ApplyError> {
+        let session = self.sessions.get(client_id);
+        let Some(old) =
+            session.filter(|old| self.position.feature_level >= HAS_VERDICTS && old.shared_texts().next().is_some())
+        else {
+            return Ok(None);
+        };
+        for (position, text) in returned(Some(&old), None) {
+            self.take_back(&text, position);
+        }
+        let mut session = Session::clone(&old);
+        session.give_up_shared();
+        self.replace_session(Some(&old), Some(session))?;
+        Ok(self.sessions.get(client_id))
     }
 
     /// Ends the connection of `session`; `old` is the session before the change. The session ends too, or starts to

@@ -12,6 +12,7 @@
 //! | `subscribe` | subscriptions |
 //! | `presence` | the topics that show which clients are connected |
 //! | `progress` | messages to the client |
+//! | `finished` | the fates of those messages |
 //! | `inbound` | QoS 2 messages from the client |
 //! | `open` | reads the sessions when a store is opened |
 //! | `due` | the leader's housekeeping: due sessions and wills, and lost nodes |
@@ -29,6 +30,7 @@
 mod connect;
 mod due;
 mod end;
+mod finished;
 mod holders;
 mod inbound;
 mod kept;

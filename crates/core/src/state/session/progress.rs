@@ -4,24 +4,52 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
+use super::finished::Finished;
 use super::subscribe::copied;
 use crate::command::{CaughtUp, Progress, Sent};
+use crate::feature::HAS_VERDICTS;
 use crate::gap::Gap;
 use crate::keyspace::{InFlight, Session};
 use crate::limits::{EXACT_CURSOR_SUBSCRIPTIONS_MAX, GROUP_WINDOW_MAX, GROUP_WINDOW_MIN};
 use crate::position::MessagePosition;
-use crate::state::{ApplyError, Outcome, State};
+use crate::state::{Applied, ApplyError, Outcome, State};
+use crate::tally::Tally;
 
 impl State {
     /// Records messages that a connection has finished, and those it is about to send.
     ///
     /// A shared message that is not assigned to the session is not put in flight. Only the session's own commands, and
     /// the end of its connection, remove an assigned message, so its node knows.
-    pub(in crate::state) fn progress(&mut self, client_id: &Bytes, progress: &Progress) -> Result<Outcome, ApplyError> {
+    pub(in crate::state) fn progress(
+        &mut self,
+        client_id: &Bytes,
+        progress: &Progress,
+        applied: &mut Applied,
+    ) -> Result<Outcome, ApplyError> {
         let end = MessagePosition::end_of(self.position.revision);
         let mark = (!progress.sent.is_empty()).then(|| self.mark_of(client_id)).flatten();
+        let done: BTreeSet<u16> = progress.done.iter().copied().collect();
+        let mut own = Tally::default();
+        let finishes = !(done.is_empty() && progress.settled.is_empty() && progress.undelivered.is_empty());
+        if finishes
+            && self.counts()
+            && let Some(session) = self.sessions.get(client_id)
+        {
+            let finished = Finished::of(&session, progress, |packet_id| done.contains(&packet_id));
+            if session.expiry_s > 0 {
+                own = finished.own;
+                self.report_for_session(client_id, &own);
+            }
+            drop(session);
+            self.finish_shared(finished, applied)?;
+        }
+        let window_min = if self.position.feature_level >= HAS_VERDICTS {
+            1
+        } else {
+            GROUP_WINDOW_MIN
+        };
         self.change_session(client_id, Outcome::SessionChanged, |session| {
-            let done: BTreeSet<u16> = progress.done.iter().copied().collect();
+            session.tally.add_all(&own);
             let received: BTreeSet<u16> = progress.received.iter().copied().collect();
             session.in_flight.retain(|message| !done.contains(&message.packet_id));
             for message in &mut session.in_flight {
@@ -32,7 +60,7 @@ impl State {
             }
             put_in_flight(session, &progress.sent, mark);
             if let Some(window) = progress.window {
-                session.window = window.clamp(GROUP_WINDOW_MIN, GROUP_WINDOW_MAX);
+                session.window = window.clamp(window_min, GROUP_WINDOW_MAX);
             }
             session
                 .gap

@@ -179,7 +179,7 @@ fn visiting_work(old: &Session, new: Option<&Session>) -> usize {
 /// Messages of shared subscriptions that the session will not complete and that go to another member. Messages in
 /// flight stay while the connection is open. With QoS 2 they stay longer: until the exchange is complete [MQTT-4.8.2-4]
 /// or the session ends [MQTT-4.8.2-5]. `connected` is the new session if its connection goes on.
-fn returned(old: Option<&Session>, connected: Option<&Session>) -> Vec<(MessagePosition, Bytes)> {
+pub(super) fn returned(old: Option<&Session>, connected: Option<&Session>) -> Vec<(MessagePosition, Bytes)> {
     let Some(old) = old else { return Vec::new() };
     let assigned = old.assigned.keys().filter(|message| {
         let is_member = |session: &Session| session.subscriptions.get(&message.1).is_some();

@@ -183,19 +183,7 @@ impl Run {
     /// Messages that a node would send to the client at this moment: first shared ones, then other waiting ones.
     fn on_their_way(&mut self, client: usize, count: usize, settles: bool) -> Progress {
         let snapshot = self.plain.snapshot();
-        let mut progress = Progress {
-            window: None,
-            noticed: None,
-            gap: None,
-            cursor: None,
-            done: Vec::new(),
-            received: Vec::new(),
-            settled: Vec::new(),
-            sent: Vec::new(),
-            replayed: Vec::new(),
-            reads: None,
-            credential: None,
-        };
+        let mut progress = Progress::default();
         let Some(session) = snapshot.session(CLIENTS[client].as_bytes()) else {
             return progress;
         };

@@ -21,6 +21,7 @@ use crate::topic::{SubscriptionFilter, TopicName};
 mod ordered;
 mod random;
 mod retries;
+mod verdicts;
 mod windows;
 
 const FOREVER: Retention = Retention {

@@ -48,6 +48,7 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<grou
         ack_timeout_s: settings.ack_timeout_s,
         max_deliveries: settings.max_deliveries,
         dead_letters,
+        idle_timeout_s: None,
     };
     dead_letter_topic(&policy, &name, MessagePosition::END)?;
     set(&http, &target, name, Some(policy)).await

@@ -1,0 +1,81 @@
+//! Counts the [fates](crate::tally) of messages: in the row of their consumer, and in the results of the entry.
+
+use bytes::Bytes;
+
+use super::State;
+use crate::feature::COUNTS_MESSAGES;
+use crate::tally::{ConsumerKind, DropCause, Fate, Tally};
+
+/// The most drops of one entry that name their consumer.
+const NAMED_DROPS_MAX: usize = 64;
+
+/// The fates that one entry has decided.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Fates {
+    /// By [`ConsumerKind`].
+    pub tallies: [Tally; ConsumerKind::ALL.len()],
+    /// The first consumers that have lost messages.
+    pub drops: Vec<Dropped>,
+}
+
+/// Messages that one consumer has lost for one cause.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Dropped {
+    /// The kind of the consumer.
+    pub kind: ConsumerKind,
+    /// The name of a sink, the text `$share/GROUP/FILTER`, or a client identifier. For sessions that wait, their filter.
+    pub name: Bytes,
+    /// The cause.
+    pub cause: DropCause,
+    /// The number of messages.
+    pub count: u64,
+}
+
+impl State {
+    /// Whether fates are counted at this feature level.
+    pub(super) fn counts(&self) -> bool {
+        self.position.feature_level >= COUNTS_MESSAGES
+    }
+
+    /// Adds messages to the results of the entry. The caller adds them to the row of their consumer.
+    pub(super) fn report_fate(&mut self, kind: ConsumerKind, name: &[u8], fate: Fate, count: u64) {
+        let Fates { tallies, drops } = &mut self.scratch.fates;
+        tallies[kind as usize].add(fate, count);
+        let (Fate::Dropped(cause), 1..) = (fate, count) else {
+            return;
+        };
+        let is_same = |other: &&mut Dropped| (other.kind, other.cause, &other.name[..]) == (kind, cause, name);
+        if let Some(same) = drops.iter_mut().find(is_same) {
+            same.count += count;
+        } else if drops.len() < NAMED_DROPS_MAX {
+            let name = Bytes::copy_from_slice(name);
+            drops.push(Dropped {
+                kind,
+                name,
+                cause,
+                count,
+            });
+        }
+    }
+
+    /// Counts messages of the group with `text`, which may have ended.
+    pub(super) fn count_for_group(&mut self, text: &Bytes, fate: Fate, count: u64) {
+        if count == 0 || !self.counts() {
+            return;
+        }
+        self.report_fate(ConsumerKind::Group, text, fate, count);
+        if let Some(group) = self.groups.get_mut(text) {
+            group.book.tally.add(fate, count);
+            self.group_marks.changed.insert(text.clone());
+        }
+    }
+
+    /// Adds the messages in `tally` to the results of the entry, as those of the session of `client_id`.
+    pub(super) fn report_for_session(&mut self, client_id: &[u8], tally: &Tally) {
+        let kind = ConsumerKind::Session;
+        self.report_fate(kind, client_id, Fate::Delivered, tally.of(Fate::Delivered));
+        for (cause, count) in tally.dropped() {
+            self.report_fate(kind, client_id, Fate::Dropped(cause), count);
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Groups without members. A group with a policy outlives its last member, so its messages wait while the only worker restarts.
+
+use bytes::Bytes;
+
+use super::{ApplyError, Group, State};
+use crate::command::GroupPolicy;
+use crate::feature::HAS_IDLE_GROUPS;
+use crate::limits::IDLE_GROUPS_MAX;
+
+impl Group {
+    /// While it has no members: the log time at which it ends, microseconds.
+    #[must_use]
+    pub fn ends_at_us(&self) -> Option<u64> {
+        Some(self.book.idle_since_us?.saturating_add(self.idle_timeout_us()))
+    }
+
+    fn idle_timeout_us(&self) -> u64 {
+        let timeout_s = self.policy().map_or(0, GroupPolicy::effective_idle_timeout_s);
+        u64::from(timeout_s) * 1_000_000
+    }
+
+    /// The start is in the future after log time was set back.
+    fn is_timed_out(&self, now_us: u64) -> bool {
+        let since_us = self.book.idle_since_us;
+        since_us.is_some_and(|since_us| now_us.abs_diff(since_us) >= self.idle_timeout_us())
+    }
+}
+
+impl State {
+    /// Lets the group with `text` outlive its last member, if it may. Returns whether it does.
+    pub(super) fn begin_idle(&mut self, text: &Bytes) -> bool {
+        let Some(group) = self.groups.get(text) else {
+            return false;
+        };
+        let namesake_count = self
+            .groups
+            .named(group.filter.group())
+            .filter(|other| other.is_empty())
+            .count();
+        let may_outlive = self.position.feature_level >= HAS_IDLE_GROUPS
+            && group.idle_timeout_us() > 0
+            && self.group_marks.idle.len() < IDLE_GROUPS_MAX.0
+            && namesake_count <= IDLE_GROUPS_MAX.1;
+        if may_outlive {
+            self.set_idle(text, Some(self.position.log_time_us.max(1)));
+        }
+        may_outlive
+    }
+
+    /// Records since when the group with `text` has had no members; `None` if it has some.
+    pub(super) fn set_idle(&mut self, text: &Bytes, since_us: Option<u64>) {
+        if let Some(group) = self.groups.get_mut(text) {
+            group.book.idle_since_us = since_us;
+            self.group_marks.changed.insert(text.clone());
+        }
+        match since_us {
+            Some(_) => self.group_marks.idle.insert(text.clone()),
+            None => self.group_marks.idle.remove(text),
+        };
+    }
+
+    /// Whether an `Assign` at `now_us` would end a group without members.
+    #[must_use]
+    pub fn is_idle_group_ending(&self, now_us: u64) -> bool {
+        self.timed_out_groups(now_us).next().is_some()
+    }
+
+    /// Ends the groups that have had no members for their whole timeout.
+    pub(super) fn end_idle_groups(&mut self) -> Result<(), ApplyError> {
+        for text in Vec::from_iter(self.timed_out_groups(self.position.log_time_us).cloned()) {
+            if !self.is_item_full() {
+                self.end_group(&text)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn timed_out_groups(&self, now_us: u64) -> impl Iterator<Item = &Bytes> {
+        let idle = self.group_marks.idle.iter();
+        idle.filter(move |text| self.groups.get(text).is_some_and(|group| group.is_timed_out(now_us)))
+    }
+}

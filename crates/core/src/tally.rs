@@ -1,0 +1,190 @@
+//! The fates of messages. Each message of a sink, a group or a persistent session waits, or has exactly one [`Fate`].
+
+use crate::wire::{DecodeError, FieldReader};
+
+/// The reason why a consumer will never get a message. The numbers are those in the log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum DropCause {
+    /// It waited beyond the limits of retention.
+    Retention = 0,
+    /// It expired before it was sent.
+    Expired = 1,
+    /// It lost by its timestamp.
+    Late = 2,
+    /// It had QoS 0, or so had the subscription, and no receiver was ready.
+    Qos0 = 3,
+    /// It exceeds the client's Maximum Packet Size.
+    TooLarge = 4,
+    /// The receiver has refused it.
+    Refused = 5,
+    /// The client may no longer read its topic.
+    NotAuthorized = 6,
+    /// The client has unsubscribed while the message waited.
+    Unsubscribed = 7,
+    /// The session or the group has ended while the message waited.
+    Ended = 8,
+}
+
+impl DropCause {
+    /// All causes, in the order of their numbers.
+    pub const ALL: [Self; 9] = [
+        Self::Retention,
+        Self::Expired,
+        Self::Late,
+        Self::Qos0,
+        Self::TooLarge,
+        Self::Refused,
+        Self::NotAuthorized,
+        Self::Unsubscribed,
+        Self::Ended,
+    ];
+
+    /// The name in answers, metrics and log lines.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Retention => "retention",
+            Self::Expired => "expired",
+            Self::Late => "late",
+            Self::Qos0 => "qos0",
+            Self::TooLarge => "too-large",
+            Self::Refused => "refused",
+            Self::NotAuthorized => "not-authorized",
+            Self::Unsubscribed => "unsubscribed",
+            Self::Ended => "ended",
+        }
+    }
+
+    pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        let number = reader.u8()?;
+        let cause = Self::ALL.get(usize::from(number));
+        cause.copied().ok_or(DecodeError::Kind(number))
+    }
+}
+
+/// The end of a message for one consumer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fate {
+    /// The receiver has acknowledged it, or it was sent with QoS 0.
+    Delivered,
+    /// It was stored as a dead letter.
+    DeadLetter,
+    /// It was discarded.
+    Dropped(DropCause),
+}
+
+impl Fate {
+    const COUNT: usize = 2 + DropCause::ALL.len();
+
+    const fn index(self) -> usize {
+        match self {
+            Self::Delivered => 0,
+            Self::DeadLetter => 1,
+            Self::Dropped(cause) => 2 + cause as usize,
+        }
+    }
+}
+
+/// The kinds of consumers, for which messages wait.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ConsumerKind {
+    /// A sink.
+    Sink = 0,
+    /// The group of a shared subscription.
+    Group = 1,
+    /// A persistent session.
+    Session = 2,
+}
+
+impl ConsumerKind {
+    /// All kinds, in the order of their numbers.
+    pub const ALL: [Self; 3] = [Self::Sink, Self::Group, Self::Session];
+
+    /// The name in metrics, alarms and log lines.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Sink => "sink",
+            Self::Group => "group",
+            Self::Session => "session",
+        }
+    }
+}
+
+/// The number of messages of each fate.
+///
+/// It is stored as a mask u16 of the numbers that are not 0, and those numbers as u64: delivered, dead letters, and then the
+/// [causes](DropCause).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Tally([u64; Fate::COUNT]);
+
+impl Tally {
+    /// The number of messages with `fate`.
+    #[must_use]
+    pub const fn of(&self, fate: Fate) -> u64 {
+        self.0[fate.index()]
+    }
+
+    /// Adds `count` messages with `fate`.
+    pub const fn add(&mut self, fate: Fate, count: u64) {
+        self.0[fate.index()] = self.of(fate).saturating_add(count);
+    }
+
+    /// Adds all messages of `other`.
+    pub fn add_all(&mut self, other: &Self) {
+        for (own, other) in self.0.iter_mut().zip(other.0) {
+            *own = own.saturating_add(other);
+        }
+    }
+
+    /// Whether it has no message.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.iter().all(|count| *count == 0)
+    }
+
+    /// The causes for which messages were dropped, with their numbers.
+    pub fn dropped(&self) -> impl Iterator<Item = (DropCause, u64)> {
+        let counts = DropCause::ALL.map(|cause| (cause, self.of(Fate::Dropped(cause))));
+        counts.into_iter().filter(|(_, count)| *count > 0)
+    }
+
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        let mask = self.0.iter().rfold(0, |mask, count| mask << 1 | u16::from(*count > 0));
+        out.extend_from_slice(&mask.to_be_bytes());
+        for count in self.0.iter().filter(|count| **count > 0) {
+            out.extend_from_slice(&count.to_be_bytes());
+        }
+    }
+
+    pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        let (mask, mut tally) = (reader.u16()?, Self::default());
+        if mask >> Fate::COUNT != 0 {
+            return Err(DecodeError::Flags(mask.to_be_bytes()[0]));
+        }
+        for index in (0..Fate::COUNT).filter(|index| mask >> index & 1 == 1) {
+            tally.0[index] = reader.u64()?;
+        }
+        Ok(tally)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+
+    #[test]
+    fn layout_is_as_documented() {
+        assert!((0..).zip(DropCause::ALL).all(|(number, cause)| cause as u8 == number));
+        let (mut tally, mut out) = (Tally::default(), Vec::new());
+        tally.add(Fate::Delivered, 1);
+        tally.add(Fate::Dropped(DropCause::Ended), 2);
+        tally.encode(&mut out);
+        assert_eq!(out, b"\x04\x01\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x02");
+        let decode = |bytes: Bytes| Tally::decode(&mut FieldReader::new(&bytes, 0..bytes.len()));
+        assert_eq!(decode(out.into()), Ok(tally));
+        assert!(decode(Bytes::from_static(b"\x08\0")).is_err());
+    }
+}
