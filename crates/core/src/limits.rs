@@ -133,6 +133,9 @@ pub const SINKS_MAX: usize = 64;
 /// Maximum number of filters of a sink.
 pub const SINK_FILTERS_MAX: usize = 16;
 
+/// Most former sets of filters whose messages a sink has yet to send.
+pub const SINK_FORMER_FILTERS_MAX: usize = 64;
+
 /// Longest name of a job or sink, bytes.
 pub const JOB_NAME_BYTES_MAX: usize = 64;
 

@@ -235,7 +235,14 @@ fn operations() -> Vec<Operation> {
             filters: vec![crate::topic::TopicFilter::parse("a/+").unwrap()],
             cursor: crate::position::MessagePosition::end_of(7),
         };
-        Some(ChangeSink { job, hold }.into())
+        Some(
+            ChangeSink {
+                sends_late: true,
+                seen_lost: Some(3),
+                ..ChangeSink::new(job, hold)
+            }
+            .into(),
+        )
     }));
     let (name, filter) = ("n".to_owned(), TopicFilter::parse("a/+").unwrap());
     operations.extend([

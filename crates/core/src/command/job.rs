@@ -4,16 +4,12 @@
 //! job  name | revision u64 | kind u8 | body
 //!      1 Put: definition | secret? | is paused u8 | starts over u8      2 Delete
 //!      3 Assign: node_id u64      4 Report: node_id u64 | length u32 | report
-//! ChangeSink  job | count u16 | filter* | position
 //! ```
 
 use bytes::Bytes;
 
-use super::body::Body;
 use crate::limits::JOB_NAME_BYTES_MAX;
-use crate::position::MessagePosition;
-use crate::topic::TopicFilter;
-use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_long_field, put_option, put_position};
+use crate::wire::{DecodeError, FieldReader, put_field, put_long_field, put_option};
 
 const PUT: u8 = 1;
 const DELETE: u8 = 2;
@@ -103,64 +99,5 @@ impl ChangeJob {
                 other => return Err(DecodeError::Kind(other)),
             },
         })
-    }
-}
-
-/// The messages that are stored for a sink.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct SinkHold {
-    /// None if the sink needs only the latest values.
-    pub filters: Vec<TopicFilter>,
-    /// It needs no message up to here.
-    pub cursor: MessagePosition,
-}
-
-impl SinkHold {
-    pub(crate) fn write(&self, out: &mut Vec<u8>) {
-        put_count(out, self.filters.len());
-        self.filters.iter().for_each(|filter| put_field(out, filter.as_bytes()));
-        put_position(out, self.cursor);
-    }
-
-    pub(crate) fn read(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        Ok(Self {
-            filters: reader.list(FieldReader::filter)?,
-            cursor: reader.position()?,
-        })
-    }
-}
-
-/// A change of one sink.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ChangeSink {
-    /// The change.
-    pub job: ChangeJob,
-    /// A `Put` sets these filters, and a `Report` this cursor.
-    pub hold: SinkHold,
-}
-
-impl Body for ChangeSink {
-    fn encode(&self, out: &mut Vec<u8>) {
-        self.job.encode(out);
-        self.hold.write(out);
-    }
-
-    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        let (job, hold) = (ChangeJob::decode(reader)?, SinkHold::read(reader)?);
-        reader.finish().map(|()| Self { job, hold })
-    }
-
-    fn held_bytes(&self) -> usize {
-        self.job.bytes()
-            + self
-                .hold
-                .filters
-                .iter()
-                .map(|filter| filter.as_str().len())
-                .sum::<usize>()
-    }
-
-    fn subject(&self) -> String {
-        self.job.name.clone()
     }
 }

@@ -17,7 +17,7 @@
 //!            | rules u64 in version 2; 0 in version 1
 //! command    length u32 | key? | sender? | kind u8 | body
 //!                                                        kind: see `kinds.rs`; 14 Blind, 15 DeleteUnchanged. Bodies that are
-//!                                                        not below are in `sync.rs`, `history.rs`, `presence.rs`, `group.rs`, `job.rs`
+//!                                                        not below are in `sync.rs`, `history.rs`, `presence.rs`, `group.rs`, `job.rs`, `sink.rs`
 //! key        0x21 u8 | id u128 | request u128
 //!            or 0x22 u8 | id u128 | request u128 | number u64, not 0: only with Put, Delete and Event, also Blind
 //! sender     0x20 u8 | fence u64 | packet_id u16         packet_id 0: none
@@ -100,6 +100,7 @@ mod presence;
 mod progress;
 mod security;
 mod sender;
+mod sink;
 mod subscribe;
 mod summary;
 mod sync;
@@ -117,13 +118,14 @@ pub use found::Found;
 pub use group::{ChangeGroup, GroupPolicy};
 pub use header::Condition;
 pub use history::{ChangeHistory, EarlierValue, HistoryDefinition, Revert};
-pub use job::{ChangeJob, ChangeSink, JobChange, SinkHold};
+pub use job::{ChangeJob, JobChange};
 pub use kinds::{Operation, OperationKind, Proposer};
 pub use member::{MemberChange, MemberGoal, TokenHash};
 pub use presence::{ASSIGNED_CLIENT_ID_PREFIX, Presence, SetPresence};
 pub use progress::{CaughtUp, Progress, Release, Sent};
 pub use security::{ChangeSecurity, Rehash, SecurityChange};
 pub use sender::{Command, RequestKey, Sender};
+pub use sink::{ChangeSink, SinkHold};
 pub use subscribe::{ReplayFrom, SessionSubscription, StoredOptions, Subscribe, Unsubscribe};
 pub use sync::{ChangeSync, DocumentWrite, IncomingRev, SyncChange};
 pub use transaction::{Expectation, ListStep, Patch, Step, Test, Transaction};

@@ -7,7 +7,7 @@
 //! | text, 0x00, position, 0x01 | [`Retry`]: failed deliveries u32, end of the pause u64 or 0 | a delivery of the message has failed, and the message is not finished |
 //! | 0xFE, name of a group | version 1 u8, and the [`GroupPolicy`] as in its command | the policy is set |
 //!
-//! No filter contains U+0000 [MQTT-4.7.3-2], so the byte 0x00 always separates text and position. No text contains 0xFE.
+//! No filter contains U+0000 [MQTT-4.7.3-2], so the byte 0x00 always separates text and position. No text contains 0xFD or 0xFE.
 //!
 //! | offset | bytes | field of the group's row |
 //! |---|---|---|

@@ -4,7 +4,7 @@
 //!
 //! | offset | bytes | field |
 //! |---|---|---|
-//! | 0 | 1 | format version, 1 |
+//! | 0 | 1 | format version: 2 if it has an [`Audience`], otherwise 1 |
 //! | 1 | 1 | 1 put, 2 delete, 3 event |
 //! | 2 | 1 | flags: bits 0-1 QoS, bit 2 a delete expired or an event expires, bit 3 an event has RETAIN, of a put all 0; bits 4-7 the number of [backlogs](super::backlog) that contain it |
 //! | 3 | 8 | storage time: log time at which the row was written, microseconds since the Unix epoch |
@@ -12,7 +12,8 @@
 //! | 19 | 2 | length of the topic |
 //! | 21 | 2 | length of the publisher; 0 of a put |
 //! | 23 | 2 | length of the metadata; 0 of a put |
-//! | 25 | | topic, UTF-8 |
+//! | 25 | | in version 2: length u16, 1 if it is late or else 0, and the names of its sinks, each after its length u8 |
+//! | | | topic, UTF-8 |
 //! | | | publisher, UTF-8 |
 //! | | | metadata in its [canonical encoding](crate::metadata) |
 //! | | | put: the unchanged [record](super::record); event: the payload, to the end; delete: the time at which its value expired, 8 bytes, unless that is the storage time or a client has deleted it |
@@ -25,12 +26,13 @@ use super::buffer::shared_buffer;
 use super::change::{POSITION_BYTES, position_bytes, position_of_key};
 use super::record::FormatError;
 use super::{KeyKind, TopicRecord};
-use crate::limits::{MESSAGE_BACKLOGS_MAX, TOPIC_BYTES_MAX};
+use crate::limits::{JOB_NAME_BYTES_MAX, MESSAGE_BACKLOGS_MAX, SINKS_MAX, TOPIC_BYTES_MAX};
 use crate::metadata::Metadata;
 use crate::position::MessagePosition;
 use crate::topic::TopicName;
 
 const VERSION: u8 = 1;
+const VERSION_ADDRESSED: u8 = 2;
 const HEADER_BYTES: usize = 25;
 
 const PUT: u8 = 1;
@@ -47,6 +49,7 @@ const RETAIN: u8 = 0b1000;
 const BACKLOGS_SHIFT: u8 = 4;
 
 const _: () = assert!(MESSAGE_BACKLOGS_MAX <= (u8::MAX >> BACKLOGS_SHIFT) as usize);
+const _: () = assert!(JOB_NAME_BYTES_MAX <= u8::MAX as usize && SINKS_MAX <= u8::MAX as usize);
 const _: () = assert!(TOPIC_BYTES_MAX <= u16::MAX as usize);
 
 /// A stored message.
@@ -61,6 +64,52 @@ pub struct Message {
     pub content: MessageContent,
     /// Number of backlogs that contain it, at most [`MESSAGE_BACKLOGS_MAX`].
     pub backlog_count: u8,
+    /// `None` if it is for every subscriber of its topic.
+    pub audience: Option<Audience>,
+}
+
+/// The only readers of a message. Without sinks, it is for the one group that holds it.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Audience {
+    /// The names of the sinks.
+    pub sinks: Vec<String>,
+    /// Whether it is a write that has lost by its timestamp.
+    pub is_late: bool,
+}
+
+impl Audience {
+    fn encode(&self) -> Vec<u8> {
+        let mut out = vec![0, 0, self.is_late.into()];
+        for name in &self.sinks {
+            out.push(name.len() as u8);
+            out.extend_from_slice(name.as_bytes());
+        }
+        let length = (out.len() - 2) as u16;
+        out[..2].copy_from_slice(&length.to_be_bytes());
+        out
+    }
+
+    /// Returns the audience at the start of `bytes`, and its size.
+    fn parse(bytes: &[u8]) -> Option<(Self, usize)> {
+        let (length, rest) = bytes.split_first_chunk()?;
+        let length = usize::from(u16::from_be_bytes(*length));
+        let (flag, mut names) = rest.get(..length)?.split_first().filter(|(flag, _)| **flag <= 1)?;
+        let mut sinks = Vec::new();
+        while let Some(length) = names.split_off_first() {
+            sinks.push(
+                str::from_utf8(names.split_off(..usize::from(*length))?)
+                    .ok()?
+                    .to_owned(),
+            );
+        }
+        Some((
+            Self {
+                sinks,
+                is_late: *flag == 1,
+            },
+            2 + length,
+        ))
+    }
 }
 
 /// The content of a stored message.
@@ -131,16 +180,22 @@ impl Message {
         let rest = expiry_time.as_ref().map_or(rest, |time| time);
         let length = |field: &[u8]| u16::try_from(field.len()).expect("topic, publisher and metadata are limited");
         let topic = self.topic.as_bytes();
-        let row_bytes = HEADER_BYTES + topic.len() + publisher.len() + metadata.len() + rest.len();
+        let audience = self.audience.as_ref().map(Audience::encode).unwrap_or_default();
+        let version = if audience.is_empty() {
+            VERSION
+        } else {
+            VERSION_ADDRESSED
+        };
+        let row_bytes = HEADER_BYTES + audience.len() + topic.len() + publisher.len() + metadata.len() + rest.len();
         shared_buffer(row_bytes, |mut bytes| {
-            bytes.put_slice(&[VERSION, kind, flags | self.backlog_count << BACKLOGS_SHIFT]);
+            bytes.put_slice(&[version, kind, flags | self.backlog_count << BACKLOGS_SHIFT]);
             bytes.put_u64(self.kept_at_us);
             bytes.put_u64(number);
             for field in [topic, publisher, metadata] {
                 bytes.put_u16(length(field));
             }
             debug_assert_eq!(row_bytes - bytes.len(), HEADER_BYTES);
-            for field in [topic, publisher, metadata, rest] {
+            for field in [&audience[..], topic, publisher, metadata, rest] {
                 bytes.put_slice(field);
             }
         })
@@ -152,7 +207,7 @@ impl Message {
     /// The bytes are not a message.
     pub fn kept_at_us(bytes: &[u8]) -> Result<u64, FormatError> {
         match bytes {
-            [VERSION, _, _, rest @ ..] => match rest.first_chunk() {
+            [VERSION | VERSION_ADDRESSED, _, _, rest @ ..] => match rest.first_chunk() {
                 Some(time) => Ok(u64::from_be_bytes(*time)),
                 None => Err(malformed("is cut short")),
             },
@@ -188,13 +243,19 @@ impl Message {
             None => return Err(malformed("is cut short")),
         };
         let [version, kind, flags, ..] = header;
-        if version != VERSION {
-            return Err(malformed("has an unknown version"));
-        }
+        let (audience, topic_at) = match version {
+            VERSION => (None, HEADER_BYTES),
+            VERSION_ADDRESSED => {
+                let (audience, length) =
+                    Audience::parse(&bytes[HEADER_BYTES..]).ok_or(malformed("has a malformed audience"))?;
+                (Some(audience), HEADER_BYTES + length)
+            }
+            _ => return Err(malformed("has an unknown version")),
+        };
         let u64_at = |at: usize| u64::from_be_bytes(std::array::from_fn(|i| header[at + i]));
         let length_at = |at: usize| usize::from(u16::from_be_bytes([header[at], header[at + 1]]));
         let (kept_at_us, number) = (u64_at(3), u64_at(11));
-        let publisher_at = HEADER_BYTES + length_at(19);
+        let publisher_at = topic_at + length_at(19);
         let metadata_at = publisher_at + length_at(21);
         let rest_at = metadata_at + length_at(23);
         if rest_at > bytes.len() {
@@ -207,8 +268,8 @@ impl Message {
                 bytes.slice(from..to)
             }
         };
-        let topic = TopicName::from_utf8(slice(HEADER_BYTES, publisher_at))
-            .map_err(|_| malformed("has an invalid topic name"))?;
+        let topic =
+            TopicName::from_utf8(slice(topic_at, publisher_at)).map_err(|_| malformed("has an invalid topic name"))?;
         let publisher = slice(publisher_at, metadata_at);
         if std::str::from_utf8(&publisher).is_err() {
             return Err(malformed("has a publisher that is not UTF-8"));
@@ -251,6 +312,7 @@ impl Message {
             topic,
             content,
             backlog_count,
+            audience,
         })
     }
 }
@@ -339,6 +401,7 @@ mod tests {
             topic: TopicName::parse("a/b").unwrap(),
             content,
             backlog_count: 0,
+            audience: None,
         }
     }
 
@@ -399,6 +462,17 @@ mod tests {
             assert_eq!(Message::kept_at_us(&message.encode()), Ok(9));
             assert_eq!(Message::parse(&message.encode()), Ok(message));
         }
+    }
+
+    #[test]
+    fn an_audience_precedes_the_topic() {
+        let audience = Some(Audience {
+            sinks: vec!["s".to_owned(), "tu".to_owned()],
+            is_late: true,
+        });
+        let message = Message { audience, ..put() };
+        assert_eq!(message.encode()[25..36], *b"\0\x06\x01\x01s\x02tua/b");
+        assert_eq!(Message::parse(&message.encode()), Ok(message));
     }
 
     #[test]

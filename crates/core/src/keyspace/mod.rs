@@ -42,6 +42,7 @@ pub mod expiry;
 pub mod group;
 pub mod history;
 pub mod kind;
+pub mod loss;
 pub mod member;
 pub mod message;
 pub mod meta;
@@ -65,7 +66,7 @@ pub mod will;
 
 pub use group::GroupRow;
 pub use kind::KeyKind;
-pub use message::{Message, MessageContent};
+pub use message::{Audience, Message, MessageContent};
 pub use origin::OriginRow;
 pub use record::{FormatError, RecordFields, RecordHead, TopicRecord};
 pub use scan::{Scan, Selection};

@@ -121,7 +121,11 @@ impl State {
                 }
                 Item::RaiseLevel(level) => {
                     level.check(FeatureLevel::KNOWN)?;
+                    let counted = self.counts();
                     self.position.feature_level = self.position.feature_level.max(level);
+                    if self.counts() && !counted {
+                        self.begin_counting();
+                    }
                     self.begin_backlogs();
                     self.begin_names();
                 }

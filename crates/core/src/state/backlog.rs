@@ -8,7 +8,8 @@
 //! 3. while all waiting messages exceed the size limit, those of the largest backlog. So the traffic of one filter never displaces the
 //!    few messages of another.
 //!
-//! The latter two set the backlog's *mark*: a holder before it has missed messages, and is notified.
+//! The latter two are [losses](super::losses), and set the *mark* of each filter that loses something: a session or group before it has
+//! missed messages, and is notified. Below the feature level of those, they set the mark of the backlog itself.
 //!
 //! Messages that a lower level has stored have no entries. `Trim` first adds them, and moves
 //! [`trimmed_through`](crate::keyspace::meta::StatePosition::trimmed_through) along; at the last of them it becomes [`MessagePosition::END`].
@@ -17,7 +18,8 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use super::interest::{Awaiting, BacklogSize, Contents};
+use super::interest::{Awaiting, Backlog, BacklogSize, Contents};
+use super::losses::Losses;
 use super::waiting::damaged;
 use super::work::SMALL_WORK;
 use super::{ApplyError, OpenError, Retention, State, StateSnapshot};
@@ -38,6 +40,13 @@ const READ_AHEAD: u64 = 2;
 const RUN_ENTRIES: usize = 256;
 /// The most that such a range reads, bytes.
 const RUN_BYTES_MAX: usize = 256 * 1024;
+
+/// Examining this many consumers of a dropped message takes as long as removing an entry.
+const EXAMINED_PER_ENTRY: usize = 4;
+/// The most entries of a filter that are read to count the messages of a session that ends.
+const COUNTED_ENTRIES_MAX: usize = 4_096;
+/// The same for the common backlog, whose messages must be read too.
+const COUNTED_COMMON_MAX: usize = 256;
 
 /// The work that is left to a `Trim`.
 struct Allowance {
@@ -175,6 +184,7 @@ impl State {
         let backlog = self.interest.backlog(name).expect("the indexes name existing backlogs");
         let (old, received_through) = (backlog.contents(), backlog.received_through());
         let (mut new, mut ahead, mut run) = (old, Vec::new().into_iter(), VecDeque::new());
+        let mut losses = Losses::default();
         while let Some((position, entry)) = new.first {
             let is_received = position <= received_through;
             let is_too_much = self.waiting_bytes() > retention.keep_bytes && 2 * new.bytes > old.bytes;
@@ -194,10 +204,15 @@ impl State {
                 Some((_, row)) => Some(row),
                 None => self.layer.get(&message_key(position))?,
             };
+            if !self.counts() {
+                new.mark = new.mark.max(Some(position));
+            } else if let Some(row) = row.as_ref().filter(|_| !is_received) {
+                let examined_count = self.note_loss(&mut losses, name, position, row)?;
+                allowance.spend((examined_count / EXAMINED_PER_ENTRY) as u32, 0);
+            }
             self.leave_backlog(position, row)?;
             new.count -= 1;
             new.bytes -= u64::from(entry.bytes);
-            new.mark = new.mark.max(Some(position));
             if let Some(next) = position.next().filter(|_| ahead.len() == 0 && new.count > 0) {
                 // Read ahead in growing pieces. While a snapshot is open, each deletion copies a path of the layer.
                 let count = new.count.min(READ_AHEAD * (old.count - new.count));
@@ -208,11 +223,7 @@ impl State {
             new.first = ahead.next();
         }
         new.mark = new.mark.filter(|mark| *mark > received_through);
-        if new.mark != old.mark {
-            let value = |mark: Option<_>| mark.map(|mark| BacklogRow::Mark(mark).encode(name).1);
-            let (key, _) = BacklogRow::Mark(MessagePosition::END).encode(name);
-            self.replace_row(key, value(old.mark), value(new.mark));
-        }
+        self.replace_mark_row(name, old.mark, new.mark);
         allowance.spend(
             if old.count > 1 {
                 RANGE_COST
@@ -225,7 +236,108 @@ impl State {
         if let Some(mark) = new.mark.filter(|_| new.mark != old.mark) {
             self.groups_missed(name, mark);
         }
+        self.record_losses(losses);
         Ok(())
+    }
+
+    /// Records that the holders of `filter` have missed messages up to `position`.
+    pub(super) fn raise_mark(&mut self, filter: &TopicFilter, position: MessagePosition) {
+        let old = self.interest.change(Some(filter), |backlog| {
+            let old = backlog.contents();
+            backlog.set_contents(Contents {
+                mark: old.mark.max(Some(position)),
+                ..old
+            });
+            old.mark
+        });
+        self.replace_mark_row(&Some(filter.clone()), old, old.max(Some(position)));
+    }
+
+    fn replace_mark_row(&mut self, name: &BacklogName, old: Option<MessagePosition>, new: Option<MessagePosition>) {
+        if old != new {
+            let value = |mark: Option<_>| mark.map(|mark| BacklogRow::Mark(mark).encode(name).1);
+            let (key, _) = BacklogRow::Mark(MessagePosition::END).encode(name);
+            self.replace_row(key, value(old), value(new));
+        }
+    }
+
+    /// Whether retention has dropped the stored message at `position` for the holders of `filter`. Other filters may still keep it.
+    pub(super) fn is_dropped_for(
+        &mut self,
+        filter: &TopicFilter,
+        position: MessagePosition,
+    ) -> Result<bool, StoreError> {
+        let mark = self
+            .interest
+            .backlog_of(filter)
+            .and_then(|backlog| backlog.contents().mark);
+        if !self.counts() || mark < Some(position) || self.layer.get(&message_key(position))?.is_none() {
+            return Ok(false);
+        }
+        self.write_appended();
+        Ok(!has_entry([Some(filter.clone()), None], position, |key| {
+            self.layer.get(key)
+        })?)
+    }
+
+    /// The number of stored messages that wait for these filters, each after its position. It may be too low if more than
+    /// [`COUNTED_ENTRIES_MAX`] of a backlog lie on each side of the position.
+    pub(super) fn count_stored(&mut self, holders: &[(TopicFilter, MessagePosition)]) -> Result<u64, ApplyError> {
+        if holders.is_empty() || self.waiting_bytes() == 0 {
+            return Ok(0);
+        }
+        self.write_appended();
+        let (snapshot, mut count, mut read_count) = (self.layer.settled_snapshot(), 0, 0);
+        for (filter, after) in holders {
+            let (name, contents) = (
+                Some(filter.clone()),
+                self.interest.backlog_of(filter).map(Backlog::contents),
+            );
+            let Some(Contents {
+                first: Some((first, _)),
+                count: all,
+                ..
+            }) = contents
+            else {
+                continue;
+            };
+            let mut count_from = |start, through| -> Result<Option<u64>, StoreError> {
+                let entries = entries_of(&snapshot, &name, start)
+                    .take_while(|entry| !entry.as_ref().is_ok_and(|(at, _)| *at > through));
+                let counted = entries
+                    .take(COUNTED_ENTRIES_MAX)
+                    .try_fold(0, |counted, entry| entry.map(|_| counted + 1))?;
+                read_count += counted;
+                Ok((counted < COUNTED_ENTRIES_MAX).then_some(counted as u64))
+            };
+            count += match count_from(first, *after)? {
+                Some(received) => all - received,
+                None => count_from(after.next().unwrap_or(*after), MessagePosition::END)?
+                    .unwrap_or(COUNTED_ENTRIES_MAX as u64),
+            };
+        }
+        let start = holders
+            .iter()
+            .filter_map(|(_, after)| after.next())
+            .min()
+            .unwrap_or(MessagePosition::END);
+        let first_common = self.interest.backlog(&None).and_then(|common| common.contents().first);
+        for entry in first_common
+            .iter()
+            .flat_map(|(first, _)| entries_of(&snapshot, &None, start.max(*first)))
+            .take(COUNTED_COMMON_MAX)
+        {
+            let (position, _) = entry?;
+            let Some(row) = self.layer.get(&message_key(position))? else {
+                continue;
+            };
+            let Message { topic, audience, .. } = Message::parse(&row)?;
+            read_count += holders.len() + row.len() / SMALL_WORK;
+            let waits = |(filter, after): &(TopicFilter, _)| *after < position && filter.matches(&topic);
+            count += u64::from(audience.is_none() && holders.iter().any(waits));
+        }
+        self.scratch.work.add(read_count * SMALL_WORK);
+        Ok(count)
     }
 
     /// The rows of all messages from `first` on, if most of them belong to the entries `ahead`; otherwise none. The store reads a
@@ -275,6 +387,7 @@ impl State {
                 &message.topic,
                 position,
                 matches!(message.content, MessageContent::Put(_)),
+                self.marks(),
             );
             if !backlogs.is_empty() || self.interest.held.contains(position) {
                 self.store_message(position, message, backlogs);
@@ -303,7 +416,7 @@ impl State {
         }
         self.interest
             .change(current.0.as_ref(), |backlog| backlog.set_contents(current.1));
-        Ok(())
+        self.open_losses(snapshot)
     }
 }
 
@@ -318,6 +431,20 @@ pub(super) fn entries_of<'a>(
         let (key, value) = row?;
         parse_entry(&key, &value).map_err(damaged)
     })
+}
+
+/// Whether one of the backlogs `names` has an entry for the message at `position`. `get` reads a row.
+pub(super) fn has_entry(
+    names: impl IntoIterator<Item = BacklogName>,
+    position: MessagePosition,
+    get: impl Fn(&[u8]) -> Result<Option<Bytes>, StoreError>,
+) -> Result<bool, StoreError> {
+    for name in names {
+        if get(&BacklogRow::Entry(position, BacklogEntry::default()).encode(&name).0)?.is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 impl StateSnapshot {

@@ -11,11 +11,13 @@ use bytes::Bytes;
 
 use super::backlog::entries_of;
 use super::waiting::damaged;
-use super::{ChangeRow, MatchingChanges, StateSnapshot, Waiting};
+use super::{ChangeRow, MatchingChanges, StateSnapshot, Waiting, WaitingRow};
+use crate::feature::COUNTS_MESSAGES;
 use crate::keyspace::message::message_key;
 use crate::keyspace::name_search::{Effort, NameSearch, NextName};
 use crate::keyspace::plan::FilterPlan;
 use crate::keyspace::remaining::Remaining;
+use crate::keyspace::sync::own_backlog;
 use crate::keyspace::tombstone::tombstone_key;
 use crate::keyspace::topic::topic_of_stored;
 use crate::keyspace::{FormatError, KeyKind, Tombstone, TopicRecord};
@@ -38,7 +40,7 @@ const FILTERS_MAX: usize = 128;
 type Changes = BTreeMap<MessagePosition, ChangeRow>;
 
 impl StateSnapshot {
-    /// As [`waiting_after`](Self::waiting_after), with at least the messages that a session with these `filters` waits for. `None` if
+    /// As [`waiting_after`](Self::waiting_after), with at least the messages that a session or `sink` with these `filters` waits for. `None` if
     /// they cannot be read cheaply in this way.
     ///
     /// # Errors
@@ -46,6 +48,7 @@ impl StateSnapshot {
     pub(super) fn waiting_by_topic(
         &self,
         filters: &[TopicFilter],
+        sink: Option<&str>,
         after: MessagePosition,
         rows_max: usize,
         bytes_max: usize,
@@ -58,17 +61,27 @@ impl StateSnapshot {
             return Ok(None);
         };
         let mut found: Vec<_> = changes.keys().copied().collect();
-        let names = filters.iter().cloned().map(Some).chain([None]);
+        let names = filters
+            .iter()
+            .cloned()
+            .chain(sink.and_then(own_backlog))
+            .map(Some)
+            .chain([None]);
         for name in names.filter(|_| !self.backlogs.by_size.is_empty()) {
-            // Starting at the mark skips the deleted rows before it.
-            let first = self.backlogs.marks.get(&name).map_or(first, |mark| first.max(*mark));
+            // Starting at the mark skips the deleted rows before it. Where drops are counted, entries may precede it.
+            let mark = self
+                .backlogs
+                .marks
+                .get(&name)
+                .filter(|_| self.feature_level < COUNTS_MESSAGES);
+            let first = mark.map_or(first, |mark| first.max(*mark));
             for entry in entries_of(&self.store, &name, first).take(rows_max.max(1)) {
                 found.push(entry?.0);
             }
         }
         found.sort();
         found.dedup();
-        let (mut waiting, mut bytes) = (Waiting::default(), 0);
+        let (mut waiting, mut read_count, mut bytes) = (Waiting::default(), 0, 0);
         for position in found {
             let latest = changes.remove(&position);
             let record = latest.as_ref().and_then(|latest| latest.record.as_ref());
@@ -78,17 +91,18 @@ impl StateSnapshot {
                 None => self.store.get(&message_key(position))?,
             };
             bytes += row.as_ref().or(record.map(TopicRecord::as_bytes)).map_or(0, Bytes::len);
-            waiting.rows.push(match (row, latest) {
-                (Some(row), _) => self.positions(|reader| reader.kept(position, &row))?,
-                (None, Some(latest)) => latest.into(),
-                (None, None) => {
-                    return Err(damaged(FormatError::new(
-                        "backlog",
-                        "contains a message that is not stored",
-                    )));
-                }
-            });
-            if waiting.rows.len() >= rows_max || bytes >= bytes_max {
+            if row.is_none() && latest.is_none() {
+                return Err(damaged(FormatError::new(
+                    "backlog",
+                    "contains a message that is not stored",
+                )));
+            }
+            let kept = row.map(|row| self.positions(|reader| reader.kept(position, &row, sink)));
+            waiting
+                .rows
+                .extend(kept.transpose()?.flatten().or(latest.map(WaitingRow::from)));
+            read_count += 1;
+            if read_count >= rows_max || bytes >= bytes_max {
                 waiting.next = Some(position);
                 break;
             }

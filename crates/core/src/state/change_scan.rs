@@ -152,24 +152,26 @@ impl ChangeScan {
         })
     }
 
-    /// The next stored messages, as [`StateSnapshot::waiting_after`] returns them: at least those that a session
-    /// with these `filters` waits for.
-    pub fn read_messages(
+    /// The next stored messages, as [`StateSnapshot::waiting_after`] returns them, with those that are addressed to `sink`: at least
+    /// all that match its `filters`.
+    pub fn read_for_sink(
         &mut self,
         snapshot: &StateSnapshot,
-        filters: &[TopicFilter],
+        (sink, filters): (&str, &[TopicFilter]),
         after: MessagePosition,
         rows_max: usize,
         bytes_max: usize,
     ) -> Result<Waiting, StoreError> {
-        match self.read_messages_by_topic(snapshot, filters, after, rows_max, bytes_max)? {
+        let by_topic = || snapshot.waiting_by_topic(filters, Some(sink), after, rows_max, bytes_max);
+        match self.try_by_topic(snapshot, after, by_topic)? {
             Some(waiting) => Ok(waiting),
-            None => snapshot.waiting_after(after, self.chunk_rows(rows_max), bytes_max),
+            None => snapshot
+                .positions(|reader| reader.waiting_after(after, Some(sink), self.chunk_rows(rows_max), bytes_max)),
         }
     }
 
-    /// As [`read_messages`](Self::read_messages), but `None` instead of a read by position: for readers that
-    /// share that read.
+    /// The next stored messages that a session with these `filters` waits for; `None` if they should be read by position, which sessions
+    /// do together.
     pub fn read_messages_by_topic(
         &mut self,
         snapshot: &StateSnapshot,
@@ -178,7 +180,7 @@ impl ChangeScan {
         rows_max: usize,
         bytes_max: usize,
     ) -> Result<Option<Waiting>, StoreError> {
-        let by_topic = || snapshot.waiting_by_topic(filters, after, rows_max, bytes_max);
+        let by_topic = || snapshot.waiting_by_topic(filters, None, after, rows_max, bytes_max);
         self.try_by_topic(snapshot, after, by_topic)
     }
 

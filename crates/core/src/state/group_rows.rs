@@ -5,7 +5,8 @@ use bytes::Bytes;
 use super::digest::RowSum;
 use super::session::Kept;
 use super::{ApplyError, OpenError, Session, State};
-use crate::keyspace::group::{GroupKey, GroupRow, POLICY_PREFIX, Retry, group_key, group_of_key, returned_key};
+use crate::keyspace::group::{GroupKey, GroupRow, Retry, group_key, group_of_key, returned_key};
+use crate::keyspace::loss::LOSS_PREFIX;
 use crate::keyspace::{FormatError, KeyKind};
 use crate::position::MessagePosition;
 use crate::store::Direction;
@@ -83,7 +84,7 @@ impl State {
         }
         let (lower, _) = KeyKind::Group.range();
         let base = self.layer.base_snapshot().clone();
-        for row in base.range(&lower, Some(&POLICY_PREFIX), Direction::Ascending) {
+        for row in base.range(&lower, Some(&LOSS_PREFIX), Direction::Ascending) {
             let (key, value) = row?;
             let (text, kind) = group_of_key(&key)?;
             if kind == GroupKey::Group

@@ -24,6 +24,7 @@ use crate::keyspace::change::change_key;
 use crate::keyspace::defaults::parse_defaults;
 use crate::keyspace::expiry::expiry_key;
 use crate::keyspace::group::{POLICY_PREFIX, parse_policy};
+use crate::keyspace::loss::{LOSS_PREFIX, Loss};
 use crate::keyspace::member::{MemberKey, MemberRow, TokenRow, member_of_key};
 use crate::keyspace::meta::StatePosition;
 use crate::keyspace::origin::{origin_key, origin_of_key};
@@ -325,6 +326,7 @@ fn validate(key: &Bytes, value: &Bytes) -> Result<(), ImageError> {
         Some(KeyKind::Defaults) => drop(parse_defaults(key, value)?),
         Some(KeyKind::Catalog) => drop(DefinedView::parse(key, value)?),
         Some(KeyKind::Group) if key.starts_with(&BACKLOG_PREFIX) => drop(BacklogRow::parse(key, value)?),
+        Some(KeyKind::Group) if key.starts_with(&LOSS_PREFIX) => drop(Loss::parse(key, value)?),
         Some(KeyKind::Group) if key.starts_with(&POLICY_PREFIX) => drop(parse_policy(key, value)?),
         Some(_) => {}
     }

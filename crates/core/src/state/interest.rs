@@ -13,6 +13,8 @@ use imbl::{OrdMap, OrdSet};
 use super::appended::TailId;
 use super::positions::Positions;
 use crate::keyspace::backlog::{BacklogEntry, BacklogName};
+use crate::keyspace::loss::Loss;
+use crate::keyspace::sync::SinkQueue;
 use crate::limits::MESSAGE_BACKLOGS_MAX;
 use crate::position::MessagePosition;
 use crate::topic::{FilterTrie, TopicFilter, TopicName};
@@ -24,6 +26,8 @@ pub(super) enum Wants {
     Every,
     /// Events, and the latest change of each topic (`deliver=latest`): superseded changes are not needed.
     Latest,
+    /// All of them, for a group or a sink. Unlike sessions, these are found by topic when a message is dropped.
+    Queued,
 }
 
 /// A summary of the rows of a backlog.
@@ -53,9 +57,12 @@ impl Contents {
 pub(super) struct Backlog {
     /// Its filter, if that has a wildcard. Otherwise the filter equals the one topic that it matches.
     wildcard_filter: Option<Box<TopicFilter>>,
+    /// The holders that are sessions; for the common backlog, all.
     holders: Positions,
     /// Number of holders with [`Wants::Every`].
     every_count: u32,
+    /// The holders with [`Wants::Queued`], if there are any.
+    queues: Option<Box<Positions>>,
     /// Its entries that `contents` does not count yet.
     pub(super) tail: Option<TailId>,
     /// `None` while it has no rows, like the backlogs of most devices.
@@ -76,7 +83,35 @@ impl Backlog {
 
     /// No holder needs a message up to here.
     pub(super) fn received_through(&self) -> MessagePosition {
-        self.holders.first().unwrap_or(MessagePosition::END)
+        self.first_holder().unwrap_or(MessagePosition::END)
+    }
+
+    fn first_holder(&self) -> Option<MessagePosition> {
+        let first_queue = self.queues.as_ref().and_then(|queues| queues.first());
+        first_queue.into_iter().chain(self.holders.first()).min()
+    }
+
+    /// Whether a holder needs superseded values.
+    const fn wants_every(&self) -> bool {
+        self.every_count > 0 || self.queues.is_some()
+    }
+
+    /// Whether a session may need the message at `position`.
+    pub(super) fn has_session_for(&self, position: MessagePosition, is_superseded: bool) -> bool {
+        self.holders.first().is_some_and(|first| first < position) && (!is_superseded || self.every_count > 0)
+    }
+
+    /// Whether a session needs the message at `end`, and not that at `start`.
+    pub(super) fn has_session_between(&self, start: MessagePosition, end: MessagePosition) -> bool {
+        self.holders.first_from(start).is_some_and(|first| first < end)
+    }
+
+    /// Its filter, which matches `topic`.
+    fn filter(&self, topic: &TopicName) -> TopicFilter {
+        self.wildcard_filter
+            .as_deref()
+            .cloned()
+            .unwrap_or_else(|| TopicFilter::from(topic))
     }
 
     /// Whether an entry at `position` would follow its first one.
@@ -84,8 +119,8 @@ impl Backlog {
         self.contents().first.is_some_and(|(first, _)| first < position)
     }
 
-    fn waits_for(&self, position: MessagePosition) -> bool {
-        self.received_through() < position && self.contents().mark < Some(position)
+    fn waits_for(&self, position: MessagePosition, marks: Marks) -> bool {
+        self.received_through() < position && (marks == Marks::Ignored || self.contents().mark < Some(position))
     }
 
     /// Whether it has a row that no holder needs.
@@ -94,6 +129,15 @@ impl Backlog {
         let mut rows = first.map(|(position, _)| position).into_iter().chain(mark);
         rows.any(|position| position <= self.received_through())
     }
+}
+
+/// The effect of a mark on an earlier value that is superseded later.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Marks {
+    /// The value is not stored.
+    Final,
+    /// It is stored, so that it is counted if retention drops it.
+    Ignored,
 }
 
 /// A backlog that waits for a message.
@@ -122,6 +166,8 @@ pub(super) struct BacklogIndex {
     pub(super) by_size: OrdSet<BacklogSize>,
     /// See [`Contents::mark`].
     pub(super) marks: OrdMap<BacklogName, MessagePosition>,
+    /// The messages that the sessions of a filter have [lost](super::losses), if they are before the position.
+    pub(super) losses: OrdMap<(TopicFilter, MessagePosition), Loss>,
 }
 
 /// Messages required by persistent sessions and shared groups.
@@ -145,7 +191,10 @@ impl Interest {
     /// Adds a holder of `filter` that needs the messages after `position`.
     pub(super) fn subscribe(&mut self, filter: &TopicFilter, wants: Wants, position: MessagePosition) {
         self.change(Some(filter), |backlog| {
-            backlog.holders.add(position);
+            match wants {
+                Wants::Queued => backlog.queues.get_or_insert_default().add(position),
+                Wants::Every | Wants::Latest => backlog.holders.add(position),
+            }
             backlog.every_count += u32::from(wants == Wants::Every);
         });
     }
@@ -154,12 +203,16 @@ impl Interest {
     /// If there is no such holder.
     pub(super) fn unsubscribe(&mut self, filter: &TopicFilter, wants: Wants, position: MessagePosition) {
         self.change(Some(filter), |backlog| {
-            backlog.holders.remove(position);
+            match wants {
+                Wants::Queued => backlog.queues.get_or_insert_default().remove(position),
+                Wants::Every | Wants::Latest => backlog.holders.remove(position),
+            };
+            backlog.queues.take_if(|queues| queues.first().is_none());
             backlog.every_count -= u32::from(wants == Wants::Every);
         });
     }
 
-    /// Moves a holder of `filter` from the position `old` to `new`.
+    /// Moves a session that holds `filter` from the position `old` to `new`.
     pub(super) fn move_holder(&mut self, filter: &TopicFilter, old: MessagePosition, new: MessagePosition) {
         self.change(Some(filter), |backlog| backlog.holders.replace(old, new));
     }
@@ -184,40 +237,64 @@ impl Interest {
         !self.filters.is_empty()
             && self
                 .filters
-                .any_match(topic, &mut |(), backlog| backlog.holders.first().is_some())
+                .any_match(topic, &mut |(), backlog| backlog.first_holder().is_some())
     }
 
     /// Whether a session requires a change of `topic` even after the topic has changed again.
     pub(super) fn wants_every(&self, topic: &TopicName) -> bool {
-        !self.filters.is_empty()
-            && self
-                .filters
-                .any_match(topic, &mut |(), backlog| backlog.every_count > 0)
+        !self.filters.is_empty() && self.filters.any_match(topic, &mut |(), backlog| backlog.wants_every())
     }
 
     /// The backlogs that wait for the message of `topic` at `position`, at most [`MESSAGE_BACKLOGS_MAX`].
-    pub(super) fn waiting(&self, topic: &TopicName, position: MessagePosition, is_superseded: bool) -> Vec<Awaiting> {
+    pub(super) fn waiting(
+        &self,
+        topic: &TopicName,
+        position: MessagePosition,
+        is_superseded: bool,
+        marks: Marks,
+    ) -> Vec<Awaiting> {
         let (mut backlogs, mut match_count) = (Vec::new(), 0);
         let has_too_many = self.filters.any_match(topic, &mut |(), backlog| {
-            if backlog.waits_for(position) && (!is_superseded || backlog.every_count > 0) {
-                backlogs.push(match (backlog.tail, backlog.wildcard_filter.as_deref()) {
-                    (Some(tail), _) if backlog.begins_before(position) => Awaiting::Tail(tail),
-                    (_, Some(filter)) => Awaiting::Named(Some(filter.clone())),
-                    (_, None) => Awaiting::Named(Some(TopicFilter::from(topic))),
+            if backlog.waits_for(position, marks) && (!is_superseded || backlog.wants_every()) {
+                backlogs.push(match backlog.tail {
+                    Some(tail) if backlog.begins_before(position) => Awaiting::Tail(tail),
+                    _ => Awaiting::Named(Some(backlog.filter(topic))),
                 });
             }
             match_count += 1;
             match_count > MESSAGE_BACKLOGS_MAX
         });
         match has_too_many {
-            true => Vec::from_iter(self.common.waits_for(position).then_some(Awaiting::Named(None))),
+            true => Vec::from_iter(self.common.waits_for(position, marks).then_some(Awaiting::Named(None))),
             false => backlogs,
         }
     }
 
+    /// The filters with a session that may need the message of `topic` at `position`, and the number of all that match.
+    pub(super) fn session_filters(
+        &self,
+        topic: &TopicName,
+        position: MessagePosition,
+        is_superseded: bool,
+    ) -> (Vec<TopicFilter>, usize) {
+        let (mut filters, mut match_count) = (Vec::new(), 0);
+        self.filters.for_each_match(topic, &mut |(), backlog| {
+            match_count += 1;
+            if backlog.has_session_for(position, is_superseded) {
+                filters.push(backlog.filter(topic).detach());
+            }
+        });
+        filters.sort();
+        (filters, match_count)
+    }
+
+    pub(super) fn backlog_of(&self, filter: &TopicFilter) -> Option<&Backlog> {
+        self.filters.get(filter, &()).map(Box::as_ref)
+    }
+
     pub(super) fn backlog(&self, name: &BacklogName) -> Option<&Backlog> {
         match name {
-            Some(filter) => self.filters.get(filter, &()).map(Box::as_ref),
+            Some(filter) => self.backlog_of(filter),
             None => Some(&self.common),
         }
     }
@@ -262,7 +339,7 @@ impl Interest {
             }
             self.index.replace(&name, old, new);
         }
-        let is_used = backlog.holders.first().is_some() || new != Contents::default();
+        let is_used = backlog.first_holder().is_some() || new != Contents::default();
         match (filter, created) {
             (Some(filter), Some(created)) if is_used => drop(self.filters.insert(filter, (), created)),
             (Some(filter), None) if !is_used => drop(self.filters.remove(filter, &())),
@@ -273,6 +350,15 @@ impl Interest {
 }
 
 impl BacklogIndex {
+    /// The last mark of the filters of `queue`, at least `floor`, if that is after its cursor.
+    pub(super) fn mark_after(&self, queue: &SinkQueue, floor: MessagePosition) -> Option<MessagePosition> {
+        let names = queue.filters.iter().cloned().map(Some).chain([None]);
+        let mark = names
+            .filter_map(|name| self.marks.get(&name).copied())
+            .fold(floor, Ord::max);
+        (!queue.filters.is_empty() && mark > queue.cursor).then_some(mark)
+    }
+
     fn replace(&mut self, name: &BacklogName, old: Contents, new: Contents) {
         if (old.count, old.bytes) != (new.count, new.bytes) {
             let size = |Contents { count, bytes, .. }| {

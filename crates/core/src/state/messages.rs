@@ -9,6 +9,7 @@
 //!   the record is the message.
 //! - A message that is *held* (for a delivery in progress, see [`Interest::held`]) is stored when it is superseded,
 //!   whatever the subscriptions, and until it is released, because it may have to be sent again unchanged.
+//! - A message of QoS 0 is stored in the same way, but only for sinks, and in their own backlogs. So is a late write.
 //!
 //! [`super::backlog`] removes the rows, and below its feature level [`super::trim`].
 //!
@@ -16,13 +17,15 @@
 
 use bytes::Bytes;
 
-use super::interest::Awaiting;
+use super::interest::{Awaiting, Marks};
 use super::rows::TopicKey;
 use super::{ApplyError, Change, ChangeKind, State};
-use crate::feature::HAS_BACKLOGS;
+use crate::feature::{ADDRESSES_SINKS, HAS_BACKLOGS};
 use crate::keyspace::backlog::BacklogEntry;
 use crate::keyspace::message::message_key;
-use crate::keyspace::{Message, MessageContent, RecordHead};
+use crate::keyspace::sync::own_backlog;
+use crate::keyspace::{Audience, Message, MessageContent, RecordHead};
+use crate::limits::MESSAGE_BACKLOGS_MAX;
 use crate::position::MessagePosition;
 use crate::topic::TopicName;
 
@@ -43,6 +46,28 @@ impl Change {
             ChangeKind::Put { qos, .. } => *qos,
             ChangeKind::Delete(deletion) => deletion.qos,
             ChangeKind::Event { event, .. } => event.qos,
+        }
+    }
+
+    /// The change as the content of a row.
+    fn content(&self) -> MessageContent {
+        match &self.kind {
+            ChangeKind::Put { record, .. } => MessageContent::Put(record.clone()),
+            ChangeKind::Delete(deletion) => MessageContent::Delete {
+                timestamp_us: deletion.timestamp_us,
+                publisher: deletion.publisher.clone(),
+                metadata: deletion.metadata.clone(),
+                qos: deletion.qos,
+                expired_at_us: deletion.cause.expired_at_us(),
+            },
+            ChangeKind::Event { event, retain, .. } => MessageContent::Event {
+                payload: event.payload.clone(),
+                publisher: event.publisher.clone(),
+                metadata: event.metadata.clone(),
+                qos: event.qos,
+                expiry_s: event.expiry_s,
+                retain: *retain,
+            },
         }
     }
 
@@ -84,13 +109,19 @@ impl State {
     /// Stores a new change if a session needs it, or a group (`is_shared`), unless the topic's record already contains it.
     pub(super) fn keep(&mut self, change: &Change, is_shared: bool) {
         // A record contains its message until it is superseded.
-        if change.qos() == 0 || matches!(change.kind, ChangeKind::Put { .. }) {
+        if matches!(change.kind, ChangeKind::Put { .. }) {
             return;
         }
         let position = change.position();
+        if change.qos() == 0 {
+            if let Some(audience) = self.audience_of_qos_0(&change.topic, position) {
+                self.store_addressed(position, self.message_of(&change.topic, change.content()), audience);
+            }
+            return;
+        }
         let mut backlogs = Vec::new();
         let is_needed = if self.has_backlogs_at(position) {
-            backlogs = self.interest.waiting(&change.topic, position, false);
+            backlogs = self.interest.waiting(&change.topic, position, false, self.marks());
             !backlogs.is_empty() || is_shared && self.interest.held.contains(position)
         } else {
             is_shared || self.interest.wants(&change.topic)
@@ -98,25 +129,7 @@ impl State {
         if !is_needed {
             return;
         }
-        let content = match &change.kind {
-            ChangeKind::Put { record, .. } => MessageContent::Put(record.clone()),
-            ChangeKind::Delete(deletion) => MessageContent::Delete {
-                timestamp_us: deletion.timestamp_us,
-                publisher: deletion.publisher.clone(),
-                metadata: deletion.metadata.clone(),
-                qos: deletion.qos,
-                expired_at_us: deletion.cause.expired_at_us(),
-            },
-            ChangeKind::Event { event, retain, .. } => MessageContent::Event {
-                payload: event.payload.clone(),
-                publisher: event.publisher.clone(),
-                metadata: event.metadata.clone(),
-                qos: event.qos,
-                expiry_s: event.expiry_s,
-                retain: *retain,
-            },
-        };
-        self.put_message(position, &change.topic, content, backlogs);
+        self.store_message(position, self.message_of(&change.topic, change.content()), backlogs);
     }
 
     /// The record of `topic`, which has `head`, is about to be superseded: moves its message into a row if a session
@@ -132,9 +145,19 @@ impl State {
         if !is_held && !self.may_be_awaited(head) {
             return Ok(());
         }
+        if head.qos == 0
+            && let Some(audience) = self.audience_of_qos_0(topic, position)
+        {
+            let content = MessageContent::Put(self.record(key)?);
+            self.store_addressed(position, self.message_of(topic, content), audience);
+            return Ok(());
+        }
+        if head.qos == 0 && !is_held {
+            return Ok(());
+        }
         let mut backlogs = Vec::new();
         let is_awaited = if self.position.feature_level >= HAS_BACKLOGS {
-            backlogs = self.interest.waiting(topic, position, true);
+            backlogs = self.interest.waiting(topic, position, true, self.marks());
             !backlogs.is_empty()
         } else {
             self.interest.wants_every(topic)
@@ -144,21 +167,41 @@ impl State {
         }
         if is_held || is_awaited {
             let record = self.record(key)?;
-            self.put_message(position, topic, MessageContent::Put(record), backlogs);
+            self.store_message(position, self.message_of(topic, MessageContent::Put(record)), backlogs);
         }
         Ok(())
     }
 
     /// Whether [`keep_superseded`](Self::keep_superseded) would copy this record.
     pub(super) fn is_awaited(&self, topic: &TopicName, head: &RecordHead) -> bool {
-        self.interest.held.contains(head.position())
-            || self.may_be_awaited(head) && !self.interest.waiting(topic, head.position(), true).is_empty()
+        let is_wanted = || match head.qos {
+            0 => self.audience_of_qos_0(topic, head.position()).is_some(),
+            _ => !self
+                .interest
+                .waiting(topic, head.position(), true, self.marks())
+                .is_empty(),
+        };
+        self.interest.held.contains(head.position()) || self.may_be_awaited(head) && is_wanted()
     }
 
     /// The checks that are cheaper than a search of the filters.
     fn may_be_awaited(&self, head: &RecordHead) -> bool {
-        let is_expired = head.expires_at_us.is_some_and(|time| time <= self.position.log_time_us);
-        head.qos > 0 && self.low_water().is_some_and(|low_water| head.position() > low_water) && !is_expired
+        let is_kept = match self.position.feature_level >= ADDRESSES_SINKS {
+            true => head.qos > 0 || !self.definitions.sinks.is_empty(),
+            false => head.qos > 0 && head.expires_at_us.is_none_or(|time| time > self.position.log_time_us),
+        };
+        is_kept && self.low_water().is_some_and(|low_water| head.position() > low_water)
+    }
+
+    /// The sinks that wait for a message of QoS 0, if there are any.
+    fn audience_of_qos_0(&self, topic: &TopicName, position: MessagePosition) -> Option<Audience> {
+        let sinks = (self.position.feature_level >= ADDRESSES_SINKS).then(|| self.sinks_of(topic, position))?;
+        (!sinks.is_empty()).then_some(Audience { sinks, is_late: false })
+    }
+
+    /// The effect of marks at this feature level.
+    pub(super) fn marks(&self) -> Marks {
+        if self.counts() { Marks::Ignored } else { Marks::Final }
     }
 
     /// Whether a message at `position` gets its entries in backlogs when it is stored.
@@ -166,20 +209,44 @@ impl State {
         self.position.feature_level >= HAS_BACKLOGS && position <= self.position.trimmed_through
     }
 
-    fn put_message(
-        &mut self,
-        position: MessagePosition,
-        topic: &TopicName,
-        content: MessageContent,
-        backlogs: Vec<Awaiting>,
-    ) {
-        let message = Message {
+    /// A message for all subscribers that is stored now.
+    pub(super) fn message_of(&self, topic: &TopicName, content: MessageContent) -> Message {
+        Message {
             kept_at_us: self.position.log_time_us,
             topic: topic.clone(),
             content,
             backlog_count: 0,
+            audience: None,
+        }
+    }
+
+    /// Stores a message for `audience` alone, in the own backlogs of its sinks.
+    fn store_addressed(&mut self, position: MessagePosition, message: Message, audience: Audience) {
+        let backlogs = match audience.sinks.len() {
+            _ if !self.has_backlogs_at(position) => Vec::new(),
+            0..=MESSAGE_BACKLOGS_MAX => audience
+                .sinks
+                .iter()
+                .map(|name| Awaiting::Named(own_backlog(name)))
+                .collect(),
+            _ => vec![Awaiting::Named(None)],
         };
-        self.store_message(position, message, backlogs);
+        self.store_message(
+            position,
+            Message {
+                audience: Some(audience),
+                ..message
+            },
+            backlogs,
+        );
+    }
+
+    /// As [`store_addressed`](Self::store_addressed), for a message that is not among the changes of the entry.
+    pub(super) fn store_unannounced(&mut self, position: MessagePosition, message: Message, audience: Audience) {
+        for name in &audience.sinks {
+            self.annotate_sink(name, |queue| queue.addressed_through = position);
+        }
+        self.store_addressed(position, message, audience);
     }
 
     /// Writes the row of a message, and its entries in the `backlogs` that wait for it.
@@ -188,7 +255,11 @@ impl State {
         let row = message.encode();
         let entry = BacklogEntry {
             bytes: row.len() as u32,
-            kept_at_us: message.kept_at_us,
+            // A dead letter that is sent again has the time of its message.
+            kept_at_us: message
+                .audience
+                .as_ref()
+                .map_or(message.kept_at_us, |_| self.position.log_time_us),
         };
         self.replace_message(position, None, Some(row));
         for backlog in backlogs {

@@ -37,6 +37,7 @@
 //! | `session` | the connections, subscriptions and cursors of sessions; wills and presence |
 //! | `messages` | storing messages until all sessions have received them |
 //! | `backlog`, `trim` | dropping them, filter by filter; at lower feature levels, oldest first |
+//! | `losses` | finding the sinks, groups and sessions that lose a message |
 //! | `appended` | new entries of backlogs, until they are written together |
 //! | `waiting`, `by_topic` | reading stored messages: of all topics by position, and of a few filters |
 //! | `change_scan` | the choice between those two, and skipping with a watch, for every reader |
@@ -83,7 +84,8 @@
 //! 12. A message with QoS 1 or 2 is stored while the cursor of a subscribed session is before it, or while a delivery
 //!     is in progress: in the topic's record while it is the latest, then in a row of its own. Subscriptions with
 //!     `deliver=latest` do not cause superseded values to be stored. Retention may drop waiting messages, first those of the
-//!     filter with the most, but never those with a delivery in progress.
+//!     filter with the most, but never those with a delivery in progress. Messages of QoS 0, and late writes, are stored only for
+//!     sinks.
 //! 13. A message of a shared subscription is assigned to one connected member that has room, round-robin; otherwise it
 //!     waits. Messages of a lost member are assigned to another one, except QoS 2 in flight, which stays with the
 //!     session and ends with it. In an ordered group, the key of a message selects the member. A message that keeps coming back is
@@ -97,7 +99,7 @@
 //! 17. A command whose key has a receipt changes nothing, and gets the stored outcome. The numbers of a writer take effect in
 //!     rising order.
 //! 18. A change enters the history of its topic in the same step. So does a write without a condition that loses by its timestamp: it
-//!     takes a revision, unless the history has it already.
+//!     takes a revision, unless the history has it already. It also takes one if a sink sends it.
 //! 19. An entry that has done its share of work interrupts a batch between two commands. The next copy of the batch continues there.
 //! 20. Each message of a sink, a group or a persistent session waits, or is counted once: as delivered, as a dead letter, or as dropped
 //!     with its cause.
@@ -129,6 +131,7 @@ mod interest;
 mod interruptions;
 mod invariants;
 mod lookups;
+mod losses;
 mod matches;
 mod members;
 mod messages;

@@ -65,6 +65,12 @@ impl Positions {
         self.first() == Some(position) || self.rest.as_ref().is_some_and(|rest| rest.contains_key(&position))
     }
 
+    /// The least element that is not before `start`.
+    pub(super) fn first_from(&self, start: MessagePosition) -> Option<MessagePosition> {
+        let later = || Some(*self.rest.as_ref()?.range(start..).next()?.0);
+        self.first().filter(|first| *first >= start).or_else(later)
+    }
+
     pub(super) fn first(&self) -> Option<MessagePosition> {
         (self.first_count > 0).then_some(self.first)
     }

@@ -329,12 +329,16 @@ impl State {
             if !is_matched || self.is_withheld(group, &change) {
                 continue;
             }
+            let (filter, next) = (group.filter.filter().clone(), group.next_ready(&change.topic).cloned());
+            if self.is_dropped_for(&filter, change.position())? {
+                continue;
+            }
             if self.is_expired(&change) {
                 self.count_read(text, 1);
                 self.count_for_group(text, Fate::Dropped(DropCause::Expired), 1);
                 continue;
             }
-            let Some(client_id) = group.next_ready(&change.topic).cloned() else {
+            let Some(client_id) = next else {
                 self.set_group_cursor(text, Some(change.position().previous()));
                 self.await_owner(text, &change.topic);
                 return Ok(());
@@ -360,7 +364,7 @@ impl State {
         if self.position.feature_level < SERVES_GROUPS_ALIKE {
             // The end of this read depends on the replica's checkpoints. Members of the first level support no other
             // way.
-            return self.read_positions(|reader| reader.waiting_after(cursor, rows_max, GROUP_SERVE_BYTES_MAX));
+            return self.read_positions(|reader| reader.waiting_after(cursor, None, rows_max, GROUP_SERVE_BYTES_MAX));
         }
         let revisions = rows_max as u64 * GROUP_SERVE_REVISIONS;
         let group = self.groups.get(text);
@@ -434,10 +438,10 @@ impl State {
         };
         let former = group.set_cursor(cursor);
         if let Some(cursor) = cursor {
-            self.interest.subscribe(group.filter.filter(), Wants::Every, cursor);
+            self.interest.subscribe(group.filter.filter(), Wants::Queued, cursor);
         }
         if let Some(former) = former {
-            self.interest.unsubscribe(group.filter.filter(), Wants::Every, former);
+            self.interest.unsubscribe(group.filter.filter(), Wants::Queued, former);
         }
         self.interest.replace_cursor(former, cursor);
         self.group_marks.changed.insert(text.clone());

@@ -21,7 +21,7 @@ use crate::keyspace::plan::FilterPlan;
 use crate::keyspace::record::FormatError;
 use crate::keyspace::tombstone::tombstone_key;
 use crate::keyspace::topic::{stored_topic, topic_of_stored};
-use crate::keyspace::{KeyKind, Message, MessageContent, Tombstone, TopicRecord, topic_key};
+use crate::keyspace::{Audience, KeyKind, Message, MessageContent, Tombstone, TopicRecord, topic_key};
 use crate::metadata::Metadata;
 use crate::position::MessagePosition;
 use crate::store::{Direction, LayeredSnapshot, RangeIter, StoreError, StoreSnapshot};
@@ -46,6 +46,8 @@ pub struct WaitingRow {
     /// counts if the topic has neither a record nor a tombstone, so it may follow a later deletion after both
     /// tombstones were compacted.
     pub is_latest: bool,
+    /// Set if it is addressed to the sink that reads it, whatever the filters of that sink.
+    pub audience: Option<Audience>,
 }
 
 /// A chunk of the latest changes of the topics that match a filter.
@@ -93,17 +95,18 @@ impl PositionReader<'_> {
 
     /// All messages after `position`, of all topics, oldest first. Reads up to `rows_max` rows and about `bytes_max`
     /// bytes, but at least one row. Stale rows count, which bounds the effort, so `rows` may be empty although more
-    /// messages follow.
+    /// messages follow. Of the messages with an audience, it returns those for `sink`.
     ///
     /// Stale rows, and so the end of this read, differ between replicas: do not use the result for replicated
     /// decisions.
     pub(super) fn waiting_after(
         &self,
         position: MessagePosition,
+        sink: Option<&str>,
         rows_max: usize,
         bytes_max: usize,
     ) -> Result<Waiting, StoreError> {
-        self.waiting(position, None, rows_max, bytes_max)
+        self.waiting(position, None, sink, rows_max, bytes_max)
     }
 
     /// As [`waiting_after`](Self::waiting_after), up to `through`, with the same result on every replica: stale rows do
@@ -116,13 +119,14 @@ impl PositionReader<'_> {
         rows_max: usize,
         bytes_max: usize,
     ) -> Result<Waiting, StoreError> {
-        self.waiting(position, Some(through), rows_max, bytes_max)
+        self.waiting(position, Some(through), None, rows_max, bytes_max)
     }
 
     fn waiting(
         &self,
         position: MessagePosition,
         through: Option<MessagePosition>,
+        sink: Option<&str>,
         rows_max: usize,
         bytes_max: usize,
     ) -> Result<Waiting, StoreError> {
@@ -145,24 +149,24 @@ impl PositionReader<'_> {
                 (Some((position, _)), None) | (None, Some((position, _))) => *position,
             };
             let stored_change = take_at(&mut change, here);
-            let mut looked_at = 0;
-            let found = if let Some(row) = take_at(&mut message, here) {
+            let stored_row = take_at(&mut message, here);
+            let (mut found, mut looked_at) = (None, 0);
+            if let Some(row) = &stored_row {
                 looked_at += row.len();
                 message = messages.next();
-                Some(self.kept(here, &row)?)
-            } else if let Some(stored) = &stored_change {
+                found = self.kept(here, row, sink)?;
+            }
+            if let Some(stored) = stored_change.as_ref().filter(|_| found.is_none()) {
                 looked_at += stored.len();
-                self.change_row(here, stored)?.map(|row| {
+                found = self.change_row(here, stored)?.map(|row| {
                     looked_at += row.record.as_ref().map_or(0, |record| record.as_bytes().len());
                     WaitingRow::from(row)
-                })
-            } else {
-                None
-            };
+                });
+            }
             if stored_change.is_some() {
                 change = index.next().transpose()?;
             }
-            if found.is_none() && through.is_some() {
+            if found.is_none() && stored_row.is_none() && through.is_some() {
                 continue;
             }
             waiting.rows.extend(found);
@@ -205,7 +209,7 @@ impl PositionReader<'_> {
     /// The message at `position`, if it is stored.
     pub(super) fn message_at(&self, position: MessagePosition) -> Result<Option<Change>, StoreError> {
         if let Some(row) = self.snapshot.get(&message_key(position))? {
-            return change_of_message(position, &row).map(Some).map_err(damaged);
+            return Ok(Some(change_of(position, Message::parse(&row).map_err(damaged)?).0));
         }
         let stored = match self.snapshot.get(&change_key(position))? {
             Some(stored) => Some(stored),
@@ -268,8 +272,20 @@ impl PositionReader<'_> {
         Ok((None, tombstone.transpose()?))
     }
 
-    pub(super) fn kept(&self, position: MessagePosition, row: &Bytes) -> Result<WaitingRow, StoreError> {
-        let change = change_of_message(position, row).map_err(damaged)?;
+    /// The message in `row`, unless it has an audience without `sink`.
+    pub(super) fn kept(
+        &self,
+        position: MessagePosition,
+        row: &Bytes,
+        sink: Option<&str>,
+    ) -> Result<Option<WaitingRow>, StoreError> {
+        let (change, audience) = change_of(position, Message::parse(row).map_err(damaged)?);
+        if audience
+            .as_ref()
+            .is_some_and(|audience| !audience.sinks.iter().any(|name| Some(name.as_str()) == sink))
+        {
+            return Ok(None);
+        }
         let is_latest = match &change.kind {
             ChangeKind::Event { .. } => true,
             // The record was moved into this row because it was superseded.
@@ -281,7 +297,11 @@ impl PositionReader<'_> {
                 (None, None) => true,
             },
         };
-        Ok(WaitingRow { change, is_latest })
+        Ok(Some(WaitingRow {
+            change,
+            is_latest,
+            audience,
+        }))
     }
 }
 
@@ -290,14 +310,15 @@ fn take_at(head: &mut Option<(MessagePosition, Bytes)>, position: MessagePositio
     head.take_if(|(found, _)| *found == position).map(|(_, value)| value)
 }
 
-/// The change that a message row contains.
-pub(super) fn change_of_message(position: MessagePosition, row: &Bytes) -> Result<Change, FormatError> {
+/// The change that a stored message contains, and its audience.
+pub(super) fn change_of(position: MessagePosition, message: Message) -> (Change, Option<Audience>) {
     let Message {
         kept_at_us,
         topic,
         content,
         backlog_count: _,
-    } = Message::parse(row)?;
+        audience,
+    } = message;
     let kind = match content {
         MessageContent::Put(record) => ChangeKind::Put {
             qos: record.qos(),
@@ -337,12 +358,15 @@ pub(super) fn change_of_message(position: MessagePosition, row: &Bytes) -> Resul
         },
     };
     let MessagePosition { revision, ordinal } = position;
-    Ok(Change {
-        revision,
-        ordinal,
-        topic,
-        kind,
-    })
+    (
+        Change {
+            revision,
+            ordinal,
+            topic,
+            kind,
+        },
+        audience,
+    )
 }
 
 impl From<ChangeRow> for WaitingRow {
@@ -369,6 +393,7 @@ impl From<ChangeRow> for WaitingRow {
                 kind,
             },
             is_latest: true,
+            audience: None,
         }
     }
 }
@@ -431,7 +456,7 @@ impl StateSnapshot {
         rows_max: usize,
         bytes_max: usize,
     ) -> Result<Waiting, StoreError> {
-        self.positions(|reader| reader.waiting_after(position, rows_max, bytes_max))
+        self.positions(|reader| reader.waiting_after(position, None, rows_max, bytes_max))
     }
 
     /// The message at `position`, to send it again; `None` if it is no longer stored.

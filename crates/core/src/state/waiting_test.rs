@@ -178,7 +178,7 @@ impl World {
         let snapshot = self.h.state.snapshot();
         let Session { filter, cursor, .. } = &self.model.sessions[at];
         let by_topic = snapshot
-            .waiting_by_topic(std::slice::from_ref(filter), *cursor, rows_max, bytes_max)
+            .waiting_by_topic(std::slice::from_ref(filter), None, *cursor, rows_max, bytes_max)
             .unwrap();
         if let Some(waiting) = by_topic {
             self.check(&snapshot, at, waiting, rows_max);

@@ -12,7 +12,7 @@ use super::{ApplyError, Change, ChangeKind, DeleteCause, Deletion, Outcome, Stat
 use crate::command::{Delete, Event, Put};
 use crate::feature::MARKS_EXPIRIES;
 use crate::keyspace::history::{Version, VersionContent};
-use crate::keyspace::{RecordFields, Tombstone};
+use crate::keyspace::{MessageContent, RecordFields, Tombstone, TopicRecord};
 use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
 use crate::topic::TopicName;
@@ -54,8 +54,14 @@ impl State {
                     Ordering::Greater => timestamp_us,
                     order => {
                         let outcome = not_newer(order, put.condition, &current);
+                        let record = |position| late_value(&put, user.as_deref(), timestamp_us, position);
+                        if matches!(outcome, Outcome::Superseded { .. }) {
+                            self.count_late(&put.topic, put.qos, revision, |position| {
+                                MessageContent::Put(record(position))
+                            });
+                        }
                         return self.record_late(&put.topic, outcome, revision, |position| {
-                            late_value(&put, user.as_deref(), timestamp_us, position)
+                            Version::current(record(position))
                         });
                     }
                 }
@@ -115,13 +121,13 @@ impl State {
     }
 }
 
-/// The version of a put that has lost by its timestamp.
+/// The record of a put that has lost by its timestamp.
 fn late_value(
     put: &Put,
     user: Option<&str>,
     timestamp_us: u64,
     MessagePosition { revision, ordinal }: MessagePosition,
-) -> Version {
+) -> TopicRecord {
     let fields = RecordFields {
         revision,
         ordinal,
@@ -134,7 +140,7 @@ fn late_value(
         metadata: &put.metadata,
         payload: &put.payload,
     };
-    Version::current(fields.encode())
+    fields.encode()
 }
 
 /// An empty retained message of a topic that holds no value is delivered like any message, and nothing is stored
@@ -176,6 +182,15 @@ impl State {
                     Ordering::Greater => timestamp_us,
                     order => {
                         let outcome = not_newer(order, delete.condition, &current);
+                        if matches!(outcome, Outcome::Superseded { .. }) {
+                            self.count_late(&delete.topic, delete.qos, revision, |_| MessageContent::Delete {
+                                timestamp_us,
+                                publisher: delete.publisher.clone(),
+                                metadata: delete.metadata.clone(),
+                                qos: delete.qos,
+                                expired_at_us: None,
+                            });
+                        }
                         let user = self.user_for(&delete.topic, &delete.publisher);
                         let deletion = |position| {
                             Version::new(timestamp_us, position, deleted_by(delete.publisher, user.as_deref()))

@@ -39,13 +39,13 @@ pub fn command(name: &str, sink: &Sink, change: JobChange) -> ChangeSink {
         JobChange::Put { .. } => sink.source.filters.clone(),
         _ => Vec::new(),
     };
-    ChangeSink {
-        job: ChangeJob { name, revision, change },
-        hold: SinkHold {
+    ChangeSink::new(
+        ChangeJob { name, revision, change },
+        SinkHold {
             filters,
             ..SinkHold::default()
         },
-    }
+    )
 }
 
 /// Opens the sources of sinks, and stores their progress.

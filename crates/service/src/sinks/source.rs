@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use banyan_api::sink::{SinkGap, SinkMode};
 use banyan_broker::{ChangeWatch, Message};
-use banyan_core::command::SinkHold;
+use banyan_core::keyspace::sync::SinkQueue;
 use banyan_core::position::MessagePosition;
 use banyan_core::state::{ByTopic, Change, ChangeKind, ChangeScan, StateSnapshot, WaitingRow};
 use banyan_core::store::StoreError;
@@ -85,9 +85,10 @@ impl Source {
     }
 
     fn read_messages(&self, snapshot: &StateSnapshot, batch: &mut Batch, ages: &Ages) -> Result<(), StoreError> {
-        let hold = SinkHold {
+        let hold = SinkQueue {
             filters: self.filters.clone(),
             cursor: batch.next.read.position(),
+            ..SinkQueue::default()
         };
         let mark = snapshot.dropped_of(&hold).map(|mark| ItemKey::new(0, mark));
         batch.next.dropped = batch.next.dropped.or(mark);
@@ -175,7 +176,7 @@ impl Source {
     ) -> Result<Chunk, StoreError> {
         Ok(match self.mode {
             SinkMode::Messages => {
-                let waiting = scan.read_messages(snapshot, &self.filters, after, CHUNK_ROWS, CHUNK_BYTES)?;
+                let waiting = scan.read_for_sink(snapshot, ("", &self.filters), after, CHUNK_ROWS, CHUNK_BYTES)?;
                 (waiting.rows.into_iter().map(|row| row.change).collect(), waiting.next)
             }
             SinkMode::State => {

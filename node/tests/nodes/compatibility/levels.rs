@@ -67,14 +67,7 @@ fn commands() -> Vec<Command> {
         .into(),
         SetPresence(None).into(),
         ChangeGroup::SetPolicy { name, policy: None }.into(),
-        ChangeSink {
-            job,
-            hold: SinkHold {
-                filters: Vec::new(),
-                cursor: MessagePosition::default(),
-            },
-        }
-        .into(),
+        ChangeSink::new(job, SinkHold::default()).into(),
         DeleteFilter {
             filter,
             limit: 1,

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! job     database | revision, pass, node id: u64 each | is paused u8 | definition | report, to the end
-//! sink    as a job, with `count u16 | filter* | cursor` in place of the database
+//! sink    as a job, with its queue in place of the database
 //! secret  key: 0x41 | name of the job; value: the header `Authorization`
 //!         key: 0x41 | `sink/` | name of the sink; value: its key, token or password
 //! ```
@@ -12,7 +12,6 @@
 use bytes::Bytes;
 
 use super::Row;
-use crate::command::SinkHold;
 use crate::keyspace::KeyKind;
 use crate::topic::TopicName;
 use crate::wire::{DecodeError, FieldReader, put_field, put_numbers};
@@ -36,9 +35,6 @@ pub struct Job<S = TopicName> {
     pub report: Bytes,
 }
 
-/// A sink.
-pub type Sink = Job<SinkHold>;
-
 /// Key of the secret of the sink `name`. The name of a job contains no `/`.
 #[must_use]
 pub fn sink_secret_key(name: &str) -> Bytes {
@@ -58,16 +54,6 @@ impl Row for TopicName {
 
     fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         reader.topic()
-    }
-}
-
-impl Row for SinkHold {
-    fn encode(&self, out: &mut Vec<u8>) {
-        self.write(out);
-    }
-
-    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        Self::read(reader)
     }
 }
 

@@ -34,7 +34,10 @@ pub(super) fn hold_cursor(session: &Session) -> MessagePosition {
     MessagePosition::first_of(revision - revision % count.next_power_of_two() as u64).previous()
 }
 
-fn holder(row: &SubscriptionRow, hold_cursor: MessagePosition) -> Option<(&TopicFilter, Wants, MessagePosition)> {
+pub(super) fn holder(
+    row: &SubscriptionRow,
+    hold_cursor: MessagePosition,
+) -> Option<(&TopicFilter, Wants, MessagePosition)> {
     let (filter, wants) = waits_for(row)?;
     Some((filter, wants, hold_cursor.max(MessagePosition::end_of(row.since))))
 }

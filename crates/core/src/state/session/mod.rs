@@ -13,6 +13,7 @@
 //! | `presence` | the topics that show which clients are connected |
 //! | `progress` | messages to the client |
 //! | `finished` | the fates of those messages |
+//! | `losses` | the messages that a session loses while they wait |
 //! | `inbound` | QoS 2 messages from the client |
 //! | `open` | reads the sessions when a store is opened |
 //! | `due` | the leader's housekeeping: due sessions and wills, and lost nodes |
@@ -34,6 +35,7 @@ mod finished;
 mod holders;
 mod inbound;
 mod kept;
+mod losses;
 mod open;
 mod presence;
 mod progress;

@@ -21,7 +21,15 @@ use crate::topic::SubscriptionFilter;
 
 impl State {
     /// Replaces the session `old` of a client with `new`. `None` means no session.
-    pub(super) fn replace_session(&mut self, old: Option<&Session>, new: Option<Session>) -> Result<(), ApplyError> {
+    pub(super) fn replace_session(
+        &mut self,
+        old: Option<&Session>,
+        mut new: Option<Session>,
+    ) -> Result<(), ApplyError> {
+        let passed = match old.filter(|_| self.counts()) {
+            Some(old) => self.count_losses(old, new.as_mut())?,
+            None => Vec::new(),
+        };
         let new = new.map(Arc::new);
         let Some(client_id) = old.or(new.as_deref()).map(|session| session.client_id.clone()) else {
             return Ok(());
@@ -43,6 +51,7 @@ impl State {
         });
         let returned = returned(old, self.continued(old, new.as_deref()));
         let let_go = self.index_session(old, new.as_ref());
+        passed.iter().for_each(|filter| self.remove_counted_losses(filter));
         // The group continues to hold messages that are returned to it.
         let mut kept: BTreeMap<MessagePosition, usize> = BTreeMap::new();
         for (position, _) in &returned {

@@ -59,7 +59,13 @@ fn has_gap(h: &mut Harness, text: &str) -> bool {
 /// The revisions of the messages of a filter, if they can be read by topic.
 fn by_topic(h: &mut Harness, text: &str) -> Option<Vec<u64>> {
     let snapshot = h.state.snapshot();
-    let waiting = snapshot.waiting_by_topic(&[filter(text)], MessagePosition::default(), usize::MAX, usize::MAX);
+    let waiting = snapshot.waiting_by_topic(
+        &[filter(text)],
+        None,
+        MessagePosition::default(),
+        usize::MAX,
+        usize::MAX,
+    );
     Some(waiting.unwrap()?.rows.iter().map(|row| row.change.revision).collect())
 }
 

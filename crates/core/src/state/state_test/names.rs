@@ -108,7 +108,7 @@ fn check_reads(now: &StateSnapshot, then: &StateSnapshot, filters: &[TopicFilter
         let (after, expected) = (MessagePosition::end_of(since), &expected[..expected.len().min(chunk)]);
         let by_topic = now.changes_by_topic(filters, after, chunk, usize::MAX).unwrap();
         assert_eq!(by_topic.unwrap().rows, expected);
-        let waiting = now.waiting_by_topic(filters, after, chunk, usize::MAX).unwrap();
+        let waiting = now.waiting_by_topic(filters, None, after, chunk, usize::MAX).unwrap();
         assert_eq!(
             waiting.unwrap().rows,
             Vec::from_iter(expected.iter().cloned().map(WaitingRow::from))
@@ -231,7 +231,7 @@ fn a_filter_with_one_match_reads_few_rows_in_every_way() {
             &|| changes(&state, &filters, 0, 64).len(),
             &|| {
                 state
-                    .waiting_by_topic(&filters, MessagePosition::default(), 64, usize::MAX)
+                    .waiting_by_topic(&filters, None, MessagePosition::default(), 64, usize::MAX)
                     .unwrap()
                     .unwrap()
                     .rows

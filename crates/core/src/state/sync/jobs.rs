@@ -9,6 +9,7 @@ use crate::keyspace::sync::{Job, Row, Table, secret_key};
 use crate::limits::JOBS_MAX;
 use crate::state::{OpenError, Outcome, State, StateSnapshot};
 use crate::store::{Direction, StoreError, StoreSnapshot};
+use crate::tally::Tally;
 use crate::topic::TopicName;
 
 /// All jobs of one kind, by name. Cheap to clone.
@@ -99,7 +100,10 @@ impl State {
             self.store_job(name, Some(self.restored(job)));
         }
         for (name, sink) in self.definitions.sinks.clone() {
-            self.store_sink(name, Some(self.restored(sink)));
+            let mut sink = self.restored(sink);
+            // The count of delivered messages is in the report.
+            sink.source.tally = Tally::default();
+            self.store_sink(name, Some(sink));
         }
     }
 

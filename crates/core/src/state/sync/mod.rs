@@ -31,6 +31,7 @@ pub use self::databases::Databases;
 pub use self::jobs::Jobs;
 pub(super) use self::jobs::read_jobs;
 pub use self::sinks::Sinks;
+pub(super) use self::sinks::has_entry_for;
 use super::{Applied, ApplyError, Outcome, State};
 use crate::command::{ChangeSync, SyncChange};
 use crate::keyspace::sync::Row;

@@ -4,74 +4,135 @@ use bytes::Bytes;
 
 use super::Jobs;
 use crate::command::{ChangeSink, JobChange, SinkHold};
-use crate::keyspace::sync::{Sink, Table, sink_secret_key};
-use crate::limits::SINKS_MAX;
+use crate::feature::{ADDRESSES_SINKS, COUNTS_MESSAGES};
+use crate::keyspace::message::message_key;
+use crate::keyspace::sync::{Row, Sink, SinkQueue, Table, own_backlog, sink_secret_key};
+use crate::limits::{SINK_FORMER_FILTERS_MAX, SINKS_MAX};
 use crate::position::MessagePosition;
+use crate::state::backlog::has_entry;
 use crate::state::interest::{Interest, Wants};
-use crate::state::{Outcome, State, StateSnapshot};
+use crate::state::work::ROW_WORK;
+use crate::state::{Change, ChangeKind, Outcome, State, StateSnapshot, SyncRefusal};
 use crate::store::{StoreError, StoreSnapshot};
-use crate::topic::TopicFilter;
+use crate::tally::{ConsumerKind, DropCause, Fate};
+use crate::topic::{TopicFilter, TopicName};
 
 /// All sinks, by name. Cheap to clone.
-pub type Sinks = Jobs<SinkHold>;
+pub type Sinks = Jobs<SinkQueue>;
 
 impl State {
-    pub(in crate::state) fn change_sink(&mut self, ChangeSink { job, hold }: ChangeSink) -> Outcome {
-        let (name, end) = (job.name.clone(), MessagePosition::end_of(self.position.revision));
+    pub(in crate::state) fn change_sink(&mut self, change: ChangeSink) -> Outcome {
+        let (name, end) = (change.job.name.clone(), MessagePosition::end_of(self.position.revision));
         let old = self.definitions.sinks.get(&name).cloned();
-        let source = SinkHold {
-            filters: hold.filters.iter().map(TopicFilter::detach).collect(),
-            cursor: old.as_ref().map_or(end, |old| old.source.cursor),
-        };
-        let reported = matches!(job.change, JobChange::Report(..)).then_some(hold.cursor.min(end));
-        match self.changed_job(
-            old,
-            job,
-            self.definitions.sinks.len() < SINKS_MAX,
-            &sink_secret_key(&name),
-            source,
-        ) {
-            Ok(mut new) => {
-                if let Some((new, cursor)) = new.as_mut().zip(reported) {
-                    new.source.cursor = new.source.cursor.max(cursor);
+        let mut queue = old.as_ref().map_or_else(
+            || SinkQueue {
+                cursor: end,
+                ..SinkQueue::default()
+            },
+            |old| old.source.clone(),
+        );
+        match change.job.change {
+            JobChange::Put { .. } => {
+                let filters = Vec::from_iter(change.hold.filters.iter().map(TopicFilter::detach));
+                let former = std::mem::replace(&mut queue.filters, filters);
+                if former != queue.filters && queue.cursor < end && self.position.feature_level >= ADDRESSES_SINKS {
+                    queue.former.push(SinkHold {
+                        filters: former,
+                        cursor: end,
+                    });
                 }
-                self.store_sink(name, new);
+                queue.sends_late = change.sends_late;
+            }
+            JobChange::Report(..) => {
+                let lost_count = queue.tally.of(Fate::Dropped(DropCause::Retention));
+                if change.seen_lost.is_none_or(|seen| seen == lost_count) {
+                    queue.cursor = queue.cursor.max(change.hold.cursor.min(end));
+                    queue.former.retain(|former| former.cursor > queue.cursor);
+                }
+            }
+            JobChange::Delete | JobChange::Assign(_) => {}
+        }
+        if queue.former.len() > SINK_FORMER_FILTERS_MAX {
+            return SyncRefusal::Conflict.into();
+        }
+        let has_room = self.definitions.sinks.len() < SINKS_MAX;
+        match self.changed_job(old, change.job, has_room, &sink_secret_key(&name), SinkQueue::default()) {
+            Ok(new) => {
+                self.store_sink(name, new.map(|new| Sink { source: queue, ..new }));
                 Outcome::Synced
             }
             Err(refusal) => refusal.into(),
         }
     }
 
+    /// The names of the sinks that have yet to send the message of `topic` at `position`, by their filters.
+    pub(in crate::state) fn sinks_of(&self, topic: &TopicName, position: MessagePosition) -> Vec<String> {
+        let sinks = self.definitions.sinks.iter();
+        let waiting = sinks.filter(|(_, sink)| sink.source.cursor < position && sink.source.matches(topic, position));
+        waiting.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Counts messages that the sink `name` will not send.
+    pub(in crate::state) fn count_for_sink(&mut self, name: &str, fate: Fate, count: u64) {
+        self.report_fate(ConsumerKind::Sink, name.as_bytes(), fate, count);
+        self.annotate_sink(name, |queue| queue.tally.add(fate, count));
+    }
+
+    /// Changes the queue of the sink `name`, apart from its filters and its cursor.
+    pub(in crate::state) fn annotate_sink(&mut self, name: &str, change: impl FnOnce(&mut SinkQueue)) {
+        let Some(sink) = self.definitions.sinks.get_mut(name) else {
+            return;
+        };
+        let old = sink.to_row();
+        change(&mut sink.source);
+        let new = sink.to_row();
+        self.scratch.work.add(ROW_WORK + new.len());
+        self.replace_row(Table::Sink.key(&[name.as_bytes()]), Some(old), Some(new));
+    }
+
+    /// Gives each sink the gap that the marks of its filters stand for. From now on, those marks are not set for sinks.
+    pub(in crate::state) fn begin_counting(&mut self) {
+        for (name, sink) in self.definitions.sinks.clone() {
+            if let Some(mark) = self
+                .interest
+                .index
+                .mark_after(&sink.source, self.position.dropped_through)
+            {
+                self.annotate_sink(&name, |queue| queue.lost_through = mark);
+            }
+        }
+    }
+
     pub(super) fn store_sink(&mut self, name: String, new: Option<Sink>) {
         let old = self.definitions.sinks.remove(&name);
         self.replace(Table::Sink.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());
-        self.interest.replace_sink(old.as_ref(), new.as_ref());
+        self.interest.replace_sink(&name, old.as_ref(), new.as_ref());
         self.definitions.sinks.extend(new.map(|sink| (name, sink)));
     }
 
     /// Adds the holders of a state that is being opened.
     pub(in crate::state) fn open_sinks(&mut self) {
-        for sink in self.definitions.sinks.values() {
-            self.interest.replace_sink(None, Some(sink));
+        for (name, sink) in &self.definitions.sinks {
+            self.interest.replace_sink(name, None, Some(sink));
         }
     }
 }
 
 impl Interest {
-    fn replace_sink(&mut self, old: Option<&Sink>, new: Option<&Sink>) {
-        let [old, new] = [old, new].map(|sink| sink.map(|sink| &sink.source).filter(|hold| !hold.filters.is_empty()));
+    fn replace_sink(&mut self, name: &str, old: Option<&Sink>, new: Option<&Sink>) {
+        let [old, new] = [old, new].map(|sink| sink.map(|sink| &sink.source).filter(|queue| !queue.filters.is_empty()));
+        let own = own_backlog(name);
         // Added first, so that a filter stays in its tree.
-        if let Some(SinkHold { filters, cursor }) = new {
-            filters
-                .iter()
-                .for_each(|filter| self.subscribe(filter, Wants::Every, *cursor));
+        for (queue, change) in [
+            (new, Self::subscribe as fn(&mut Self, &TopicFilter, _, _)),
+            (old, Self::unsubscribe),
+        ] {
+            let Some(queue) = queue else { continue };
+            for (filter, position) in queue.holders().chain(own.iter().map(|own| (own, queue.cursor))) {
+                change(self, filter, Wants::Queued, position);
+            }
         }
-        if let Some(SinkHold { filters, cursor }) = old {
-            filters
-                .iter()
-                .for_each(|filter| self.unsubscribe(filter, Wants::Every, *cursor));
-        }
-        self.replace_cursor(old.map(|hold| hold.cursor), new.map(|hold| hold.cursor));
+        self.replace_cursor(old.map(|queue| queue.cursor), new.map(|queue| queue.cursor));
     }
 }
 
@@ -84,10 +145,36 @@ impl StateSnapshot {
         self.store.get(&sink_secret_key(name))
     }
 
-    /// The last message that retention may have dropped before `sink` had sent it.
+    /// The last message after the cursor of `queue` that retention may have dropped.
     #[must_use]
-    pub fn dropped_of(&self, sink: &SinkHold) -> Option<MessagePosition> {
-        let marks = sink.filters.iter().map(|filter| self.dropped_through(filter));
-        marks.max().filter(|mark| *mark > sink.cursor)
+    pub fn dropped_of(&self, queue: &SinkQueue) -> Option<MessagePosition> {
+        match self.feature_level >= COUNTS_MESSAGES {
+            true => Some(queue.lost_through).filter(|lost| *lost > queue.cursor),
+            false => self.backlogs.mark_after(queue, self.position.dropped_through),
+        }
     }
+
+    /// Whether the message at `position` still waits for the sink `name`, so that retention has not counted it as dropped.
+    ///
+    /// # Errors
+    /// The store cannot be read.
+    pub fn waits_for_sink(&self, name: &str, queue: &SinkQueue, position: MessagePosition) -> Result<bool, StoreError> {
+        if has_entry_for(name, queue, position, |key| self.store.get(key))? {
+            return Ok(true);
+        }
+        // A record has no entry until it is superseded.
+        let is_record = |change: Change| matches!(change.kind, ChangeKind::Put { .. });
+        Ok(self.store.get(&message_key(position))?.is_none() && self.message_at(position)?.is_some_and(is_record))
+    }
+}
+
+/// Whether a backlog of the sink `name` has an entry for the message at `position`. `get` reads a row.
+pub(in crate::state) fn has_entry_for(
+    name: &str,
+    queue: &SinkQueue,
+    position: MessagePosition,
+    get: impl Fn(&[u8]) -> Result<Option<Bytes>, StoreError>,
+) -> Result<bool, StoreError> {
+    let filters = queue.filters_at(position).iter().cloned().chain(own_backlog(name));
+    has_entry(filters.map(Some).chain([None]), position, get)
 }

@@ -22,7 +22,7 @@ fn change(harness: &mut Harness, name: &str, change: JobChange, cursor: u64) -> 
         cursor: MessagePosition::end_of(cursor),
     };
     let job = ChangeJob { name, revision, change };
-    let outcome = harness.batch(&[ChangeSink { job, hold }.into()]).0.remove(0);
+    let outcome = harness.batch(&[ChangeSink::new(job, hold).into()]).0.remove(0);
     verify_interest(&mut harness.state);
     outcome
 }

@@ -238,7 +238,8 @@ fn verify_rows(rows: &[(Bytes, Bytes)], revision_max: u64) -> (u64, u64) {
             }
             KeyKind::TombstoneAge => age_rows.push((tombstone_age_of_key(key).unwrap(), value.clone())),
             // Checked by `verify_backlogs`.
-            KeyKind::Group if key.starts_with(&BACKLOG_PREFIX) => {}
+            KeyKind::Group
+                if key.starts_with(&BACKLOG_PREFIX) || key.starts_with(&crate::keyspace::loss::LOSS_PREFIX) => {}
             KeyKind::Group if key.starts_with(&POLICY_PREFIX) => drop(parse_policy(key, value).unwrap()),
             KeyKind::Group => match group_of_key(key).unwrap().1 {
                 GroupKey::Group => drop(GroupRow::parse(value).unwrap()),

@@ -92,7 +92,7 @@ impl Proposal {
             ..SinkHold::default()
         };
         Ok(Self {
-            change: ChangeSink { job, hold },
+            change: ChangeSink::new(job, hold),
             target: target.map_err(|advice| Failure::body(format!("{advice}.")))?,
             is_paused: definition.settings.paused,
         })

@@ -1,0 +1,118 @@
+//! Changes a sink.
+//!
+//! ```text
+//! ChangeSink  job | count u16 | filter* | position | flags u8, unless they are 0 | u64 if bit 1
+//! ```
+
+use super::ChangeJob;
+use super::body::Body;
+use crate::feature::{ADDRESSES_SINKS, COUNTS_MESSAGES, FeatureLevel, Need};
+use crate::position::MessagePosition;
+use crate::topic::TopicFilter;
+use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_position};
+
+const SENDS_LATE: u8 = 0b001;
+const SEEN_LOST: u8 = 0b010;
+
+/// Some filters of a sink, with a position.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct SinkHold {
+    /// None if the sink needs only the latest values.
+    pub filters: Vec<TopicFilter>,
+    /// It needs no message up to here.
+    pub cursor: MessagePosition,
+}
+
+impl SinkHold {
+    pub(crate) fn write(&self, out: &mut Vec<u8>) {
+        Self::write_parts(&self.filters, self.cursor, out);
+    }
+
+    pub(crate) fn write_parts(filters: &[TopicFilter], cursor: MessagePosition, out: &mut Vec<u8>) {
+        put_count(out, filters.len());
+        filters.iter().for_each(|filter| put_field(out, filter.as_bytes()));
+        put_position(out, cursor);
+    }
+
+    pub(crate) fn read(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        Ok(Self {
+            filters: reader.list(FieldReader::filter)?,
+            cursor: reader.position()?,
+        })
+    }
+}
+
+/// A change of one sink.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ChangeSink {
+    /// The change.
+    pub job: ChangeJob,
+    /// A `Put` sets these filters, and a `Report` this cursor.
+    pub hold: SinkHold,
+    /// A `Put` sets whether the sink gets late writes.
+    pub sends_late: bool,
+    /// A `Report` moves the cursor only if retention has dropped exactly this many messages of the sink. Otherwise it may have dropped
+    /// some that were sent, and the node must find them before the cursor passes them.
+    pub seen_lost: Option<u64>,
+}
+
+impl ChangeSink {
+    /// The command with only these parts.
+    #[must_use]
+    pub const fn new(job: ChangeJob, hold: SinkHold) -> Self {
+        Self {
+            job,
+            hold,
+            sends_late: false,
+            seen_lost: None,
+        }
+    }
+}
+
+impl Body for ChangeSink {
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.job.encode(out);
+        self.hold.write(out);
+        let flag = |set: bool, flag: u8| if set { flag } else { 0 };
+        let flags = flag(self.sends_late, SENDS_LATE) | flag(self.seen_lost.is_some(), SEEN_LOST);
+        out.extend(Some(flags).filter(|flags| *flags != 0));
+        out.extend(self.seen_lost.into_iter().flat_map(u64::to_be_bytes));
+    }
+
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        let mut change = Self::new(ChangeJob::decode(reader)?, SinkHold::read(reader)?);
+        if !reader.is_at_end() {
+            let flags = Some(reader.flags(SENDS_LATE | SEEN_LOST)?).filter(|flags| *flags != 0);
+            let flags = flags.ok_or(DecodeError::Flags(0))?;
+            change.sends_late = flags & SENDS_LATE != 0;
+            change.seen_lost = (flags & SEEN_LOST != 0).then(|| reader.u64()).transpose()?;
+        }
+        reader.finish().map(|()| change)
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.job.bytes()
+            + self
+                .hold
+                .filters
+                .iter()
+                .map(|filter| filter.as_str().len())
+                .sum::<usize>()
+    }
+
+    fn subject(&self) -> String {
+        self.job.name.clone()
+    }
+
+    fn need(&self) -> Option<Need> {
+        self.sends_late.then_some(Need::of(ADDRESSES_SINKS, "send_late"))
+    }
+
+    fn optional_level(&self) -> Option<FeatureLevel> {
+        self.seen_lost.map(|_| COUNTS_MESSAGES)
+    }
+
+    fn lower_to(&mut self, level: FeatureLevel) {
+        self.seen_lost.take_if(|_| level < COUNTS_MESSAGES);
+    }
+}
