@@ -3,6 +3,7 @@
 use crate::command::{
     ChangeGroup, ChangeSync, Condition, DocumentWrite, Operation, Step, SyncChange, Transaction, Will,
 };
+use crate::dead_letter::LetterOwner;
 use crate::security::{Action, Actions, ClusterRight, Rights};
 use crate::topic::{SubscriptionFilter, TopicFilter, TopicName, ViewFilter};
 
@@ -82,6 +83,10 @@ impl Rights {
             Operation::ChangeGroup(change) => self.require(match **change {
                 ChangeGroup::SetPolicy { .. } => ClusterRight::Admin,
                 ChangeGroup::Skip { .. } => ClusterRight::Operate,
+            }),
+            Operation::RetryLetters(retry) => self.require(match retry.owner {
+                LetterOwner::Sink(_) => ClusterRight::Admin,
+                LetterOwner::Group(_) => ClusterRight::Operate,
             }),
             Operation::Security(change) => match change.is_about(user) {
                 true => Ok(Sight::Full),

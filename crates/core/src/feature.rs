@@ -46,7 +46,7 @@ pub const LEVELS: [LevelInfo; 6] = [
     LevelInfo {
         level: FeatureLevel(6),
         version: "0.5",
-        what: "tombstones mark an expiry; sinks, groups and sessions count their messages; members of groups report failures and return unsent messages; groups with a policy outlive their members; sinks get messages of QoS 0, expired and late ones, and keep those of their former filters",
+        what: "tombstones mark an expiry; sinks, groups and sessions count their messages; members of groups report failures and return unsent messages; groups with a policy outlive their members; sinks get messages of QoS 0, expired and late ones, and keep those of their former filters; sinks write dead letters, and dead letters can be sent again",
     },
 ];
 
@@ -165,6 +165,9 @@ pub const HAS_IDLE_GROUPS: FeatureLevel = FeatureLevel(6);
 /// A message may be stored for some sinks alone: one of QoS 0, or a late write. Expired values are stored too, and a sink keeps its
 /// former filters for the messages that wait.
 pub const ADDRESSES_SINKS: FeatureLevel = FeatureLevel(6);
+
+/// Sinks write dead letters. A dead letter names its cause, and can be sent again.
+pub const RETRIES_LETTERS: FeatureLevel = FeatureLevel(6);
 
 /// The level that a request needs, and the part of it that needs the level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -111,6 +111,7 @@ impl CommandResult {
                 | Outcome::HistoryRefused(_)
                 | Outcome::TooManyViews
                 | Outcome::TooManyPolicies
+                | Outcome::Retried { .. }
                 | Outcome::SyncRefused(_)
                 | Outcome::Fenced
                 | Outcome::TooLate,

@@ -260,6 +260,11 @@ fn operations() -> Vec<Operation> {
         }
         .into(),
         SetPresence(None).into(),
+        RetryLetters {
+            owner: crate::dead_letter::LetterOwner::Sink(name.clone()),
+            topics: vec![put().topic],
+        }
+        .into(),
         ChangeGroup::SetPolicy {
             name,
             policy: Some(GroupPolicy::default()),
@@ -544,7 +549,7 @@ fn commands_round_trip() {
         (batch.id(), batch.deadline_us(), batch.count()),
         (ID, 99, commands().len())
     );
-    assert_eq!(batch.validate(), Ok(crate::feature::BOUNDS_WORK));
+    assert_eq!(batch.validate(), Ok(crate::feature::RETRIES_LETTERS));
     assert_eq!(decoded(&bytes), Ok(commands()));
 }
 
@@ -801,6 +806,7 @@ fn an_operation_requires_its_kind_of_sender() {
             | Operation::SetPresence(_)
             | Operation::ChangeGroup(_)
             | Operation::ChangeSink(_)
+            | Operation::RetryLetters(_)
             | Operation::ChangeView(_)
             | Operation::Sync(_) => (false, false),
             Operation::DeleteFilter(_) => (true, false),

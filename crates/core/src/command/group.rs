@@ -9,6 +9,7 @@
 use std::num::{NonZeroU8, NonZeroU32};
 
 use super::body::Body;
+use crate::dead_letter::LetterOwner;
 use crate::feature::{HAS_IDLE_GROUPS, Need};
 use crate::position::MessagePosition;
 use crate::topic::{SharedFilter, SubscriptionFilter, TopicName};
@@ -17,8 +18,6 @@ use crate::wire::{DecodeError, FieldReader, put_field, put_option, put_position}
 const SET_POLICY: u8 = 1;
 const SKIP: u8 = 2;
 
-/// The first level of dead letters, unless a policy names another topic.
-const DEAD_LETTERS: &str = "dead-letters";
 /// One member that hangs stops a whole ordered group.
 const ORDERED_ACK_TIMEOUT_S: u32 = 60;
 /// Long enough for workers that fail overnight.
@@ -75,8 +74,7 @@ impl GroupPolicy {
     /// The topic beneath which the groups called `name` write their dead letters.
     #[must_use]
     pub fn dead_letters_of(&self, name: &str) -> String {
-        let root = self.dead_letters.as_ref().map_or(DEAD_LETTERS, TopicName::as_str);
-        format!("{root}/{name}")
+        LetterOwner::Group(name.to_owned()).subtree(self.dead_letters.as_ref().map(TopicName::as_str))
     }
 
     /// The topic of one of these dead letters; `None` if it would be too long.

@@ -3,11 +3,12 @@
 use super::body::Body;
 use super::{
     CaughtUp, ChangeGroup, ChangeHistory, ChangeSecurity, ChangeSink, ChangeSync, ChangeView, Connect, Delete,
-    DeleteFilter, Disconnect, Event, Kick, Progress, Put, Redirect, Release, Revert, SetDefaults, SetPresence,
-    Subscribe, Transaction, Unsubscribe,
+    DeleteFilter, Disconnect, Event, Kick, Progress, Put, Redirect, Release, RetryLetters, Revert, SetDefaults,
+    SetPresence, Subscribe, Transaction, Unsubscribe,
 };
 use crate::feature::{
-    DELAYS_WILLS, HAS_GROUP_POLICIES, HAS_HISTORY, HAS_SECURITY, HAS_SINKS, HAS_SYNC, HAS_TRANSACTIONS, HAS_VIEWS, Need,
+    DELAYS_WILLS, HAS_GROUP_POLICIES, HAS_HISTORY, HAS_SECURITY, HAS_SINKS, HAS_SYNC, HAS_TRANSACTIONS, HAS_VIEWS,
+    Need, RETRIES_LETTERS,
 };
 use crate::wire::{DecodeError, FieldReader};
 
@@ -175,4 +176,6 @@ operations! {
     24 => ChangeGroup(Box<ChangeGroup>), "change group", Operator, Need::of(HAS_GROUP_POLICIES, "the policy of a group");
     /// Set or remove a sink, or store its progress.
     25 => ChangeSink(Box<ChangeSink>), "change sink", Node, Need::of(HAS_SINKS, "a sink");
+    /// Send dead letters again.
+    26 => RetryLetters(Box<RetryLetters>), "retry letters", Operator, Need::of(RETRIES_LETTERS, "sending a dead letter again");
 }

@@ -17,7 +17,7 @@
 //!            | rules u64 in version 2; 0 in version 1
 //! command    length u32 | key? | sender? | kind u8 | body
 //!                                                        kind: see `kinds.rs`; 14 Blind, 15 DeleteUnchanged. Bodies that are
-//!                                                        not below are in `sync.rs`, `history.rs`, `presence.rs`, `group.rs`, `job.rs`, `sink.rs`
+//!                                                        not below are in `sync.rs`, `history.rs`, `presence.rs`, `group.rs`, `job.rs`, `sink.rs`, `letters.rs`
 //! key        0x21 u8 | id u128 | request u128
 //!            or 0x22 u8 | id u128 | request u128 | number u64, not 0: only with Put, Delete and Event, also Blind
 //! sender     0x20 u8 | fence u64 | packet_id u16         packet_id 0: none
@@ -94,6 +94,7 @@ mod header;
 mod history;
 mod job;
 mod kinds;
+mod letters;
 mod member;
 mod operation;
 mod presence;
@@ -120,6 +121,7 @@ pub use header::Condition;
 pub use history::{ChangeHistory, EarlierValue, HistoryDefinition, Revert};
 pub use job::{ChangeJob, JobChange};
 pub use kinds::{Operation, OperationKind, Proposer};
+pub use letters::{GiveUp, RetryLetters};
 pub use member::{MemberChange, MemberGoal, TokenHash};
 pub use presence::{ASSIGNED_CLIENT_ID_PREFIX, Presence, SetPresence};
 pub use progress::{CaughtUp, Progress, Release, Sent};

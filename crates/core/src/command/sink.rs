@@ -1,18 +1,19 @@
 //! Changes a sink.
 //!
 //! ```text
-//! ChangeSink  job | count u16 | filter* | position | flags u8, unless they are 0 | u64 if bit 1
+//! ChangeSink  job | count u16 | filter* | position | flags u8, unless they are 0 | u64 if bit 1 | give up if bit 2
 //! ```
 
-use super::ChangeJob;
 use super::body::Body;
-use crate::feature::{ADDRESSES_SINKS, COUNTS_MESSAGES, FeatureLevel, Need};
+use super::{ChangeJob, GiveUp};
+use crate::feature::{ADDRESSES_SINKS, COUNTS_MESSAGES, FeatureLevel, Need, RETRIES_LETTERS};
 use crate::position::MessagePosition;
 use crate::topic::TopicFilter;
 use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_position};
 
 const SENDS_LATE: u8 = 0b001;
 const SEEN_LOST: u8 = 0b010;
+const GIVE_UP: u8 = 0b100;
 
 /// Some filters of a sink, with a position.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -54,6 +55,8 @@ pub struct ChangeSink {
     /// A `Report` moves the cursor only if retention has dropped exactly this many messages of the sink. Otherwise it may have dropped
     /// some that were sent, and the node must find them before the cursor passes them.
     pub seen_lost: Option<u64>,
+    /// A `Report` writes this dead letter in the same step.
+    pub give_up: Option<GiveUp>,
 }
 
 impl ChangeSink {
@@ -65,6 +68,7 @@ impl ChangeSink {
             hold,
             sends_late: false,
             seen_lost: None,
+            give_up: None,
         }
     }
 }
@@ -74,18 +78,22 @@ impl Body for ChangeSink {
         self.job.encode(out);
         self.hold.write(out);
         let flag = |set: bool, flag: u8| if set { flag } else { 0 };
-        let flags = flag(self.sends_late, SENDS_LATE) | flag(self.seen_lost.is_some(), SEEN_LOST);
+        let flags = flag(self.sends_late, SENDS_LATE)
+            | flag(self.seen_lost.is_some(), SEEN_LOST)
+            | flag(self.give_up.is_some(), GIVE_UP);
         out.extend(Some(flags).filter(|flags| *flags != 0));
         out.extend(self.seen_lost.into_iter().flat_map(u64::to_be_bytes));
+        self.give_up.iter().for_each(|give_up| give_up.encode(out));
     }
 
     fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let mut change = Self::new(ChangeJob::decode(reader)?, SinkHold::read(reader)?);
         if !reader.is_at_end() {
-            let flags = Some(reader.flags(SENDS_LATE | SEEN_LOST)?).filter(|flags| *flags != 0);
+            let flags = Some(reader.flags(SENDS_LATE | SEEN_LOST | GIVE_UP)?).filter(|flags| *flags != 0);
             let flags = flags.ok_or(DecodeError::Flags(0))?;
             change.sends_late = flags & SENDS_LATE != 0;
             change.seen_lost = (flags & SEEN_LOST != 0).then(|| reader.u64()).transpose()?;
+            change.give_up = (flags & GIVE_UP != 0).then(|| GiveUp::decode(reader)).transpose()?;
         }
         reader.finish().map(|()| change)
     }
@@ -105,7 +113,11 @@ impl Body for ChangeSink {
     }
 
     fn need(&self) -> Option<Need> {
-        self.sends_late.then_some(Need::of(ADDRESSES_SINKS, "send_late"))
+        let letter = self
+            .give_up
+            .as_ref()
+            .map(|_| Need::of(RETRIES_LETTERS, "a dead letter of a sink"));
+        letter.or(self.sends_late.then_some(Need::of(ADDRESSES_SINKS, "send_late")))
     }
 
     fn optional_level(&self) -> Option<FeatureLevel> {

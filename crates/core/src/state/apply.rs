@@ -266,7 +266,8 @@ impl State {
                 Operation::ChangeHistory(change) => Ok(self.change_history(change)),
                 Operation::SetPresence(set) => self.set_presence(set, applied),
                 Operation::ChangeGroup(change) => self.change_group(*change, applied),
-                Operation::ChangeSink(change) => Ok(self.change_sink(*change)),
+                Operation::ChangeSink(change) => self.change_sink(*change, applied),
+                Operation::RetryLetters(retry) => self.retry_letters(&retry, applied),
                 Operation::Sync(sync) => self.change_sync(*sync, applied),
                 write => self.write(write, applied),
             };

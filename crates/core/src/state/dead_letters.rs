@@ -1,47 +1,27 @@
-//! Dead letters: a group gives up a message by writing it as a value, in the same step.
+//! A group or a sink gives up a message by writing it as a [dead letter](crate::dead_letter), in the same step. A retry takes the
+//! letter back, and stores its message at a new position for that consumer alone.
 
 use bytes::Bytes;
 
 use super::history::Author;
+use super::rows::TopicKey;
 use super::work::ROW_WORK;
-use super::{Applied, ApplyError, Change, ChangeKind, Group, Outcome, State};
-use crate::command::{Condition, Put};
-use crate::feature::HAS_GROUP_POLICIES;
+use super::{Applied, ApplyError, Change, Group, Outcome, State};
+use crate::command::{Condition, Delete, GiveUp, Put, RetryLetters};
+use crate::dead_letter::{self, Draft, Failure, LetterCause, LetterOwner, Opened};
+use crate::feature::{HAS_GROUP_POLICIES, RETRIES_LETTERS};
+use crate::keyspace::message::message_key;
+use crate::keyspace::{Audience, Message, TopicRecord};
 use crate::metadata::Metadata;
 use crate::position::MessagePosition;
-use crate::tally::Fate;
-use crate::timestamp::format_timestamp_us;
-use crate::topic::SHARED_PREFIX;
-
-const CURSOR: &str = "dead-cursor";
-
-/// The reason why a message was given up.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum LetterCause {
-    /// A worker has reported that it failed.
-    Failed,
-    /// Its workers were lost, or exceeded their timeout.
-    Unacknowledged,
-    /// An operator has skipped it.
-    Skipped,
-}
-
-/// The end of the deliveries of a message.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Failure<'a> {
-    pub(super) cause: LetterCause,
-    /// The receiver's description; may be empty.
-    pub(super) error: &'a str,
-    pub(super) deliveries: u32,
-}
+use crate::tally::{DropCause, Fate};
+use crate::topic::TopicName;
 
 impl Group {
     /// Whether `change` writes a dead letter of a group with this name.
     #[must_use]
     pub fn has_given_up(&self, change: &Change) -> bool {
-        matches!(&change.kind, ChangeKind::Put { record, .. }
-            if record.publisher().strip_prefix(SHARED_PREFIX) == Some(self.filter.group())
-                && record.metadata().user_property(CURSOR).is_some())
+        change.is_letter_of_group(self.filter.group())
     }
 }
 
@@ -75,10 +55,10 @@ impl State {
         }
         let failure = Failure {
             cause: LetterCause::Skipped,
-            error: "",
+            error: String::new(),
             deliveries,
         };
-        let Some(outcome) = self.give_up_for_group(text, position, failure, applied)? else {
+        let Some(outcome) = self.give_up_for_group(text, position, &failure, applied)? else {
             return Ok(Outcome::NotFound);
         };
         if is_held {
@@ -96,99 +76,171 @@ impl State {
         &mut self,
         text: &Bytes,
         position: MessagePosition,
-        failure: Failure<'_>,
+        failure: &Failure,
         applied: &mut Applied,
     ) -> Result<Option<Outcome>, ApplyError> {
         let change = self.read_positions(|reader| reader.message_at(position))?;
-        let letter = self.groups.get(text).zip(change);
-        let has_cause = self.counts();
-        let Some(put) = letter.and_then(|(group, change)| letter_of(group, &change, failure, has_cause)) else {
+        let Some((group, change)) = self.groups.get(text).zip(change) else {
             return Ok(None);
         };
-        self.scratch.work.add(ROW_WORK + put.payload.len());
+        let (shared, policy) = (group.filter.clone(), group.policy().cloned().unwrap_or_default());
+        let (name, filter) = (shared.group(), shared.filter().as_str());
+        let has_details = self.position.feature_level >= RETRIES_LETTERS;
+        let mut topic = policy.dead_letter_topic(name, position);
+        // Groups of one name may have overlapping filters, and each has a letter of its own.
+        for number in (2..).take_while(|_| has_details) {
+            let Some(taken) = topic.as_ref().map(|topic| self.letter_at(topic)).transpose()?.flatten() else {
+                break;
+            };
+            if !dead_letter::is_of_other_filter(&taken, filter) {
+                break;
+            }
+            topic = TopicName::parse(&format!("{}/{position}-{number}", policy.dead_letters_of(name))).ok();
+        }
+        let owner = &LetterOwner::Group(name.to_owned());
+        let draft = Draft {
+            owner,
+            change: &change,
+            failure,
+            filter: Some(filter),
+            is_late: false,
+            has_details,
+        };
+        let Some(put) = topic.and_then(|topic| draft.put(topic)) else {
+            return Ok(None);
+        };
         self.count_for_group(text, Fate::DeadLetter, 1);
+        self.write_letter(put, applied).map(Some)
+    }
+
+    /// Writes the dead letter of a message that the sink `name` passes over. `cursor` is that of the sink before this command.
+    pub(super) fn give_up_for_sink(
+        &mut self,
+        name: &str,
+        GiveUp {
+            position,
+            topic,
+            failure,
+        }: GiveUp,
+        cursor: MessagePosition,
+        applied: &mut Applied,
+    ) -> Result<(), ApplyError> {
+        let change = self.read_positions(|reader| reader.message_at(position))?;
+        let keeps_latest = self
+            .definitions
+            .sinks
+            .get(name)
+            .is_some_and(|sink| sink.source.filters.is_empty());
+        // Retention has counted a message that is gone. One before the cursor was counted by an earlier copy of this command.
+        let Some(change) = change.filter(|_| keeps_latest || cursor < position) else {
+            return Ok(());
+        };
+        let row = self.layer.get(&message_key(position))?;
+        let audience = row
+            .as_ref()
+            .map(Message::parse)
+            .transpose()?
+            .and_then(|message| message.audience);
+        let draft = Draft {
+            owner: &LetterOwner::Sink(name.to_owned()),
+            change: &change,
+            failure: &failure,
+            filter: None,
+            is_late: audience.is_some_and(|audience| audience.is_late),
+            has_details: true,
+        };
+        // Two sinks that refuse each other's letters would write letters without end.
+        match draft.put(topic).filter(|_| !change.is_letter()) {
+            None => self.count_for_sink(name, Fate::Dropped(DropCause::Refused), 1),
+            Some(put) => {
+                if let Outcome::Applied { created: true, .. } = self.write_letter(put, applied)? {
+                    self.count_for_sink(name, Fate::DeadLetter, 1);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn write_letter(&mut self, put: Put, applied: &mut Applied) -> Result<Outcome, ApplyError> {
+        self.scratch.work.add(ROW_WORK + put.payload.len());
         applied.dead_letters.push(put.topic.clone());
         self.by_author(Author::User(None), |state| state.write(put.into(), applied))
-            .map(Some)
     }
-}
 
-fn letter_of(group: &Group, change: &Change, failure: Failure<'_>, has_cause: bool) -> Option<Put> {
-    let (kind, payload, metadata, publisher, time_us) = match &change.kind {
-        ChangeKind::Put { record, .. } => (
-            "value",
-            record.payload(),
-            record.metadata(),
-            record.publisher_bytes(),
-            record.timestamp_us(),
-        ),
-        ChangeKind::Delete(deletion) => (
-            "deletion",
-            Bytes::new(),
-            deletion.metadata.clone(),
-            deletion.publisher.clone(),
-            deletion.timestamp_us,
-        ),
-        ChangeKind::Event {
-            event, received_at_us, ..
-        } => (
-            "event",
-            event.payload.clone(),
-            event.metadata.clone(),
-            event.publisher.clone(),
-            *received_at_us,
-        ),
-    };
-    let (cursor, time, deliveries) = (
-        change.position().to_string(),
-        format_timestamp_us(time_us),
-        failure.deliveries.to_string(),
-    );
-    let publisher = String::from_utf8_lossy(&publisher).replace('\0', "\u{FFFD}");
-    let mut own = vec![
-        ("dead-topic", change.topic.as_str()),
-        ("dead-kind", kind),
-        (CURSOR, cursor.as_str()),
-        ("dead-time", time.as_str()),
-        ("dead-publisher", publisher.as_str()),
-        ("dead-deliveries", deliveries.as_str()),
-    ];
-    if has_cause {
-        own.push((
-            "dead-cause",
-            match failure.cause {
-                LetterCause::Failed => "failed",
-                LetterCause::Unacknowledged => "unacknowledged",
-                LetterCause::Skipped => "skipped",
-            },
-        ));
-        own.extend((!failure.error.is_empty()).then_some(("dead-error", failure.error)));
+    fn letter_at(&mut self, topic: &TopicName) -> Result<Option<TopicRecord>, ApplyError> {
+        let key = TopicKey::of(topic);
+        let revision = self.current(&key)?.value_revision();
+        revision.map(|_| self.record(&key)).transpose()
     }
-    // A value cannot be empty.
-    own.extend(payload.is_empty().then_some(("dead-empty", "on")));
-    let metadata = metadata.with_user_properties(&own).or_else(|_| {
-        own.push(("dead-omitted", "properties"));
-        let shorter = metadata.without_user_properties(|_| true).with_user_properties(&own);
-        shorter.or_else(|_| Metadata::empty().with_user_properties(&own))
-    });
-    let name = group.filter.group();
-    Some(Put {
-        topic: group
-            .policy()
-            .cloned()
-            .unwrap_or_default()
-            .dead_letter_topic(name, change.position())?,
-        payload: if payload.is_empty() {
-            Bytes::from_static(b"null")
-        } else {
-            payload
-        },
-        metadata: metadata.ok()?,
-        publisher: format!("{SHARED_PREFIX}{name}").into(),
-        timestamp_us: None,
-        expiry_s: None,
-        never_expires: false,
-        condition: Condition::None,
-        qos: 1,
-    })
+
+    /// Sends dead letters again, as far as the entry has room. A sink of the latest values begins a new pass instead.
+    pub(super) fn retry_letters(&mut self, retry: &RetryLetters, applied: &mut Applied) -> Result<Outcome, ApplyError> {
+        let sink = match &retry.owner {
+            LetterOwner::Group(_) => None,
+            LetterOwner::Sink(name) => match self.definitions.sinks.get(name) {
+                Some(sink) => Some((name, sink.source.filters.is_empty())),
+                None => return Ok(Outcome::NotFound),
+            },
+        };
+        let (mut done_count, mut sent_count) = (0, 0);
+        for topic in &retry.topics {
+            if done_count > 0 && self.is_item_full() {
+                break;
+            }
+            done_count += 1;
+            self.scratch.work.add(ROW_WORK);
+            let position = MessagePosition::first_of(self.position.revision + 1);
+            let letter = self.letter_at(topic)?.filter(|letter| retry.owner.has_written(letter));
+            let Some(opened) = letter.and_then(|letter| dead_letter::open(&letter, position)) else {
+                continue;
+            };
+            match sink {
+                Some((_, true)) => {}
+                Some((name, false)) => {
+                    let audience = Audience {
+                        sinks: vec![name.clone()],
+                        is_late: opened.is_late,
+                    };
+                    self.next_revision();
+                    self.store_unannounced(position, opened.message, audience);
+                }
+                None => {
+                    let Some(text) = self.group_for(&retry.owner, &opened) else {
+                        continue;
+                    };
+                    self.next_revision();
+                    self.hold(position);
+                    self.store_unannounced(position, opened.message, Audience::default());
+                    self.put_returned(&text, position);
+                }
+            }
+            sent_count += 1;
+            let delete = Delete {
+                topic: topic.clone(),
+                publisher: retry.owner.publisher(),
+                timestamp_us: None,
+                condition: Condition::None,
+                metadata: Metadata::empty(),
+                qos: 1,
+                is_publish: false,
+            };
+            self.by_author(Author::User(None), |state| state.write(delete.into(), applied))?;
+        }
+        if let (Some((name, true)), 1..) = (sink, sent_count) {
+            self.start_sink_over(name);
+        }
+        Ok(Outcome::Retried { done_count, sent_count })
+    }
+
+    /// The text of the group that gets the message of a letter: the one that has given it up, or else the first of that name whose
+    /// filter matches.
+    fn group_for(&mut self, owner: &LetterOwner, opened: &Opened) -> Option<Bytes> {
+        let LetterOwner::Group(name) = owner else { return None };
+        let texts = self.groups.matching(&opened.message.topic);
+        self.scratch.work.add(texts.len() * ROW_WORK);
+        let groups = texts.iter().filter_map(|text| self.groups.get(text));
+        let named = groups.filter(|group| group.filter.group() == name && group.is_patient());
+        let best = named.min_by_key(|group| Some(group.filter.filter().as_str()) != opened.filter.as_deref());
+        best.map(|group| group.filter.as_bytes().clone())
+    }
 }

@@ -81,7 +81,10 @@ impl State {
                     .iter()
                     .any(|filter| is_of(filter) && filter.matches(&change.topic)),
             };
-            if has_waited && !has_entry_for(sink_name, queue, position, |key| self.layer.get(key))? {
+            if has_waited
+                && !change.is_letter_of_sink(sink_name)
+                && !has_entry_for(sink_name, queue, position, |key| self.layer.get(key))?
+            {
                 add(losses.sinks.entry(sink_name.clone()).or_default());
             }
         }

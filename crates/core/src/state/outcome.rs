@@ -106,6 +106,13 @@ pub enum Outcome {
     TooManyViews,
     /// No further group can have a policy.
     TooManyPolicies,
+    /// Dead letters were sent again.
+    Retried {
+        /// Number of topics of the command that are done. Its node proposes the others again.
+        done_count: usize,
+        /// Number of those whose messages were sent. The others hold no letter of the consumer, or no group can take it.
+        sent_count: usize,
+    },
     /// This change of a history or of presence is not possible.
     HistoryRefused(HistoryRefusal),
     /// The result of a revert.

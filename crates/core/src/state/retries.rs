@@ -13,9 +13,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::dead_letters::{Failure, LetterCause};
 use super::work::ROW_WORK;
 use super::{Applied, ApplyError, Assignment, Group, Session, State, StateSnapshot};
+use crate::dead_letter::{Failure, LetterCause};
 use crate::feature::HAS_GROUP_POLICIES;
 use crate::keyspace::group::{Retry, retry_key};
 use crate::limits::{GROUP_PAUSE_MAX_US, GROUP_PAUSE_MIN_US, GROUP_SUSPECT_DELIVERIES};
@@ -151,10 +151,10 @@ impl State {
         let deliveries = group.retry_of(position).deliveries.saturating_add(1);
         let failure = Failure {
             cause: LetterCause::Failed,
-            error,
+            error: error.to_owned(),
             deliveries,
         };
-        if !(group.is_exhausted(deliveries) && self.give_up_for_group(text, position, failure, applied)?.is_some()) {
+        if !(group.is_exhausted(deliveries) && self.give_up_for_group(text, position, &failure, applied)?.is_some()) {
             self.hold(position);
             self.count_failure(text, position, Blame::Certain);
             self.touch_group(text);
@@ -255,10 +255,10 @@ impl State {
                 self.put_returned(&text, position);
                 let failure = Failure {
                     cause: LetterCause::Unacknowledged,
-                    error: "",
+                    error: String::new(),
                     deliveries,
                 };
-                if is_exhausted && self.give_up_for_group(&text, position, failure, applied)?.is_some() {
+                if is_exhausted && self.give_up_for_group(&text, position, &failure, applied)?.is_some() {
                     self.drop_held(&text, position)?;
                 }
             }

@@ -118,6 +118,7 @@ impl From<ProposeResult> for Verdict {
             | Outcome::Reverted(_)
             | Outcome::TooManyViews
             | Outcome::TooManyPolicies
+            | Outcome::Retried { .. }
             | Outcome::Synced
             | Outcome::Revised { .. }
             | Outcome::SyncRefused(_)

@@ -5,12 +5,11 @@ use std::num::NonZeroU64;
 
 use banyan_core::command::{
     ChangeGroup, ChangeHistory, ChangeJob, ChangeSink, ChangeSync, ChangeView, Command, Condition, DeleteFilter, Event,
-    JobChange, Kick, Operation, OperationKind, Redirect, RequestKey, Revert, SecurityChange, SetDefaults, SetPresence,
-    SinkHold, SyncChange, Transaction, ViewChange,
+    JobChange, Kick, Operation, OperationKind, Redirect, RequestKey, RetryLetters, Revert, SecurityChange, SetDefaults,
+    SetPresence, SinkHold, SyncChange, Transaction, ViewChange,
 };
 use banyan_core::feature::{FeatureLevel, LEVELS};
 use banyan_core::metadata::Metadata;
-use banyan_core::position::MessagePosition;
 use banyan_core::security::Mode;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_security::Access;
@@ -28,7 +27,7 @@ fn commands() -> Vec<Command> {
         revision: 1,
         change: JobChange::Delete,
     };
-    let operations: [Operation; 12] = [
+    let operations: [Operation; 13] = [
         SecurityChange::SetMode(Mode::Enforce).into(),
         Transaction {
             tests: Vec::new(),
@@ -66,6 +65,11 @@ fn commands() -> Vec<Command> {
         }
         .into(),
         SetPresence(None).into(),
+        RetryLetters {
+            owner: banyan_core::dead_letter::LetterOwner::Group(name.clone()),
+            topics: Vec::new(),
+        }
+        .into(),
         ChangeGroup::SetPolicy { name, policy: None }.into(),
         ChangeSink::new(job, SinkHold::default()).into(),
         DeleteFilter {

@@ -150,3 +150,36 @@ fn a_group_without_members_ends_with_its_policy() {
     w.wait(0);
     assert!(!w.h.state.has_groups());
 }
+
+#[test]
+fn each_group_of_a_name_has_its_own_letter_and_gets_it_again() {
+    let mut w = World::new();
+    w.set_policy(at_most(1));
+    w.join("a", GROUP, 1);
+    w.join("b", "$share/g/job", 1);
+    let position = w.event("job", 1)[0].position();
+    for client in ["a", "b"] {
+        w.settle(client, position, Some(Verdict::Failed(String::new())));
+    }
+    w.told();
+    let topics = ["-2", ""]
+        .map(|suffix| topic_of(&format!("dead-letters/g/{position}{suffix}")))
+        .to_vec();
+    let owner = crate::dead_letter::LetterOwner::Group("g".to_owned());
+    let retry = crate::command::RetryLetters { owner, topics };
+    assert_eq!(
+        w.run(Operation::from(retry)),
+        Outcome::Retried {
+            done_count: 2,
+            sent_count: 2
+        }
+    );
+    let snapshot = w.h.state.snapshot();
+    let jobs = w
+        .told
+        .iter()
+        .filter(|(at, ..)| snapshot.message_at(*at).unwrap().unwrap().topic.as_str() == "job");
+    let mut jobs = Vec::from_iter(jobs.map(|(at, client, _)| (*at, client.as_str())));
+    jobs.sort();
+    assert!(matches!(jobs[..], [(_, "b"), (_, "a")]), "{jobs:?}");
+}

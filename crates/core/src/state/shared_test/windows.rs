@@ -36,7 +36,7 @@ fn one_command_fills_the_window_that_the_node_has_set() {
     let mut w = behind(6_000, 2);
     assert_eq!(acknowledge(&mut w, "a", None), 128);
     assert_eq!(acknowledge(&mut w, "a", Some(1_000)), 1_000);
-    assert_eq!(acknowledge(&mut w, "a", Some(0)), 128);
+    assert_eq!(acknowledge(&mut w, "a", Some(0)), 1);
     assert_eq!(acknowledge(&mut w, "a", Some(u16::MAX)), 4_096);
 }
 

@@ -227,8 +227,8 @@ fn a_deletion_is_waited_for_after_its_tombstone_is_forgotten() {
 }
 
 #[test]
-fn expired_records_are_moved_only_if_held() {
-    let mut h = Harness::new();
+fn at_level_5_expired_records_are_moved_only_if_held() {
+    let mut h = Harness::at(crate::feature::HAS_SINKS);
     away(&mut h, "#", Wants::Every);
     let short = |text| Put {
         expiry_s: Some(1),

@@ -27,6 +27,7 @@ mod delete_by_filter;
 mod empty_retained;
 mod entries;
 mod expiry;
+mod fates;
 mod founding;
 mod levels;
 mod lookups;

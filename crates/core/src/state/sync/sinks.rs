@@ -12,7 +12,7 @@ use crate::position::MessagePosition;
 use crate::state::backlog::has_entry;
 use crate::state::interest::{Interest, Wants};
 use crate::state::work::ROW_WORK;
-use crate::state::{Change, ChangeKind, Outcome, State, StateSnapshot, SyncRefusal};
+use crate::state::{Applied, ApplyError, Change, ChangeKind, Outcome, State, StateSnapshot, SyncRefusal};
 use crate::store::{StoreError, StoreSnapshot};
 use crate::tally::{ConsumerKind, DropCause, Fate};
 use crate::topic::{TopicFilter, TopicName};
@@ -21,9 +21,14 @@ use crate::topic::{TopicFilter, TopicName};
 pub type Sinks = Jobs<SinkQueue>;
 
 impl State {
-    pub(in crate::state) fn change_sink(&mut self, change: ChangeSink) -> Outcome {
+    pub(in crate::state) fn change_sink(
+        &mut self,
+        change: ChangeSink,
+        applied: &mut Applied,
+    ) -> Result<Outcome, ApplyError> {
         let (name, end) = (change.job.name.clone(), MessagePosition::end_of(self.position.revision));
         let old = self.definitions.sinks.get(&name).cloned();
+        let former_cursor = old.as_ref().map(|old| old.source.cursor);
         let mut queue = old.as_ref().map_or_else(
             || SinkQueue {
                 cursor: end,
@@ -53,15 +58,34 @@ impl State {
             JobChange::Delete | JobChange::Assign(_) => {}
         }
         if queue.former.len() > SINK_FORMER_FILTERS_MAX {
-            return SyncRefusal::Conflict.into();
+            return Ok(SyncRefusal::Conflict.into());
         }
         let has_room = self.definitions.sinks.len() < SINKS_MAX;
         match self.changed_job(old, change.job, has_room, &sink_secret_key(&name), SinkQueue::default()) {
             Ok(new) => {
-                self.store_sink(name, new.map(|new| Sink { source: queue, ..new }));
-                Outcome::Synced
+                self.store_sink(name.clone(), new.map(|new| Sink { source: queue, ..new }));
+                if let Some((give_up, cursor)) = change.give_up.zip(former_cursor) {
+                    self.give_up_for_sink(&name, give_up, cursor, applied)?;
+                }
+                Ok(Outcome::Synced)
             }
-            Err(refusal) => refusal.into(),
+            Err(refusal) => Ok(refusal.into()),
+        }
+    }
+
+    /// Lets a sink of the latest values begin a new pass.
+    pub(in crate::state) fn start_sink_over(&mut self, name: &str) {
+        if let Some(sink) = self.definitions.sinks.get(name).cloned() {
+            let revision = self.next_revision();
+            self.store_sink(
+                name.to_owned(),
+                Some(Sink {
+                    revision,
+                    pass: revision,
+                    report: Bytes::new(),
+                    ..sink
+                }),
+            );
         }
     }
 

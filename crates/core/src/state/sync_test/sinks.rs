@@ -90,8 +90,9 @@ fn a_restored_sink_is_paused_and_keeps_its_messages_but_not_its_secret() {
     let (sink, snapshot) = (harness.state.definitions.sinks["s"].clone(), harness.state.snapshot());
     assert!(sink.is_paused && snapshot.sink_secret("s") == Ok(None) && snapshot.dropped_of(&sink.source).is_none());
     assert!(stored(&mut harness, 0).is_empty());
+    let snapshot = harness.state.snapshot();
     assert_eq!(
-        harness.state.snapshot().dropped_of(&sink.source),
+        snapshot.dropped_of(&snapshot.sinks()["s"].source),
         Some(MessagePosition::first_of(2))
     );
 }

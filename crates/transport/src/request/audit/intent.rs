@@ -6,6 +6,7 @@ use banyan_api::job::JobSettings;
 use banyan_core::command::{
     ChangeGroup, ChangeJob, ChangeSync, JobChange, Operation, SecurityChange, Step, SyncChange, ViewChange,
 };
+use banyan_core::dead_letter::LetterOwner;
 use banyan_core::security::Bounds;
 use banyan_core::state::{Outcome, StepResult};
 use banyan_core::topic::TopicFilter;
@@ -133,6 +134,16 @@ pub(super) fn of(operation: &Operation) -> Vec<Intent> {
                 Intent::new("message skipped", text).with_filter(filter.filter())
             }
         },
+        Operation::RetryLetters(retry) => {
+            let (kind, name) = match &retry.owner {
+                LetterOwner::Group(name) => ("group", name),
+                LetterOwner::Sink(name) => ("sink", name),
+            };
+            Intent::new(
+                "dead letters retried",
+                format!("{} dead letters of {kind} {name} sent again", retry.topics.len()),
+            )
+        }
         Operation::ChangeSink(sink) => return Vec::from_iter(of_sink(&sink.job).map(setting)),
         Operation::Sync(sync) => return Vec::from_iter(of_sync(sync).map(setting)),
         _ => return Vec::new(),
