@@ -39,6 +39,8 @@ pub struct Activity {
     pub bytes_sent: u64,
     /// Its messages and topic filters that were refused.
     pub refusals: u64,
+    /// Changes with each message of a group that it answers.
+    pub group_acknowledgements: u32,
     /// Its subscriptions to views, which are not in the index of subscriptions.
     pub views: Vec<(TopicFilter, DeliveryOptions)>,
     /// `None` before its first message.

@@ -3,6 +3,7 @@
 use banyan_broker::{Delivery, Marker, send_retained};
 use banyan_core::command::{Progress, Sent};
 use banyan_core::position::MessagePosition;
+use banyan_core::tally::DropCause;
 use banyan_core::topic::TopicName;
 use banyan_mqtt::connection::Connection;
 use banyan_mqtt::connection::deliver::{DeliverResult, OutgoingMessage};
@@ -61,13 +62,13 @@ impl Outgoing {
         packet_id
     }
 
-    /// Sends the message. Returns its packet identifier if there is nothing left to send under it.
+    /// Sends the message. Returns its packet identifier, with the cause, if there is nothing left to send under it.
     pub(crate) fn send(
         self,
         connection: &mut Connection,
         log_time_us: impl Fn() -> u64,
         out: &mut BytesMut,
-    ) -> Option<u16> {
+    ) -> Option<(u16, DropCause)> {
         let (delivery, packet_id, retained) = match self {
             Self::Message(delivery, packet_id) => (delivery, packet_id, None),
             Self::Retained {
@@ -94,7 +95,7 @@ impl Outgoing {
                 message.send_expired(*retain, subscription_ids, connection, out);
             }
             packet_id.into_iter().for_each(|packet_id| connection.cancel(packet_id));
-            return packet_id;
+            return packet_id.zip(Some(DropCause::Expired));
         };
         let mut deliver = |message: &OutgoingMessage<'_>| match packet_id {
             Some(packet_id) => connection.deliver_reserved(packet_id, message, out),
@@ -104,7 +105,7 @@ impl Outgoing {
             None => deliver(&outgoing),
             Some(reset) => send_retained(outgoing, reset, deliver),
         };
-        packet_id.filter(|_| result == DeliverResult::TooLarge)
+        packet_id.zip((result == DeliverResult::TooLarge).then_some(DropCause::TooLarge))
     }
 }
 

@@ -14,9 +14,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_broker::{Delivery, Item, Message, Outbox, Workload};
-use banyan_core::command::{Progress, ReplayFrom};
+use banyan_core::command::{Progress, ReplayFrom, Verdict};
 use banyan_core::gap::Gap;
 use banyan_core::store::StoreError;
+use banyan_core::tally::DropCause;
 use banyan_core::topic::SubscriptionFilter;
 use banyan_mqtt::connection::deliver::DeliverResult;
 use banyan_mqtt::connection::effect::AckKind;
@@ -155,7 +156,12 @@ impl Driver {
             return self.room.deadline();
         }
         let acks = self.acknowledgements_due().filter(|_| self.pending.is_none());
-        [acks, self.replays.deadline(), self.room.deadline()]
+        let blocked = self
+            .member
+            .as_deref()
+            .and_then(Member::deadline)
+            .filter(|_| self.pending.is_none());
+        [acks, blocked, self.replays.deadline(), self.room.deadline()]
             .into_iter()
             .flatten()
             .min()
@@ -225,6 +231,7 @@ impl Driver {
         if self.pending.is_some() {
             return Ok(step);
         }
+        self.return_unsent(connection);
         let mut positions = self.take_view_positions(false);
         self.next.progress.replayed.append(&mut positions);
         if self.next.progress.is_empty() && !self.has_urgent_acknowledgements(out.len() >= bytes_target) {
@@ -268,6 +275,9 @@ impl Driver {
                 from: revision,
                 through: revision,
             });
+            let cause = message
+                .as_ref()
+                .map_or(DropCause::Retention, |_| DropCause::NotAuthorized);
             let finished = match message.filter(|change| permissions.may_receive(&change.topic)) {
                 Some(change) => {
                     let message = Message::of_change(&change, snapshot.log_time_us);
@@ -280,14 +290,16 @@ impl Driver {
                     match connection.deliver_reserved(packet_id, &outgoing, out) {
                         // The previous connection had more messages in flight than this one accepts at a time.
                         DeliverResult::WindowFull => return Ok(false),
-                        DeliverResult::TooLarge => Some(connection.abandon(packet_id, resend.qos)),
+                        DeliverResult::TooLarge => {
+                            Some((connection.abandon(packet_id, resend.qos), DropCause::TooLarge))
+                        }
                         _ => None,
                     }
                 }
-                None => Some(connection.abandon(packet_id, resend.qos)),
+                None => Some((connection.abandon(packet_id, resend.qos), cause)),
             };
-            if let Some(kind) = finished {
-                self.acknowledge(packet_id, kind);
+            if let Some((kind, cause)) = finished {
+                self.finish(packet_id, kind, Some(Verdict::Dropped(cause)));
             }
             if let Some(gap) = gap {
                 // Stored by the command that forgets the message.
@@ -395,9 +407,14 @@ impl Driver {
         let Some(outgoing) = message.outgoing(*qos, *retain, subscription_ids, log_time_us) else {
             // The message has expired.
             match assigned {
-                Some(position) => self.settle(position),
+                Some(position) => self.drop_assigned(position, DropCause::Expired),
                 None if *shared => {}
-                None if self.recording == Recording::All => self.next.push_expired(connection, delivery),
+                None if self.recording == Recording::All => {
+                    if position.is_some() && *qos > QoS::AtMostOnce {
+                        self.drop_passed(DropCause::Expired);
+                    }
+                    self.next.push_expired(connection, delivery);
+                }
                 None => message.send_expired(*retain, subscription_ids, connection, out),
             }
             return;
@@ -411,7 +428,7 @@ impl Driver {
             (recording, _) if recording == Recording::All || delivery.is_alone() => {
                 let packet_id = self.next.reserve(connection, &delivery);
                 if let (Some(member), Some(packet_id), Some(_)) = (&mut self.member, packet_id, assigned) {
-                    member.begin(packet_id, Recorded::InFlight, delivery.is_alone());
+                    member.begin(packet_id, Recorded::InFlight, &delivery);
                 }
                 self.next.grow(message.bytes());
                 self.next.messages.push(Outgoing::Message(delivery, packet_id));
@@ -425,10 +442,11 @@ impl Driver {
                 );
                 match (result, assigned, &mut self.member) {
                     (DeliverResult::Sent { packet_id: Some(id) }, Some(position), Some(member)) => {
-                        member.begin(id, Recorded::Assigned(position), false);
+                        member.begin(id, Recorded::Assigned(position), &delivery);
                     }
-                    (_, Some(position), _) => self.settle(position),
-                    (_, None, _) => {}
+                    (DeliverResult::TooLarge, Some(position), _) => self.drop_assigned(position, DropCause::TooLarge),
+                    // The connection has ended, and the message returns to its group.
+                    _ => {}
                 }
             }
         }
@@ -449,10 +467,10 @@ impl Driver {
                     self.outbox.close(ReasonCode::NotAuthorized);
                     None
                 }
-                false => outgoing.cancel(connection),
+                false => outgoing.cancel(connection).zip(Some(DropCause::NotAuthorized)),
             };
-            if let Some(packet_id) = finished {
-                self.acknowledge(packet_id, AckKind::Done);
+            if let Some((packet_id, cause)) = finished {
+                self.finish(packet_id, AckKind::Done, Some(Verdict::Dropped(cause)));
             }
         }
     }

@@ -17,6 +17,7 @@
 //! | `attach` | the start of a connection |
 //! | `driver` | the next messages to send |
 //! | `progress` | the commands that record them, and their acknowledgements |
+//! | `undelivered` | the messages that those commands name as dropped, failed or unsent |
 //! | `subscriptions` | SUBSCRIBE and UNSUBSCRIBE |
 //! | `rules` | other rules for a connected client |
 //! | `copies` | resets of subscriptions with markers after other rules |
@@ -53,6 +54,7 @@ mod rows;
 mod rules;
 pub mod session;
 mod subscriptions;
+mod undelivered;
 mod views;
 mod window;
 

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use banyan_core::command::Progress;
+use banyan_core::command::{Progress, Undelivered, Verdict};
 use banyan_core::limits::GROUP_WINDOW_MIN;
 use banyan_core::position::MessagePosition;
 use banyan_mqtt::connection::Connection;
@@ -17,7 +17,6 @@ use tokio::time::Instant;
 use crate::Driver;
 use crate::batch::{Batch, Outgoing, Recording};
 use crate::member::Recorded;
-use crate::window::URGENT_COUNT;
 
 /// Longest delay of an acknowledgement, to record it with others or with the next message. What a client has acknowledged this
 /// shortly before its node dies is sent again.
@@ -51,22 +50,41 @@ pub(crate) struct Pending {
 impl Driver {
     /// Handles an acknowledgement of `packet_id` from the client.
     pub fn acknowledge(&mut self, packet_id: u16, kind: AckKind) {
+        self.finish(packet_id, kind, None);
+    }
+
+    /// As [`acknowledge`](Self::acknowledge). `verdict` is present if the message was not delivered.
+    pub(crate) fn finish(&mut self, packet_id: u16, kind: AckKind, verdict: Option<Verdict>) {
         if self.acknowledge_view(packet_id) {
             return;
         }
         let of_group = self.member.as_mut().and_then(|member| member.finish(packet_id));
         match (of_group, kind) {
             _ if let Some(gap) = self.acknowledged_gap(packet_id) => self.record_soon().noticed = Some(gap),
-            (Some(Recorded::Assigned(position)), _) => self.settle(position),
+            (Some(Recorded::Assigned(position)), _) => {
+                let progress = self.record_soon();
+                progress.settled.push(position);
+                progress
+                    .undelivered
+                    .extend(verdict.map(|verdict| Undelivered::Assigned(position, verdict)));
+            }
             (None, _) if self.recording == Recording::SharedExactlyOnce => {}
-            (_, AckKind::Done) => self.record_soon().done.push(packet_id),
-            (_, AckKind::Received) => self.record_soon().received.push(packet_id),
+            (_, AckKind::Done) => {
+                let progress = self.record_soon();
+                progress.done.push(packet_id);
+                progress
+                    .undelivered
+                    .extend(verdict.map(|verdict| Undelivered::InFlight(packet_id, verdict)));
+            }
+            (_, AckKind::Received) => {
+                let progress = self.record_soon();
+                progress.received.push(packet_id);
+                // The exchange ends like that of a delivered message.
+                if let Some(Verdict::Dropped(cause)) = verdict {
+                    progress.undelivered.push(Undelivered::Passed(cause, 1));
+                }
+            }
         }
-    }
-
-    /// Records a shared message as finished.
-    pub(crate) fn settle(&mut self, position: MessagePosition) {
-        self.record_soon().settled.push(position);
     }
 
     /// The command of the acknowledgements, to add one. Starts their delay if it is the first.
@@ -100,7 +118,11 @@ impl Driver {
         // as the socket has taken the last ones.
         let awaits_socket = self.recording == Recording::All && is_buffer_full;
         !progress.received.is_empty()
-            || self.member.is_some() && finished_count(progress) >= URGENT_COUNT && !awaits_socket
+            || self
+                .member
+                .as_ref()
+                .is_some_and(|member| finished_count(progress) >= member.window.urgent_count())
+                && !awaits_socket
             || self.acknowledgements_due().is_some_and(|due| Instant::now() >= due)
     }
 
@@ -118,13 +140,18 @@ impl Driver {
             mut settled,
             gap,
             noticed,
+            mut undelivered,
             ..
         }) = self.take_acknowledged()
         {
             (progress.done, progress.received) = (done, received);
             progress.settled.append(&mut settled);
+            progress.undelivered.append(&mut undelivered);
             progress.gap = gap.map(|gap| gap.with(progress.gap)).or(progress.gap);
             progress.noticed = progress.noticed.or(noticed);
+        }
+        if let Some(member) = &self.member {
+            self.outbox.activity().group_acknowledgements = member.answered_count as u32;
         }
         progress.window = self
             .member

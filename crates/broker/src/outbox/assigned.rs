@@ -7,6 +7,7 @@
 use std::collections::VecDeque;
 
 use banyan_budget::Budget;
+use banyan_core::position::MessagePosition;
 use banyan_mqtt::packet::QoS;
 
 use super::{Delivery, Item, LATEST_BYTES_MAX, Outbox, Queue, Workload};
@@ -126,6 +127,26 @@ impl Outbox {
         }
         queue.withdraw(Delivery::is_assigned);
         self.wake_backlog(&queue, needed_refill);
+    }
+
+    /// Whether assigned messages wait here.
+    #[must_use]
+    pub fn has_assigned(&self) -> bool {
+        self.queue.lock().assigned.bytes > 0
+    }
+
+    /// Removes up to `count_max` assigned messages that must be acknowledged, and returns their positions.
+    #[must_use]
+    pub fn take_assigned(&self, count_max: usize) -> Vec<MessagePosition> {
+        let (mut queue, mut taken) = (self.queue.lock(), Vec::new());
+        let needed_refill = queue.needs_refill();
+        queue.withdraw(|delivery| {
+            let is_taken = delivery.is_assigned() && delivery.qos > QoS::AtMostOnce && taken.len() < count_max;
+            taken.extend(delivery.message.position().filter(|_| is_taken));
+            is_taken
+        });
+        self.wake_backlog(&queue, needed_refill);
+        taken
     }
 
     /// Records that this node has skipped log entries, which may have assigned messages to the connection.

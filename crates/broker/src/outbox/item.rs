@@ -49,6 +49,12 @@ impl Delivery {
         self.message.assignment.is_alone && self.qos > QoS::AtMostOnce
     }
 
+    /// Whether its group would take it back, if it fails or is not sent.
+    #[must_use]
+    pub fn may_return(&self) -> bool {
+        self.message.assignment.delivery.is_some()
+    }
+
     /// Its size if it [is assigned](Self::is_assigned), and else 0.
     pub(super) fn assigned_bytes(&self) -> usize {
         if self.is_assigned() { self.message.bytes() } else { 0 }

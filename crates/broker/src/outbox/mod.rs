@@ -122,7 +122,7 @@ impl Queue {
     }
 
     /// Removes the messages that are `unwanted`.
-    fn withdraw(&mut self, unwanted: impl Fn(&Delivery) -> bool) {
+    fn withdraw(&mut self, mut unwanted: impl FnMut(&Delivery) -> bool) {
         let mut stays = |delivery: &Delivery| {
             let is_unwanted = unwanted(delivery);
             if is_unwanted {

@@ -22,6 +22,10 @@ const PREFIX: &str = "banyan-";
 /// in an ordered group.
 pub const CURSOR_PROPERTIES: [&str; 4] = ["banyan-cursor", "banyan-time", "banyan-publisher", "banyan-key"];
 
+/// The user properties of a message whose failure a client with [`Control::Failures`] can report: the number of this delivery, and the
+/// most that its group permits.
+pub const ATTEMPT_PROPERTIES: [&str; 2] = ["banyan-attempt", "banyan-max-attempts"];
+
 /// A control property.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Control {
@@ -53,6 +57,8 @@ pub enum Control {
     OwnProperties,
     /// CONNECT: messages of the log contain the [`CURSOR_PROPERTIES`].
     Cursors,
+    /// CONNECT: a PUBACK with an error code is a failed delivery, if the message has the [`ATTEMPT_PROPERTIES`].
+    Failures,
 }
 
 impl Control {
@@ -74,7 +80,7 @@ impl Control {
     fn all() -> impl Iterator<Item = Self> {
         Self::SHORT
             .into_iter()
-            .chain([Self::Sequence, Self::OwnProperties, Self::Cursors])
+            .chain([Self::Sequence, Self::OwnProperties, Self::Cursors, Self::Failures])
     }
 
     /// The name without `banyan-`.
@@ -95,6 +101,7 @@ impl Control {
             Self::Sequence => "sequence",
             Self::OwnProperties => "own-properties",
             Self::Cursors => "cursors",
+            Self::Failures => "failures",
         }
     }
 
@@ -117,7 +124,7 @@ impl Control {
 
     const fn places(self) -> &'static [Place] {
         match self {
-            Self::Annotate | Self::OwnProperties | Self::Cursors => &[Place::Connect],
+            Self::Annotate | Self::OwnProperties | Self::Cursors | Self::Failures => &[Place::Connect],
             Self::Timestamp | Self::IfRevision | Self::IfAbsent | Self::IfPresent => &[Place::Write],
             Self::WriteId | Self::Sequence => &[Place::Write, Place::Event],
             Self::Since | Self::Marker | Self::Consistency | Self::Deliver | Self::Where => &[Place::Subscribe],

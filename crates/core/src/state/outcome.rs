@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use super::{HistoryRefusal, PatchError, Reverted, SecurityRefusal, SyncRefusal, Transacted};
 use crate::command::{BatchId, Event};
+use crate::feature::{FeatureLevel, HAS_VERDICTS};
 use crate::keyspace::TopicRecord;
 use crate::metadata::Metadata;
 use crate::topic::TopicName;
@@ -353,6 +354,17 @@ pub struct Assigned {
     pub assignment: Assignment,
 }
 
+impl Assignment {
+    /// The same at the feature `level`, below which a member cannot report a failure.
+    #[must_use]
+    pub fn at(self, level: FeatureLevel) -> Self {
+        Self {
+            delivery: self.delivery.filter(|_| level >= HAS_VERDICTS),
+            ..self
+        }
+    }
+}
+
 /// The treatment of a message by its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Assignment {
@@ -360,7 +372,7 @@ pub struct Assignment {
     pub is_alone: bool,
     /// In an ordered group, this many levels of the topic are its key.
     pub key_levels: Option<NonZeroU8>,
-    /// The number of this delivery, from 1; `None` if no group has assigned the message.
+    /// The number of this delivery, from 1; `None` if no group would take the message back.
     pub delivery: Option<NonZeroU32>,
     /// The message becomes a dead letter if this many deliveries fail.
     pub deliveries_max: Option<NonZeroU32>,

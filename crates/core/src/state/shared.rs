@@ -394,7 +394,7 @@ impl State {
             return Err(FormatError::new("shared group", "has a member that is not connected").into());
         };
         let mut qos = change.qos().min(group.qos_of(client_id).unwrap_or(0));
-        let assignment = group.assignment_of(change.position());
+        let assignment = group.assignment_of(change.position()).at(self.position.feature_level);
         if assignment.key_levels.is_some() {
             // With QoS 2 it would stay with a lost member.
             qos = qos.min(1);

@@ -15,13 +15,11 @@ use crate::reason::ReasonCode;
 const UNKNOWN_ACKS_MAX: u64 = 100;
 
 impl Connection {
-    /// PUBACK: frees a slot in the window, also with a failure code. The message is not sent again [MQTT-4.4.0-2].
+    /// PUBACK: frees a slot in the window, also with a failure code. The message is not sent again under its identifier [MQTT-4.4.0-2].
     pub(super) fn on_puback(&mut self, ack: &Ack, out: &mut Vec<Effect>) {
         match self.inflight.puback(ack.packet_id) {
-            Ok(()) => {
-                self.counters.deliveries_refused += u64::from(ack.reason.is_failure());
-                self.acknowledged(ack.packet_id, AckKind::Done, out);
-            }
+            Ok(()) if ack.reason.is_failure() => self.refused(ack, out),
+            Ok(()) => self.acknowledged(ack.packet_id, AckKind::Done, out),
             Err(error) => self.on_ack_error(error, out),
         }
     }
@@ -31,10 +29,7 @@ impl Connection {
     pub(super) fn on_pubrec(&mut self, ack: &Ack, out: &mut Vec<Effect>) {
         let packet_id = ack.packet_id;
         match self.inflight.pubrec(packet_id, ack.reason.is_failure()) {
-            Ok(PubRec::First) if ack.reason.is_failure() => {
-                self.counters.deliveries_refused += 1;
-                self.acknowledged(packet_id, AckKind::Done, out);
-            }
+            Ok(PubRec::First) if ack.reason.is_failure() => self.refused(ack, out),
             Ok(PubRec::First) if self.session.replicated => self.acknowledged(packet_id, AckKind::Received, out),
             Ok(PubRec::First) => self.release(packet_id, out),
             Ok(PubRec::Repeated) => {}
@@ -103,6 +98,12 @@ impl Connection {
 
     fn acknowledged(&mut self, packet_id: u16, kind: AckKind, out: &mut Vec<Effect>) {
         out.push(Effect::Acknowledged { packet_id, kind });
+    }
+
+    fn refused(&mut self, ack: &Ack, out: &mut Vec<Effect>) {
+        self.counters.deliveries_refused += 1;
+        let (packet_id, reason) = (ack.packet_id, ack.reason_string.clone().unwrap_or_default());
+        out.push(Effect::Refused { packet_id, reason });
     }
 
     /// An acknowledgement with only packet identifier and reason code; for 3.1.1 without the code.

@@ -30,6 +30,8 @@ pub(super) struct ClientTerms {
     pub(super) own_properties: bool,
     /// `banyan-cursors=on`
     pub(super) cursors: bool,
+    /// `banyan-failures=on`
+    pub(super) failures: bool,
     /// The client has subscribed with `since` or `marker=on`, so it takes `reset` for a property of the node.
     pub(super) keeps_copy: bool,
     /// Request Problem Information.
@@ -49,6 +51,7 @@ impl ClientTerms {
             annotate: false,
             own_properties: false,
             cursors: false,
+            failures: false,
             keeps_copy: false,
             problem_information: true,
             packet_bytes_max: u32::MAX,
@@ -99,6 +102,7 @@ impl Connection {
             annotate: is_on(Control::Annotate),
             own_properties: is_on(Control::OwnProperties),
             cursors: is_on(Control::Cursors),
+            failures: is_on(Control::Failures),
             keeps_copy: false,
             problem_information: connect.request_problem_information,
             packet_bytes_max: connect.maximum_packet_size.unwrap_or(u32::MAX),

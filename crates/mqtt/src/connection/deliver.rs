@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use banyan_core::control::CURSOR_PROPERTIES;
+use banyan_core::control::{ATTEMPT_PROPERTIES, CURSOR_PROPERTIES};
 use banyan_core::metadata::Metadata;
 use banyan_core::position::MessagePosition;
 use banyan_core::state::Assignment;
@@ -56,6 +56,19 @@ impl Logged<'_> {
         pairs
             .filter_map(|(name, value)| Some((name.to_owned(), value?)))
             .collect()
+    }
+
+    /// None unless its group would take the message back.
+    fn attempts(&self) -> impl Iterator<Item = (String, String)> + use<> {
+        let Assignment {
+            delivery,
+            deliveries_max,
+            ..
+        } = self.assignment;
+        let pairs = ATTEMPT_PROPERTIES
+            .into_iter()
+            .zip([delivery, delivery.and(deliveries_max)]);
+        pairs.filter_map(|(name, number)| Some((name.to_owned(), number?.to_string())))
     }
 }
 
@@ -164,6 +177,12 @@ impl Connection {
         self.client.keeps_copy
     }
 
+    /// Whether the client has connected with `banyan-failures=on`.
+    #[must_use]
+    pub const fn reports_failures(&self) -> bool {
+        self.client.failures
+    }
+
     /// Permits `count` messages in flight from now on, as far as the client's Receive Maximum does.
     pub fn widen_window(&mut self, count: u16) {
         self.inflight.widen(count);
@@ -268,12 +287,17 @@ impl Connection {
         if let Some(logged) = message.logged.as_ref().filter(|_| cursors) {
             added.append(&mut logged.properties(message.topic));
         }
+        let failures = self.client.failures;
+        if let Some(logged) = message.logged.as_ref().filter(|_| failures && qos == QoS::AtLeastOnce) {
+            added.extend(logged.attempts());
+        }
         // A writer must not be able to imitate the properties by which a client maintains its copy.
         let is_withheld = |name: &str| {
             !names.is_delivered(name)
                 || (annotate && name == properties::REVISION)
                 || (has_renamed && name.starts_with(properties::OWN_PREFIX))
                 || (cursors && CURSOR_PROPERTIES.contains(&name))
+                || (failures && ATTEMPT_PROPERTIES.contains(&name))
                 || ((annotate || keeps_copy) && properties::RESET.contains(&name))
         };
         let has = |is_meant: &dyn Fn(&str) -> bool| message.metadata.user_properties().any(|(name, _)| is_meant(name));
@@ -293,6 +317,7 @@ impl Connection {
         let differs_from_variant = !message.user_properties.is_empty()
             || has_renamed
             || cursors
+            || failures
             || (keeps_copy && !annotate && has(&|name| properties::RESET.contains(&name)));
         let shared = message.templates.filter(|_| !differs_from_variant);
         let shared = shared.and_then(|templates| templates.get_or_make(variant, make));

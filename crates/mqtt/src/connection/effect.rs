@@ -71,6 +71,14 @@ pub enum Effect {
         /// The acknowledged step.
         kind: AckKind,
     },
+    /// The client has answered such a message with an error code: it is finished, and its packet identifier free. No other member of a
+    /// shared subscription receives it [MQTT-4.8.2-6], unless the client [reports failures](super::Connection::reports_failures).
+    Refused {
+        /// The identifier.
+        packet_id: u16,
+        /// The client's Reason String; may be empty.
+        reason: String,
+    },
     /// Flush sent packets, then close the network connection. Always the last effect of a connection. If the session
     /// was assigned to this connection, the driver ends the connection in the cluster with this command, and adds
     /// the cause from [`Connection::take_ending`](super::Connection::take_ending). A connection
@@ -82,8 +90,7 @@ pub enum Effect {
 /// The state of a message after the client's acknowledgement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AckKind {
-    /// PUBACK, PUBCOMP, or PUBREC with a failure: the message is finished and its packet identifier free. This includes
-    /// failures of shared subscriptions: no other member receives the message [MQTT-4.8.2-6].
+    /// PUBACK or PUBCOMP: the message is finished and its packet identifier free.
     Done,
     /// PUBREC in a replicated session: the driver replicates it, then calls
     /// [`Connection::release`](super::Connection::release). In other sessions the connection sends PUBREL at once,

@@ -63,7 +63,7 @@ pub(super) fn own_of(metadata: &Metadata, names: ControlNames) -> Vec<(String, S
 pub(super) fn check_connect(user_properties: &UserProperties) -> Result<(), String> {
     for (name, value) in texts(user_properties) {
         check_name(name, Place::Connect).map_err(|error| error.to_string())?;
-        if let Some(control @ ("annotate" | "own-properties" | "cursors")) = name.strip_prefix("banyan-")
+        if let Some(control @ ("annotate" | "own-properties" | "cursors" | "failures")) = name.strip_prefix("banyan-")
             && !matches!(value, "on" | "off")
         {
             return Err(format!("{control}-invalid: write {name}=on, or omit it"));

@@ -73,9 +73,10 @@ impl Groups {
             let mut report = Report::default();
             if replica.has_groups() {
                 let (snapshot, ages) = (replica.snapshot(), self.ages());
+                let connections = Arc::clone(broker);
                 let late;
                 (late, report, watched) = blocking::run(move || {
-                    let late = watched.0.check(&snapshot, node_id, ages.now);
+                    let late = watched.0.check(&snapshot, &connections, node_id, ages.now);
                     (late, watched.1.check(&snapshot, &ages, is_leader), watched)
                 })
                 .await;

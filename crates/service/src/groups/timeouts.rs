@@ -1,21 +1,22 @@
 //! Finds the members of groups that hold messages and acknowledge none.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use banyan_broker::Broker;
 use banyan_core::command::GroupPolicy;
-use banyan_core::position::MessagePosition;
 use banyan_core::state::StateSnapshot;
 use bytes::Bytes;
 use tokio::time::Instant;
 
-/// By the fence of a connection and the text of its group: the messages that it has held since some time.
+/// By the fence of a connection and the text of a group whose messages it holds: the number of its acknowledgements, and since when it
+/// has had that number.
 #[derive(Debug, Default)]
-pub(super) struct Timeouts(BTreeMap<(u64, Bytes), (BTreeSet<MessagePosition>, Instant)>);
+pub(super) struct Timeouts(BTreeMap<(u64, Bytes), (u32, Instant)>);
 
 impl Timeouts {
     /// Returns the fences of the connections at the node `node_id` whose time is over.
-    pub(super) fn check(&mut self, snapshot: &StateSnapshot, node_id: u64, now: Instant) -> Vec<u64> {
+    pub(super) fn check(&mut self, snapshot: &StateSnapshot, broker: &Broker, node_id: u64, now: Instant) -> Vec<u64> {
         let (mut former, mut late) = (std::mem::take(&mut self.0), Vec::new());
         for (name, policy) in snapshot.group_policies() {
             let Some(timeout) = timeout_of(policy) else { continue };
@@ -25,11 +26,12 @@ impl Timeouts {
                     let Some(connection) = session.connection.filter(|connection| connection.node_id == node_id) else {
                         continue;
                     };
-                    let (key, held) = ((connection.fence, text.clone()), session.positions_of(text).collect());
-                    let unchanged = former.remove(&key).filter(|(earlier, _)| earlier.is_subset(&held));
-                    let (held, since) = unchanged.unwrap_or((held, now));
+                    let (key, outbox) = ((connection.fence, text.clone()), broker.connection(connection.fence));
+                    let count = outbox.map_or(0, |outbox| outbox.activity().group_acknowledgements);
+                    let unchanged = former.remove(&key).filter(|(earlier, _)| *earlier == count);
+                    let since = unchanged.map_or(now, |(_, since)| since);
                     late.extend((now >= since + timeout).then_some(connection.fence));
-                    self.0.insert(key, (held, since));
+                    self.0.insert(key, (count, since));
                 }
             }
         }

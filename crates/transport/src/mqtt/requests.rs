@@ -50,6 +50,11 @@ impl Task {
                         driver.acknowledge(packet_id, kind);
                     }
                 }
+                Effect::Refused { packet_id, reason } => {
+                    if let Some(driver) = self.driver.get_mut() {
+                        driver.refuse(packet_id, &reason, &self.connection);
+                    }
+                }
                 Effect::Close(disconnect) => {
                     self.leave(disconnect, None);
                     self.close();

@@ -449,6 +449,10 @@ impl Driver {
                     }
                     AckKind::Received => self.received.push(packet_id),
                 },
+                Effect::Refused { packet_id, .. } => {
+                    self.inflight.remove(&packet_id);
+                    self.received.retain(|received| *received != packet_id);
+                }
                 Effect::Close(_) => self.closed = true,
             }
         }

@@ -193,7 +193,13 @@ fn a_refused_delivery_is_finished() {
     let mut harness = Harness::connected(V5);
     harness.deliver(&Message::new("a", &[]).outgoing(QoS::AtLeastOnce));
     let effects = harness.packet(Packet::PubAck(ack(1, ReasonCode::UnspecifiedError)));
-    assert_eq!(effects, [done(1)]);
+    assert_eq!(
+        effects,
+        [Effect::Refused {
+            packet_id: 1,
+            reason: String::new()
+        }]
+    );
     assert_eq!(harness.connection.inflight_count(), 0);
     assert_eq!(harness.connection.counters().deliveries_refused, 1);
 }

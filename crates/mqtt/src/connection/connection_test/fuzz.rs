@@ -225,7 +225,10 @@ fn feed(bytes: &[u8], pieces: &[usize], is_replicated: bool) {
                     } => {
                         connection.release(packet_id, &mut next);
                     }
-                    Effect::Transact { .. } | Effect::PublishEvent(_) | Effect::Acknowledged { .. } => {}
+                    Effect::Transact { .. }
+                    | Effect::PublishEvent(_)
+                    | Effect::Acknowledged { .. }
+                    | Effect::Refused { .. } => {}
                     Effect::Close(_) => closed = true,
                 }
             }

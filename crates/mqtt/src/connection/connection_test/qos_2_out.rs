@@ -110,7 +110,13 @@ fn pubrec_with_a_failure_ends_the_exchange() {
     for mut harness in [Harness::connected(V5), Harness::replicated(V5)] {
         harness.deliver(&Message::new().outgoing(ExactlyOnce));
         let refused = Packet::PubRec(ack(1, ReasonCode::QuotaExceeded));
-        assert_eq!(harness.packet(refused), [done(1)]);
+        assert_eq!(
+            harness.packet(refused),
+            [Effect::Refused {
+                packet_id: 1,
+                reason: String::new()
+            }]
+        );
         assert_eq!(harness.connection.inflight_count(), 0);
         assert_eq!(harness.connection.counters().deliveries_refused, 1);
     }
@@ -192,7 +198,13 @@ fn no_pubrel_after_a_refusal() {
     for mut harness in [Harness::connected(V5), Harness::replicated(V5)] {
         harness.deliver(&Message::new().outgoing(ExactlyOnce));
         harness.pubrec(1);
-        assert_eq!(harness.packet(refused(1)), [done(1)]);
+        assert_eq!(
+            harness.packet(refused(1)),
+            [Effect::Refused {
+                packet_id: 1,
+                reason: String::new()
+            }]
+        );
         assert_eq!(harness.release(1), []);
         assert_eq!(harness.connection.inflight_count(), 0);
     }

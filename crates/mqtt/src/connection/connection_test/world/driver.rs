@@ -204,6 +204,7 @@ impl World {
                         self.received.push(packet_id);
                     }
                 },
+                Effect::Refused { packet_id, .. } => assert!(self.open.remove(&packet_id)),
                 Effect::Close(_) => self.closed = true,
             }
         }
