@@ -1,4 +1,5 @@
-//! Events of QoS 0 on their way to the subscribers of all nodes. They bypass the log.
+//! Events of QoS 0 on their way to the subscribers of all nodes. They bypass the log, unless a sink or a group with a
+//! policy needs them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,6 +10,7 @@ use banyan_consensus::Replica;
 use banyan_core::command::{Event, Operation};
 use banyan_core::security::{Directory, Mode};
 use banyan_core::state::Receiver;
+use banyan_core::topic::TopicName;
 use banyan_origin::message;
 use banyan_peer::{Lane, Peers, kinds};
 use banyan_security::{Access, Refused};
@@ -47,6 +49,14 @@ impl Events {
             broker: Arc::clone(&layers.broker),
             turns: Mutex::default(),
         }
+    }
+
+    /// Whether an event of QoS 0 of `topic` must be proposed instead of published. Without a leader, its subscribers still get it.
+    #[must_use]
+    pub fn needs_log(&self, topic: &TopicName) -> bool {
+        self.replica.has_defined_consumers()
+            && self.replica.leadership().leader.is_some()
+            && self.replica.snapshot().logs_event(topic)
     }
 
     /// Sends an event of QoS 0 of a client with `access` to the subscribers on all nodes, best effort.

@@ -118,6 +118,8 @@ pub struct SharedState {
     pub(crate) mark: CheckpointMark,
     /// Whether there are shared subscriptions, readable without the lock.
     pub(crate) has_groups: AtomicBool,
+    /// Whether the state has sinks, or policies of groups.
+    pub(crate) has_defined_consumers: AtomicBool,
     /// Feature level of the state.
     pub(crate) feature_level: watch::Sender<FeatureLevel>,
     /// Users, roles and tokens of the state.
@@ -174,6 +176,7 @@ impl SharedState {
             feature_level_max,
             applied: watch::Sender::new(applied_of(&state)),
             has_groups: AtomicBool::new(state.has_groups()),
+            has_defined_consumers: AtomicBool::new(state.has_defined_consumers()),
             store: Arc::clone(state.base()),
             state: Arc::new(StateLock::new(state)),
             ring,
@@ -226,6 +229,12 @@ impl SharedState {
     fn fail_at(&self, unknown: UnknownLevel) -> io::Error {
         self.fatal.stop(FatalError::Level(unknown));
         io::Error::other(unknown.to_string())
+    }
+
+    fn publish_consumers(&self, state: &State) {
+        self.has_groups.store(state.has_groups(), Ordering::Relaxed);
+        self.has_defined_consumers
+            .store(state.has_defined_consumers(), Ordering::Relaxed);
     }
 
     /// Publishes users, roles, tokens and views, before anything that follows them in the log.
@@ -338,7 +347,7 @@ impl SharedState {
         self.publish_definitions(state);
         self.record_digest(state, id);
         self.counts.apply.record(begun.elapsed());
-        self.has_groups.store(state.has_groups(), Ordering::Relaxed);
+        self.publish_consumers(state);
         if state.is_checkpoint_due(self.checkpoint_bytes) || simulation::is_triggered(FaultPoint::EarlyCheckpoint) {
             self.checkpoint_due.notify_one();
         }
@@ -559,7 +568,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             rows: state.base().snapshot(),
         });
         let position = applied_of(&state);
-        self.shared.has_groups.store(state.has_groups(), Ordering::Relaxed);
+        self.shared.publish_consumers(&state);
         self.shared.digests.lock().clear();
         let former = std::mem::replace(&mut *self.shared.state.lock().await, state);
         banyan_runtime::blocking::run_in_background(move || drop(former)).await;

@@ -123,6 +123,12 @@ impl Replica {
         self.shared.has_groups.load(Ordering::Relaxed)
     }
 
+    /// Whether there are sinks, or policies of groups.
+    #[must_use]
+    pub fn has_defined_consumers(&self) -> bool {
+        self.shared.has_defined_consumers.load(Ordering::Relaxed)
+    }
+
     /// Users, roles and tokens, as far as this node has applied.
     #[must_use]
     pub fn directory(&self) -> Arc<Directory> {

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::{Group, Session, StateSnapshot};
+use crate::feature::ADDRESSES_SINKS;
+use crate::position::MessagePosition;
 use crate::topic::TopicName;
 
 /// The connection that sends a QoS 0 message to its client.
@@ -41,6 +43,18 @@ impl StateSnapshot {
             latest.insert(text, client_id.clone());
         }
         receivers
+    }
+
+    /// Whether an event of QoS 0 of `topic` must pass through the log, so that a sink or a group with a policy gets it or counts it.
+    #[must_use]
+    pub fn logs_event(&self, topic: &TopicName) -> bool {
+        let has_policy = |text: &Bytes| self.groups.get(text).is_some_and(|group| group.policy().is_some());
+        self.feature_level >= ADDRESSES_SINKS
+            && (self
+                .sinks()
+                .values()
+                .any(|sink| sink.source.matches(topic, MessagePosition::END))
+                || !self.groups.policies.is_empty() && self.groups.matching(topic).iter().any(has_policy))
     }
 
     /// Removes ended groups from `latest`.

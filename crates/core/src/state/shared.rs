@@ -244,6 +244,12 @@ impl State {
         !self.groups.is_empty()
     }
 
+    /// Whether there are sinks, or policies of groups.
+    #[must_use]
+    pub fn has_defined_consumers(&self) -> bool {
+        !self.definitions.sinks.is_empty() || !self.groups.policies.is_empty()
+    }
+
     /// Whether an `Assign` would find a waiting message and a member with room.
     #[must_use]
     pub fn assign_due(&self) -> bool {

@@ -123,6 +123,15 @@ impl Connection {
         });
     }
 
+    /// The parts of an [`Effect::Propose`] for the event of an [`Effect::PublishEvent`], if the driver sends that through the log.
+    pub fn log_event(&mut self, event: Event) -> (Token, Command) {
+        let operation = Operation::Event(event);
+        (
+            self.acks.wait(Answer::None, operation.written_bytes()),
+            Command::of(self.session.fence, operation),
+        )
+    }
+
     /// The response to [`Effect::Propose`]: sends PUBACK, PUBREC or PUBCOMP in order, or closes the connection if the
     /// outcome is unknown. No effect if the token is not pending.
     pub fn on_outcome(&mut self, token: Token, result: ProposeResult, out: &mut Vec<Effect>) {

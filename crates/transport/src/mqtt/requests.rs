@@ -86,6 +86,10 @@ impl Task {
     /// Publishes an event of QoS 0, whose publisher gets no answer.
     fn publish_event(&mut self, mut event: Event) {
         self.service.control_names().take_write_id(&mut event.metadata);
+        if self.service.events().needs_log(&event.topic) {
+            let (token, command) = self.connection.log_event(event);
+            return self.propose(token, command);
+        }
         // One that the rules do not permit is dropped, and recorded.
         if self.service.events().publish(&self.access, event).is_err()
             && let Some(driver) = self.driver.get()

@@ -165,7 +165,9 @@ async fn publish(
     let key = of_request.or(own);
     let (revision, superseded_by) = match operation {
         // A key needs the log.
-        Operation::Event(event) if event.qos == 0 && key.is_none() => {
+        Operation::Event(event)
+            if event.qos == 0 && key.is_none() && !http.service.events().needs_log(&event.topic) =>
+        {
             let published = http.service.events().publish(&http.access, event);
             published.map_err(|refused| Failure::refused(&http.access, &refused))?;
             (None, None)
