@@ -4,6 +4,7 @@ mod cert;
 mod children;
 mod completion;
 mod concern;
+mod counts;
 mod defaults;
 mod delete;
 mod export;

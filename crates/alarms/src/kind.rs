@@ -1,8 +1,9 @@
 //! The kinds of alarms, with their meaning and remedy.
 
 use self::AlarmKind::{
-    ClockSkew, DiskSlow, DiskSpace, Divergence, Expiring, GroupStuck, InsecurePeers, Lagging, NetworkSlow, NoQuorum,
-    OtherCluster, SinkBehind, SinkGap, Takeovers, TimeAhead, Unreachable, ViewBehind, WritesRefused,
+    ClockSkew, DeadLetters, DiskSlow, DiskSpace, Divergence, Expiring, GroupStuck, InsecurePeers, Lagging,
+    MessagesDropped, NetworkSlow, NoQuorum, OtherCluster, SinkBehind, SinkGap, Takeovers, TimeAhead, Unreachable,
+    ViewBehind, WritesRefused,
 };
 
 /// A kind of alarm, ordered by severity, the most severe first.
@@ -36,6 +37,10 @@ pub enum AlarmKind {
     Expiring,
     /// The target of a sink lacks messages that cannot be sent any more.
     SinkGap,
+    /// A sink, a group or a persistent session has lost messages in the last minutes.
+    MessagesDropped,
+    /// A sink or a group has dead letters.
+    DeadLetters,
     /// An item of a sink has waited for minutes.
     SinkBehind,
     /// The index of a view does not follow the writes.
@@ -48,7 +53,7 @@ pub enum AlarmKind {
 
 impl AlarmKind {
     /// Every kind.
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 20] = [
         OtherCluster,
         NoQuorum,
         WritesRefused,
@@ -63,6 +68,8 @@ impl AlarmKind {
         InsecurePeers,
         Expiring,
         SinkGap,
+        MessagesDropped,
+        DeadLetters,
         SinkBehind,
         ViewBehind,
         GroupStuck,
@@ -87,6 +94,8 @@ impl AlarmKind {
             InsecurePeers => "insecure-peers",
             Expiring => "expiring",
             SinkGap => "sink-gap",
+            MessagesDropped => "messages-dropped",
+            DeadLetters => "dead-letters",
             SinkBehind => "sink-behind",
             ViewBehind => "view-behind",
             GroupStuck => "group-stuck",
@@ -156,6 +165,14 @@ impl AlarmKind {
             SinkGap => {
                 "The target of a sink lacks messages for good: retention has dropped them before they were sent, or the target has \
                  lost them. The target gets an item of the kind gap with their revisions."
+            }
+            MessagesDropped => {
+                "A sink, a group or a persistent session will never get some messages that match its filters. The cause says why: \
+                 for example, they waited too long, or the session ended while they waited."
+            }
+            DeadLetters => {
+                "A sink or a group has given up messages, and has stored them as dead letters. They are not lost, and later \
+                 messages go on."
             }
             SinkBehind => {
                 "An item of a sink has waited for more than five minutes: the target is down, too slow, or refuses it. Messages wait \
@@ -236,6 +253,14 @@ impl AlarmKind {
             SinkGap => {
                 "See the revisions with banyanctl sink show NAME, and repair the target. To survive longer outages, raise \
                  message_keep_bytes. Then clear the alarm with banyanctl sink run NAME."
+            }
+            MessagesDropped => {
+                "Find the consumer in the node's log, and see its numbers with banyanctl sink show, group show or session show. \
+                 docs/develop/accounting.md has the remedy for each cause. The alarm clears by itself five minutes after the last drop."
+            }
+            DeadLetters => {
+                "Find them with banyanctl sink show NAME or group show NAME; each names its cause. Repair the receiver, and run \
+                 banyanctl sink retry NAME or group retry NAME; or delete them. The alarm then clears by itself."
             }
             SinkBehind => {
                 "See the error and the time that is left with banyanctl sink show NAME. Repair the target, or remove a refused item \

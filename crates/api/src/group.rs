@@ -6,6 +6,8 @@ use std::num::{NonZeroU8, NonZeroU32};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::counts::Counts;
+
 /// Largest number of members that are listed for one group.
 pub const MEMBERS_LISTED_MAX: usize = 100;
 
@@ -32,6 +34,9 @@ pub struct NamedGroups {
     pub policy: Option<GroupPolicy>,
     /// The dead letters are the topics beneath this one.
     pub dead_letters: String,
+    /// Their number, up to 10,000.
+    #[serde(default)]
+    pub stored_letters: u64,
     /// The first 200 groups of this name: one for each filter.
     pub items: Vec<Group>,
 }
@@ -52,6 +57,9 @@ pub struct GroupPolicy {
     /// Dead letters are written to `TOPIC/GROUP/CURSOR`. The default is `dead-letters`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dead_letters: Option<String>,
+    /// Messages wait for this long after the last member has left; 0 ends the group at once. The default is a day.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub idle_timeout_s: Option<u32>,
 }
 
 /// Answer to `POST /v1/groups/{name}/skip`.
@@ -98,6 +106,12 @@ pub struct Group {
     /// Number of those that pause after a failure.
     #[serde(default)]
     pub paused_messages: u64,
+    /// The messages that neither wait nor are with a member.
+    #[serde(default)]
+    pub counts: Counts,
+    /// Without members: seconds until the group ends.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ends_in_s: Option<u64>,
     /// `null` if all messages are acknowledged.
     #[serde(default)]
     pub oldest: Option<OldestMessage>,

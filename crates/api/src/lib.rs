@@ -26,6 +26,7 @@
 //! | [`session`] | MQTT sessions |
 //! | [`disconnect`] | MQTT connections that have ended |
 //! | [`group`] | groups of shared subscriptions |
+//! | [`counts`] | messages that were delivered, given up or dropped |
 //! | [`backlog`] | messages that wait for sessions and groups |
 //! | [`security`] | users, roles and tokens |
 //! | [`problem`] | errors, RFC 9457 |
@@ -37,6 +38,7 @@ pub mod backlog;
 pub mod changes;
 pub mod children;
 pub mod cluster;
+pub mod counts;
 pub mod defaults;
 pub mod disconnect;
 pub mod drain;

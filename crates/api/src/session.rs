@@ -51,6 +51,9 @@ pub struct Session {
     pub lag_s: u64,
     /// Number of sent messages without an acknowledgement.
     pub in_flight: usize,
+    /// The other messages of its own subscriptions with QoS 1 or 2; absent if it ends with its connection.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub counts: Option<crate::counts::Counts>,
     /// The subscriptions, by filter.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub subscriptions: Vec<Subscription>,

@@ -22,6 +22,9 @@ pub struct SinkSettings {
     /// Whether an item that the target refuses is replaced by a gap at once; otherwise the sink waits.
     #[serde(default)]
     pub skip_refused: bool,
+    /// Dead letters are written to `TOPIC/sink:NAME/CURSOR`. The default is `dead-letters`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dead_letters: Option<String>,
     /// Whether the sink is paused. Its messages wait.
     #[serde(default)]
     pub paused: bool,

@@ -19,6 +19,7 @@
 //! | `survey` | one request to several members |
 //! | [`logins`], `enforcer` | refusals and password checks of all members; changed rules for open connections |
 //! | [`issuer_keys`] | fetching the keys of identity providers |
+//! | [`accounting`] | messages that were delivered, given up or dropped |
 //! | [`groups`] | the timeouts and the oldest messages of shared subscriptions |
 //! | [`readiness`], [`status`], [`history`] | the condition of this node and its cluster, now and in the last minutes |
 //! | [`expiry`], [`last_backup`] | certificates and tokens that will expire; the age of the last backup |
@@ -28,6 +29,7 @@
 //! | [`peer_requests`] | passes the requests of other nodes to these parts |
 //! | [`components`] | clock, randomness, network, disk and stores, which the simulator replaces |
 
+pub mod accounting;
 pub mod changes;
 pub mod clients;
 pub mod components;
@@ -309,6 +311,7 @@ impl Service {
         tasks.spawn("load history", Arc::clone(&parts.history).keep_recording());
         tasks.spawn("documents", Arc::clone(&parts.documents).wake_readers());
         tasks.spawn("job placement", Arc::clone(&parts.scheduler).spread());
+        tasks.spawn("alarms of drops", accounting::keep_watching(layers.clone()));
         tasks.spawn("alarms of sinks", Arc::clone(&parts.sinks).keep_watching());
         tasks.spawn("views", Arc::clone(&parts.views).run());
     }

@@ -47,6 +47,7 @@ impl Service {
         self.gather_mqtt(families);
         self.disconnects().recorder().gather(families);
         self.groups().gather(families);
+        crate::accounting::gather(&self.0.layers, families);
         self.expiry().gather(families);
         self.views().gather(families);
         self.scheduler().gather(families);

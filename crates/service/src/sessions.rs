@@ -155,6 +155,10 @@ pub fn group_lags(snapshot: &StateSnapshot, groups: &[&Group]) -> Result<Vec<Gro
     })?;
     for (lag, group) in lags.iter_mut().zip(groups) {
         lag.is_partial = is_partial && group.cursor().is_some();
+        // The group's own count is exact, and includes expired messages until it passes them. It lacks those from before its level.
+        if group.waiting_count() > (group.returned_count() + group.paused_count()) as u64 {
+            (lag.messages, lag.is_partial) = (group.waiting_count(), false);
+        }
     }
     Ok(lags)
 }

@@ -9,7 +9,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use ureq::http::Method;
 
 use self::policy::PolicyChanges;
-use super::change_setting;
+use super::{change_setting, counts};
 use crate::client::{Call, Client};
 use crate::error::CliError;
 use crate::output::{Output, printable};
@@ -32,7 +32,7 @@ pub(crate) enum Commands {
         #[command(flatten)]
         changes: PolicyChanges,
     },
-    /// Delete the policy of a group; its members and messages stay
+    /// Delete the policy of a group; a group with members keeps its messages
     Reset {
         /// The GROUP of $share/GROUP/FILTER
         name: String,
@@ -47,6 +47,11 @@ pub(crate) enum Commands {
         /// Do not ask for confirmation
         #[arg(long, short)]
         yes: bool,
+    },
+    /// Send the dead letters of a group to that group again, and delete them
+    Retry {
+        /// The GROUP of $share/GROUP/FILTER
+        name: String,
     },
 }
 
@@ -65,6 +70,7 @@ impl Commands {
                 change_setting(client, Call::get(&path(name, "/policy")), Some(&policy), output)
             }
             Self::Reset { name } => change_setting(client, Call::get(&path(name, "/policy")), None::<&()>, output),
+            Self::Retry { name } => counts::retry(client, &path(name, "/retry"), output),
             Self::Skip { name, cursor, yes } => {
                 let cursor = cursor.clone().map_or_else(|| choose_oldest(client, name, *yes), Ok)?;
                 let skipped: Skipped = client.fetch(&Call {
@@ -116,7 +122,7 @@ fn choose_oldest(client: &Client, name: &str, is_confirmed: bool) -> Result<Stri
     })?;
     if !is_confirmed {
         complain(&format_args!("{}", print::message(&oldest)));
-        ask::to_confirm("No member will get it again. Type yes to continue:", "yes")?;
+        ask::to_confirm("It becomes a dead letter. Type yes to continue:", "yes")?;
     }
     Ok(oldest.cursor)
 }

@@ -21,12 +21,15 @@ pub(crate) struct PolicyChanges {
     /// Disconnect a member that has messages and acknowledges none for this time; or `none`. With a key, 60s unless set
     #[arg(long, value_name = "TIME", value_parser = timeout)]
     ack_timeout: Option<Setting<NonZeroU32>>,
-    /// Make a dead letter of a message that has failed this often, and at least three times; or `none`
+    /// Make a dead letter of a message that has failed this often, after crashes at least three times; or `none`
     #[arg(long, value_name = "COUNT", value_parser = count)]
     max_deliveries: Option<Setting<NonZeroU32>>,
     /// Write dead letters to TOPIC/GROUP/CURSOR [default: dead-letters]
     #[arg(long, value_name = "TOPIC")]
     dead_letters: Option<String>,
+    /// Keep the messages for this time after the last member has left; 0s ends the group at once [default: 24h]
+    #[arg(long, value_name = "TIME", value_parser = idle_timeout)]
+    idle_timeout: Option<u32>,
 }
 
 /// `None` removes a setting.
@@ -55,6 +58,15 @@ fn timeout(text: &str) -> Result<Setting<NonZeroU32>, String> {
     Setting::parse(text, seconds.and_then(NonZeroU32::new), "a time such as 60s or 10m")
 }
 
+fn idle_timeout(text: &str) -> Result<u32, String> {
+    let seconds = times::seconds(text)
+        .ok()
+        .and_then(|seconds| u32::try_from(seconds).ok());
+    seconds
+        .or(["0", "0s"].contains(&text).then_some(0))
+        .ok_or_else(|| "write a time such as 10m or 7d, or 0s".to_owned())
+}
+
 fn count(text: &str) -> Result<Setting<NonZeroU32>, String> {
     Setting::parse(text, text.parse().ok(), "a whole number such as 5")
 }
@@ -66,6 +78,7 @@ impl PolicyChanges {
             ack_timeout_s: self.ack_timeout.map_or(former.ack_timeout_s, |setting| setting.0),
             max_deliveries: self.max_deliveries.map_or(former.max_deliveries, |setting| setting.0),
             dead_letters: self.dead_letters.clone().or(former.dead_letters),
+            idle_timeout_s: self.idle_timeout.or(former.idle_timeout_s),
         }
     }
 }
@@ -87,6 +100,10 @@ pub(super) fn options(policy: &GroupPolicy) -> Option<String> {
         ),
         ("max-deliveries", policy.max_deliveries.map(|count| count.to_string())),
         ("dead-letters", policy.dead_letters.clone()),
+        (
+            "idle-timeout",
+            policy.idle_timeout_s.map(|seconds| duration(seconds.into())),
+        ),
     ];
     let options = Vec::from_iter(
         values

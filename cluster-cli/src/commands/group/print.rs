@@ -3,8 +3,9 @@
 use banyan_api::group::{Group, Groups, NamedGroups, OldestMessage};
 
 use super::policy::options;
+use crate::commands::counts::dropped;
 use crate::error::CliError;
-use crate::output::{Output, counted, duration, or_dash, printable};
+use crate::output::{Output, count_text, counted, duration, or_dash, printable};
 
 pub(super) fn list(groups: &Groups, output: &mut Output<'_>) -> Result<(), CliError> {
     if output.is_json() {
@@ -55,6 +56,12 @@ pub(super) fn named(named: &NamedGroups, output: &mut Output<'_>) -> Result<(), 
     let policy = named.policy.as_ref().and_then(options);
     output.line(&format!("policy: {}", printable(policy.as_deref().unwrap_or("none"))))?;
     output.line(&format!("dead letters: {}/#", printable(&named.dead_letters)))?;
+    if named.stored_letters > 0 {
+        output.line(&format!(
+            "{} there; `group retry` sends them again",
+            counted(named.stored_letters, "dead letter")
+        ))?;
+    }
     if named.items.is_empty() {
         return output.line("no members");
     }
@@ -70,6 +77,18 @@ fn one(group: &Group, output: &mut Output<'_>) -> Result<(), CliError> {
         waiting(group),
         group.paused_messages
     ))?;
+    output.line(&format!(
+        "delivered {}  given up {}  dropped {}",
+        count_text(group.counts.delivered),
+        count_text(group.counts.dead_letters),
+        dropped(&group.counts)
+    ))?;
+    if let Some(seconds) = group.ends_in_s {
+        output.line(&format!(
+            "without a member, the group and its messages end in {}",
+            duration(seconds)
+        ))?;
+    }
     if let Some(oldest) = &group.oldest {
         output.line(&format!("oldest: {}", message(oldest)))?;
     }

@@ -231,6 +231,13 @@ fn print_one(session: &session::Session, output: &mut Output<'_>) -> Result<(), 
         expiry(session),
         if session.has_will { "yes" } else { "no" },
     ))?;
+    if let Some(counts) = &session.counts {
+        output.line(&format!(
+            "delivered {}  dropped {}",
+            counts.delivered,
+            super::counts::dropped(counts)
+        ))?;
+    }
     if session.subscriptions.is_empty() {
         return Ok(());
     }

@@ -61,6 +61,7 @@ impl Add {
                 SinkMode::Messages
             },
             skip_refused: self.skip_refused,
+            dead_letters: None,
             paused: false,
             secret: read(self.secret_file.as_deref(), secret::token_in)?.or(self.no_credential.then(String::new)),
             token: read(self.token_file.as_deref(), secret::token_in)?,

@@ -89,8 +89,10 @@ pub trait ApplyObserver: Send + Sync {
     /// The entry at `log_index`, with log time `log_time_us`, assigned a message of a shared subscription to a
     /// connection.
     fn on_assigned(&self, assigned: &Assigned, log_index: u64, log_time_us: u64);
-    /// A group has given up a message, and has written it to `topic`.
+    /// A group or a sink has given up a message, and has written it to `topic`.
     fn on_dead_letter(&self, topic: &TopicName);
+    /// An entry with log time `log_time_us` has counted messages.
+    fn on_fates(&self, fates: &state::Fates, log_time_us: u64);
     /// The state was replaced by a snapshot: this node did not observe the changes in between.
     fn on_installed(&self, snapshot: &StateSnapshot);
 }
@@ -414,6 +416,9 @@ impl SharedState {
                 .dead_letters
                 .iter()
                 .for_each(|topic| observer.on_dead_letter(topic));
+            if applied.fates.tallies.iter().any(|tally| !tally.is_empty()) {
+                observer.on_fates(&applied.fates, position.log_time_us);
+            }
             applied
                 .batches
                 .into_iter()

@@ -33,7 +33,11 @@ impl ApplyObserver for Observer {
     }
 
     fn on_dead_letter(&self, topic: &TopicName) {
-        self.registry.on_dead_letter(topic);
+        self.registry.fate_log().record_letter(topic);
+    }
+
+    fn on_fates(&self, fates: &banyan_core::state::Fates, log_time_us: u64) {
+        self.registry.fate_log().record(fates, log_time_us);
     }
 
     fn on_installed(&self, snapshot: &StateSnapshot) {

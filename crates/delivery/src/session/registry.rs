@@ -6,7 +6,6 @@
 //! is known.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -14,14 +13,14 @@ use banyan_broker::{Broker, Closing, Delivery, Message, Outbox};
 use banyan_core::cause::Cause;
 use banyan_core::command::{Command, Disconnect, Operation, Sender};
 use banyan_core::state::{Assigned, CloseReason, Closed, StateSnapshot};
-use banyan_core::topic::TopicName;
 use banyan_mqtt::reason::ReasonCode;
 use banyan_origin::{Answers, Completion, Origin, RequestId};
-use banyan_runtime::log_limit::LogLimit;
 use banyan_runtime::tasks::Tasks;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
+
+use super::fate_log::FateLog;
 
 /// Largest number of disconnects in progress: about as many as fit into one or two batches.
 const UNDER_WAY_MAX: usize = 2_048;
@@ -53,8 +52,7 @@ struct Inner {
     /// Number of ended connections that are not yet recorded in the state.
     owed: watch::Sender<usize>,
     report_lost: OnceLock<ReportLost>,
-    dead_letter_count: AtomicU64,
-    dead_letter_lines: LogLimit,
+    fate_log: FateLog,
 }
 
 /// Connections that ended here, including those that may never have been registered.
@@ -118,8 +116,7 @@ impl Registry {
             arrived: Notify::new(),
             owed: watch::Sender::new(0),
             report_lost: OnceLock::new(),
-            dead_letter_count: AtomicU64::new(0),
-            dead_letter_lines: LogLimit::default(),
+            fate_log: FateLog::default(),
         }))
     }
 
@@ -209,22 +206,10 @@ impl Registry {
         }
     }
 
-    /// Counts and logs a dead letter.
-    pub fn on_dead_letter(&self, topic: &TopicName) {
-        self.0.dead_letter_count.fetch_add(1, Ordering::Relaxed);
-        if let Some(suppressed) = self.0.dead_letter_lines.pass() {
-            tracing::warn!(
-                topic = topic.as_str(),
-                suppressed,
-                "group has given up a message; dead letter written"
-            );
-        }
-    }
-
-    /// The number of dead letters that this process has applied.
+    /// The fates of messages that this process has applied.
     #[must_use]
-    pub fn dead_letter_count(&self) -> u64 {
-        self.0.dead_letter_count.load(Ordering::Relaxed)
+    pub fn fate_log(&self) -> &FateLog {
+        &self.0.fate_log
     }
 
     /// The state was replaced by a snapshot: finds connections that ended in between, and lets the others read the shared

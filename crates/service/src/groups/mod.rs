@@ -17,7 +17,7 @@ use banyan_alarms::AlarmKind;
 use banyan_broker::Closing;
 use banyan_runtime::blocking;
 use banyan_runtime::metrics::Families;
-use banyan_runtime::metrics::sample::{counter, gauge};
+use banyan_runtime::metrics::sample::gauge;
 use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior};
 
@@ -91,10 +91,9 @@ impl Groups {
 
     #[rustfmt::skip] // one line a row
     pub(crate) fn gather(&self, families: &mut Families) {
-        let dead_letter_count = self.layers.registry.dead_letter_count();
         let report = self.report.lock();
         families.add([
-            counter("banyan_dead_letters", dead_letter_count, "Messages that groups have given up."),
+            gauge("banyan_group_waiting_messages", report.waiting_count, "Messages of all groups that no member has."),
             gauge("banyan_group_oldest", report.age, "Age of the oldest unacknowledged message of all groups.").seconds(),
             gauge("banyan_group_oldest_deliveries", u64::from(report.deliveries), "Deliveries of that message."),
         ]);

@@ -11,17 +11,18 @@ use tokio::time::Instant;
 
 use super::Ages;
 use super::timeouts::timeout_of;
+use crate::accounting::quoted;
 
 /// A group with a connected member is stuck if its oldest message stays the same for this long, and for its timeout.
 const UNCHANGED_MAX: Duration = Duration::from_secs(60);
-/// Characters of a name in an alarm.
-const NAME_CHARS_MAX: usize = 64;
 
 #[derive(Debug, Default)]
 pub(super) struct Report {
     /// The age of the oldest message of all groups, and the number of its deliveries.
     pub(super) age: Duration,
     pub(super) deliveries: u32,
+    /// The messages of all groups that no member has.
+    pub(super) waiting_count: u64,
     pub(super) alarm: Option<String>,
 }
 
@@ -68,6 +69,7 @@ impl Stuck {
                 .map(|(position, _)| read(snapshot, ages, position).1)
                 .unwrap_or_default(),
             deliveries: oldest.map_or(0, |(_, deliveries)| deliveries),
+            waiting_count: snapshot.groups_after(None).map(Group::waiting_count).sum(),
             alarm: worst.map(|(group, message)| self.report(snapshot, ages, group, message, stuck.len() - 1)),
         }
     }
@@ -97,7 +99,6 @@ impl Stuck {
                 "message of a group is stuck"
             );
         }
-        let quoted = |text: &str| format!("{:?}", String::from_iter(text.chars().take(NAME_CHARS_MAX)));
         let place = holder.map_or_else(
             || "waits for another".to_owned(),
             |holder| format!("is with {}", quoted(&holder)),

@@ -24,6 +24,7 @@ use banyan_security::Access;
 
 pub use self::place::{Content, Item, ItemKey, Place};
 pub use self::source::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX, Batch, Source};
+pub(crate) use self::stored::counts_of;
 pub use self::stored::{Definition, Report};
 use crate::layers::Layers;
 use crate::writer::Writer;

@@ -97,3 +97,8 @@ pub(super) fn describe(name: &str, sink: &Sink) -> (api::Sink, Place) {
     };
     (described, place)
 }
+
+/// The fates of the messages of `sink`.
+pub(crate) fn counts_of(sink: &Sink) -> banyan_api::counts::Counts {
+    crate::accounting::counts(&sink.source.tally)
+}

@@ -19,6 +19,7 @@
 //! | `views` | definitions of views, their rows and feeds |
 //! | `couch`, `sync` | databases over the CouchDB protocol; their settings, conflicts and jobs |
 //! | `sinks` | webhooks and tables that receive messages |
+//! | `letters` | dead letters of sinks and groups |
 //! | `security` | users, roles and tokens |
 //!
 //! No client input may cause a panic: the lints deny unwrapping and indexing here.
@@ -39,6 +40,7 @@ mod fallback;
 mod feeds;
 mod history;
 mod layers;
+mod letters;
 mod openapi;
 mod respond;
 mod routes;

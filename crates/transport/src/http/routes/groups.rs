@@ -1,11 +1,12 @@
 //! The routes of shared subscriptions.
 
+use banyan_api::counts::Retried;
 use banyan_api::group::{GroupPolicy, Groups, NamedGroups, Skipped};
 use banyan_api::past::SettingChanged;
 use banyan_api::problem::ProblemKind::*;
 
 use super::cluster::CONTAINS;
-use super::parameters::{CONSISTENCY, CURSOR, limit};
+use super::parameters::{CONSISTENCY, CURSOR, LETTERS_SINCE, limit};
 use super::{ADMIN, DELETE, GET, OPERATE, POST, PUT, Route, route};
 use crate::http::openapi::Values::Text;
 use crate::http::openapi::{Parameter, call, path, query};
@@ -13,7 +14,7 @@ use crate::http::sessions::{groups, policies};
 
 const NAME: Parameter = path("name", Text, "The GROUP of `$share/GROUP/FILTER`.");
 
-pub(super) fn routes() -> [Route; 5] {
+pub(super) fn routes() -> [Route; 6] {
     const POLICY: &str = "/v1/groups/{name}/policy";
     let list = call("list_groups", "List shared subscriptions")
         .with(&[CONTAINS, limit(200), CURSOR])
@@ -46,6 +47,10 @@ pub(super) fn routes() -> [Route; 5] {
         )])
         .returns::<Skipped>()
         .fails(&[MessageNotFound]);
+    let retry = change("retry_group_letters", "Send the dead letters of a group to it again")
+        .with(&[LETTERS_SINCE])
+        .returns::<Retried>()
+        .fails(&[GroupNotFound]);
     [
         route(GET, "/v1/groups", OPERATE, groups::list).is(list),
         route(GET, "/v1/groups/{name}", OPERATE, groups::show).is(show),
@@ -56,5 +61,6 @@ pub(super) fn routes() -> [Route; 5] {
             .leaving_query_to_handler()
             .is(delete),
         route(POST, "/v1/groups/{name}/skip", OPERATE, policies::skip).is(skip),
+        route(POST, "/v1/groups/{name}/retry", OPERATE, policies::retry).is(retry),
     ]
 }

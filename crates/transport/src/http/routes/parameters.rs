@@ -8,6 +8,11 @@ use crate::http::openapi::{Parameter, header, path, query, schema};
 pub(super) const TOPIC_NAME: Values = Like(schema::<TopicName>);
 
 pub(super) const TOPIC: Parameter = path("topic", TOPIC_NAME, "The topic name.");
+pub(super) const LETTERS_SINCE: Parameter = query(
+    "unchanged_since",
+    Number,
+    "Dead letters that were written after this revision stay. By default, it is the revision of the request.",
+);
 pub(super) const FILTER: Parameter = query(
     "filter",
     Like(schema::<TopicFilter>),

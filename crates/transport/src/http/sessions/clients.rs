@@ -88,7 +88,7 @@ pub(crate) async fn list(http: Caller, target: RequestTarget, headers: HeaderMap
         let found = session
             .connection
             .and_then(|connection| found.remove(&connection.fence));
-        render(&session, lag, found)
+        render(&read.snapshot, &session, lag, found)
     });
     let sessions = Sessions {
         revision: read.snapshot.revision,
@@ -172,7 +172,7 @@ pub(crate) async fn show(http: Caller, target: RequestTarget) -> Answer {
         Some(connection) => http.service.connections().one(connection).await,
         None => None,
     };
-    let mut rendered = render(&session, lag.unwrap_or_default(), found);
+    let mut rendered = render(&read.snapshot, &session, lag.unwrap_or_default(), found);
     rendered.subscriptions.extend(subscriptions(&session));
     rendered
         .subscriptions
@@ -192,7 +192,7 @@ pub(crate) async fn kick(http: Caller, target: RequestTarget) -> Answer {
     }
 }
 
-fn render(session: &state::Session, lag: Lag, found: Option<Found>) -> Session {
+fn render(snapshot: &state::StateSnapshot, session: &state::Session, lag: Lag, found: Option<Found>) -> Session {
     let (connection, unstored_count, unstored) = found.map_or_else(Default::default, |found| {
         (Some(found.connection), found.unstored_count, found.unstored)
     });
@@ -222,6 +222,7 @@ fn render(session: &state::Session, lag: Lag, found: Option<Found>) -> Session {
         lag_is_partial: lag.is_partial,
         lag_s: lag.oldest_us / 1_000_000,
         in_flight: session.in_flight.len(),
+        counts: (session.expiry_s > 0).then(|| banyan_service::accounting::counts(&snapshot.tally_of(session))),
         subscriptions: unstored,
     }
 }

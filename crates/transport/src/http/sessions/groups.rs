@@ -7,9 +7,12 @@ use axum::http::HeaderMap;
 use axum::response::IntoResponse;
 use banyan_api::group::{Group, GroupMember, Groups, MEMBERS_LISTED_MAX, NamedGroups, OldestMessage};
 use banyan_api::record::encode_base64url;
+use banyan_core::dead_letter::LetterOwner;
 use banyan_core::keyspace::group::Retry;
 use banyan_core::state::{self, StateSnapshot, Unacknowledged};
 use banyan_security::Access;
+use banyan_service::accounting;
+use banyan_service::accounting::letters::{self, LETTERS_MAX};
 use banyan_service::groups::Ages;
 use banyan_service::sessions::{GroupLag, group_lags, message_at};
 use bytes::Bytes;
@@ -72,6 +75,8 @@ pub(crate) async fn show(http: Caller, target: RequestTarget) -> Answer {
             revision: snapshot.revision,
             policy: policy.map(policies::render),
             dead_letters: policy.cloned().unwrap_or_default().dead_letters_of(&name),
+            stored_letters: letters::find(snapshot, &LetterOwner::Group(name.clone()), u64::MAX, LETTERS_MAX)?.len()
+                as u64,
             items: renderer.groups(snapshot, &groups)?,
         };
         Ok(Json(named).into_response())
@@ -123,6 +128,10 @@ impl Renderer {
             waiting_messages: lag.messages,
             waiting_is_partial: lag.is_partial,
             paused_messages: group.paused_count() as u64,
+            counts: accounting::counts(group.tally()),
+            ends_in_s: group
+                .ends_at_us()
+                .map(|at_us| at_us.saturating_sub(self.ages.now_us) / 1_000_000),
             oldest: oldest.map(|oldest| self.oldest(snapshot, &oldest)).transpose()?,
             waits_for: group.awaited().map(text),
             handing_over: group.is_handing_over(),

@@ -1,4 +1,4 @@
-//! `/v1/groups/{name}/policy` and `/v1/groups/{name}/skip`
+//! `/v1/groups/{name}/policy`, `/skip` and `/retry`
 
 use axum::Json;
 use axum::response::IntoResponse;
@@ -7,16 +7,19 @@ use banyan_api::past::SettingChanged;
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{ChangeGroup, GroupPolicy};
 use banyan_core::control::parse_cursor;
+use banyan_core::dead_letter::LetterOwner;
 use banyan_core::feature::{HAS_GROUP_POLICIES, Need};
 use banyan_core::limits::{GROUP_POLICIES_MAX, TOPIC_LEVELS_MAX};
 use banyan_core::position::MessagePosition;
 use banyan_core::state::Outcome;
 use banyan_core::topic::TopicName;
+use banyan_service::Consistency;
 
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
 use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::{NameRule, RequestTarget};
+use crate::http::letters;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::message::refuse_reserved;
 use crate::request::require_level;
@@ -48,7 +51,7 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<grou
         ack_timeout_s: settings.ack_timeout_s,
         max_deliveries: settings.max_deliveries,
         dead_letters,
-        idle_timeout_s: None,
+        idle_timeout_s: settings.idle_timeout_s,
     };
     dead_letter_topic(&policy, &name, MessagePosition::END)?;
     set(&http, &target, name, Some(policy)).await
@@ -101,10 +104,30 @@ pub(crate) async fn skip(http: Caller, target: RequestTarget) -> Answer {
     };
     let filter = search.await.ok_or_else(gone)?;
     match http.write(ChangeGroup::Skip { filter, position }).await? {
-        Outcome::Applied { revision, .. } => Ok(Json(Skipped { dead_letter, revision }).into_response()),
+        Outcome::Applied { revision, .. } => {
+            // The topic has a suffix if a group with another filter has given up the same message.
+            let (snapshot, position) = (http.service.reader().local(), MessagePosition::first_of(revision));
+            let written = http
+                .service
+                .inspector()
+                .run(&snapshot, move |snapshot| snapshot.message_at(position))
+                .await?;
+            let dead_letter = written.map_or(dead_letter, |letter| letter.topic.to_string());
+            Ok(Json(Skipped { dead_letter, revision }).into_response())
+        }
         Outcome::NotFound => Err(gone()),
         other => Err(Failure::of_outcome(&other)),
     }
+}
+
+/// Sends the dead letters of the groups of one name again.
+pub(crate) async fn retry(http: Caller, target: RequestTarget) -> Answer {
+    let name = target.name(&GROUP_NAME)?;
+    let snapshot = http.service.reader().read(Consistency::Linearizable).await?;
+    if snapshot.group_policy(&name).is_none() && snapshot.groups_named(&name).next().is_none() {
+        return Err(not_found());
+    }
+    letters::retry(&http, &target, &snapshot, LetterOwner::Group(name)).await
 }
 
 fn dead_letter_topic(policy: &GroupPolicy, name: &str, position: MessagePosition) -> Result<TopicName, Failure> {
@@ -121,6 +144,7 @@ pub(super) fn render(policy: &GroupPolicy) -> group::GroupPolicy {
         ack_timeout_s: policy.ack_timeout_s,
         max_deliveries: policy.max_deliveries,
         dead_letters: policy.dead_letters.as_ref().map(ToString::to_string),
+        idle_timeout_s: policy.idle_timeout_s,
     }
 }
 

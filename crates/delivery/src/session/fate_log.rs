@@ -1,0 +1,79 @@
+//! The fates of messages that this process has applied: their sums, and log lines about the unwanted ones.
+
+use banyan_core::state::{Dropped, Fates};
+use banyan_core::tally::{ConsumerKind, DropCause, Tally};
+use banyan_core::topic::TopicName;
+use banyan_runtime::log_limit::LogLimit;
+use parking_lot::Mutex;
+
+/// Counts and logs fates.
+#[derive(Default)]
+pub struct FateLog {
+    totals: Mutex<FateTotals>,
+    drop_lines: LogLimit,
+    letter_lines: LogLimit,
+}
+
+/// The sums since the start of the process.
+#[derive(Debug, Clone, Default)]
+pub struct FateTotals {
+    /// By [`ConsumerKind`].
+    pub tallies: [Tally; ConsumerKind::ALL.len()],
+    /// The number of dead letters, also below the feature level of tallies.
+    pub letter_count: u64,
+    /// The last drop of a group or session that an operator should know of, with its log time in microseconds.
+    pub last_drop: Option<(Dropped, u64)>,
+}
+
+/// Whether a publisher or subscriber has asked for this drop, so that no operator needs to act.
+const fn is_intended(dropped: &Dropped) -> bool {
+    matches!(
+        (dropped.kind, dropped.cause),
+        (ConsumerKind::Session, DropCause::Expired | DropCause::Unsubscribed)
+            | (ConsumerKind::Session | ConsumerKind::Group, DropCause::Late)
+    )
+}
+
+impl FateLog {
+    /// Adds the fates of an entry with this log time.
+    pub fn record(&self, fates: &Fates, log_time_us: u64) {
+        let mut totals = self.totals.lock();
+        for (total, tally) in totals.tallies.iter_mut().zip(&fates.tallies) {
+            total.add_all(tally);
+        }
+        for dropped in fates.drops.iter().filter(|dropped| !is_intended(dropped)) {
+            // The node of a sink also drops messages, so sinks have a watch of their own.
+            if dropped.kind != ConsumerKind::Sink {
+                totals.last_drop = Some((dropped.clone(), log_time_us));
+            }
+            if let Some(suppressed) = self.drop_lines.pass() {
+                tracing::warn!(
+                    consumer = dropped.kind.name(),
+                    name = &*String::from_utf8_lossy(&dropped.name),
+                    cause = dropped.cause.name(),
+                    count = dropped.count,
+                    suppressed,
+                    "messages dropped"
+                );
+            }
+        }
+    }
+
+    /// Counts and logs the dead letter at `topic`.
+    pub fn record_letter(&self, topic: &TopicName) {
+        self.totals.lock().letter_count += 1;
+        if let Some(suppressed) = self.letter_lines.pass() {
+            tracing::warn!(
+                topic = topic.as_str(),
+                suppressed,
+                "message given up; dead letter written"
+            );
+        }
+    }
+
+    /// The sums so far.
+    #[must_use]
+    pub fn totals(&self) -> FateTotals {
+        self.totals.lock().clone()
+    }
+}

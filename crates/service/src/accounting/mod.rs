@@ -1,0 +1,140 @@
+//! The fates of messages as operators see them: counts, metrics, and the alarms about drops and dead letters.
+//!
+//! Alarms and metrics contain no topics or filters, which their readers may have no right to see.
+
+pub mod letters;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use banyan_alarms::AlarmKind;
+use banyan_api::counts::Counts;
+use banyan_core::dead_letter::LetterOwner;
+use banyan_core::state::Dropped;
+use banyan_core::tally::{ConsumerKind, DropCause, Fate, Tally};
+use banyan_runtime::blocking;
+use banyan_runtime::metrics::Families;
+use banyan_runtime::metrics::sample::counter;
+
+use crate::layers::Layers;
+use crate::sinks::counts_of;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// The time for which a drop raises the alarm, microseconds.
+const ALARM_US: u64 = 300_000_000;
+/// Characters of a name in an alarm.
+const NAME_CHARS_MAX: usize = 64;
+
+/// `tally` as the API shows it.
+#[must_use]
+pub fn counts(tally: &Tally) -> Counts {
+    Counts {
+        delivered: tally.of(Fate::Delivered),
+        dead_letters: tally.of(Fate::DeadLetter),
+        dropped: tally
+            .dropped()
+            .map(|(cause, count)| (cause.name().to_owned(), count))
+            .collect(),
+    }
+}
+
+/// `name` as a part of an alarm.
+pub(crate) fn quoted(name: &str) -> String {
+    format!("{:?}", String::from_iter(name.chars().take(NAME_CHARS_MAX)))
+}
+
+/// The detail of an alarm that applies to each of `details`.
+pub(crate) fn summary(details: &[String]) -> Option<String> {
+    details.first().map(|first| match details.len() - 1 {
+        0 => first.clone(),
+        others => format!("{first}; the same applies to {others} more"),
+    })
+}
+
+fn describe(Dropped { kind, name, cause, .. }: &Dropped) -> String {
+    let text = String::from_utf8_lossy(name);
+    let consumer = match (kind, text.split('/').nth(1)) {
+        (ConsumerKind::Group, Some(group)) => format!("the group {}", quoted(group)),
+        _ => "a persistent session".to_owned(),
+    };
+    format!("{consumer} has lost messages (cause: {})", cause.name())
+}
+
+/// The drops of one sink that this node has seen.
+#[derive(Default)]
+struct SinkDrops {
+    counts: BTreeMap<String, u64>,
+    /// The cause whose count has last risen, with the log time of that.
+    last: Option<(String, u64)>,
+}
+
+/// Never returns. All nodes find the same, so only the leader raises the alarms.
+pub(crate) async fn keep_watching(layers: Layers) {
+    let Layers {
+        replica,
+        registry,
+        alarms,
+        ..
+    } = &layers;
+    let (mut sinks, mut letters) = (None::<BTreeMap<String, SinkDrops>>, (0, None));
+    loop {
+        let (now_us, is_leader) = (replica.log_time_us(), replica.is_leader());
+        let mut former = sinks.take();
+        for (name, sink) in &replica.definitions().sinks {
+            let counts = counts_of(sink).dropped;
+            // The counts at the start of this process are no news.
+            let known = former.as_mut().map(|former| former.remove(name).unwrap_or_default());
+            let last = known.and_then(|known| {
+                let risen = counts
+                    .iter()
+                    .find(|(cause, count)| known.counts.get(*cause) < Some(count));
+                risen.map(|(cause, _)| (cause.clone(), now_us)).or(known.last)
+            });
+            sinks
+                .get_or_insert_default()
+                .insert(name.clone(), SinkDrops { counts, last });
+        }
+        let of_sinks = sinks.get_or_insert_default().iter().filter_map(|(name, drops)| {
+            let (cause, at_us) = drops.last.as_ref()?;
+            Some((format!("the sink {name} has lost messages (cause: {cause})"), *at_us))
+        });
+        let last_drop = registry.fate_log().totals().last_drop;
+        let all = of_sinks.chain(last_drop.map(|(dropped, at_us)| (describe(&dropped), at_us)));
+        let recent = all.filter(|(_, at_us)| is_leader && now_us.abs_diff(*at_us) < ALARM_US);
+        alarms.set(
+            AlarmKind::MessagesDropped,
+            replica.node_id(),
+            summary(&Vec::from_iter(recent.map(|(text, _)| text))),
+        );
+
+        let revision = replica.applied().revision;
+        if !is_leader || !replica.has_groups() && !replica.has_defined_consumers() {
+            letters = (0, None);
+        } else if letters.0 != revision {
+            let snapshot = replica.snapshot();
+            let owners = blocking::run(move || letters::owners(&snapshot)).await;
+            let texts = owners.iter().map(|owner| match owner {
+                LetterOwner::Group(name) => format!("the group {} has dead letters", quoted(name)),
+                LetterOwner::Sink(name) => format!("the sink {name} has dead letters"),
+            });
+            letters = (revision, summary(&Vec::from_iter(texts)));
+        }
+        alarms.set(AlarmKind::DeadLetters, replica.node_id(), letters.1.clone());
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+/// Adds the sums of all groups, and of all sessions.
+#[rustfmt::skip] // one line a row
+pub(crate) fn gather(layers: &Layers, families: &mut Families) {
+    let totals = layers.registry.fate_log().totals();
+    families.add([counter("banyan_dead_letters", totals.letter_count, "Messages that groups and sinks have given up.")]);
+    for kind in [ConsumerKind::Group, ConsumerKind::Session] {
+        let count = |fate| totals.tallies[kind as usize].of(fate);
+        let delivered = counter("banyan_consumer_delivered", count(Fate::Delivered), "Messages that groups or persistent sessions have acknowledged.");
+        let dropped = DropCause::ALL.map(|cause| {
+            counter("banyan_consumer_dropped", count(Fate::Dropped(cause)), "Messages that groups or persistent sessions will never get.").label("cause", cause.name())
+        });
+        families.add([delivered].into_iter().chain(dropped).map(|sample| sample.label("consumer", kind.name())));
+    }
+}
