@@ -1,8 +1,11 @@
 //! `/v1/sinks`: webhooks and PostgreSQL tables to which the cluster sends messages.
 
+use std::num::NonZeroU16;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::counts::Counts;
 use crate::job::JobState;
 use crate::messages::MessageItem;
 
@@ -19,12 +22,18 @@ pub struct SinkSettings {
     /// It cannot be changed later.
     #[serde(default)]
     pub mode: SinkMode,
-    /// Whether an item that the target refuses is replaced by a gap at once; otherwise the sink waits.
+    /// Whether an item that the target refuses becomes a dead letter at once; otherwise the sink waits.
     #[serde(default)]
     pub skip_refused: bool,
     /// Dead letters are written to `TOPIC/sink:NAME/CURSOR`. The default is `dead-letters`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dead_letters: Option<String>,
+    /// Whether writes that lose by their timestamp are sent too, marked as `late`; otherwise they are counted as dropped.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub send_late: bool,
+    /// The most items of a batch: 1 to 500, which is the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub batch_items: Option<NonZeroU16>,
     /// Whether the sink is paused. Its messages wait.
     #[serde(default)]
     pub paused: bool,
@@ -75,7 +84,19 @@ pub struct Sink {
     /// Its progress, at most a second old while that node runs.
     #[serde(flatten)]
     pub progress: SinkProgress,
-    /// Number of items that the target has not confirmed.
+    /// The messages that wait no longer.
+    #[serde(default)]
+    pub counts: Counts,
+    /// Its dead letters are the topics beneath this one.
+    #[serde(default)]
+    pub letters_topic: String,
+    /// Their number, up to 10,000.
+    #[serde(default)]
+    pub stored_letters: u64,
+    /// The most items of the next batch. It falls after failures.
+    #[serde(default)]
+    pub next_batch_items: u64,
+    /// Number of messages that the target has not confirmed; in the mode `state`, of items.
     pub waiting: u64,
     /// Whether there may be more than were counted.
     pub waiting_is_partial: bool,
@@ -94,26 +115,29 @@ pub struct SinkProgress {
     pub next_try_at: Option<u64>,
     /// The item that the target refuses.
     pub refused: Option<RefusedItem>,
+    /// The item at which the sink waits, whatever the error: it has failed alone, or the target cannot be reached. It can be skipped.
+    #[serde(default)]
+    pub failing: Option<RefusedItem>,
     /// Since when the oldest unconfirmed item waits, microseconds since the Unix epoch.
     pub oldest_at: Option<u64>,
     /// The revisions in which messages were lost since the sink was last told to run.
     pub gap: Option<SinkGap>,
     /// Number of items that the target has confirmed.
     pub sent: u64,
-    /// Number of refused items that were replaced by a gap.
+    /// Number of messages that were skipped.
     pub skipped: u64,
-    /// Number of the sent items that were published with QoS 0. Others of that QoS may be missing without a gap.
+    /// Number of the sent items that were published with QoS 0.
     pub qos0_sent: u64,
-    /// Number of events of QoS 0 that were dropped because the target failed or was too slow.
+    /// Number of events of QoS 0 that were not in the log, and were dropped because the target failed or was too slow.
     pub qos0_dropped: u64,
 }
 
-/// An item that a target refuses.
+/// An item that a target does not accept.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RefusedItem {
     /// Its cursor.
     pub cursor: String,
-    /// Its topic; `null` for a client that may not read it.
+    /// Its topic; `null` for a client that may not read it, and for an item that is no message.
     pub topic: Option<String>,
 }
 
@@ -153,12 +177,20 @@ pub struct SinkList {
 pub struct SinkItem {
     /// `value`, `deletion`, `event`, `gap`, `reset` or `complete`.
     pub kind: &'static str,
-    /// `None` for an event of QoS 0.
+    /// The name of the sink. Each sink has its own order of items.
+    pub sink: String,
+    /// `None` for an event of QoS 0 that is not in the log.
     pub cursor: Option<String>,
     /// In the mode `state`, it rises with each `reset`; otherwise 0.
     pub pass: u64,
     /// Its place within its revision.
     pub ordinal: Option<u32>,
+    /// Whether it is a write that has lost by its timestamp, and never was the value of its topic.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub late: bool,
+    /// Whether it is the deletion of a value that has expired. Its `timestamp` is the time of that.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub expired: bool,
     /// The other members.
     #[serde(flatten)]
     pub content: SinkItemContent,

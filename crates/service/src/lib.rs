@@ -312,7 +312,10 @@ impl Service {
         tasks.spawn("documents", Arc::clone(&parts.documents).wake_readers());
         tasks.spawn("job placement", Arc::clone(&parts.scheduler).spread());
         tasks.spawn("alarms of drops", accounting::keep_watching(layers.clone()));
-        tasks.spawn("alarms of sinks", Arc::clone(&parts.sinks).keep_watching());
+        tasks.spawn(
+            "alarms of sinks",
+            Arc::clone(&parts.sinks).keep_watching(Arc::clone(&parts.groups)),
+        );
         tasks.spawn("views", Arc::clone(&parts.views).run());
     }
 

@@ -1,6 +1,7 @@
 //! The options of `banyanctl sink add`.
 
 use std::io;
+use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 
 use banyan_api::sink::{Sink, SinkMode, SinkSettings};
@@ -41,9 +42,18 @@ pub(crate) struct Add {
     /// Remove the secret, token or password that the sink has; otherwise it stays
     #[arg(long, group = "credential")]
     no_credential: bool,
-    /// Replace an item that the target refuses by a gap, instead of waiting
+    /// Make a dead letter of an item that the target refuses, instead of waiting
     #[arg(long)]
     skip_refused: bool,
+    /// Write dead letters to TOPIC/sink:NAME/CURSOR [default: dead-letters]
+    #[arg(long, value_name = "TOPIC")]
+    dead_letters: Option<String>,
+    /// Also send writes that lose by their timestamp, marked as late
+    #[arg(long, conflicts_with = "state")]
+    send_late: bool,
+    /// Send at most this many items at a time [default: 500]
+    #[arg(long, value_name = "COUNT")]
+    batch_items: Option<NonZeroU16>,
     /// Do not try the target first
     #[arg(long)]
     no_try: bool,
@@ -61,7 +71,9 @@ impl Add {
                 SinkMode::Messages
             },
             skip_refused: self.skip_refused,
-            dead_letters: None,
+            dead_letters: self.dead_letters.clone(),
+            send_late: self.send_late,
+            batch_items: self.batch_items,
             paused: false,
             secret: read(self.secret_file.as_deref(), secret::token_in)?.or(self.no_credential.then(String::new)),
             token: read(self.token_file.as_deref(), secret::token_in)?,

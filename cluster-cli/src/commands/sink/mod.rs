@@ -3,16 +3,23 @@
 mod add;
 mod print;
 
-use banyan_api::sink::{Sink, SinkList};
+use std::time::{Duration, Instant};
+
+use banyan_api::sink::{RefusedItem, Sink, SinkList};
 use banyan_api::url::encode;
 use clap::{Args, Subcommand};
 use ureq::http::Method;
 
 use self::add::Add;
+use super::counts;
 use crate::client::{Call, Client};
 use crate::error::CliError;
 use crate::output::{Output, counted, printable};
 use crate::{ask, complain};
+
+/// The time that `sink skip` waits for the sink to find the failing item, and the interval at which it reads the sink meanwhile.
+const SEARCH_TIME: Duration = Duration::from_secs(30);
+const SEARCH_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Subcommands of `sink`.
 #[derive(Debug, Subcommand)]
@@ -33,8 +40,10 @@ pub(crate) enum Commands {
         #[arg(long)]
         from_start: bool,
     },
-    /// Give up the item that the target refuses; the target gets a gap instead
+    /// Make a dead letter of the item at which the sink waits; the target gets a gap instead
     Skip(Confirmed),
+    /// Send the dead letters of a sink again, and delete them
+    Retry(Named),
     /// Remove a sink with its waiting messages; the target keeps its data
     Remove(Confirmed),
 }
@@ -74,6 +83,7 @@ impl Commands {
             Self::List => return print::list(&list()?, output),
             Self::Show(Named { name }) if output.is_json() => return output.json(&fetch(name)?),
             Self::Show(Named { name }) => return print::show(&fetch(name)?, list()?.now, output),
+            Self::Retry(Named { name }) => return counts::retry(client, &path(name, "/retry"), output),
             Self::Add(add) => (add.send(client)?, "set; `banyanctl sink list` shows its progress"),
             Self::Pause(Named { name }) => (call(Method::POST, name, "/pause", Vec::new())?, "paused"),
             Self::Run { name, from_start } => {
@@ -81,12 +91,10 @@ impl Commands {
                 (call(Method::POST, name, "/run", query)?, "started")
             }
             Self::Skip(Confirmed { name, yes }) => {
-                let refused = fetch(name)?.progress.refused;
-                let item =
-                    refused.ok_or_else(|| CliError::Usage("the target refuses no item; nothing to skip".to_owned()))?;
+                let item = failing_item(|| fetch(name))?;
                 if !yes {
                     complain(&printable(&print::refused(&item)));
-                    ask::to_confirm("The target will never get it. Type yes to continue:", "yes")?;
+                    ask::to_confirm("It becomes a dead letter. Type yes to continue:", "yes")?;
                 }
                 (
                     call(Method::POST, name, "/skip", vec![("cursor", Some(item.cursor))])?,
@@ -109,6 +117,27 @@ impl Commands {
             true => output.json(&sink),
             false => output.line(&printable(&format!("sink {} {result}", sink.name))),
         }
+    }
+}
+
+/// The item at which a sink waits. After an error, the sink finds it with smaller and smaller batches.
+fn failing_item(fetch: impl Fn() -> Result<Sink, CliError>) -> Result<RefusedItem, CliError> {
+    let deadline = Instant::now() + SEARCH_TIME;
+    loop {
+        let sink = fetch()?;
+        let is_searching = sink.waiting > 0 && !sink.settings.paused;
+        let advice = match sink.progress.failing.or(sink.progress.refused) {
+            Some(item) => return Ok(item),
+            None if !is_searching => "the sink waits at no item; nothing to skip",
+            None if Instant::now() >= deadline => {
+                "no item has failed alone so far; see `sink show`, and try again later"
+            }
+            None => {
+                std::thread::sleep(SEARCH_INTERVAL);
+                continue;
+            }
+        };
+        return Err(CliError::Usage(advice.to_owned()));
     }
 }
 

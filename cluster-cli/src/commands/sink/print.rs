@@ -3,8 +3,12 @@
 use banyan_api::job::JobState;
 use banyan_api::sink::{GapReason, RefusedItem, Sink, SinkList, SinkMode};
 
+use crate::commands::counts::dropped;
 use crate::error::CliError;
-use crate::output::{Output, count_text, duration, or_dash, printable, shorten};
+use crate::output::{self, Output, count_text, duration, or_dash, printable, shorten};
+
+/// The size of a batch unless a sink has its own.
+const BATCH_ITEMS: u64 = 500;
 
 pub(super) fn list(sinks: &SinkList, output: &mut Output<'_>) -> Result<(), CliError> {
     if output.is_json() {
@@ -13,6 +17,8 @@ pub(super) fn list(sinks: &SinkList, output: &mut Output<'_>) -> Result<(), CliE
     let rows = sinks.items.iter().map(|sink| {
         let progress = &sink.progress;
         let gap = progress.gap.map(|_| "has a gap".to_owned());
+        let letters = (sink.stored_letters > 0).then(|| "has dead letters".to_owned());
+        let lost = (sink.counts.dropped_sum() > 0).then(|| format!("has dropped {}", dropped(&sink.counts)));
         [
             sink.name.clone(),
             state(sink).to_owned(),
@@ -20,7 +26,15 @@ pub(super) fn list(sinks: &SinkList, output: &mut Output<'_>) -> Result<(), CliE
             count_text(progress.sent),
             waiting(sink),
             or_dash(progress.oldest_at.map(|_| duration(progress.oldest_s(sinks.now)))),
-            or_dash(progress.error.as_ref().map(|error| shorten(error, 80)).or(gap)),
+            or_dash(
+                progress
+                    .error
+                    .as_ref()
+                    .map(|error| shorten(error, 80))
+                    .or(gap)
+                    .or(letters)
+                    .or(lost),
+            ),
         ]
     });
     output.table(
@@ -39,13 +53,21 @@ pub(super) fn show(sink: &Sink, now: u64, output: &mut Output<'_>) -> Result<(),
     let gap = progress.gap.map(|gap| {
         let cause = match gap.reason {
             GapReason::Target => "the table has lost them",
-            _ => "they waited too long",
+            GapReason::Refused => "they were skipped, and the target has not accepted their gap",
+            GapReason::Retention => "they waited too long",
         };
         format!(
             "revisions {} to {}: {cause}; `sink run` clears the alarm",
             gap.from, gap.through
         )
     });
+    let is_reduced =
+        (1..settings.batch_items.map_or(BATCH_ITEMS, |items| items.get().into())).contains(&sink.next_batch_items);
+    let letters = format!(
+        "{} at {}/#; `sink retry` sends them again",
+        count_text(sink.stored_letters),
+        sink.letters_topic
+    );
     let lines = [
         ("sends", Some(format!("{sends} of {}", settings.filters.join(" ")))),
         ("to", Some(settings.to.clone())),
@@ -54,11 +76,25 @@ pub(super) fn show(sink: &Sink, now: u64, output: &mut Output<'_>) -> Result<(),
         ("node", sink.node.map(|node| node.to_string())),
         ("error", progress.error.clone()),
         (
-            "refused",
+            if progress.refused.is_some() {
+                "refused"
+            } else {
+                "failing"
+            },
             progress
-                .refused
+                .failing
                 .as_ref()
+                .or(progress.refused.as_ref())
                 .map(|item| refused(item) + "; `sink skip` gives it up"),
+        ),
+        (
+            "batch",
+            is_reduced.then(|| {
+                format!(
+                    "up to {} after failures",
+                    output::counted(sink.next_batch_items, "item")
+                )
+            }),
         ),
         (
             "next try in",
@@ -74,6 +110,10 @@ pub(super) fn show(sink: &Sink, now: u64, output: &mut Output<'_>) -> Result<(),
                 .map(|left_s| format!("about {} until messages are dropped", duration(left_s))),
         ),
         ("gap", gap),
+        ("delivered", Some(count_text(sink.counts.delivered))),
+        ("given up", Some(count_text(sink.counts.dead_letters))),
+        ("dropped", Some(dropped(&sink.counts))),
+        ("dead letters", Some(letters).filter(|_| sink.stored_letters > 0)),
         ("sent", Some(count_text(progress.sent))),
         ("skipped", counted(progress.skipped)),
         ("QoS 0 sent", counted(progress.qos0_sent)),
@@ -86,7 +126,10 @@ pub(super) fn show(sink: &Sink, now: u64, output: &mut Output<'_>) -> Result<(),
 }
 
 pub(super) fn refused(item: &RefusedItem) -> String {
-    let topic = item.topic.as_deref().unwrap_or("a topic that you may not read");
+    let topic = item
+        .topic
+        .as_deref()
+        .unwrap_or("a gap, or a topic that you may not read");
     format!("{topic}, cursor {}", item.cursor)
 }
 

@@ -3,7 +3,9 @@
 //! | file | responsibility |
 //! |---|---|
 //! | this one | runs the sinks that the leader has given to this node |
-//! | `runner` | one sink: batches, retries, refused items, reports |
+//! | `runner` | one sink: its batches and retries |
+//! | `stuck` | items that fail: naming them, skipping them, and their gaps |
+//! | `unlogged` | events of QoS 0 that bypass the log |
 //! | `target` | the choice of the target from the settings, and its errors |
 //! | `webhook` | signed requests |
 //! | `postgres` | the connection, the statements, and the values of rows |
@@ -16,7 +18,9 @@
 
 mod postgres;
 mod runner;
+mod stuck;
 mod target;
+mod unlogged;
 mod webhook;
 
 use std::path::PathBuf;

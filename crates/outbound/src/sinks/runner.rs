@@ -1,4 +1,4 @@
-//! Runs one sink. Each round reads a batch after the last confirmed item, and sends it; then follows a batch of events of QoS 0.
+//! Runs one sink. Each round reads a batch after the last confirmed item, and sends it.
 //!
 //! The place is stored several times a second, so a successor repeats a few batches: a table detects that, and so can a webhook.
 
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_api::job::JobState;
-use banyan_api::sink::{GapReason, RefusedItem, SinkGap, SinkMode, SinkProgress};
+use banyan_api::sink::{GapReason, SinkGap, SinkMode, SinkProgress};
 use banyan_core::keyspace::sync::Sink;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::state::StateSnapshot;
@@ -16,19 +16,16 @@ use banyan_runtime::blocking;
 use banyan_runtime::log_limit::LogLimit;
 use banyan_service::feeds::{Message, Tap};
 use banyan_service::sinks::{
-    BATCH_BYTES_MAX, BATCH_ITEMS_MAX, Content, Definition, Item, ItemKey, Place, Report, Source,
+    Attempt, BATCH_ITEMS_MAX, Batch, Content, Definition, Item, ItemKey, Place, REPORT_INTERVAL, Reporter, Source,
 };
 use banyan_service::{Consistency, Service};
-use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Permitted;
-use super::target::{Sent, Target, TargetError};
+use super::target::{Blame, Sent, Target, TargetError};
 
 /// Waits after errors.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
-/// Interval at which a changed report is stored.
-const REPORT_INTERVAL: Duration = Duration::from_millis(250);
 /// Shortest time between the starts of two batches, unless the first was full. Messages accumulate meanwhile.
 const LINGER: Duration = Duration::from_millis(20);
 /// Interval at which a sink without items moves its place past the changes of other topics.
@@ -36,28 +33,22 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which it compares its place with that of its table, which may have been restored.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
-type Result<T> = std::result::Result<T, TargetError>;
+pub(super) type Result<T> = std::result::Result<T, TargetError>;
 
 /// Runs until it is dropped.
 pub(super) async fn run(service: Service, permitted: Permitted, name: String, sink: Sink) {
     // Every node shows the error of unreadable settings.
     let Ok(definition) = Definition::of(&sink) else { return };
     tracing::info!(sink = name, "sink started");
-    let report = Mutex::new(Report::of(&sink, &definition));
+    let reporter = service.sinks().reporter(&name, &sink, &definition);
     let keep_reporting = async {
-        let mut stored = None;
         loop {
             sleep(REPORT_INTERVAL).await;
-            let latest = Some(report.lock().clone());
-            if let Some(latest) = latest.filter(|latest| stored.as_ref() != Some(latest))
-                && service.sinks().report(&name, &sink, &latest).await
-            {
-                stored = Some(latest);
-            }
+            reporter.store().await;
         }
     };
     let runner = Runner {
-        source: service.sinks().source(&sink, &definition.settings),
+        source: service.sinks().source(&name, &sink, &definition.settings),
         tap: service.sinks().events(&sink),
         events: VecDeque::new(),
         service: &service,
@@ -65,32 +56,38 @@ pub(super) async fn run(service: Service, permitted: Permitted, name: String, si
         name: &name,
         revision: sink.revision,
         definition: &definition,
-        report: &report,
+        reporter: &reporter,
         target: None,
         probe_at: Instant::now(),
         backoff: BACKOFF,
+        failure_count: 0,
+        skip: definition.skip.clone(),
         skip_lines: LogLimit::default(),
     };
     tokio::join!(runner.keep_sending(), keep_reporting);
 }
 
-struct Runner<'a> {
-    service: &'a Service,
+pub(super) struct Runner<'a> {
+    pub(super) service: &'a Service,
     permitted: &'a Permitted,
-    name: &'a str,
+    pub(super) name: &'a str,
     /// Of its settings.
     revision: u64,
-    definition: &'a Definition,
-    report: &'a Mutex<Report>,
+    pub(super) definition: &'a Definition,
+    pub(super) reporter: &'a Reporter,
     source: Source,
-    tap: Tap,
+    pub(super) tap: Tap,
     /// Taken from the tap, and not sent yet.
-    events: VecDeque<Arc<Message>>,
+    pub(super) events: VecDeque<Arc<Message>>,
     target: Option<Target>,
-    probe_at: Instant,
+    pub(super) probe_at: Instant,
     /// The waits after the next errors.
     backoff: Backoff,
-    skip_lines: LogLimit,
+    /// The number of requests that have failed with the first item, since this runner began.
+    pub(super) failure_count: u32,
+    /// The cursor of the item that an operator has given up, until the sink has passed it.
+    pub(super) skip: Option<String>,
+    pub(super) skip_lines: LogLimit,
 }
 
 impl Runner<'_> {
@@ -124,31 +121,89 @@ impl Runner<'_> {
         let Some(snapshot) = self.state(consistency).await? else {
             return Ok(false);
         };
-        let (place, ages) = (self.place(), self.service.groups().ages());
-        let batch = blocking::read(true, || self.source.read(&snapshot, place, &ages));
-        let batch = batch.map_err(|error| TargetError::new(format!("this cluster: {error}")))?;
+        // An item that is given up or replaced is read alone.
+        let is_deciding = self.skip.is_some() || self.reporter.with(|report| report.replacing.is_some());
+        let batch = self.read(&snapshot, if is_deciding { 1 } else { self.items_max() })?;
         self.update(|progress| progress.oldest_at = batch.oldest_at_us);
         batch.gap.into_iter().for_each(|gap| self.note_gap(gap));
-        let has_cursor = self.target(&snapshot)?.has_cursor();
+        let opened = self.open_target(&snapshot);
         drop(snapshot);
+        if self.skip_if_told(&batch).await {
+            return Ok(true);
+        }
+        let sent = match opened {
+            Ok(()) => self.send_batch(&batch).await,
+            Err(error) => Err(error),
+        };
+        let has_more = sent.inspect_err(|error| self.name_failing(&batch, error))?;
+        self.send_unlogged().await?;
+        Ok(has_more || !self.events.is_empty())
+    }
+
+    /// Sends `batch`, or what the target must get first. Returns whether more items are ready.
+    async fn send_batch(&mut self, batch: &Batch) -> Result<bool> {
+        if self.send_owed_gap().await? || self.replace_refused(batch).await? {
+            return Ok(true);
+        }
         if planted(Bug::Unconfirmed) {
-            self.report.lock().place = batch.next;
+            self.reporter.with(|report| report.place = batch.next);
         }
-        let is_probe_due = has_cursor && Instant::now() >= self.probe_at;
-        if (!batch.items.is_empty() || is_probe_due)
-            && let Sent::Elsewhere(stored) = self.send_logged(batch.items).await?
-        {
-            return self.continue_at(stored).await.map(|()| true);
+        let is_probe_due = self.target.as_ref().is_some_and(Target::has_cursor) && Instant::now() >= self.probe_at;
+        if !batch.items.is_empty() || is_probe_due {
+            let begun = Instant::now();
+            let sent = self.send(self.place().confirmed, &batch.items).await;
+            let key = |item: Option<&Item>| item.and_then(|item| item.key).unwrap_or_default();
+            let attempt = Attempt {
+                items: batch.items.len(),
+                keys: (key(batch.items.first()), key(batch.items.last())),
+                took: begun.elapsed(),
+            };
+            match sent {
+                Ok(Sent::Confirmed) => self
+                    .reporter
+                    .with(|report| report.size.succeed(attempt, self.definition.batch_items_max())),
+                Ok(Sent::Elsewhere(stored)) => return self.continue_at(stored).await.map(|()| true),
+                Err(error) => return self.after_failure(batch, attempt, error).await.map(|()| true),
+            }
         }
-        self.report.lock().place = batch.next;
-        self.update(|progress| progress.oldest_at = progress.oldest_at.filter(|_| batch.has_more));
-        self.send_events().await?;
+        self.confirm(batch);
         self.clear_error();
-        Ok(batch.has_more || !self.events.is_empty())
+        Ok(batch.has_more)
+    }
+
+    /// Returns the error after which the sink waits, unless it can go on at once.
+    async fn after_failure(&mut self, batch: &Batch, attempt: Attempt, error: TargetError) -> Result<()> {
+        if error.blame == Blame::Connection || attempt.items == 0 {
+            return Err(error);
+        }
+        self.failure_count += 1;
+        let is_refusal = error.is_refusal();
+        let is_halved = self.reporter.with(|report| report.size.fail(attempt, is_refusal));
+        if attempt.items > 1 {
+            // The waits grow only once the cause is not the size.
+            self.backoff.reset();
+        }
+        match batch.items.as_slice() {
+            [item] if is_refusal => self.after_refusal(batch, item, error).await,
+            _ if is_refusal && is_halved => Ok(()),
+            _ => Err(error),
+        }
+    }
+
+    /// The most items of the next batch.
+    pub(super) fn items_max(&self) -> usize {
+        self.reporter
+            .with(|report| report.size.items(self.definition.batch_items_max()))
+    }
+
+    fn read(&self, snapshot: &StateSnapshot, items_max: usize) -> Result<Batch> {
+        let (place, ages) = (self.place(), self.service.groups().ages());
+        let batch = blocking::read(true, || self.source.read(snapshot, place, items_max, &ages));
+        batch.map_err(|error| TargetError::new(format!("this cluster: {error}")))
     }
 
     /// The state, unless the sink has other settings or another node in it.
-    async fn state(&self, consistency: Consistency) -> Result<Option<StateSnapshot>> {
+    pub(super) async fn state(&self, consistency: Consistency) -> Result<Option<StateSnapshot>> {
         let snapshot = match consistency {
             Consistency::Local => self.service.reader().local(),
             other => {
@@ -163,127 +218,82 @@ impl Runner<'_> {
         Ok((assigned == Some((self.revision, self.service.node_id()))).then_some(snapshot))
     }
 
-    /// The target, which is created on first use.
-    fn target(&mut self, snapshot: &StateSnapshot) -> Result<&Target> {
-        let target = match self.target.take() {
-            Some(target) => target,
-            None => {
-                let secret = blocking::read(true, || snapshot.sink_secret(self.name)).map_err(TargetError::new)?;
-                let secret = secret.map(|secret| String::from_utf8_lossy(&secret).into_owned());
-                Target::new(self.service, self.permitted, self.name, self.definition, secret)
-                    .map_err(TargetError::new)?
-            }
-        };
-        Ok(self.target.insert(target))
+    /// Creates the target, unless that was done before.
+    fn open_target(&mut self, snapshot: &StateSnapshot) -> Result<()> {
+        if self.target.is_none() {
+            let secret = blocking::read(true, || snapshot.sink_secret(self.name)).map_err(TargetError::new)?;
+            let secret = secret.map(|secret| String::from_utf8_lossy(&secret).into_owned());
+            let target = Target::new(self.service, self.permitted, self.name, self.definition, secret);
+            self.target = Some(target.map_err(TargetError::new)?);
+        }
+        Ok(())
     }
 
-    /// Sends items of the log. A part that the target refuses is halved, down to the one item.
-    async fn send_logged(&mut self, mut items: Vec<Item>) -> Result<Sent> {
-        let (mut count, mut skipped) = (items.len(), None);
-        loop {
-            let length = count.min(items.len());
-            let (part, _) = items.split_at_mut(length);
-            match (self.send(self.place().confirmed, part).await, part) {
-                (Ok(Sent::Confirmed), _) => {
-                    if let Some((item, error)) = skipped.take() {
-                        self.note_skipped(&item, &error);
-                    }
-                    items.drain(..length);
-                    count = 2 * length;
-                    if items.is_empty() {
-                        return Ok(Sent::Confirmed);
-                    }
-                }
-                (Err(error), [_, _, ..]) if error.is_refusal => count = length / 2,
-                (Err(error), [item]) if error.is_refusal => match self.gap_for(item) {
-                    Some(gap) => (skipped, count) = (Some((std::mem::replace(item, gap), error)), 1),
-                    None => return Err(self.note_refused(item, error)),
-                },
-                (other, _) => return other,
-            }
-        }
-    }
-
-    /// The item that replaces a refused one, if an operator has permitted that.
-    fn gap_for(&self, item: &Item) -> Option<Item> {
-        let key = item.message().and(item.key)?;
-        let gap = SinkGap {
-            from: key.revision,
-            through: key.revision,
-            reason: GapReason::Refused,
-        };
-        let is_skipped =
-            self.definition.settings.skip_refused || self.definition.skip == Some(key.position().to_string());
-        is_skipped.then_some(Item {
-            key: Some(key),
-            content: Content::Gap(gap),
-        })
-    }
-
-    /// Sends one batch of events of QoS 0. The target cannot recognise a repetition, so only a part that it has refused is sent again.
-    async fn send_events(&mut self) -> Result<()> {
-        if self.events.is_empty() {
-            let (events, counts) = self.tap.take(true);
-            self.update(|progress| progress.qos0_dropped += counts.map_or(0, |counts| counts.seen - counts.kept));
-            self.events = events.into();
-        }
-        let (mut items, mut bytes) = (Vec::new(), 0);
-        while items.len() < BATCH_ITEMS_MAX
-            && let Some(event) = self
-                .events
-                .pop_front_if(|event| bytes == 0 || bytes + event.bytes() <= BATCH_BYTES_MAX)
-        {
-            bytes += event.bytes();
-            items.push(Item {
-                key: None,
-                content: Content::Message(event),
-            });
-        }
-        let mut unsent = items.len() as u64;
-        let sending = async {
-            let mut parts = Vec::from_iter(Some(&items[..]).filter(|items| !items.is_empty()));
-            // A successor gets the same events.
-            if !parts.is_empty() && self.state(Consistency::Linearizable).await?.is_none() {
-                return Ok(());
-            }
-            while let Some(part) = parts.pop() {
-                match self.send(self.place().confirmed, part).await {
-                    Ok(Sent::Confirmed) => unsent -= part.len() as u64,
-                    Ok(Sent::Elsewhere(_)) => self.probe_at = Instant::now(),
-                    Err(error) if !error.is_refusal => return Err(error),
-                    Err(_) if part.len() == 1 => {}
-                    Err(_) => {
-                        let (first, second) = part.split_at(part.len() / 2);
-                        parts.extend([second, first]);
-                    }
-                }
-            }
-            Ok(())
-        };
-        let sent = sending.await;
-        self.update(|progress| progress.qos0_dropped += unsent);
-        sent
+    /// Moves the place past `batch`, which the target has.
+    fn confirm(&mut self, batch: &Batch) {
+        let messages = || batch.items.iter().filter_map(|item| item.message().zip(item.key));
+        let positions = messages()
+            .map(|(_, key)| key.position())
+            .chain(batch.expired.iter().copied());
+        self.reporter.pass(positions, |report| {
+            report.place = batch.next;
+            report.passed.delivered += messages().count() as u64;
+            report.passed.expired += batch.expired.len() as u64;
+            report.progress.sent += batch.items.len() as u64;
+            report.progress.qos0_sent += messages().filter(|(message, _)| message.qos() as u8 == 0).count() as u64;
+            report.progress.oldest_at.take_if(|_| !batch.has_more);
+        });
+        self.failure_count = 0;
     }
 
     /// Follows a table whose last item is not the confirmed one.
-    async fn continue_at(&mut self, stored: ItemKey) -> Result<()> {
+    pub(super) async fn continue_at(&mut self, stored: ItemKey) -> Result<()> {
         let confirmed = self.place().confirmed;
         match self.definition.settings.mode {
-            SinkMode::State => self.report.lock().place = Place::at(stored),
+            SinkMode::State => self.reporter.with(|report| report.place = Place::at(stored)),
             // The answer was lost, or a predecessor has got further.
-            SinkMode::Messages if stored > confirmed => self.report.lock().place.confirm(stored),
+            SinkMode::Messages if stored > confirmed => self.count_through(stored).await?,
             SinkMode::Messages => {
                 let gap = stored.gap_through(confirmed, GapReason::Target);
                 self.note_gap(gap);
-                let (key, content) = (Some(confirmed), Content::Gap(gap));
-                self.send(stored, &[Item { key, content }]).await?;
+                match self
+                    .send(stored, &[Item::new(Some(confirmed), Content::Gap(gap))])
+                    .await
+                {
+                    Ok(sent) => self.update(|progress| progress.sent += u64::from(sent == Sent::Confirmed)),
+                    // The table has no room for gaps. The alarm reports this one.
+                    Err(error) if error.is_refusal() => self.reporter.with(|report| report.place.confirmed = stored),
+                    Err(error) => return Err(error),
+                }
             }
         }
         Ok(())
     }
 
-    /// Sends one request, and records what the target has confirmed.
-    async fn send(&mut self, previous: ItemKey, items: &[Item]) -> Result<Sent> {
+    /// Counts the messages up to `stored` as delivered, and continues there.
+    async fn count_through(&mut self, stored: ItemKey) -> Result<()> {
+        let Some(snapshot) = self.state(Consistency::Linearizable).await? else {
+            return Ok(());
+        };
+        loop {
+            let mut batch = self.read(&snapshot, BATCH_ITEMS_MAX)?;
+            let is_last = !batch.has_more || batch.items.last().is_some_and(|item| item.key >= Some(stored));
+            if is_last {
+                batch.items.retain(|item| item.key <= Some(stored));
+                batch.expired.retain(|position| *position <= stored.position());
+                batch.next = self.place();
+                batch.next.confirm(stored);
+            }
+            self.confirm(&batch);
+            if is_last {
+                return Ok(());
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Sends one request.
+    pub(super) async fn send(&mut self, previous: ItemKey, items: &[Item]) -> Result<Sent> {
         let target = self
             .target
             .as_mut()
@@ -292,83 +302,47 @@ impl Runner<'_> {
         if sent == Sent::Confirmed {
             self.backoff.reset();
             self.probe_at = Instant::now() + PROBE_INTERVAL;
-            let Report { place, progress, .. } = &mut *self.report.lock();
-            items
-                .last()
-                .and_then(|item| item.key)
-                .into_iter()
-                .for_each(|key| place.confirm(key));
-            let messages = items.iter().filter_map(Item::message);
-            progress.sent += items.len() as u64;
-            progress.qos0_sent += messages.filter(|message| message.qos() as u8 == 0).count() as u64;
         }
         Ok(sent)
     }
 
-    async fn wait_after(
-        &mut self,
-        TargetError {
-            text,
-            retry_after,
-            is_refusal,
-        }: TargetError,
-    ) {
+    async fn wait_after(&mut self, TargetError { text, retry_after, .. }: TargetError) {
         let wait = self.backoff.next_wait().max(retry_after);
         self.probe_at = Instant::now();
         tracing::warn!(sink = self.name, error = text, wait_s = wait.as_secs(), "sink failed");
         let next_try_at = self.service.log_time_us() + wait.as_micros() as u64;
         self.update(|progress| {
             (progress.state, progress.error, progress.next_try_at) = (JobState::Waiting, Some(text), Some(next_try_at));
-            progress.refused.take_if(|_| !is_refusal);
         });
         sleep(wait).await;
     }
 
     fn clear_error(&self) {
-        let progress = &mut self.report.lock().progress;
-        if progress.error.take().is_some() {
-            (progress.state, progress.next_try_at, progress.refused) = (JobState::Running, None, None);
+        let had_error = self.reporter.with(|report| {
+            let progress = &mut report.progress;
+            (progress.state, progress.next_try_at, progress.refused, progress.failing) =
+                (JobState::Running, None, None, None);
+            progress.error.take().is_some()
+        });
+        if had_error {
             tracing::info!(sink = self.name, "sink recovered");
         }
     }
 
-    fn note_refused(&self, item: &Item, error: TargetError) -> TargetError {
-        let refused = item.key.zip(item.message()).map(|(key, message)| RefusedItem {
-            cursor: key.position().to_string(),
-            topic: Some(message.topic().to_string()),
-        });
-        self.update(|progress| progress.refused = refused);
-        error
-    }
-
-    fn note_skipped(&mut self, item: &Item, error: &TargetError) {
-        self.update(|progress| progress.skipped += 1);
-        if self.skip_lines.pass().is_some() {
-            let topic = item.message().map(|message| message.topic().as_str());
-            let cursor = item.key.map(|key| key.position().to_string());
-            tracing::warn!(
-                sink = self.name,
-                topic,
-                cursor,
-                error = error.text,
-                "sink skipped a refused item"
-            );
-        }
-    }
-
-    fn note_gap(&self, gap: SinkGap) {
-        let known = &mut self.report.lock().progress.gap;
-        let all = gap.with(*known);
-        if known.replace(all).is_none() {
+    pub(super) fn note_gap(&self, gap: SinkGap) {
+        if self
+            .reporter
+            .with(|report| report.progress.gap.replace(gap.with(report.progress.gap)).is_none())
+        {
             tracing::warn!(sink = self.name, gap.from, gap.through, "sink has a gap");
         }
     }
 
-    fn place(&self) -> Place {
-        self.report.lock().place
+    pub(super) fn place(&self) -> Place {
+        self.reporter.with(|report| report.place)
     }
 
-    fn update(&self, change: impl FnOnce(&mut SinkProgress)) {
-        change(&mut self.report.lock().progress);
+    pub(super) fn update(&self, change: impl FnOnce(&mut SinkProgress)) {
+        self.reporter.with(|report| change(&mut report.progress));
     }
 }

@@ -26,10 +26,23 @@ const TRIAL_TIME: Duration = Duration::from_secs(8);
 pub(super) struct TargetError {
     /// For operators, with what to do.
     pub(super) text: String,
-    /// Whether the target objects to an item, so that others may pass.
-    pub(super) is_refusal: bool,
+    pub(super) blame: Blame,
     /// The wait that the target demands.
     pub(super) retry_after: Duration,
+}
+
+/// The part of an attempt that may have caused its failure.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Blame {
+    /// The items have not reached the target.
+    #[default]
+    Connection,
+    /// They have, and the target has not said why it failed.
+    Unknown,
+    /// The target objects to an item, so others may pass.
+    Content,
+    /// The same, because a column needs a value that the item lacks. Gaps lack most values.
+    MissingValue,
 }
 
 /// The answer to a batch.
@@ -76,7 +89,7 @@ impl Target {
                 Kind::Table(Table::new(service, permitted, name, definition, password)?.into())
             }
             (true, _) => return Err("PostgreSQL takes a password, not a secret or token".to_owned()),
-            (false, _) => Kind::Webhook(Webhook::new(service, permitted, definition, credential)?.into()),
+            (false, _) => Kind::Webhook(Webhook::new(service, permitted, name, definition, credential)?.into()),
         };
         Ok(Self { kind, secret })
     }
@@ -116,7 +129,8 @@ impl Target {
             let seconds = time.as_secs();
             Err(TargetError::new(format!(
                 "no answer within {seconds} s; check the address, the firewall and the load of the target"
-            )))
+            ))
+            .blaming(Blame::Unknown))
         });
         sent.map_err(|error| TargetError {
             text: match &self.secret {
@@ -136,12 +150,23 @@ impl TargetError {
         }
     }
 
+    /// Whether the target objects to an item.
+    pub(super) const fn is_refusal(&self) -> bool {
+        matches!(self.blame, Blame::Content | Blame::MissingValue)
+    }
+
+    /// The same error with another blame.
+    pub(super) fn blaming(self, blame: Blame) -> Self {
+        Self { blame, ..self }
+    }
+
     /// The error of a connection that was open. The libraries' own texts leave the cause out.
     pub(super) fn broken(error: &dyn std::error::Error) -> Self {
         let cause = excerpt(&error.source().unwrap_or(error).to_string());
         Self::new(format!(
             "the connection has failed: {cause}; check the log of the target"
         ))
+        .blaming(Blame::Unknown)
     }
 }
 

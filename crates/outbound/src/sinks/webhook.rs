@@ -6,6 +6,7 @@ use axum::body::Body;
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::http::header::{AUTHORIZATION, CONTENT_TYPE, USER_AGENT};
+use banyan_api::messages::MessageItem;
 use banyan_api::record::{decode_base64, encode_base64};
 use banyan_api::sink::{SinkCredential, SinkItem, SinkItemContent};
 use banyan_api::url::RemoteUrl;
@@ -18,7 +19,7 @@ use tokio::time::{Instant, timeout};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::Permitted;
-use super::target::TargetError;
+use super::target::{Blame, TargetError};
 use crate::connection::{Connection, Connector, excerpt, retry_after};
 
 /// A connection that was unused for longer is not used again. Common servers close theirs after 2 to 5 s, which could cross a request.
@@ -40,6 +41,7 @@ pub(super) struct Webhook {
     service: Service,
     permitted: Permitted,
     url: RemoteUrl,
+    sink_name: String,
     sink_id: String,
     proof: Proof,
     /// Kept until an error, so that a retry reads the trusted authorities again.
@@ -51,6 +53,7 @@ impl Webhook {
     pub(super) fn new(
         service: &Service,
         permitted: &Permitted,
+        name: &str,
         definition: &Definition,
         credential: Option<(SinkCredential, &str)>,
     ) -> Result<Self, String> {
@@ -73,6 +76,7 @@ impl Webhook {
             service: service.clone(),
             permitted: permitted.clone(),
             url,
+            sink_name: name.to_owned(),
             sink_id: definition.id.clone(),
             proof,
             connector: None,
@@ -107,7 +111,11 @@ impl Webhook {
                 head.status,
                 advice(head.status, items)
             ),
-            is_refusal: matches!(head.status.as_u16(), 400 | 413 | 422),
+            blame: if matches!(head.status.as_u16(), 400 | 413 | 422) {
+                Blame::Content
+            } else {
+                Blame::Unknown
+            },
             retry_after: retry_after(&head.headers, &self.service),
         })
     }
@@ -128,7 +136,7 @@ impl Webhook {
 
     fn request(&self, items: &[Item]) -> Result<Request, TargetError> {
         let shown = Shown::whole(self.service.control_names());
-        let items = Vec::from_iter(items.iter().map(|item| render(item, shown)));
+        let items = Vec::from_iter(items.iter().map(|item| render(&self.sink_name, item, shown)));
         let body = serde_json::to_vec(&items).map_err(TargetError::new)?;
         // Equal only for equal batches, because receivers may discard a request whose id they have seen.
         let mut hash = Xxh3::new();
@@ -141,6 +149,7 @@ impl Webhook {
         let request = Request::post(&self.url.path)
             .header(CONTENT_TYPE, "application/json")
             .header(USER_AGENT, "banyan")
+            .header("banyan-sink", &self.sink_name)
             .header("webhook-id", &id)
             .header("webhook-timestamp", time_s);
         let request = match &self.proof {
@@ -192,7 +201,7 @@ const fn advice(status: StatusCode, items: &[Item]) -> &'static str {
     }
 }
 
-fn render(item: &Item, shown: Shown) -> SinkItem {
+fn render(sink: &str, item: &Item, shown: Shown) -> SinkItem {
     let key = item.key.unwrap_or_default();
     let notice = |gap| SinkItemContent::Notice {
         revision: key.revision,
@@ -200,11 +209,17 @@ fn render(item: &Item, shown: Shown) -> SinkItem {
     };
     SinkItem {
         kind: item.kind(),
+        sink: sink.to_owned(),
+        late: item.is_late,
+        expired: item.expired_at_us.is_some(),
         cursor: item.key.map(|key| key.position().to_string()),
         pass: key.pass,
         ordinal: item.key.map(|key| key.ordinal),
         content: match &item.content {
-            Content::Message(message) => SinkItemContent::Message(record::message(message, shown).into()),
+            Content::Message(message) => SinkItemContent::Message(Box::new(MessageItem {
+                timestamp: item.time_us(),
+                ..record::message(message, shown)
+            })),
             Content::Gap(gap) => notice(Some(*gap)),
             Content::Reset | Content::Complete => notice(None),
         },

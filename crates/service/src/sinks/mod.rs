@@ -7,29 +7,39 @@
 //! | `stored` | the settings and the progress in its row |
 //! | `place` | items, their order, and where a sink continues |
 //! | `source` | reads the next items |
+//! | `batch_size` | the number of items that a target takes at a time |
+//! | `reporter` | stores the progress |
 //! | `observe` | waiting items, metrics and alarms |
 
+mod batch_size;
 mod observe;
 mod place;
+mod reporter;
 mod source;
 mod stored;
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
 use banyan_api::sink::{SinkMode, SinkSettings};
 use banyan_broker::Tap;
-use banyan_core::command::{ChangeJob, ChangeSink, JobChange, Operation, SinkHold};
+use banyan_core::command::{ChangeJob, ChangeSink, JobChange, SinkHold};
 use banyan_core::keyspace::sync::Sink;
-use banyan_core::state::{self, Outcome, Retention};
+use banyan_core::state::{self, Retention};
 use banyan_core::topic::TopicFilter;
-use banyan_security::Access;
+use parking_lot::Mutex;
 
+pub use self::batch_size::{Attempt, BatchSize};
 pub use self::place::{Content, Item, ItemKey, Place};
+pub use self::reporter::Reporter;
 pub use self::source::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX, Batch, Source};
 pub(crate) use self::stored::counts_of;
-pub use self::stored::{Definition, Report};
+pub use self::stored::{Definition, Passed, Report};
 use crate::layers::Layers;
-use crate::writer::Writer;
 
-/// Size of the events of QoS 0 that may wait for one sink, bytes.
+/// Interval at which a changed report is stored.
+pub const REPORT_INTERVAL: Duration = Duration::from_millis(250);
+/// Size of the events of QoS 0 outside the log that may wait for one sink, bytes.
 const EVENT_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// The command for `change` of `sink`. It has no effect if the sink was set meanwhile.
@@ -40,28 +50,31 @@ pub fn command(name: &str, sink: &Sink, change: JobChange) -> ChangeSink {
         JobChange::Put { .. } => sink.source.filters.clone(),
         _ => Vec::new(),
     };
-    ChangeSink::new(
-        ChangeJob { name, revision, change },
-        SinkHold {
-            filters,
-            ..SinkHold::default()
-        },
-    )
+    let sends_late = sink.source.sends_late && !filters.is_empty();
+    let hold = SinkHold {
+        filters,
+        ..SinkHold::default()
+    };
+    ChangeSink {
+        sends_late,
+        ..ChangeSink::new(ChangeJob { name, revision, change }, hold)
+    }
 }
 
 /// Opens the sources of sinks, and stores their progress.
 pub struct Sinks {
     layers: Layers,
-    writer: Writer,
     retention: Retention,
+    /// The number of waiting messages of each sink, as last counted.
+    waiting_counts: Mutex<BTreeMap<String, u64>>,
 }
 
 impl Sinks {
     pub(crate) fn new(layers: &Layers, retention: Retention) -> Self {
         Self {
             layers: layers.clone(),
-            writer: Writer::new(layers),
             retention,
+            waiting_counts: Mutex::default(),
         }
     }
 
@@ -73,11 +86,15 @@ impl Sinks {
 
     /// The items of `sink` that are in the log.
     #[must_use]
-    pub fn source(&self, sink: &Sink, settings: &SinkSettings) -> Source {
+    pub fn source(&self, name: &str, sink: &Sink, settings: &SinkSettings) -> Source {
         // They were checked when they were set.
-        let filters = Vec::from_iter(settings.filters.iter().filter_map(|text| TopicFilter::parse(text).ok()));
+        let present = settings.filters.iter().filter_map(|text| TopicFilter::parse(text).ok());
+        let mut filters = Vec::from_iter(present.chain(sink.source.holders().map(|(filter, _)| filter.clone())));
+        filters.sort();
+        filters.dedup();
         let watches = self.layers.broker.watches();
         Source {
+            name: name.to_owned(),
             watch: match settings.mode {
                 SinkMode::Messages => watches.watch_messages(&filters),
                 SinkMode::State => watches.watch(Some(&filters)),
@@ -88,7 +105,7 @@ impl Sinks {
         }
     }
 
-    /// Its events of QoS 0 from now on; none in the mode `state`.
+    /// Its events of QoS 0 that bypass the log from now on; none in the mode `state`.
     #[must_use]
     pub fn events(&self, sink: &Sink) -> Tap {
         self.layers
@@ -97,16 +114,9 @@ impl Sinks {
             .open_unlogged(&sink.source.filters, EVENT_BYTES_MAX)
     }
 
-    /// Stores the progress of a sink of this node, which releases the messages that it has sent. Returns whether it did.
-    pub async fn report(&self, name: &str, sink: &Sink, report: &Report) -> bool {
-        let text = serde_json::to_vec(report).expect("JSON supports the type");
-        let mut change = command(
-            name,
-            sink,
-            JobChange::Report(self.layers.replica.node_id(), text.into()),
-        );
-        change.hold.cursor = report.place.whole.position();
-        let reply = self.writer.write(&Access::free(), Operation::from(change)).await;
-        matches!(reply, Ok(Outcome::Synced))
+    /// The report of a sink that this node begins to run.
+    #[must_use]
+    pub fn reporter(&self, name: &str, sink: &Sink, definition: &Definition) -> Reporter {
+        Reporter::new(&self.layers, name, sink, definition)
     }
 }

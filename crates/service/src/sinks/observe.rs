@@ -6,18 +6,25 @@ use std::time::Duration;
 use banyan_alarms::AlarmKind;
 use banyan_api::job::JobState;
 use banyan_api::sink::{self as api, GapReason, SinkMode};
-use banyan_core::keyspace::sync::Sink;
+use banyan_core::dead_letter::LetterOwner;
+use banyan_core::keyspace::sync::{Sink, own_backlog};
 use banyan_core::state::StateSnapshot;
 use banyan_core::store::StoreError;
+use banyan_core::tally::DropCause;
+use banyan_runtime::blocking;
 use banyan_runtime::metrics::Families;
 use banyan_runtime::metrics::sample::{counter, gauge};
 
-use super::Sinks;
 use super::place::{ItemKey, Place};
 use super::stored::describe;
-use crate::groups::Ages;
+use super::{BATCH_ITEMS_MAX, Batch, Sinks};
+use crate::accounting::letters::{self, LETTERS_MAX};
+use crate::accounting::summary;
+use crate::groups::{Ages, Groups};
 
 const INTERVAL: Duration = Duration::from_secs(1);
+/// The metric of waiting messages is counted after so many of these intervals.
+const COUNT_INTERVALS: u64 = 5;
 /// The wait of an item that raises the alarm, seconds.
 const BEHIND_S: u64 = 300;
 /// The wait from which the time that is left can be estimated, seconds.
@@ -26,25 +33,66 @@ const ESTIMATE_S: u64 = 10;
 const COUNTED_BATCHES: usize = 64;
 /// The backlog of a sink that matters is among so many of the largest.
 const BACKLOGS_MAX: usize = 1_024;
+/// The causes for which a sink drops messages.
+const SINK_CAUSES: [DropCause; 5] = [
+    DropCause::Retention,
+    DropCause::Expired,
+    DropCause::Late,
+    DropCause::Qos0,
+    DropCause::Refused,
+];
 
 /// A sink as the API shows it, also with a gap that its node has not seen.
 fn describe_in(snapshot: &StateSnapshot, name: &str, sink: &Sink) -> (api::Sink, Place) {
     let (mut described, place) = describe(name, sink);
     let dropped = snapshot.dropped_of(&sink.source).map(|mark| ItemKey::new(0, mark));
     // A sink that runs may have sent them since its report.
-    if let Some(dropped) = dropped.filter(|_| described.progress.state != JobState::Running) {
+    if let Some(dropped) =
+        dropped.filter(|dropped| *dropped > place.read && described.progress.state != JobState::Running)
+    {
         let gap = place.whole.gap_through(dropped, GapReason::Retention);
         described.progress.gap = Some(gap.with(described.progress.gap));
     }
     (described, place)
 }
 
+/// The messages of `batch` that retention has not counted as dropped. Others may still be stored for another filter.
+fn waiting_count(snapshot: &StateSnapshot, name: &str, sink: &Sink, batch: &Batch) -> Result<u64, StoreError> {
+    let messages = batch
+        .items
+        .iter()
+        .filter_map(|item| item.message().and(item.key))
+        .map(ItemKey::position);
+    messages
+        .chain(batch.expired.iter().copied())
+        .try_fold(0, |count, position| {
+            let waits = position > sink.source.lost_through || snapshot.waits_for_sink(name, &sink.source, position)?;
+            Ok(count + u64::from(waits))
+        })
+}
+
 impl Sinks {
-    /// The sinks in `snapshot`, or only that with a name, with their waiting items. Blocks.
+    /// The sinks in `snapshot`, or only that with a name, with their waiting items and their dead letters. Blocks.
     ///
     /// # Errors
     /// The store could not be read.
     pub fn describe(
+        &self,
+        snapshot: &StateSnapshot,
+        only: Option<&str>,
+        ages: &Ages,
+    ) -> Result<Vec<api::Sink>, StoreError> {
+        let mut sinks = self.with_waiting(snapshot, only, ages)?;
+        let count_max = LETTERS_MAX / sinks.len().max(1);
+        for sink in &mut sinks {
+            sink.stored_letters =
+                letters::find(snapshot, &LetterOwner::Sink(sink.name.clone()), u64::MAX, count_max)?.len() as u64;
+        }
+        Ok(sinks)
+    }
+
+    /// The same without their dead letters.
+    fn with_waiting(
         &self,
         snapshot: &StateSnapshot,
         only: Option<&str>,
@@ -59,21 +107,26 @@ impl Sinks {
         let batches = COUNTED_BATCHES.div_ceil(sinks.len().max(1));
         let of_sink = |(name, sink): (&String, &Sink)| {
             let (mut described, mut place) = describe_in(snapshot, name, sink);
-            let (source, mut oldest_at) = (self.source(sink, &described.settings), None);
+            let (source, mut oldest_at) = (self.source(name, sink, &described.settings), None);
             for _ in 0..batches {
-                let batch = source.read(snapshot, place, ages)?;
-                described.waiting += batch.items.len() as u64;
+                let batch = source.read(snapshot, place, BATCH_ITEMS_MAX, ages)?;
+                described.waiting += match described.settings.mode {
+                    SinkMode::Messages => waiting_count(snapshot, name, sink, &batch)?,
+                    SinkMode::State => batch.items.len() as u64,
+                };
                 (place, described.waiting_is_partial) = (batch.next, batch.has_more);
                 oldest_at = oldest_at.or(batch.oldest_at_us);
                 if !batch.has_more {
                     break;
                 }
             }
+            let owner = LetterOwner::Sink(name.clone());
+            described.letters_topic = letters::subtree_of(snapshot, &owner);
             let progress = &mut described.progress;
             progress.oldest_at = oldest_at.or(progress.oldest_at.filter(|_| described.waiting_is_partial));
             let oldest_s = progress.oldest_s(ages.now_us);
             if described.settings.mode == SinkMode::Messages && oldest_s >= ESTIMATE_S {
-                described.left_s = Some(self.left_s(snapshot, sink, oldest_s));
+                described.left_s = Some(self.left_s(snapshot, name, sink, oldest_s));
             }
             Ok(described)
         };
@@ -81,13 +134,10 @@ impl Sinks {
     }
 
     /// Seconds until retention drops a message of `sink`, if its backlog goes on growing as in the last `oldest_s`.
-    fn left_s(&self, snapshot: &StateSnapshot, sink: &Sink, oldest_s: u64) -> u64 {
+    fn left_s(&self, snapshot: &StateSnapshot, name: &str, sink: &Sink, oldest_s: u64) -> u64 {
         let backlogs = snapshot.largest_backlogs().take(BACKLOGS_MAX);
-        let own = backlogs.filter(|size| {
-            size.name
-                .as_ref()
-                .is_some_and(|name| sink.source.filters.contains(name))
-        });
+        let names = Vec::from_iter(sink.source.filters.iter().cloned().chain(own_backlog(name)));
+        let own = backlogs.filter(|size| size.name.as_ref().is_some_and(|name| names.contains(name)));
         let bytes_per_s = own.map(|size| size.bytes).sum::<u64>().div_ceil(oldest_s);
         let free_bytes = self.retention.keep_bytes.saturating_sub(snapshot.message_bytes);
         let by_age_s = (self.retention.keep_us / 1_000_000).saturating_sub(oldest_s);
@@ -95,10 +145,19 @@ impl Sinks {
     }
 
     /// Never returns. All nodes find the same, so only the leader raises the alarms.
-    pub(crate) async fn keep_watching(self: Arc<Self>) {
+    pub(crate) async fn keep_watching(self: Arc<Self>, groups: Arc<Groups>) {
         let replica = &self.layers.replica;
-        loop {
+        for tick in 0_u64.. {
             tokio::time::sleep(INTERVAL).await;
+            if tick % COUNT_INTERVALS == 0 && !replica.definitions().sinks.is_empty() {
+                let (sinks, snapshot, ages) = (Arc::clone(&self), replica.snapshot(), groups.ages());
+                let described = blocking::run(move || sinks.with_waiting(&snapshot, None, &ages)).await;
+                *self.waiting_counts.lock() = described
+                    .into_iter()
+                    .flatten()
+                    .map(|sink| (sink.name, sink.waiting))
+                    .collect();
+            }
             let (mut behind, mut gaps) = (Vec::new(), Vec::new());
             if replica.is_leader() && !replica.definitions().sinks.is_empty() {
                 let snapshot = replica.snapshot();
@@ -117,11 +176,7 @@ impl Sinks {
                 }
             }
             for (kind, details) in [(AlarmKind::SinkBehind, behind), (AlarmKind::SinkGap, gaps)] {
-                let detail = details.first().map(|first| match details.len() - 1 {
-                    0 => first.clone(),
-                    others => format!("{first}; the same applies to {others} more"),
-                });
-                self.layers.alarms.set(kind, replica.node_id(), detail);
+                self.layers.alarms.set(kind, replica.node_id(), summary(&details));
             }
         }
     }
@@ -130,15 +185,27 @@ impl Sinks {
     #[rustfmt::skip] // one line a row
     pub(crate) fn gather(&self, families: &mut Families) {
         let now_us = self.layers.replica.log_time_us();
-        for (name, sink) in self.all().iter().filter(|(_, sink)| !sink.is_paused) {
-            let progress = describe(name, sink).0.progress;
-            families.add([
+        for (name, sink) in &self.all() {
+            let api::Sink { progress, counts, .. } = describe(name, sink).0;
+            let waiting_count = self.waiting_counts.lock().get(name).copied().unwrap_or(0);
+            let of_progress = [
                 gauge("banyan_sink_waiting", progress.state == JobState::Waiting, "1 while a sink waits after an error."),
                 gauge("banyan_sink_oldest", progress.oldest_s(now_us), "Age of the oldest unconfirmed item.").seconds(),
                 counter("banyan_sink_items", progress.sent, "Items that the target has confirmed."),
-                counter("banyan_sink_skipped", progress.skipped, "Refused items that were replaced by a gap."),
-                counter("banyan_sink_dropped_events", progress.qos0_dropped, "Events of QoS 0 that a sink has dropped."),
-            ].map(|sample| sample.label("sink", name.as_str())));
+                counter("banyan_sink_skipped", progress.skipped, "Messages that a sink has skipped."),
+                counter("banyan_sink_dropped_events", progress.qos0_dropped, "Events of QoS 0 outside the log that a sink has dropped."),
+            ];
+            let of_counts = [
+                counter("banyan_sink_delivered", counts.delivered, "Messages that the target has confirmed."),
+                gauge("banyan_sink_waiting_messages", waiting_count, "Messages that wait for a sink; a lower bound if they are many."),
+                counter("banyan_sink_dead_letters", counts.dead_letters, "Messages that a sink has given up."),
+            ];
+            let dropped = SINK_CAUSES.map(|cause| {
+                let count = counts.dropped.get(cause.name()).copied().unwrap_or(0);
+                counter("banyan_sink_dropped", count, "Messages that a sink will never send.").label("cause", cause.name())
+            });
+            let samples = of_progress.into_iter().filter(|_| !sink.is_paused).chain(of_counts).chain(dropped);
+            families.add(samples.map(|sample| sample.label("sink", name.as_str())));
         }
     }
 }

@@ -50,10 +50,14 @@ impl ItemKey {
 /// What a sink sends.
 #[derive(Debug, Clone)]
 pub struct Item {
-    /// `None` for an event of QoS 0.
+    /// `None` for an event of QoS 0 that is not in the log.
     pub key: Option<ItemKey>,
     /// Its content.
     pub content: Content,
+    /// Whether it is a write that has lost by its timestamp.
+    pub is_late: bool,
+    /// For the deletion of a value that has expired: the time of that, microseconds since the Unix epoch.
+    pub expired_at_us: Option<u64>,
 }
 
 /// The kinds of items.
@@ -70,6 +74,23 @@ pub enum Content {
 }
 
 impl Item {
+    /// An item that is neither late nor an expiry.
+    #[must_use]
+    pub const fn new(key: Option<ItemKey>, content: Content) -> Self {
+        Self {
+            key,
+            content,
+            is_late: false,
+            expired_at_us: None,
+        }
+    }
+
+    /// The time of its message, or of an expiry, microseconds since the Unix epoch.
+    #[must_use]
+    pub fn time_us(&self) -> Option<u64> {
+        self.expired_at_us.or_else(|| self.message()?.time_us())
+    }
+
     /// Its kind, as targets get it.
     #[must_use]
     pub fn kind(&self) -> &'static str {
@@ -125,6 +146,23 @@ impl Place {
             read: key,
             ..Self::default()
         }
+    }
+
+    /// The place `next` of a batch that the target has not got, and whose last item is therefore `confirmed`.
+    #[must_use]
+    pub const fn after_skip(next: Self, confirmed: ItemKey) -> Self {
+        Self { confirmed, ..next }
+    }
+
+    /// Lets a sink in the mode `state` begin a new pass.
+    pub fn start_over(&mut self) {
+        self.read = ItemKey::default();
+    }
+
+    /// The position up to which the sink needs no stored message.
+    #[must_use]
+    pub const fn cursor(&self) -> MessagePosition {
+        self.whole.position()
     }
 
     pub(super) fn begin_after(&mut self, cursor: MessagePosition) {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use banyan_api::sink::{SinkGap, SinkMode};
 use banyan_broker::{ChangeWatch, Message};
+use banyan_core::feature::ADDRESSES_SINKS;
 use banyan_core::keyspace::sync::SinkQueue;
 use banyan_core::position::MessagePosition;
 use banyan_core::state::{ByTopic, Change, ChangeKind, ChangeScan, StateSnapshot, WaitingRow};
@@ -38,16 +39,21 @@ pub struct Batch {
     pub has_more: bool,
     /// Messages that retention has dropped, in this batch or ahead of it.
     pub gap: Option<SinkGap>,
+    /// The positions of the events before `next` that are not sent, because they have expired.
+    pub expired: Vec<MessagePosition>,
     /// Since when its first message waits, microseconds of log time.
     pub oldest_at_us: Option<u64>,
     bytes: usize,
+    items_max: usize,
 }
 
 /// The changes of one read from the store, and the position after which the next begins; `None` at the end.
-type Chunk = (Vec<Change>, Option<MessagePosition>);
+type Chunk = (Vec<WaitingRow>, Option<MessagePosition>);
 
 /// Reads the items of one sink.
 pub struct Source {
+    pub(super) name: String,
+    /// Including the former ones whose messages wait.
     pub(super) filters: Vec<TopicFilter>,
     pub(super) mode: SinkMode,
     /// Earlier passes are void.
@@ -62,39 +68,51 @@ impl Source {
         self.watch.changed_after(place.read.position()).await;
     }
 
-    /// The items after `place`. Blocks.
+    /// Up to `items_max` items after `place`. Blocks.
     ///
     /// # Errors
     /// The store could not be read.
-    pub fn read(&self, snapshot: &StateSnapshot, place: Place, ages: &Ages) -> Result<Batch, StoreError> {
+    pub fn read(
+        &self,
+        snapshot: &StateSnapshot,
+        place: Place,
+        items_max: usize,
+        ages: &Ages,
+    ) -> Result<Batch, StoreError> {
         let mut batch = Batch {
             next: place,
+            items_max,
             ..Batch::default()
         };
-        // The place is that of a runner with a newer state. Older values must not become a part of its pass.
-        if snapshot.revision < place.read.pass.max(place.read.revision) {
+        // The place may be that of a runner with a newer state. Older values must not become a part of its pass.
+        let is_reached = snapshot.revision >= place.read.pass.max(place.read.revision);
+        let Some(sink) = snapshot.sinks().get(&self.name).filter(|_| is_reached) else {
             return Ok(batch);
-        }
-        self.advance(&mut self.scan(), snapshot, &mut batch.next.read);
+        };
+        let queue = &sink.source;
+        self.advance(&mut self.scan(), snapshot, queue, &mut batch.next.read);
         match self.mode {
-            SinkMode::Messages => self.read_messages(snapshot, &mut batch, ages)?,
-            SinkMode::State => self.read_state(snapshot, &mut batch, ages)?,
+            SinkMode::Messages => self.read_messages(snapshot, queue, &mut batch, ages)?,
+            SinkMode::State => self.read_state(snapshot, queue, &mut batch, ages)?,
         }
         batch.next.confirmed = batch.items.last().and_then(|item| item.key).unwrap_or(place.confirmed);
         Ok(batch)
     }
 
-    fn read_messages(&self, snapshot: &StateSnapshot, batch: &mut Batch, ages: &Ages) -> Result<(), StoreError> {
-        let hold = SinkQueue {
-            filters: self.filters.clone(),
-            cursor: batch.next.read.position(),
-            ..SinkQueue::default()
-        };
-        let mark = snapshot.dropped_of(&hold).map(|mark| ItemKey::new(0, mark));
-        batch.next.dropped = batch.next.dropped.or(mark);
+    fn read_messages(
+        &self,
+        snapshot: &StateSnapshot,
+        queue: &SinkQueue,
+        batch: &mut Batch,
+        ages: &Ages,
+    ) -> Result<(), StoreError> {
+        // The sink has sent the messages up to its place, and its watch has excluded any after that.
+        let unread = batch.next.read;
+        let mark = snapshot.dropped_of(queue).map(|mark| ItemKey::new(0, mark));
+        batch.next.dropped = batch.next.dropped.or(mark.filter(|mark| *mark > unread));
         batch.gap = batch.next.gap();
-        self.fill(snapshot, batch, ages)?;
-        let (has_room, next) = (batch.items.len() < BATCH_ITEMS_MAX, &mut batch.next);
+        self.fill(snapshot, queue, batch, ages)?;
+        let (has_room, next) = (batch.has_room(), &mut batch.next);
         match next.dropped.zip(batch.gap) {
             None => next.whole = next.read,
             Some((dropped, _)) if next.read < dropped => {}
@@ -108,7 +126,13 @@ impl Source {
         Ok(())
     }
 
-    fn read_state(&self, snapshot: &StateSnapshot, batch: &mut Batch, ages: &Ages) -> Result<(), StoreError> {
+    fn read_state(
+        &self,
+        snapshot: &StateSnapshot,
+        queue: &SinkQueue,
+        batch: &mut Batch,
+        ages: &Ages,
+    ) -> Result<(), StoreError> {
         let read = batch.next.read;
         // A pass has sent no topic that was deleted before it began.
         let needs_deletions_after = read.position().max(MessagePosition::end_of(read.pass));
@@ -116,9 +140,9 @@ impl Source {
             batch.next = Place::at(ItemKey::new(snapshot.revision, MessagePosition::default()));
             batch.push(batch.next.read, Content::Reset);
         }
-        self.fill(snapshot, batch, ages)?;
+        self.fill(snapshot, queue, batch, ages)?;
         if !batch.next.is_complete && !batch.has_more {
-            match batch.items.len() < BATCH_ITEMS_MAX {
+            match batch.has_room() {
                 true => {
                     batch.next.is_complete = true;
                     batch.push(batch.next.read, Content::Complete);
@@ -130,32 +154,43 @@ impl Source {
     }
 
     /// Adds messages until the batch is full, or reaches its gap or the end of `snapshot`.
-    fn fill(&self, snapshot: &StateSnapshot, batch: &mut Batch, ages: &Ages) -> Result<(), StoreError> {
+    fn fill(
+        &self,
+        snapshot: &StateSnapshot,
+        queue: &SinkQueue,
+        batch: &mut Batch,
+        ages: &Ages,
+    ) -> Result<(), StoreError> {
         let (pass, end) = (batch.next.read.pass, MessagePosition::end_of(snapshot.revision));
         let mut scan = self.scan();
         batch.has_more = true;
         for _ in 0..CHUNKS_MAX {
-            self.advance(&mut scan, snapshot, &mut batch.next.read);
+            self.advance(&mut scan, snapshot, queue, &mut batch.next.read);
             let after = batch.next.read.position();
             if after >= end {
                 batch.has_more = false;
                 break;
             }
-            let (changes, next) = self.chunk(&mut scan, snapshot, after)?;
+            let rows_max = CHUNK_ROWS.min(8 * batch.items_max);
+            let (rows, next) = self.chunk(&mut scan, snapshot, after, rows_max)?;
             let former_count = batch.items.len();
-            for change in changes {
-                let key = ItemKey::new(pass, change.position());
+            for row in rows {
+                let key = ItemKey::new(pass, row.change.position());
                 if let Some(dropped) = batch.next.dropped.filter(|dropped| *dropped <= key) {
                     batch.next.read = dropped;
                     return Ok(());
                 }
-                if self.sends(&change, pass, ages.now_us) && !batch.add(key, &change, ages) {
-                    return Ok(());
+                if self.is_its_message(&row, queue, pass) {
+                    match self.has_expired(snapshot, &row.change, ages.now_us) {
+                        true => batch.expired.push(key.position()),
+                        false if batch.add(key, &row, ages) => {}
+                        false => return Ok(()),
+                    }
                 }
                 batch.next.read = key;
             }
             batch.next.read = ItemKey::new(pass, next.unwrap_or(end));
-            scan.count_matches(batch.items.len() - former_count, CHUNK_ROWS);
+            scan.count_matches(batch.items.len() - former_count, rows_max);
         }
         Ok(())
     }
@@ -173,60 +208,67 @@ impl Source {
         scan: &mut ChangeScan,
         snapshot: &StateSnapshot,
         after: MessagePosition,
+        rows_max: usize,
     ) -> Result<Chunk, StoreError> {
         Ok(match self.mode {
             SinkMode::Messages => {
-                let waiting = scan.read_for_sink(snapshot, ("", &self.filters), after, CHUNK_ROWS, CHUNK_BYTES)?;
-                (waiting.rows.into_iter().map(|row| row.change).collect(), waiting.next)
+                let waiting =
+                    scan.read_for_sink(snapshot, (&self.name, &self.filters), after, rows_max, CHUNK_BYTES)?;
+                (waiting.rows, waiting.next)
             }
             SinkMode::State => {
-                let latest = scan.read(snapshot, &self.filters, after, CHUNK_ROWS, CHUNK_BYTES)?;
-                (
-                    latest
-                        .rows
-                        .into_iter()
-                        .map(|row| WaitingRow::from(row).change)
-                        .collect(),
-                    latest.next,
-                )
+                let latest = scan.read(snapshot, &self.filters, after, rows_max, CHUNK_BYTES)?;
+                (latest.rows.into_iter().map(WaitingRow::from).collect(), latest.next)
             }
         })
     }
 
-    fn sends(&self, change: &Change, pass: u64, now_us: u64) -> bool {
-        match self.mode {
-            SinkMode::Messages => {
-                self.filters.iter().any(|filter| filter.matches(&change.topic))
-                    && change.expires_at_us().is_none_or(|at_us| at_us > now_us)
-            }
+    fn is_its_message(&self, WaitingRow { change, audience, .. }: &WaitingRow, queue: &SinkQueue, pass: u64) -> bool {
+        let is_selected = match self.mode {
+            SinkMode::Messages => queue.matches(&change.topic, change.position()),
             SinkMode::State => change.revision > pass || matches!(change.kind, ChangeKind::Put { .. }),
-        }
+        };
+        audience.is_some() || is_selected && !change.is_letter_of_sink(&self.name)
     }
 
-    /// Advances `read` over the changes that the watch excludes.
-    fn advance(&self, scan: &mut ChangeScan, snapshot: &StateSnapshot, read: &mut ItemKey) {
+    /// The expiry of an event is a deadline for its delivery. That of a value only ends its time as the state, and a deletion follows.
+    fn has_expired(&self, snapshot: &StateSnapshot, change: &Change, now_us: u64) -> bool {
+        let is_sent_anyway = matches!(change.kind, ChangeKind::Put { .. }) && snapshot.feature_level >= ADDRESSES_SINKS;
+        self.mode == SinkMode::Messages
+            && !is_sent_anyway
+            && change.expires_at_us().is_some_and(|at_us| at_us <= now_us)
+    }
+
+    /// Advances `read` over the changes that the watch excludes. The watch has no positions of addressed messages.
+    fn advance(&self, scan: &mut ChangeScan, snapshot: &StateSnapshot, queue: &SinkQueue, read: &mut ItemKey) {
         let mut after = read.position();
-        scan.skip_unmatched(snapshot, &mut after, self.watch.after(read.position()));
+        let upcoming = self.watch.after(after).filter(|_| after >= queue.addressed_through);
+        scan.skip_unmatched(snapshot, &mut after, upcoming);
         *read = ItemKey::new(read.pass, after);
     }
 }
 
 impl Batch {
     fn push(&mut self, key: ItemKey, content: Content) {
-        self.items.push(Item {
-            key: Some(key),
-            content,
-        });
+        self.items.push(Item::new(Some(key), content));
+    }
+
+    fn has_room(&self) -> bool {
+        self.items.len() < self.items_max
     }
 
     /// Returns whether there was room.
-    fn add(&mut self, key: ItemKey, change: &Change, ages: &Ages) -> bool {
+    fn add(&mut self, key: ItemKey, WaitingRow { change, audience, .. }: &WaitingRow, ages: &Ages) -> bool {
         let item = Item {
             key: Some(key),
             content: Content::Message(Arc::new(Message::of_change(change, ages.now_us))),
+            is_late: audience.as_ref().is_some_and(|audience| audience.is_late),
+            expired_at_us: match &change.kind {
+                ChangeKind::Delete(deletion) => deletion.cause.expired_at_us(),
+                _ => None,
+            },
         };
-        if self.items.len() >= BATCH_ITEMS_MAX || !self.items.is_empty() && self.bytes + item.bytes() > BATCH_BYTES_MAX
-        {
+        if !self.has_room() || !self.items.is_empty() && self.bytes + item.bytes() > BATCH_BYTES_MAX {
             return false;
         }
         self.oldest_at_us.get_or_insert_with(|| {

@@ -1,12 +1,17 @@
 //! The two texts in the row of a sink, which apply does not read.
 
+use banyan_api::counts::Counts;
 use banyan_api::job::JobState;
-use banyan_api::sink::{self as api, SinkCredential, SinkProgress, SinkSettings};
+use banyan_api::sink::{self as api, SinkCredential, SinkGap, SinkProgress, SinkSettings};
 use banyan_core::keyspace::sync::Sink;
+use banyan_core::tally::{DropCause, Fate};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::place::Place;
+use super::BATCH_ITEMS_MAX;
+use super::batch_size::BatchSize;
+use super::place::{ItemKey, Place};
+use crate::accounting;
 
 /// [`Sink::definition`].
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -19,7 +24,7 @@ pub struct Definition {
     pub credential: Option<SinkCredential>,
     /// How often an operator has told it to run, which acknowledges its gap.
     pub runs: u64,
-    /// The cursor of the refused item that an operator has given up.
+    /// The cursor of the item that an operator has given up.
     pub skip: Option<String>,
 }
 
@@ -34,6 +39,35 @@ pub struct Report {
     pub progress: SinkProgress,
     /// Where the sink continues.
     pub place: Place,
+    /// The messages up to that place.
+    #[serde(default)]
+    pub passed: Passed,
+    /// The size of the next batch.
+    #[serde(default)]
+    pub size: BatchSize,
+    /// The gap of messages that an operator has skipped, with its key, until the target has had it.
+    #[serde(default)]
+    pub owed_gap: Option<(ItemKey, SinkGap)>,
+    /// A refused message whose gap the target may have already, with the refusal. It is stored before that gap is sent, so that no
+    /// successor takes the message for delivered.
+    #[serde(default)]
+    pub replacing: Option<(ItemKey, String)>,
+    /// The number of failed requests with the first item, and the last error, for its dead letter.
+    #[serde(default)]
+    pub last_failure: (u32, String),
+}
+
+/// The counts of a sink's node. Apply has the others.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Passed {
+    /// Messages that the target has confirmed.
+    pub delivered: u64,
+    /// Events that had expired.
+    pub expired: u64,
+    /// Messages that were skipped at a feature level without dead letters.
+    pub refused: u64,
+    /// Messages that apply has counted as dropped by retention, although the node had read them before.
+    pub rescued: u64,
 }
 
 impl Definition {
@@ -42,6 +76,14 @@ impl Definition {
     pub fn of(sink: &Sink) -> Result<Self, String> {
         serde_json::from_slice(&sink.definition)
             .map_err(|error| format!("the stored settings are unreadable ({error}); upgrade all nodes"))
+    }
+
+    /// The most items of a batch.
+    #[must_use]
+    pub fn batch_items_max(&self) -> usize {
+        self.settings
+            .batch_items
+            .map_or(BATCH_ITEMS_MAX, |items| BATCH_ITEMS_MAX.min(items.get().into()))
     }
 
     /// The stored form.
@@ -64,6 +106,9 @@ impl Report {
                 JobState::Running
             };
             (progress.error, progress.next_try_at, progress.refused) = (None, None, None);
+            progress
+                .failing
+                .take_if(|item| !sink.is_paused || definition.skip.as_ref() == Some(&item.cursor));
         }
         if std::mem::replace(&mut report.runs, definition.runs) != definition.runs {
             progress.gap = None;
@@ -73,6 +118,30 @@ impl Report {
         }
         report
     }
+
+    fn counts(&self, sink: &Sink) -> Counts {
+        let (
+            mut tally,
+            Passed {
+                delivered,
+                expired,
+                refused,
+                rescued,
+            },
+        ) = (sink.source.tally, self.passed);
+        tally.add(Fate::Delivered, delivered);
+        tally.add(Fate::Dropped(DropCause::Expired), expired);
+        tally.add(Fate::Dropped(DropCause::Refused), refused);
+        tally.add(Fate::Dropped(DropCause::Qos0), self.progress.qos0_dropped);
+        let mut counts = accounting::counts(&tally);
+        counts.dropped.retain(|cause, count| {
+            if cause == DropCause::Retention.name() {
+                *count = count.saturating_sub(rescued);
+            }
+            *count > 0
+        });
+        counts
+    }
 }
 
 /// A sink as the API shows it, without its waiting items, and its place.
@@ -80,9 +149,14 @@ pub(super) fn describe(name: &str, sink: &Sink) -> (api::Sink, Place) {
     let definition = Definition::of(sink);
     let error = definition.as_ref().err().cloned();
     let definition = definition.unwrap_or_default();
+    let report = Report::of(sink, &definition);
+    let (counts, next_batch_items) = (
+        report.counts(sink),
+        report.size.items(definition.batch_items_max()) as u64,
+    );
     let Report {
         mut progress, place, ..
-    } = Report::of(sink, &definition);
+    } = report;
     progress.error = error.or(progress.error);
     let described = api::Sink {
         name: name.to_owned(),
@@ -93,12 +167,14 @@ pub(super) fn describe(name: &str, sink: &Sink) -> (api::Sink, Place) {
         credential: definition.credential,
         node: Some(sink.node_id).filter(|node_id| *node_id != 0 && !sink.is_paused),
         progress,
+        counts,
+        next_batch_items,
         ..api::Sink::default()
     };
     (described, place)
 }
 
 /// The fates of the messages of `sink`.
-pub(crate) fn counts_of(sink: &Sink) -> banyan_api::counts::Counts {
-    crate::accounting::counts(&sink.source.tally)
+pub(crate) fn counts_of(sink: &Sink) -> Counts {
+    Report::of(sink, &Definition::of(sink).unwrap_or_default()).counts(sink)
 }

@@ -38,7 +38,7 @@ impl<'a> Columns<'a> {
                 Content::Reset | Content::Complete => None,
             };
             let message = item.message();
-            let time_us = message.and_then(Message::time_us).unwrap_or(now_us);
+            let time_us = item.time_us().unwrap_or(now_us);
             columns.time.push(UNIX_EPOCH + Duration::from_micros(time_us));
             columns.revision.push(item.key.map(|key| key.revision.cast_signed()));
             columns.ordinal.push(item.key.map(|key| key.ordinal.into()));
@@ -52,7 +52,7 @@ impl<'a> Columns<'a> {
             columns.payload.push(payload);
             columns
                 .properties
-                .push(message.and_then(|message| properties(message, shown)));
+                .push(message.and_then(|message| properties(item, message, shown)));
         }
         columns
     }
@@ -73,7 +73,7 @@ impl<'a> Columns<'a> {
 }
 
 /// The properties that `message` has, by their names in the HTTP API; `None` if it has none.
-fn properties(message: &Message, shown: Shown) -> Option<String> {
+fn properties(item: &Item, message: &Message, shown: Shown) -> Option<String> {
     let metadata = message.metadata();
     let pairs = user_properties(metadata, shown);
     let members = [
@@ -84,6 +84,8 @@ fn properties(message: &Message, shown: Shown) -> Option<String> {
             "correlation_data_base64",
             metadata.correlation_data().map(encode_base64).map(Value::from),
         ),
+        ("late", item.is_late.then_some(true.into())),
+        ("expired", item.expired_at_us.map(|_| true.into())),
         ("expires_at", message.expires_at_us().map(Value::from)),
         ("user_properties", (!pairs.is_empty()).then(|| json!(pairs))),
     ];

@@ -27,7 +27,7 @@ use tokio_util::task::AbortOnDropHandle;
 use self::columns::Columns;
 use self::statements::Statements;
 use super::Permitted;
-use super::target::{Sent, TargetError};
+use super::target::{Blame, Sent, TargetError};
 use crate::connection::{Connector, excerpt};
 
 type Parameter<'a> = (&'a (dyn ToSql + Sync), Type);
@@ -85,10 +85,10 @@ impl Table {
         // Taken, so that a timeout closes it.
         let connection = match self.connection.take().filter(|open| !open.client.is_closed()) {
             Some(connection) => connection,
-            None => self.connect().await?,
+            None => self.connect().await.map_err(|error| error.blaming(Blame::Connection))?,
         };
         let sent = self.write_after(&connection.client, previous, items).await;
-        if sent.as_ref().err().is_none_or(|error| error.is_refusal) {
+        if sent.as_ref().err().is_none_or(TargetError::is_refusal) {
             self.connection = Some(connection);
         }
         sent
@@ -157,15 +157,9 @@ impl Table {
                 "the database cannot hold all topics; create one with ENCODING 'UTF8'",
             ));
         }
-        let prepared = async {
-            self.create_missing(&mut connection.client).await?;
-            // Without items the statement changes nothing, but the server checks its columns and rights.
-            self.write(&connection.client, ItemKey::default(), &[]).await
-        };
-        prepared.await.map_err(|error| TargetError {
-            is_refusal: false,
-            ..error
-        })?;
+        self.create_missing(&mut connection.client).await?;
+        // Without items the statement changes nothing, but the server checks its columns and rights.
+        self.write(&connection.client, ItemKey::default(), &[]).await?;
         Ok(connection)
     }
 
@@ -225,7 +219,11 @@ impl From<tokio_postgres::Error> for TargetError {
             _ => "check the log of the server",
         };
         Self {
-            is_refusal,
+            blame: match *error.code() {
+                SqlState::NOT_NULL_VIOLATION => Blame::MissingValue,
+                _ if is_refusal => Blame::Content,
+                _ => Blame::Unknown,
+            },
             // The detail of an error may contain a whole row.
             ..Self::new(format!("PostgreSQL: {}; {advice}", excerpt(error.message())))
         }

@@ -1,9 +1,10 @@
 //! The routes of sinks.
 
+use banyan_api::counts::Retried;
 use banyan_api::problem::ProblemKind::*;
 use banyan_api::sink::{Sink, SinkList, SinkSettings};
 
-use super::parameters::CONSISTENCY;
+use super::parameters::{CONSISTENCY, LETTERS_SINCE};
 use super::{ADMIN, DELETE, GET, OPERATE, POST, PUT, Route, route};
 use crate::http::openapi::Values::{Flag, Matching, Text};
 use crate::http::openapi::{call, path, query, schema};
@@ -11,10 +12,11 @@ use crate::http::sinks;
 
 pub(super) fn routes() -> Vec<Route> {
     const SINK: &str = "/v1/sinks/{name}";
-    let of_sink = |id, summary| {
+    let named = |id, summary| {
         let name = path("name", Matching("^[a-z0-9][a-z0-9_-]{0,63}$"), "The name of the sink.");
-        call(id, summary).with(&[name]).returns::<Sink>().fails(&[SinkNotFound])
+        call(id, summary).with(&[name]).fails(&[SinkNotFound])
     };
+    let of_sink = |id, summary| named(id, summary).returns::<Sink>();
     let change = |id, summary| of_sink(id, summary).fails(&[SinkRefused, OutcomeUnknown]);
     let list = call("list_sinks", "List the sinks")
         .with(CONSISTENCY)
@@ -32,11 +34,16 @@ pub(super) fn routes() -> Vec<Route> {
         Flag,
         "In the mode `state`: send all values again.",
     )]);
-    let skip = change("skip_sink_item", "Replace a refused item by a gap").with(&[query(
+    let skip = change("skip_sink_item", "Make a dead letter of the item at which a sink waits").with(&[query(
         "cursor",
         Text,
-        "Required: the cursor of the refused item.",
+        "Required: the cursor of the failing item.",
     )]);
+    let retry = named("retry_sink_letters", "Send the dead letters of a sink again")
+        .explained("A sink of the mode `state` begins a new pass instead.")
+        .with(&[LETTERS_SINCE])
+        .returns::<Retried>()
+        .fails(&[UpgradeIncomplete, OutcomeUnknown]);
     vec![
         route(GET, "/v1/sinks", OPERATE, sinks::list).is(list),
         route(GET, SINK, OPERATE, sinks::get).is(of_sink("get_sink", "Show a sink").with(CONSISTENCY)),
@@ -45,5 +52,6 @@ pub(super) fn routes() -> Vec<Route> {
         route(POST, "/v1/sinks/{name}/pause", ADMIN, sinks::pause).is(change("pause_sink", "Pause a sink")),
         route(POST, "/v1/sinks/{name}/run", ADMIN, sinks::run).is(run),
         route(POST, "/v1/sinks/{name}/skip", ADMIN, sinks::skip).is(skip),
+        route(POST, "/v1/sinks/{name}/retry", ADMIN, sinks::retry).is(retry),
     ]
 }

@@ -9,6 +9,7 @@ use axum::response::IntoResponse;
 use banyan_api::problem::ProblemKind;
 use banyan_api::sink::{self as api, SinkList, SinkMode};
 use banyan_core::command::{ChangeSink, JobChange, OperationKind};
+use banyan_core::dead_letter::LetterOwner;
 use banyan_core::keyspace::sync::Sink;
 use banyan_core::limits::SINKS_MAX;
 use banyan_core::state::{Outcome, StateSnapshot, SyncRefusal};
@@ -20,6 +21,7 @@ use self::settings::Proposal;
 use crate::http::access::Caller;
 use crate::http::extract::target::{JOB_NAME, RequestTarget};
 use crate::http::extract::{body, consistency};
+use crate::http::letters;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::require_level;
 
@@ -40,6 +42,7 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, headers: HeaderMap,
     let body = body::read_object(&http, &headers, body).await?;
     require_level(&http.service, OperationKind::ChangeSink.need()).await?;
     let proposal = Proposal::new(&http, name, &body, &latest(&http).await?)?;
+    require_level(&http.service, proposal.need).await?;
     if is_tried && !proposal.is_paused {
         let tried = Box::pin(proposal.target.try_once()).await;
         tried.map_err(|error| {
@@ -90,17 +93,25 @@ pub(crate) async fn skip(http: Caller, target: RequestTarget) -> Answer {
     let query = target.query()?;
     let cursor = query
         .get("cursor")
-        .ok_or_else(|| Failure::parameter("cursor", "write that of the item that the sink shows as refused."))?;
+        .ok_or_else(|| Failure::parameter("cursor", "write that of the item that the sink shows as failing."))?;
     restart(&http, &target, false, |sink, definition| {
-        let item = Report::of(sink, definition)
-            .progress
-            .refused
+        let progress = Report::of(sink, definition).progress;
+        let item = progress
+            .failing
+            .or(progress.refused)
             .filter(|item| item.cursor == cursor);
-        let item = item.ok_or_else(|| refused("The target does not refuse this item now. Read the sink again."))?;
+        let item = item.ok_or_else(|| refused("The sink does not wait at this item now. Read the sink again."))?;
         definition.skip = Some(item.cursor);
         Ok(())
     })
     .await
+}
+
+/// Sends the dead letters of a sink again.
+pub(crate) async fn retry(http: Caller, target: RequestTarget) -> Answer {
+    let (name, snapshot) = (target.name(&JOB_NAME)?, latest(&http).await?);
+    find(&snapshot, &name)?;
+    letters::retry(&http, &target, &snapshot, LetterOwner::Sink(name)).await
 }
 
 /// Stores a changed definition, at which the node of the sink starts it again.
@@ -114,7 +125,9 @@ async fn restart(
     let sink = find(&snapshot, name)?;
     let mut definition = Definition::of(sink).map_err(refused)?;
     // A restore pauses a sink without changing its definition.
-    (definition.settings.paused, definition.skip) = (sink.is_paused, None);
+    definition.settings.paused = sink.is_paused;
+    // Otherwise the sink may have yet to skip its item. It never returns to one that it has passed.
+    definition.skip.take_if(|_| starts_over);
     change(sink, &mut definition)?;
     let put = JobChange::Put {
         definition: definition.encode(),
@@ -176,14 +189,14 @@ async fn describe(http: &Caller, snapshot: &StateSnapshot, only: Option<String>)
     let is_hidden =
         |topic: &mut String| !TopicName::parse(topic).is_ok_and(|topic| http.access.permissions().may_read(&topic));
     for progress in sinks.iter_mut().map(|sink| &mut sink.progress) {
-        if progress
-            .refused
-            .as_mut()
-            .and_then(|item| item.topic.take_if(is_hidden))
-            .is_some()
-        {
+        let items = [&mut progress.refused, &mut progress.failing].into_iter().flatten();
+        if items.filter_map(|item| item.topic.take_if(is_hidden)).count() > 0 {
             // The answer of the target may quote the item.
-            progress.error = Some("the target refuses an item that you may not read".to_owned());
+            let error = match progress.refused {
+                Some(_) => "the target refuses an item that you may not read",
+                None => "the target fails, or cannot be reached, at an item that you may not read",
+            };
+            progress.error = progress.error.take().map(|_| error.to_owned());
         }
     }
     Ok(sinks)

@@ -2,17 +2,21 @@
 
 use banyan_api::sink::{SinkCredential, SinkMode, SinkSettings};
 use banyan_core::command::{ChangeJob, ChangeSink, JobChange, SinkHold};
-use banyan_core::limits::{SINK_FILTERS_MAX, SINKS_MAX};
+use banyan_core::dead_letter::LetterOwner;
+use banyan_core::feature::{ADDRESSES_SINKS, Need};
+use banyan_core::limits::{SINK_FILTERS_MAX, SINK_FORMER_FILTERS_MAX, SINKS_MAX};
+use banyan_core::position::MessagePosition;
 use banyan_core::state::StateSnapshot;
-use banyan_core::topic::TopicFilter;
+use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_outbound::sinks::Target;
 use banyan_runtime::blocking;
-use banyan_service::sinks::Definition;
+use banyan_service::sinks::{BATCH_ITEMS_MAX, Definition};
 
 use super::{refused, too_many};
 use crate::http::access::Caller;
 use crate::http::extract::json;
 use crate::http::respond::problem::Failure;
+use crate::request::message::refuse_reserved;
 
 /// Largest body, bytes.
 const BODY_BYTES_MAX: usize = 32 * 1024;
@@ -22,13 +26,16 @@ pub(super) struct Proposal {
     pub(super) change: ChangeSink,
     pub(super) target: Target,
     pub(super) is_paused: bool,
+    /// Earlier versions cannot read the settings that they do not know.
+    pub(super) need: Need,
 }
 
 impl Proposal {
     pub(super) fn new(http: &Caller, name: &str, body: &[u8], snapshot: &StateSnapshot) -> Result<Self, Failure> {
         let mut settings: SinkSettings = json::parse_up_to(body, BODY_BYTES_MAX)?;
         let (filters, given) = (filters_of(&settings)?, take_credential(&mut settings)?);
-        let sink = snapshot.sinks().get(name);
+        check_options(name, &settings)?;
+        let (sink, need) = (snapshot.sinks().get(name), need_of(&settings));
         let former = match sink {
             Some(sink) => Definition::of(sink).map_err(refused)?,
             None if snapshot.sinks().len() >= SINKS_MAX => return Err(too_many()),
@@ -87,16 +94,60 @@ impl Proposal {
                 starts_over,
             },
         };
+        if sink
+            .is_some_and(|sink| sink.source.former.len() >= SINK_FORMER_FILTERS_MAX && sink.source.filters != filters)
+        {
+            return Err(refused(format!(
+                "Messages of {SINK_FORMER_FILTERS_MAX} former sets of filters wait. Let the sink send them, or remove it."
+            )));
+        }
         let hold = SinkHold {
             filters: if is_state { Vec::new() } else { filters },
             ..SinkHold::default()
         };
         Ok(Self {
-            change: ChangeSink::new(job, hold),
+            change: ChangeSink {
+                sends_late: definition.settings.send_late,
+                ..ChangeSink::new(job, hold)
+            },
+            need,
             target: target.map_err(|advice| Failure::body(format!("{advice}.")))?,
             is_paused: definition.settings.paused,
         })
     }
+}
+
+fn need_of(settings: &SinkSettings) -> Need {
+    let options = [
+        (settings.send_late, "send_late"),
+        (settings.dead_letters.is_some(), "dead_letters"),
+        (settings.batch_items.is_some(), "batch_items"),
+    ];
+    let used = options.into_iter().find(|(is_used, _)| *is_used);
+    used.map_or(Need::NONE, |(_, name)| Need::of(ADDRESSES_SINKS, name))
+}
+
+fn check_options(name: &str, settings: &SinkSettings) -> Result<(), Failure> {
+    if settings
+        .batch_items
+        .is_some_and(|items| usize::from(items.get()) > BATCH_ITEMS_MAX)
+    {
+        return Err(Failure::body(format!("batch_items: write 1 to {BATCH_ITEMS_MAX}.")));
+    }
+    if settings.send_late && settings.mode == SinkMode::State {
+        return Err(Failure::body(
+            "send_late: a late write is never the state of its topic; omit it, or use the mode messages.",
+        ));
+    }
+    if let Some(root) = &settings.dead_letters {
+        refuse_reserved(&TopicName::parse(root)?)?;
+        let subtree = LetterOwner::Sink(name.to_owned()).subtree(Some(root));
+        let longest = TopicName::parse(&format!("{subtree}/{}", MessagePosition::END));
+        longest.map_err(|_| {
+            Failure::body("dead_letters: the topics beneath it would be too long or too deep; shorten it.")
+        })?;
+    }
+    Ok(())
 }
 
 fn filters_of(settings: &SinkSettings) -> Result<Vec<TopicFilter>, Failure> {

@@ -1,0 +1,153 @@
+//! Stores the progress of a sink of this node, which releases the messages that it has sent.
+//!
+//! Retention may drop a message after the sink has read it, and apply then counts it as lost. So the reporter remembers the messages that
+//! the stored cursor has not passed, and counts those among them that were dropped as *rescued*.
+
+use banyan_core::command::{GiveUp, JobChange, Operation};
+use banyan_core::keyspace::sync::Sink;
+use banyan_core::position::MessagePosition;
+use banyan_core::state::Outcome;
+use banyan_core::store::StoreError;
+use banyan_core::tally::{DropCause, Fate};
+use banyan_runtime::blocking;
+use banyan_security::Access;
+use parking_lot::Mutex;
+
+use super::{Definition, Report, command};
+use crate::layers::Layers;
+use crate::writer::Writer;
+
+/// The report of one running sink.
+pub struct Reporter {
+    layers: Layers,
+    writer: Writer,
+    name: String,
+    sink: Sink,
+    current: Mutex<Current>,
+    /// Held while a report is proposed, so that no older one follows it.
+    stored: tokio::sync::Mutex<Stored>,
+}
+
+#[derive(Clone)]
+struct Current {
+    report: Report,
+    /// The messages that the report has passed since the last [`Reporter::store`].
+    passed: Vec<MessagePosition>,
+}
+
+#[derive(Default)]
+struct Stored {
+    report: Option<Report>,
+    /// The passed messages after the stored cursor, all of which still waited when retention had dropped `lost_count`.
+    unreleased: Vec<MessagePosition>,
+    lost_count: u64,
+}
+
+impl Reporter {
+    pub(super) fn new(layers: &Layers, name: &str, sink: &Sink, definition: &Definition) -> Self {
+        let (report, passed) = (Report::of(sink, definition), Vec::new());
+        Self {
+            layers: layers.clone(),
+            writer: Writer::new(layers),
+            name: name.to_owned(),
+            sink: sink.clone(),
+            current: Mutex::new(Current { report, passed }),
+            stored: tokio::sync::Mutex::default(),
+        }
+    }
+
+    /// Reads or changes the report.
+    pub fn with<R>(&self, change: impl FnOnce(&mut Report) -> R) -> R {
+        change(&mut self.current.lock().report)
+    }
+
+    /// Changes the report so that it passes the messages at `positions`.
+    pub fn pass(&self, positions: impl IntoIterator<Item = MessagePosition>, change: impl FnOnce(&mut Report)) {
+        let current = &mut *self.current.lock();
+        if !self.sink.source.filters.is_empty() {
+            current.passed.extend(positions);
+        }
+        change(&mut current.report);
+    }
+
+    /// Stores the report unless it is stored already. Returns whether it is stored now.
+    pub async fn store(&self) -> bool {
+        self.propose(&mut *self.stored.lock().await, None).await
+    }
+
+    /// Changes the report so that it passes a message, and stores it together with the dead letter of that message. Until that has
+    /// succeeded, no other report is stored.
+    pub async fn give_up(&self, give_up: GiveUp, change: impl FnOnce(&mut Report)) {
+        let stored = &mut *self.stored.lock().await;
+        self.pass([give_up.position], change);
+        while !self.propose(stored, Some(give_up.clone())).await {
+            tokio::time::sleep(super::REPORT_INTERVAL).await;
+        }
+    }
+
+    async fn propose(&self, stored: &mut Stored, give_up: Option<GiveUp>) -> bool {
+        let (mut report, passed) = {
+            let current = &mut *self.current.lock();
+            (current.report.clone(), std::mem::take(&mut current.passed))
+        };
+        let checked_count = stored.unreleased.len();
+        stored.unreleased.extend(passed);
+        let Ok(rescued) = self.take_rescued(stored, checked_count) else {
+            return false;
+        };
+        report.passed.rescued += rescued;
+        self.with(|report| report.passed.rescued += rescued);
+        let is_released = stored
+            .unreleased
+            .first()
+            .is_none_or(|first| *first > report.place.cursor());
+        if give_up.is_none() && is_released && stored.report.as_ref() == Some(&report) {
+            return true;
+        }
+        let text = serde_json::to_vec(&report).expect("JSON supports the type");
+        let mut change = command(
+            &self.name,
+            &self.sink,
+            JobChange::Report(self.layers.replica.node_id(), text.into()),
+        );
+        (change.hold.cursor, change.give_up) = (report.place.cursor(), give_up);
+        change.seen_lost = stored.unreleased.first().map(|_| stored.lost_count);
+        let reply = self.writer.write(&Access::free(), Operation::from(change)).await;
+        stored.report = matches!(reply, Ok(Outcome::Synced)).then_some(report);
+        stored.report.is_some()
+    }
+
+    /// Removes the messages that the stored cursor has passed, and those that retention has dropped. Returns the number of the latter.
+    /// The first `checked_count` still waited at the last call.
+    fn take_rescued(&self, stored: &mut Stored, mut checked_count: usize) -> Result<u64, StoreError> {
+        if stored.unreleased.is_empty() {
+            return Ok(0);
+        }
+        let snapshot = self.layers.replica.snapshot();
+        let Some(queue) = snapshot.sinks().get(&self.name).map(|sink| &sink.source) else {
+            return Ok(0);
+        };
+        let lost_count = queue.tally.of(Fate::Dropped(DropCause::Retention));
+        if lost_count != stored.lost_count {
+            checked_count = 0;
+        }
+        let (mut waiting, mut rescued) = (Vec::new(), 0);
+        for (index, position) in stored
+            .unreleased
+            .iter()
+            .enumerate()
+            .filter(|(_, position)| **position > queue.cursor)
+        {
+            let is_safe = index < checked_count || *position > queue.lost_through;
+            match is_safe
+                || blocking::read(snapshot.may_block(), || {
+                    snapshot.waits_for_sink(&self.name, queue, *position)
+                })? {
+                true => waiting.push(*position),
+                false => rescued += 1,
+            }
+        }
+        (stored.unreleased, stored.lost_count) = (waiting, lost_count);
+        Ok(rescued)
+    }
+}
