@@ -1,4 +1,4 @@
-// The value that follows a stored one: by a function, by a merge patch, or written back through a schema.
+// The value that follows a stored one: by a function, or by a merge patch.
 
 import { check } from './errors.js'
 import { isObject, Original } from './json.js'
@@ -19,7 +19,7 @@ export class Former {
   #original
 
   /**
-   * @param {TopicRecord | undefined} record without a schema
+   * @param {TopicRecord | undefined} record
    * @param {boolean} [hasBigInts]
    */
   constructor(record, hasBigInts) {
@@ -72,50 +72,4 @@ export function patched(target, patch) {
     else if (value !== undefined) members.set(name, patched(members.get(name), value))
   }
   return Object.fromEntries(members)
-}
-
-/**
- * `value`, with the members of `stored` that a schema has removed from `seen`: the program cannot have meant to delete them.
- *
- * @type {(value: any, seen: any, stored: any) => unknown}
- */
-export function withHidden(value, seen, stored) {
-  if ([value, seen, stored].every(Array.isArray) && seen.length === stored.length) return itemsWithHidden(value, seen, stored)
-  if (![value, seen, stored].every(isObject) || typeof value.toJSON === 'function') return value
-  const hidden = Object.entries(stored).filter(([name]) => !Object.hasOwn(seen, name))
-  const given = Object.entries(value).map(([name, member]) => [name, withHidden(member, seen[name], stored[name])])
-  return Object.fromEntries([...hidden, ...given])
-}
-
-/** @type {(seen: any, stored: any) => boolean} */
-const hasHidden = (seen, stored) =>
-  [seen, stored].every((each) => each && typeof each === 'object') &&
-  Object.keys(stored).some((name) => !Object.hasOwn(seen, name) || hasHidden(seen[name], stored[name]))
-
-/** @type {(items: unknown[], seen: unknown[], stored: unknown[]) => unknown[]} */
-function itemsWithHidden(items, seen, stored) {
-  if (!hasHidden(seen, stored)) return items
-  /** @param {unknown} item */
-  const textOf = (item) => new Original().spell(item)
-  const unused = new Map(seen.map((item, index) => [index, textOf(item)]))
-  const origins = items.map((item, index) => {
-    const text = textOf(item)
-    const origin = seen.includes(item)
-      ? seen.indexOf(item)
-      : unused.get(index) === text
-        ? index
-        : [...unused].find(([, other]) => other === text)?.[0]
-    unused.delete(origin ?? -1)
-    return origin
-  })
-  // Items were only added or removed, or each changed one has stayed in its place.
-  const isInPlace = items.length === seen.length && origins.every((origin, index) => (origin ?? index) === index)
-  check(
-    isInPlace || !unused.size || !origins.includes(undefined),
-    'the schema hides members of items that have moved: use edit()',
-  )
-  return items.map((item, index) => {
-    const origin = origins[index] ?? (isInPlace ? index : -1)
-    return withHidden(item, seen[origin], stored[origin])
-  })
 }

@@ -1,11 +1,11 @@
 // The calls of a program, and the subscriptions that they share.
 
-import { Former, patched, withHidden } from './changes.js'
+import { Former, patched } from './changes.js'
 import { FIXED } from './connection.js'
 import { Copy, MARKER } from './copy.js'
 import { check, checkOptions, ConditionFailed, Refused, warnOfOptions } from './errors.js'
 import { exchange } from './exchange.js'
-import { isObject, LONG_NUMBER, Original } from './json.js'
+import { isObject, Original } from './json.js'
 import { Link } from './link.js'
 import { Live } from './live.js'
 import { Queue } from './queue.js'
@@ -28,8 +28,8 @@ const WRITE_OPTIONS = [...EVENT_OPTIONS, 'ifRevision', 'ifAbsent', 'ifPresent', 
 const UNREAD_EVENTS_MAX = 100_000
 /** Keeps the position of a quiet copy within the time for which the cluster stores deletions. */
 const SYNC_MS = 3_600_000
-/** Of logged warnings, and of records that were read with long numbers. */
-const REMEMBERED_MAX = 100
+/** So many different warnings are logged only once. */
+const WARNINGS_MAX = 100
 
 /** @extends {Emitter<api.DatabaseEvents>} */
 export class Database extends Emitter {
@@ -40,10 +40,6 @@ export class Database extends Emitter {
   #settings
   /** @type {Set<Service>} */
   #services = new Set()
-  /** @type {Set<Live>} the open copies with a schema */
-  #checked = new Set()
-  /** @type {Map<string, api.TopicRecord>} the latest results of `get` and `list` that a put could damage */
-  #fragile = new Map()
   /** @type {Set<unknown>} */
   #warnings = new Set()
   /** @type {Map<string, Copy>} a connection has one subscription for each filter */
@@ -89,7 +85,6 @@ export class Database extends Emitter {
           ...this.#copiesOf(topic).map(({ records }) => +(records.get(topic)?.timestamp ?? 0) + 1),
         ),
       write: (draft, timestamp) => this.#write(draft, { timeout: Infinity }, { timestamp }),
-      draftOf: (topic, value, options) => this.#draftOfPut(topic, value, options),
       report: (event, detail) => this.#report(event, detail),
     })
     const timer = setInterval(() => this.#copies.forEach((copy) => copy.sync(() => {}).catch(() => {})), SYNC_MS)
@@ -112,7 +107,7 @@ export class Database extends Emitter {
   #report(event, detail) {
     if (this.emit(event, detail) || this.#warnings.has(detail)) return
     if (event !== 'warning') return console.error('banyan-live:', detail)
-    if (this.#warnings.size < REMEMBERED_MAX) this.#warnings.add(detail)
+    if (this.#warnings.size < WARNINGS_MAX) this.#warnings.add(detail)
     console.warn('banyan-live:', detail)
   }
 
@@ -154,10 +149,7 @@ export class Database extends Emitter {
     check(!schema || schema['~standard'], 'schema must be a Standard Schema')
     const [copy, release] = this.#acquire(filter)
     if (this.#store && !this.#kept.has(copy)) this.#kept.set(copy, this.#keep(copy))
-    const live = new Live({ link: this.#link, copy, queue: this.queue, schema, release, warn: this.#warn })
-    if (schema) this.#checked.add(live)
-    live.on('state', (state) => state === 'closed' && this.#checked.delete(live))
-    return live
+    return new Live({ link: this.#link, copy, queue: this.queue, schema, release, warn: this.#warn })
   }
 
   /** @param {Copy} copy */
@@ -191,35 +183,12 @@ export class Database extends Emitter {
     checkOptions(options, CALL_OPTIONS)
     const [copy, release] = this.#acquire(filter)
     const read = copy.sync(() => [...copy.records.values()].sort(byTopic))
-    const records = await this.#link.wait(read, options).finally(release)
-    for (const record of records.slice(0, REMEMBERED_MAX)) {
-      this.#fragile.delete(record.topic)
-      if (typeof record.value === 'string' || LONG_NUMBER.test(record.text)) this.#fragile.set(record.topic, record)
-    }
-    for (const topic of this.#fragile.keys()) if (this.#fragile.size > REMEMBERED_MAX) this.#fragile.delete(topic)
-    return records
-  }
-
-  /**
-   * A value that the program writes back keeps what it could not see: the digits of long numbers, and members that a schema hides.
-   *
-   * @type {(topic: string, value: unknown, options: api.ValueOptions) => Draft}
-   */
-  #draftOfPut(topic, value, options) {
-    const draft = draftOf('put', topic, value, options)
-    const seen = [...this.#checked].map((live) => live.get(topic)).find((record) => record && !record.issues)
-    const mayBeDamaged = draft.doubt || (isObject(value) && 0 in value)
-    const shown = () =>
-      this.queue.entries.get(topic)?.record ?? this.#copiesOf(topic)[0]?.records.get(topic) ?? this.#fragile.get(topic)
-    const record = seen ? withValue(seen) : mayBeDamaged && shown()
-    if (!record) return draft
-    const former = new Former(record)
-    return former.replacedBy(topic, seen ? withHidden(value, seen.value, former.value) : value, options, false)
+    return this.#link.wait(read, options).finally(release)
   }
 
   /** @type {api.Database['put']} */
   async put(topic, value, options = {}) {
-    return this.#writeInTurn(this.#draftOfPut(topic, value, options), options)
+    return this.#writeInTurn(draftOf('put', topic, value, options), options)
   }
 
   /** @type {api.Database['delete']} */

@@ -10,7 +10,7 @@ import { check } from './errors.js'
 
 const TOKEN = /\s*("[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s{}[\],:]+)/y
 /** Shorter numbers survive the conversion to a double. */
-export const LONG_NUMBER = /[\d.]{16}/
+const LONG_NUMBER = /[\d.]{16}/
 
 /** @type {(value: unknown) => string} */
 const kindOf = (value) => Object.prototype.toString.call(value).slice(8, -1)

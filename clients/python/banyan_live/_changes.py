@@ -1,4 +1,4 @@
-"""The value that follows a stored one: by a function, by a merge patch, or written back through a schema."""
+"""The value that follows a stored one: by a function, or by a merge patch."""
 
 import enum
 import time
@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from ._errors import Refused
-from ._json import Original, plain
+from ._json import Original
 from ._options import ValueOptions
 from ._records import Draft, TopicRecord, decode, draft_of
 
@@ -72,45 +72,3 @@ def patched(target: object, patch: object) -> object:
         else:
             members[name] = patched(members.get(name), value)
     return members
-
-
-def with_hidden(value: Any, seen: Any, stored: Any) -> object:
-    """`value`, with the members of `stored` that a schema has removed from `seen`.
-
-    The program cannot have meant to delete them.
-    """
-    if not _has_hidden(seen, stored):
-        return value
-    value, seen = plain(value), plain(seen)
-    if isinstance(value, list) and isinstance(seen, list):
-        return _items_with_hidden(value, seen, stored)
-    if not (isinstance(value, dict) and isinstance(seen, dict)):
-        return value
-    hidden = {name: member for name, member in stored.items() if name not in seen}
-    return hidden | {name: with_hidden(member, seen.get(name), stored.get(name)) for name, member in value.items()}
-
-
-def _has_hidden(seen: Any, stored: Any) -> bool:
-    try:
-        seen = plain(seen)
-    except (TypeError, ValueError):
-        # Such a value cannot be written back.
-        return False
-    if isinstance(seen, list) and isinstance(stored, list):
-        return len(seen) == len(stored) and any(map(_has_hidden, seen, stored))
-    are_objects = isinstance(seen, dict) and isinstance(stored, dict)
-    return are_objects and any(name not in seen or _has_hidden(seen[name], stored[name]) for name in stored)
-
-
-def _items_with_hidden(items: list[Any], seen: list[Any], stored: list[Any]) -> list[object]:
-    unused, origins = dict(enumerate(seen)), list[int]()
-    for place, item in enumerate(items):
-        equal = [index for index, other in unused.items() if plain(other) == plain(item)]
-        origins.append(min(equal, key=lambda index: (seen[index] is not item, index != place), default=-1))
-        unused.pop(origins[-1], None)
-    # Items were only added or removed, or each changed one has stayed in its place.
-    if len(items) == len(seen) and all(origin in (index, -1) for index, origin in enumerate(origins)):
-        origins = list(range(len(items)))
-    elif unused and -1 in origins:
-        raise Refused("the schema hides members of items that have moved: use edit()")
-    return [item if at < 0 else with_hidden(item, seen[at], stored[at]) for item, at in zip(items, origins)]

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Literal, Self, TypeVar, Unpack, get_args, overload
 
-from ._changes import DELETE, KEEP, Former, Marker, patched, with_hidden
+from ._changes import DELETE, KEEP, Former, Marker, patched
 from ._connection import Received
 from ._copy import MARKER, Copy
 from ._errors import ConditionFailed, Refused, Unavailable
@@ -24,7 +24,6 @@ from ._options import (
     HistoryOptions,
     RequestOptions,
     ServeOptions,
-    ValueOptions,
     WriteOptions,
     check_options,
 )
@@ -92,8 +91,6 @@ class Database:
         self._closed: asyncio.Task[None] | None = None
         self._signals = {event: Signal[Any]() for event in get_args(DatabaseEvent)}
         self._warnings: set[object] = set()
-        self._checked: dict[int, Live[Any]] = {}
-        """The open copies with a schema, by their identity."""
         self._requests = Requests(link, partial(self._acquire, needs_records=False), self._publish)
         self._services: set[Service] = set()
         disconnected, report = self._signals["disconnect"].emit, partial(self._report, "error")
@@ -104,7 +101,6 @@ class Database:
             self._store,
             self._latest,
             lambda draft, timestamp: self._write(draft, {"timestamp": timestamp, "timeout": math.inf}),
-            self._draft_of_put,
             self._report,
         )
         link.messages.on(self._receive)
@@ -132,11 +128,7 @@ class Database:
             copy.restart()
             earlier = [saved for other, saved in self._kept.items() if other.error]
             self._kept[copy] = asyncio.create_task(self._keep(self._store, copy, earlier))
-        live = Live[Any](self._link, copy, self.queue, validate, partial(self._release, copy))
-        if schema:
-            self._checked[id(live)] = live
-            live.on("state", lambda state: state == "closed" and self._checked.pop(id(live), None))
-        return live
+        return Live(self._link, copy, self.queue, validate, partial(self._release, copy))
 
     async def get(self, topic: str, *, timeout: float | None = None) -> TopicRecord[Any] | None:
         """Contains every write that was acknowledged before the call."""
@@ -174,7 +166,7 @@ class Database:
 
         Strings are written as text, bytes as they are, and all else as JSON.
         """
-        return await self._write_in_turn(self._draft_of_put(topic, value, options), options)
+        return await self._write_in_turn(draft_of("put", topic, value, options), options)
 
     async def delete(self, topic: str, **options: Unpack[WriteOptions]) -> Written:
         return await self._write_in_turn(draft_of("delete", topic, "", options), options)
@@ -339,19 +331,6 @@ class Database:
                     return await self._write(draft, {"if_revision": revision, "timeout": timeout})
                 await asyncio.sleep(random.uniform(0, pause))
                 pause = min(2 * pause, 0.25)
-
-    def _draft_of_put(self, topic: str, value: object, options: ValueOptions) -> Draft:
-        """A value that the program writes back keeps the members that a schema hides."""
-        draft = draft_of("put", topic, value, options)
-        for live in self._checked.values():
-            if (
-                (seen := live.get(topic))
-                and not seen.issues
-                and not isinstance(value, str | bytes | bytearray | memoryview)
-            ):
-                former = Former(seen)
-                return former.replaced_by(topic, with_hidden(value, seen.value, former.value), options)
-        return draft
 
     async def _write(self, draft: Draft, options: WriteOptions) -> Written:
         if draft.doubt:

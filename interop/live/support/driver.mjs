@@ -46,6 +46,9 @@ async function follow(name, source, stream) {
   }
 }
 
+const PLANT = z.object({ water: z.number(), unit: z.string().default('l') })
+const TEAM = z.object({ people: z.array(z.object({ name: z.string() })) })
+
 const sourceOf = (name) => followed.get(name).source
 
 const steps = {
@@ -64,6 +67,7 @@ const steps = {
   setClock: (seconds) => void (Date.now = () => realNow() + seconds * 1000),
   returning: (call, topic, value) => db[call](topic, () => value),
   setting: (call, topic, members) => db[call](topic, (value) => (members ? { ...value, ...members } : value)),
+  arranging: (topic, items) => db.edit(topic, (team) => ({ ...team, people: items.map((item) => team.people[item] ?? item) })),
   writeBack: (name, topic, members) => db.put(topic, { ...sourceOf(name).get(topic).value, ...members }),
   together: (...several) => Promise.all(several.map(attempt)),
   serve(name, filter, options) {
@@ -105,8 +109,8 @@ const steps = {
   'queue.delete': (topic) => db.queue.delete(topic),
   'queue.size': () => db.queue.size,
   'queue.flushed': () => db.queue.flushed(),
-  live(name, filter, hasSchema) {
-    const live = db.live(filter, hasSchema && { schema: z.object({ water: z.number(), unit: z.string().default('l') }) })
+  live(name, filter, schema) {
+    const live = db.live(filter, schema && { schema: schema === 'team' ? TEAM : PLANT })
     follow(name, live, live.changes())
     live.on('invalid', ({ topic }) => followed.get(name).invalid.push(topic))
   },

@@ -26,6 +26,16 @@ class Plant:
     unit: str = "l"
 
 
+@dataclasses.dataclass
+class Person:
+    name: str
+
+
+@dataclasses.dataclass
+class Team:
+    people: list[Person]
+
+
 class Followed:
     def __init__(self, source: Any, stream: AsyncIterator[Any]) -> None:
         self.source = source
@@ -79,6 +89,12 @@ class Steps:
 
         return getattr(self.db, call)(topic, change)
 
+    def arranging(self, topic: str, items: list[object]) -> object:
+        def change(team: Any) -> object:
+            return team | {"people": [team["people"][item] if isinstance(item, int) else item for item in items]}
+
+        return self.db.edit(topic, change)
+
     def write_back(self, name: str, topic: str, members: dict[str, object]) -> object:
         value = self.followed[name].source[topic].value
         changed = value | members if isinstance(value, dict) else dataclasses.replace(value, **members)
@@ -129,8 +145,8 @@ class Steps:
     async def count_versions(self, filter: str) -> int:
         return len((await self.db.history(filter)).items)
 
-    def live(self, name: str, filter: str, has_schema: bool = False) -> None:
-        live = self.db.live(filter, schema=Plant if has_schema else None)
+    def live(self, name: str, filter: str, schema: bool | str = False) -> None:
+        live = self.db.live(filter, schema=Team if schema == "team" else Plant if schema else None)
         self.followed[name] = Followed(live, live.changes())
         live.on("invalid", lambda record: self.followed[name].invalid.append(record.topic))
 
