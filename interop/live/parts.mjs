@@ -1,11 +1,15 @@
-// The parts of the JavaScript library that depend on time, with a false clock.
+// The parts of the libraries that need no node: those that depend on time, with a false clock, and the encoding of values.
 
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { afterEach, beforeEach, mock, test } from 'node:test'
+import { runInNewContext } from 'node:vm'
 
 import { Addresses } from '../../clients/js/src/addresses.js'
+import { Former } from '../../clients/js/src/changes.js'
 import { within } from '../../clients/js/src/deadline.js'
 import { momentOf, timeOf } from '../../clients/js/src/moment.js'
+import { draftOf, withValue } from '../../clients/js/src/records.js'
 import { range } from '../support/check.mjs'
 
 beforeEach(() => mock.timers.enable({ apis: ['setTimeout', 'setInterval', 'Date'] }))
@@ -87,3 +91,78 @@ for (const [event, shifts] of Object.entries({
     })
   }
 }
+
+const textOf = ({ bytes }) => new TextDecoder().decode(bytes)
+const stored = (text) => withValue({ topic: 'a', bytes: new TextEncoder().encode(text), properties: {} })
+const LOSSY = {
+  undefined: [21, undefined],
+  holes: Array(2),
+  'functions and symbols': [() => {}, Symbol(), { f() {}, s: Symbol() }],
+  'an invalid Date': { at: new Date(NaN) },
+  'an Error': { error: Object.assign(new Error('lost'), { code: 5 }) },
+  'a RegExp': [/a/],
+  'a WeakMap': [new WeakMap()],
+  'a Map of another realm': runInNewContext('new Map([[1, 2]])'),
+  'a typed array': { samples: new Float32Array([1, 2]) },
+  'an ArrayBuffer': [new ArrayBuffer(2)],
+  'a boxed NaN': [Object(NaN)],
+  'a toJSON without a result': [{ toJSON() {} }],
+  'a rounded integer': [2 ** 63],
+}
+const EXACT = {
+  'an undefined member': { a: undefined, b: { toJSON() {} } },
+  'a toJSON that uses its key': { a: { toJSON: (key) => key }, b: [{ toJSON: (key) => key }] },
+  'a toJSON within a toJSON': { toJSON: () => ({ a: new Date(0), toJSON: undefined }) },
+  'boxed values': [Object(1), Object('a'), Object(false), -0],
+  'a Buffer': [Buffer.from('a')],
+  'raw JSON': [JSON.rawJSON?.('1.10') ?? 1],
+  'half of a character in JSON': ['\ud800'],
+}
+for (const [name, value] of Object.entries({ ...LOSSY, ...EXACT })) {
+  test(`${name}: the payload is that of JSON.stringify, with a warning for a loss`, () => {
+    for (const draft of [draftOf('put', 'a', value, {}), new Former(stored('{"z":[0]}')).replacedBy('a', value, {})]) {
+      assert.equal(textOf(draft), JSON.stringify(value))
+      assert.equal(Boolean(draft.doubt), name in LOSSY)
+    }
+  })
+}
+
+test('numbers that are not finite, collections and cycles are refused', () => {
+  const cycle = []
+  cycle.push(cycle)
+  for (const value of [NaN, -Infinity, new Map(), new Set(), Promise.resolve(), new Blob([]), cycle]) {
+    assert.throws(() => draftOf('put', 'a', { value }, {}), { name: 'Refused' })
+  }
+})
+
+test('half of a character in a text or a property is replaced, with a warning', () => {
+  const [text, property] = [draftOf('put', 'a', 'a\ud83d', {}), draftOf('put', 'a', 1, { properties: { note: '\ud83d' } })]
+  assert.equal(textOf(text), 'a\ufffd')
+  assert(text.doubt && property.doubt)
+})
+
+test('a function is an empty event, and no value', () => {
+  assert.equal(textOf(draftOf('event', 'a', assert, {})), '')
+  assert.throws(() => new Former(stored(' 1 ')).replacedBy('a', assert, {}), /cannot be empty/)
+})
+
+test('update writes numbers that it cannot tell apart, with a warning', () => {
+  const former = new Former(stored('[8949020000123456789,8949020000123456788]'))
+  const draft = former.replacedBy('a', former.value.slice(1), {})
+  assert(textOf(draft) === '[8949020000123457000]' && draft.doubt)
+})
+
+test('a new item does not inherit a repeated member of the former one', () => {
+  const former = new Former(stored('[{"name":"eve","name":"ana"}]'), true)
+  assert.equal(
+    textOf(former.editedTo('a', [{ name: 'bob' }, ...former.value], {})),
+    '[{"name":"bob"},{"name":"eve","name":"ana"}]',
+  )
+})
+
+test('Python writes the payloads of json.dumps, with a warning for a loss', () => {
+  const folder = import.meta.dirname
+  execFileSync('python3', [`${folder}/support/values.py`], {
+    env: { ...process.env, PYTHONPATH: `${folder}/../../clients/python` },
+  })
+})

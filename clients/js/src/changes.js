@@ -20,12 +20,17 @@ export class Former {
 
   /**
    * @param {TopicRecord | undefined} record
-   * @param {boolean} [hasBigInts]
+   * @param {boolean} [isExact] whether long integers become a BigInt, and the unchanged bytes must stay
    */
-  constructor(record, hasBigInts) {
+  constructor(record, isExact) {
     this.#record = record
-    this.#original = isJson(record) ? new Original(record?.text, hasBigInts) : undefined
-    this.isJson = Boolean(this.#original)
+    this.isJson = isJson(record)
+    try {
+      this.#original = this.isJson ? new Original(record?.text, isExact) : undefined
+    } catch (error) {
+      if (!(error instanceof RangeError)) throw error
+      check(!isExact, `${record?.topic} is nested too deeply: replace it with put()`)
+    }
     /** @type {any} a copy, which the program may modify */
     this.value = this.#original ? this.#original.value : record && decode({ ...record, bytes: record.bytes.slice() })
   }
@@ -36,7 +41,9 @@ export class Former {
    * @type {(topic: string, value: unknown, options: ValueOptions, quotesText?: boolean) => Draft}
    */
   replacedBy(topic, value, options, quotesText = typeof this.value === 'string') {
-    const isSpread = this.#record && !this.isJson && isObject(value) && value[0] === this.value[0]
+    // The result of `{ ...text }` has one member for each character.
+    const isSpread =
+      this.#record && !this.isJson && isObject(value) && Object.keys(this.value).every((at) => value[at] === this.value[at])
     check(!isSpread, `${topic} is not JSON, so it has no members to keep: correct it with put()`)
     return draftOf('put', topic, value, options, typeof value !== 'string' || quotesText ? this.#original : undefined)
   }

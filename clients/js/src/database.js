@@ -281,7 +281,7 @@ export class Database extends Emitter {
     checkOptions(options, [...CALL_OPTIONS, 'replyTo'])
     check(isObject(request), 'a transaction must be an object with if, then and else')
     const [bytes, , doubt] = encode(request)
-    check(!doubt, String(doubt))
+    if (doubt) this.#warn(doubt)
     const operations = [request.then, request.else].flat().flatMap((operation) => Object.values(operation ?? {}))
     const topics = [request.if, operations].flat().flatMap((part) => Object(part).topic ?? [])
     const answer = await this.queue.inTurn(topics, options, async () => {

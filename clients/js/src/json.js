@@ -1,4 +1,4 @@
-// JSON without loss: a value that JSON cannot hold is refused, and the unchanged parts of a stored text keep their bytes.
+// JSON without silent loss: each loss is refused or reported, and the unchanged parts of a stored text keep their bytes.
 
 import { check } from './errors.js'
 
@@ -17,12 +17,20 @@ const kindOf = (value) => Object.prototype.toString.call(value).slice(8, -1)
 /** @type {(value: unknown) => value is Record<string, any>} */
 export const isObject = (value) => kindOf(value) === 'Object'
 
+/** @param {unknown} value */
+function refuseLoss(value) {
+  if (typeof value === 'number') check(isFinite(value), `it contains ${value}`)
+  else if ([Map, Set, Promise, Blob].some((kind) => value instanceof kind))
+    check(Object.keys(Object(value)).length, `it contains a ${kindOf(value)}`)
+  return value
+}
+
 /** @param {Part} part */
 const whole = ({ before, text, after }) => before + text + after
 
 /** A stored JSON text. Without one, it writes as `JSON.stringify` does. */
 export class Original {
-  /** @type {string | undefined} what the last `spell` could not write exactly, although earlier versions have accepted it */
+  /** @type {string | undefined} a warning about a part that `spell` could not write exactly */
   doubt
   #text
   #at = 0
@@ -94,24 +102,51 @@ export class Original {
   }
 
   /**
-   * The JSON of `value`, in which everything that equals the original has its original text.
+   * The JSON of `value`, in which everything that equals the original has its original text. It is empty if `value` has none.
    *
    * @param {unknown} value
    */
   spell(value) {
-    const text = this.#write(value, this.#root, true)
-    return this.#root ? whole({ ...this.#root, text }) : text
+    try {
+      const plain = this.#plain(value, '')
+      if (plain === undefined) return ''
+      const text = this.#write(plain, this.#root, true)
+      return this.#root ? whole({ ...this.#root, text }) : text
+    } catch (error) {
+      if (!(error instanceof RangeError) || this.#hasBigInts) throw error
+      // The built-in writer reaches deeper, and recognises cycles.
+      return JSON.stringify(value, (_, part) => refuseLoss(part))
+    }
+  }
+
+  /**
+   * Converts the first level of `value` as `JSON.stringify` does. The result is `undefined` if that omits it.
+   *
+   * @type {(value: any, key: string) => unknown}
+   */
+  #plain(value, key) {
+    if (value instanceof Date && isNaN(+value)) this.doubt = 'an invalid Date is written as null'
+    if (typeof value?.toJSON === 'function') value = value.toJSON(key)
+    // A number is checked later: `Infinity` may stand for a stored `1e400`.
+    if (typeof value !== 'number') refuseLoss(value)
+    if (typeof value === 'function' || typeof value === 'symbol') return void (this.doubt = `a ${typeof value} is left out`)
+    if (typeof value !== 'object' || !value || Array.isArray(value) || isObject(value)) return value
+    if (kindOf(value) === 'Number' && !isFinite(value)) {
+      this.doubt = `a Number that is ${value} is written as null`
+      return null
+    }
+    if (['Number', 'String', 'Boolean'].includes(kindOf(value))) return value.valueOf()
+    if (!Object.keys(value).length || ArrayBuffer.isView(value) || value instanceof Error) {
+      this.doubt = `a value of the type ${kindOf(value)} is written as a plain object of its enumerable members: convert it first`
+    }
+    return value
   }
 
   /** @type {(value: any, part: Part | undefined, isInPlace: boolean) => string} without `isInPlace`, `part` is a guess */
   #write(value, part, isInPlace) {
-    check(!(value instanceof Date && isNaN(+value)), 'it contains an invalid Date')
-    if (typeof value?.toJSON === 'function') value = value.toJSON()
-    if ([Number, String, Boolean].some((kind) => value instanceof kind)) value = value.valueOf()
     if (typeof value !== 'object' || !value) return this.#writeScalar(value, part, isInPlace)
+    if (Object(JSON).isRawJSON?.(value)) return value.rawJSON
     const isArray = Array.isArray(value)
-    const hasMembers = isObject(value) || (Object.keys(value).length && !ArrayBuffer.isView(value) && !(value instanceof Error))
-    check(isArray || hasMembers, `it contains a ${kindOf(value)}`)
     isInPlace ||= this.#parts.has(value)
     part = this.#parts.get(value) ?? part
     const former = part?.text[0] === (isArray ? '[' : '{') ? part.children : undefined
@@ -127,19 +162,14 @@ export class Original {
   #writeScalar(value, part, isInPlace) {
     const spellings = typeof value === 'number' ? this.#spellings.get(value) : undefined
     if (part && Object.is(part.value, value) && (isInPlace || !spellings)) return part.text
-    if (spellings) {
-      check(spellings.size === 1, `JavaScript rounds several of its numbers to ${value}; edit() keeps integers exact`)
-      return [...spellings][0]
-    }
+    if (spellings?.size === 1) return [...spellings][0]
     if (typeof value === 'bigint') return String(value)
     if (Number.isInteger(value) && !Number.isSafeInteger(value) && !String(value).includes('e')) {
       this.doubt = 'a number above 2^53 may have lost digits: use a BigInt, and edit() to change such a value'
     }
-    const text = JSON.stringify(value)
-    check(
-      text && (text !== 'null' || value === null),
-      `it contains ${typeof value === 'function' ? 'a function' : String(value)}`,
-    )
+    if (spellings) this.doubt = `JavaScript rounds several of the stored numbers to ${value}; edit() keeps integers exact`
+    const text = JSON.stringify(refuseLoss(value)) ?? 'null'
+    if (text === 'null' && value !== null) this.doubt = 'an item that JSON cannot hold, such as undefined, is written as null'
     return text
   }
 
@@ -152,22 +182,22 @@ export class Original {
     const added = placeAfter(former, '')
     return Array.from(items, (item, index) => {
       const part = Object.is(former[index]?.value, item) ? former[index] : (moved.get(item) ?? former[index])
-      return [former[index] ?? added, this.#write(item, part, isInPlace)]
+      return [former[index] ?? added, this.#write(this.#plain(item, String(index)), part, isInPlace)]
     })
   }
 
   /** @type {(object: object, former: Part[], isInPlace: boolean) => [place: Part, text: string][]} */
   #members(object, former, isInPlace) {
     const members = new Map()
-    for (const [name, value] of Object.entries(object)) {
-      if (typeof value === 'function' || typeof value === 'symbol') this.doubt = `a member that is a ${typeof value} is left out`
-      else if (value !== undefined) members.set(name, value)
+    for (const [name, given] of Object.entries(object)) {
+      const value = this.#plain(given, name)
+      if (value !== undefined) members.set(name, value)
     }
-    // Of several members with one name, the last one counts.
+    // Of several members with one name, the last one counts. The others do not pass to another object.
     const counting = new Map(former.map((part) => [part.name, part]))
     /** @type {[Part, string][]} */
     const written = former
-      .filter(({ name }) => members.has(name))
+      .filter((part) => members.has(part.name) && (isInPlace || counting.get(part.name) === part))
       .map((part) => [part, counting.get(part.name) === part ? this.#write(members.get(part.name), part, isInPlace) : part.text])
     for (const [name, value] of members) {
       if (!counting.has(name))

@@ -149,9 +149,10 @@ export class Queue extends Emitter {
   }
 
   /** @param {Draft} draft */
-  #add(draft) {
-    const { link, latest } = this.#parts
+  #add({ doubt, ...draft }) {
+    const { link, latest, report } = this.#parts
     if (link.error) throw link.error
+    if (doubt) report('warning', doubt)
     const queued = { ...draft, ...momentOf(link.lastSession), id: randomName(), after: latest(draft.topic) }
     const entry = { queued, number: ++this.#count, earlier: this.#direct.get(draft.topic) }
     const added = this.settled.then(async () => {

@@ -30,6 +30,7 @@ const OF_CURSORS = ['banyan-cursor', 'banyan-time', 'banyan-publisher', KEY]
 const PROPERTIES_MAX = 27
 const METADATA_BYTES_MAX = 15_000
 const NO_PROPERTIES = Object.freeze({})
+const HALF_CHARACTER = 'a text contains half of a character, which is written as U+FFFD'
 
 const encoder = new TextEncoder()
 const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
@@ -37,16 +38,16 @@ const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 /** @type {(parts: unknown) => number} an upper bound */
 export const sizeOf = (parts) => encoder.encode(JSON.stringify(parts)).length
 
+/** @param {string[]} texts */
+const doubtOf = (texts) => (texts.some((text) => /\p{Cs}/u.test(text)) ? HALF_CHARACTER : undefined)
+
 /** @param {unknown} value */
 export const isBytes = (value) => ArrayBuffer.isView(value) || value instanceof ArrayBuffer
 
 /** @type {(value: unknown, original?: Original) => [payload: Uint8Array, contentType: string, doubt?: string]} */
 export function encode(value, original) {
   if (value === undefined) return [new Uint8Array(), 'application/json']
-  if (typeof value === 'string' && !original) {
-    check(!/\p{Cs}/u.test(value), 'the text contains half of a character, which UTF-8 cannot hold: use toWellFormed()')
-    return [encoder.encode(value), 'text/plain']
-  }
+  if (typeof value === 'string' && !original) return [encoder.encode(value), 'text/plain', doubtOf([value])]
   if (ArrayBuffer.isView(value)) value = new Uint8Array(value.buffer, value.byteOffset, value.byteLength).slice().buffer
   if (value instanceof ArrayBuffer) return [new Uint8Array(value.slice(0)), 'application/octet-stream']
   try {
@@ -71,11 +72,18 @@ export function draftOf(kind, topic, value, { expiresIn, contentType, properties
   check(
     pairs.length <= PROPERTIES_MAX &&
       !(Symbol.iterator in Object(properties)) &&
-      texts.every((text) => typeof text === 'string' && !/[\p{Cc}\p{Cs}]/u.test(text)) &&
+      texts.every((text) => typeof text === 'string' && !/\p{Cc}/u.test(text)) &&
       sizeOf(texts) < METADATA_BYTES_MAX,
     `properties must be an object of at most ${PROPERTIES_MAX} strings and 15 kB, without control characters`,
   )
-  return { topic, bytes, contentType, properties: JSON.parse(JSON.stringify(properties)), expiresIn, doubt }
+  return {
+    topic,
+    bytes,
+    contentType,
+    properties: JSON.parse(JSON.stringify(properties)),
+    expiresIn,
+    doubt: doubt ?? doubtOf(texts),
+  }
 }
 
 /** @type {(content: Content) => unknown} */

@@ -24,17 +24,20 @@ KEEP, DELETE = Marker.KEEP, Marker.DELETE
 class Former:
     """A stored value that a program is about to change."""
 
-    def __init__(self, record: TopicRecord[Any] | None) -> None:
+    def __init__(self, record: TopicRecord[Any] | None, *, is_exact: bool) -> None:
+        """With `is_exact`, the unchanged bytes must stay."""
         self.value: Any = record and decode(record.bytes, record.content_type)
         """A copy, which the program may modify."""
         self._record, self._original = record, None
         # Text that is not JSON is its own value.
         if record and not isinstance(self.value, bytes) and self.value != record.text:
             try:
-                self._original = Original(record.text)
+                self._original = Original(record.text, is_exact=is_exact)
             except RecursionError:
-                raise Refused(f"{record.topic} is nested too deeply: replace it with put()") from None
-            self.value = self._original.value
+                if is_exact:
+                    raise Refused(f"{record.topic} is nested too deeply: replace it with put()") from None
+            else:
+                self.value = self._original.value
 
     def replaced_by(self, topic: str, value: object, options: ValueOptions, *, quotes_text: bool = False) -> Draft:
         """As for a put, but the unchanged parts of the payload keep their bytes."""

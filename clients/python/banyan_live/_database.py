@@ -216,7 +216,7 @@ class Database:
                 self._report("warning", f"update() deletes {topic}, because its function has returned None: {advice}")
             return draft_of("delete", topic, "", options)
 
-        return await self._replace(topic, change, draft, options)
+        return await self._replace(topic, change, draft, options, is_exact=False)
 
     async def transaction(
         self, request: Mapping[str, Any], *, reply_to: str = "replies", timeout: float | None = None
@@ -227,7 +227,10 @@ class Database:
             topics = [str(part["topic"]) for part in [*request.get("if", []), *operations] if "topic" in part]
         except (AttributeError, TypeError):
             raise Refused("a transaction must be an object with lists in if, then and else") from None
-        exchange = Exchange(self._link, "$db/txn", encode(dict(request))[0], reply_to)
+        body, _, doubt = encode(dict(request))
+        if doubt:
+            self._report("warning", doubt)
+        exchange = Exchange(self._link, "$db/txn", body, reply_to)
         async with self.queue.turn(topics, timeout):
             await self._link.wait(self._writer.drained(), timeout)
             answer = await exchange.answer(timeout)
@@ -311,6 +314,8 @@ class Database:
         change: Callable[[Any], object],
         draft_for: Callable[[TopicRecord[Any] | None, Former, object], Draft | None],
         options: EventOptions,
+        *,
+        is_exact: bool = True,
     ) -> Written:
         """Writes the draft for the result of `change`, and starts again if another write came first."""
         check_options(options, EventOptions)
@@ -323,7 +328,7 @@ class Database:
                 if copy and (self._store or any(known.expires_at for known in copy.records.values())):
                     copy.refresh()
                 record = await self.get(topic, timeout=timeout)
-                former, revision = Former(record), record.revision if record else 0
+                former, revision = Former(record, is_exact=is_exact), record.revision if record else 0
                 value = change(former.value)
                 if not (draft := draft_for(record, former, await value if inspect.isawaitable(value) else value)):
                     return Written(revision, applied=False)

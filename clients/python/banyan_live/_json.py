@@ -1,5 +1,6 @@
-"""JSON without loss: a value that JSON cannot hold is refused, and the unchanged parts of a text keep their bytes."""
+"""JSON without silent loss: each loss is refused or reported, and the unchanged parts of a text keep their bytes."""
 
+import contextlib
 import dataclasses
 import json
 import math
@@ -11,26 +12,14 @@ from typing import Any
 TOKEN = re.compile(r'\s*("[^"\\]*(?:\\.[^"\\]*)*"|[{}\[\],:]|[^\s{}\[\],:]+|$)')
 
 
-def _check_dump(value: Any) -> None:
-    """pydantic would write these as `null` and as asterisks."""
-    if hasattr(value, "get_secret_value") or (isinstance(value, float) and not math.isfinite(value)):
-        raise ValueError(f"it contains {value!r}")
-    for each in value.values() if isinstance(value, dict) else value if isinstance(value, list | tuple) else []:
-        _check_dump(each)
-
-
-def plain(value: Any) -> Any:
-    """The value in the types of JSON, as far as its first level."""
-    if value is None or isinstance(value, dict | list | tuple | str | int | float):
-        return list(value) if isinstance(value, tuple) else value
-    if hasattr(value, "model_dump"):
-        _check_dump(value.model_dump())
-        return value.model_dump(mode="json", by_alias=True)
-    if dataclasses.is_dataclass(type(value)):
-        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
-    if isinstance(value, date):
-        return value.isoformat()
-    raise TypeError(f"it contains a {type(value).__name__}")
+def _loss_in(dumped: Any) -> str | None:
+    """A warning about a part of a model that pydantic does not write exactly."""
+    if hasattr(dumped, "get_secret_value"):
+        return "pydantic writes a secret as asterisks, unless the model has a serializer for it"
+    if isinstance(dumped, float) and not math.isfinite(dumped):
+        return f"pydantic writes {dumped} as null"
+    parts = dumped.values() if isinstance(dumped, dict) else dumped if isinstance(dumped, list | tuple) else []
+    return next(filter(None, map(_loss_in, parts)), None)
 
 
 _dump = json.JSONEncoder(allow_nan=False, ensure_ascii=False).encode
@@ -51,10 +40,11 @@ class Part:
 class Original:
     """A stored JSON text, which must be valid. Without one, it writes compact JSON."""
 
-    def __init__(self, text: str = "") -> None:
+    def __init__(self, text: str = "", *, is_exact: bool = False) -> None:
+        """With `is_exact`, it fails rather than write the unchanged parts anew."""
         self.doubt: str | None = None
-        """What the last `spell` could not write exactly, although earlier versions have accepted it."""
-        self._text, self._at = text, 0
+        """A warning about a part that `spell` could not write exactly."""
+        self._text, self._at, self._is_exact = text, 0, is_exact
         self._parts: dict[int, Part] = {}
         """Finds the objects of `value` by their identity, wherever a program moves them."""
         self._root = self._read(0, self._next()) if text else Part("")
@@ -95,10 +85,34 @@ class Original:
 
     def spell(self, value: object) -> str:
         """The JSON of `value`, in which everything that equals the original has its original text."""
-        return self._root.before + self._write(value, self._root) + self._root.after
+        try:
+            return self._root.before + self._write(value, self._root) + self._root.after
+        except RecursionError:
+            if self._is_exact:
+                raise
+            # The built-in writer reaches deeper.
+            return json.dumps(value, default=self._plain, allow_nan=False, ensure_ascii=False, separators=(",", ":"))
 
-    def _write(self, value: Any, part: Part) -> str:
-        part, value = self._parts.get(id(value), part), plain(value)
+    def _plain(self, value: Any) -> Any:
+        """The value in the types of JSON, as far as its first level."""
+        if value is None or isinstance(value, dict | list | tuple | str | int | float):
+            return list(value) if isinstance(value, tuple) else value
+        if hasattr(value, "model_dump"):
+            dumped = value.model_dump(mode="json", by_alias=True)
+            # Some models have only a JSON form, such as those with a set of models.
+            with contextlib.suppress(Exception):
+                self.doubt = _loss_in(value.model_dump()) or self.doubt
+            return dumped
+        if dataclasses.is_dataclass(type(value)):
+            return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
+        if isinstance(value, date):
+            return value.isoformat()
+        raise TypeError(f"it contains a {type(value).__name__}")
+
+    def _write(self, value: Any, part: Part, *, is_in_place: bool = True) -> str:
+        """Without `is_in_place`, `part` may be that of another item."""
+        is_in_place = is_in_place or id(value) in self._parts
+        part, value = self._parts.get(id(value), part), self._plain(value)
         if not isinstance(value, dict | list):
             is_same = part.text and value == part.value and isinstance(value, bool) == isinstance(part.value, bool)
             return part.text if is_same else _dump(value)
@@ -110,25 +124,33 @@ class Original:
         last = former[-1] if former else Part("")
         indentation = last.before.removesuffix(last.before.lstrip())
         if isinstance(value, dict):
-            children = self._members(value, former, indentation)
+            children = self._members(value, former, indentation, is_in_place)
         else:
             places = [*former, *[Part(indentation)] * (len(value) - len(former))]
-            children = [(place, self._write(item, place)) for item, place in zip(value, places)]
+            is_in_place = is_in_place and len(value) == len(former)
+            children = [
+                (place, self._write(item, place, is_in_place=is_in_place)) for item, place in zip(value, places)
+            ]
         texts = (place.before + text + ("" if place is last else place.after) for place, text in children)
         return opening + ",".join(texts) + last.after + closing
 
-    def _members(self, given: dict[Any, Any], former: list[Part], indentation: str) -> list[tuple[Part, str]]:
-        members = {self._name(key): value for key, value in given.items()}
-        if len(members) < len(given):
-            raise ValueError("two of its keys have the same text")
-        # Of several members with one name, the last one counts.
-        counting = {part.name: part for part in former}
-        added = [Part(f"{indentation}{_dump(name)}:", name=name) for name in members if name not in counting]
-        return [
-            (part, self._write(members[part.name], part) if counting.get(part.name, part) is part else part.text)
-            for part in former + added
-            if part.name in members
-        ]
+    def _members(
+        self, given: dict[Any, Any], former: list[Part], indentation: str, is_in_place: bool
+    ) -> list[tuple[Part, str]]:
+        pairs = [(self._name(key), value) for key, value in given.items()]
+        # Of several members with one name, the last one counts. The others do not pass to another object.
+        members, counting = dict(pairs), {part.name: part for part in former}
+        written: list[tuple[Part, str]] = []
+        for part in former:
+            if part.name in members and counting[part.name] is part:
+                written.append((part, self._write(members[part.name], part, is_in_place=is_in_place)))
+            elif part.name in members and is_in_place:
+                written.append((part, part.text))
+        for name, value in pairs:
+            if name not in counting:
+                place = Part(f"{indentation}{_dump(name)}:")
+                written.append((place, self._write(value, place)))
+        return written
 
     def _name(self, key: object) -> str:
         if isinstance(key, str):

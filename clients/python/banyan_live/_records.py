@@ -88,7 +88,9 @@ class Draft:
     @property
     def metadata_bytes(self) -> int:
         """An upper bound."""
-        return len(json.dumps([self.content_type, self.pairs, repr(self.extras)], ensure_ascii=False).encode())
+        return len(
+            json.dumps([self.content_type, self.pairs, *map(repr, self.extras.items())], ensure_ascii=False).encode()
+        )
 
 
 def encode(value: object, original: Original | None = None) -> tuple[bytes, str, str | None]:

@@ -24,6 +24,8 @@ function revive(key, value) {
   if (value?.$bytes) return new Uint8Array(value.$bytes)
   if (value?.$integer) return BigInt(value.$integer)
   if (value?.$marker) return library[value.$marker]
+  if (value?.$lossy) return undefined
+  if (value?.$nested) return JSON.parse('['.repeat(1800) + ']'.repeat(1800))
   if (value?.$set) return new Set(value.$set)
   if (value?.$inTurn) return () => value.$inTurn.shift()
   return value?.$length ? 'x'.repeat(value.$length) : value?.$nan ? NaN : value

@@ -12,6 +12,8 @@ from datetime import UTC, datetime
 from operator import attrgetter
 from typing import Any
 
+import pydantic
+
 import banyan_live
 
 # The place of the options among the arguments of a step.
@@ -202,6 +204,10 @@ def revive(fields: dict[str, Any]) -> object:
             return int(digits)
         case {"$marker": name}:
             return getattr(banyan_live, name)
+        case {"$lossy": _}:
+            return pydantic.RootModel[Any](float("nan"))
+        case {"$nested": _}:
+            return json.loads("[" * 800 + "]" * 800)
         case {"$set": items}:
             return set(items)
         case {"$length": length}:
