@@ -2,7 +2,7 @@
 
 import { check } from './errors.js'
 import { isObject, Original } from './json.js'
-import { decode, draftOf, extrasOf, isBytes } from './records.js'
+import { decode, draftOf, encode, extrasOf, isBytes } from './records.js'
 
 /** @import { TopicRecord, ValueOptions } from '../index.js' */
 /** @import { Draft } from './records.js' */
@@ -70,13 +70,27 @@ export class Former {
   }
 }
 
-/** @type {(target: unknown, patch: any) => unknown} RFC 7396 */
-export function patched(target, patch) {
-  if (!isObject(patch) || typeof patch.toJSON === 'function') return patch
-  const members = new Map(isObject(target) ? Object.entries(target) : [])
-  for (const [name, value] of Object.entries(patch)) {
-    if (value === null) members.delete(name)
-    else if (value !== undefined) members.set(name, patched(members.get(name), value))
+/**
+ * Returns a function that applies a merge patch (RFC 7396). It shares no object with `patch`, which the caller may reuse.
+ *
+ * @type {(patch: any, warn: (text: string) => void) => (target: unknown) => unknown}
+ */
+export function patchOf(patch, warn) {
+  if (!isObject(patch) || typeof patch.toJSON === 'function') {
+    const [bytes, , doubt] = encode({ patch })
+    if (doubt) warn(doubt)
+    const { value } = new Original(new TextDecoder().decode(bytes), true)
+    return () => value.patch
   }
-  return Object.fromEntries(members)
+  const changes = Object.entries(patch)
+    .filter(([, value]) => value !== undefined)
+    .map(([name, value]) => ({ name, patched: value === null ? undefined : patchOf(value, warn) }))
+  return (target) => {
+    const members = new Map(isObject(target) ? Object.entries(target) : [])
+    for (const { name, patched } of changes) {
+      if (patched) members.set(name, patched(members.get(name)))
+      else members.delete(name)
+    }
+    return Object.fromEntries(members)
+  }
 }

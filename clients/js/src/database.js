@@ -1,13 +1,14 @@
 // The calls of a program, and the subscriptions that they share.
 
-import { Former, patched } from './changes.js'
+import { Former, patchOf } from './changes.js'
 import { FIXED } from './connection.js'
 import { Copy, MARKER } from './copy.js'
-import { check, checkOptions, ConditionFailed, Refused, warnOfOptions } from './errors.js'
+import { check, ConditionFailed, Refused } from './errors.js'
 import { exchange } from './exchange.js'
 import { isObject, Original } from './json.js'
 import { Link } from './link.js'
 import { Live } from './live.js'
+import { takeOptions, warnOfOptions } from './options.js'
 import { Queue } from './queue.js'
 import { contentOf, draftOf, encode, VALUE_OPTIONS, withValue } from './records.js'
 import { Requests } from './requests.js'
@@ -55,7 +56,7 @@ export class Database extends Emitter {
    */
   constructor(urls, options) {
     super({ names: ['state', 'disconnect', 'refused', 'error', 'warning'], warn: (text) => this.#warn(text) })
-    checkOptions(options, ['username', 'password', 'store', 'timeout', 'mqtt'])
+    options = takeOptions(options, ['username', 'password', 'store', 'timeout', 'mqtt'])
     const { store, username = '' } = options
     // history.js uses the public field.
     const link = (this.link = this.#link = new Link(urls, options))
@@ -144,7 +145,7 @@ export class Database extends Emitter {
 
   /** @type {api.Database['live']} */
   live(filter, options = {}) {
-    checkOptions(options, ['schema'])
+    options = takeOptions(options, ['schema'])
     const { schema } = options
     check(!schema || schema['~standard'], 'schema must be a Standard Schema')
     const [copy, release] = this.#acquire(filter)
@@ -180,7 +181,7 @@ export class Database extends Emitter {
 
   /** @type {(filter: string, options?: api.CallOptions) => Promise<api.TopicRecord<any>[]>} */
   async list(filter, options = {}) {
-    checkOptions(options, CALL_OPTIONS)
+    options = takeOptions(options, CALL_OPTIONS)
     const [copy, release] = this.#acquire(filter)
     const read = copy.sync(() => [...copy.records.values()].sort(byTopic))
     return this.#link.wait(read, options).finally(release)
@@ -198,8 +199,7 @@ export class Database extends Emitter {
 
   /** @type {(draft: Draft, options: api.WriteOptions) => Promise<api.Written>} */
   #writeInTurn(draft, options) {
-    checkOptions(options, WRITE_OPTIONS)
-    // Now, because the caller may reuse the object.
+    options = takeOptions(options, WRITE_OPTIONS)
     const controls = controlsOf(options)
     return this.queue.inTurn([draft.topic], options, () => this.#write(draft, options, controls))
   }
@@ -222,7 +222,6 @@ export class Database extends Emitter {
    * @type {(topic: string, options: api.WriteOptions, change: (record?: api.TopicRecord) => Promise<Draft | undefined>) => Promise<api.Written>}
    */
   #replace(topic, options, change) {
-    checkOptions(options, EVENT_OPTIONS)
     return this.queue.inTurn([topic], options, async () => {
       for (let round = 1; ; round++) {
         // A store omits some properties, and the clock may have been set since an expiry was computed.
@@ -242,6 +241,7 @@ export class Database extends Emitter {
 
   /** @type {(topic: string, change: api.Editor<any>, options?: api.WriteOptions) => Promise<api.Written>} */
   async edit(topic, change, options = {}) {
+    options = takeOptions(options, EVENT_OPTIONS)
     return this.#replace(topic, options, async (record) => {
       const former = new Former(record, true)
       const value = await change(former.value)
@@ -254,16 +254,19 @@ export class Database extends Emitter {
   /** @type {api.Database['patch']} */
   async patch(topic, changes, options = {}) {
     check(isObject(changes), 'a patch must be an object, in which null removes a member')
+    options = takeOptions(options, EVENT_OPTIONS)
+    const patched = patchOf(changes, this.#warn)
     return this.#replace(topic, options, async (record) => {
       if (!record) throw new ConditionFailed(`${topic} has no value to patch: current revision 0`)
       const former = new Former(record, true)
       check(isObject(former.value), `${topic} is not a JSON object: replace it with put()`)
-      return former.editedTo(topic, patched(former.value, changes), options)
+      return former.editedTo(topic, patched(former.value), options)
     })
   }
 
   /** @type {(topic: string, change: api.Updater<any>, options?: api.WriteOptions) => Promise<api.Written>} */
   async update(topic, change, options = {}) {
+    options = takeOptions(options, EVENT_OPTIONS)
     return this.#replace(topic, options, async (record) => {
       const former = new Former(record)
       const value = await change(former.value)
@@ -278,7 +281,7 @@ export class Database extends Emitter {
 
   /** @type {api.Database['transaction']} */
   async transaction(request, options = {}) {
-    checkOptions(options, [...CALL_OPTIONS, 'replyTo'])
+    options = takeOptions(options, [...CALL_OPTIONS, 'replyTo'])
     check(isObject(request), 'a transaction must be an object with if, then and else')
     const [bytes, , doubt] = encode(request)
     if (doubt) this.#warn(doubt)
@@ -295,7 +298,7 @@ export class Database extends Emitter {
 
   /** @type {api.Database['publish']} */
   async publish(topic, value, options = {}) {
-    checkOptions(options, EVENT_OPTIONS)
+    options = takeOptions(options, EVENT_OPTIONS)
     await this.#publish(draftOf('event', topic, value, options), options)
   }
 
@@ -308,7 +311,7 @@ export class Database extends Emitter {
 
   /** @type {api.Database['request']} */
   async request(topic, value = null, options = {}) {
-    checkOptions(options, [...EVENT_OPTIONS, 'replyTo'])
+    options = takeOptions(options, [...EVENT_OPTIONS, 'replyTo'])
     return this.#requests.send(draftOf('event', topic, value, options), options)
   }
 

@@ -61,19 +61,3 @@ export function refusalOf(topic, { code, reason }) {
 export function check(condition, message) {
   if (!condition) throw new Refused(message)
 }
-
-/**
- * Refuses unknown options: a misspelt condition would make a write unconditional.
- *
- * @type {(options: object & { timeout?: any }, known: string[]) => void}
- */
-export function checkOptions(options, known) {
-  check(typeof options === 'object', 'options must be an object')
-  check((options.timeout ?? 1) > 0, 'timeout must be a positive number of ms')
-  for (const name in options) check(known.includes(name), `${name} is not an option: use ${known.join(', ')}`)
-}
-
-/** @type {(options: unknown, known: string[], warn: (text: string) => void) => void} for calls that have accepted any */
-export function warnOfOptions(options, known, warn) {
-  for (const name in Object(options)) if (!known.includes(name)) warn(`${name} is not an option of this call, and has no effect`)
-}

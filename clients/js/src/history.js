@@ -1,7 +1,8 @@
 // Earlier values. It is an entry point of its own, so that other programs do not load it.
 
-import { check, checkOptions } from './errors.js'
+import { check } from './errors.js'
 import { exchange } from './exchange.js'
+import { takeOptions } from './options.js'
 import { contentOf, sizeOf, withValue } from './records.js'
 import { checkTopic } from './topics.js'
 
@@ -18,13 +19,13 @@ const dateOf = (microseconds) => new Date(Math.round(microseconds / 1000))
 
 /** @type {typeof api.history} */
 export async function history(db, filter, options = {}) {
-  checkOptions(options, OPTIONS)
+  options = takeOptions(options, OPTIONS)
   return read(db, filter, { details: true, json: false }, options, (page) => page.items.map(versionOf))
 }
 
 /** @type {typeof api.historySteps} */
 export async function historySteps(db, filter, seconds, options = {}) {
-  checkOptions(options, [...OPTIONS, 'path', 'offset'])
+  options = takeOptions(options, [...OPTIONS, 'path', 'offset'])
   const { offset, ...others } = options
   check(Number.isInteger(seconds) && seconds > 0, 'a step must be a positive whole number of seconds')
   return read(db, filter, { step_s: seconds, step_offset_s: offset }, others, (page) => page.steps.map(stepOf))

@@ -1,6 +1,7 @@
 // A copy as its user sees it: sorted, checked by a schema, and with the queued writes.
 
-import { check, warnOfOptions } from './errors.js'
+import { check } from './errors.js'
+import { warnOfOptions } from './options.js'
 import { isSame, withValue } from './records.js'
 import { Emitter, Stream } from './signals.js'
 import { byTopic, checkTopic, matches } from './topics.js'

@@ -1,8 +1,9 @@
 // Offline writes: the last one of each topic waits for a connection, and is sent with the time at which it was made.
 
-import { check, checkOptions, OutcomeUnknown, QUOTA_EXCEEDED, Superseded, warnOfOptions } from './errors.js'
+import { check, OutcomeUnknown, QUOTA_EXCEEDED, Superseded } from './errors.js'
 import { randomName } from './link.js'
 import { momentOf, timeOf } from './moment.js'
+import { takeOptions, warnOfOptions } from './options.js'
 import { draftOf, VALUE_OPTIONS, withValue } from './records.js'
 import { Emitter } from './signals.js'
 
@@ -109,7 +110,7 @@ export class Queue extends Emitter {
 
   /** @type {(topic: string, value: unknown, options?: ValueOptions) => Promise<void>} */
   async put(topic, value, options = {}) {
-    checkOptions(options, VALUE_OPTIONS)
+    options = takeOptions(options, VALUE_OPTIONS)
     await this.#add(draftOf('put', topic, value, options))
   }
 

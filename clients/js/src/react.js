@@ -36,10 +36,12 @@ export function useLive(db, filter, options) {
   const [opened, setOpened] = useState(
     /** @type {{ db?: unknown, filter?: string, live?: import('../index.js').Live<any> }} */ ({}),
   )
+  // The effect runs later, when the caller may have reused the object.
+  const given = { ...options }
   // Only an effect is sure to be undone, and it does not run on a server. `options` is often a new object at each render.
   useEffect(() => {
     if (!db || !filter) return
-    const live = db.live(filter, options)
+    const live = db.live(filter, given)
     setOpened({ db, filter, live })
     return () => {
       live.close()

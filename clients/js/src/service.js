@@ -1,8 +1,9 @@
 // A worker. It has a connection of its own, so that its unacknowledged messages hold up no copy.
 
 import { within } from './deadline.js'
-import { check, checkOptions, IMPLEMENTATION_SPECIFIC, refusalOf, Refused } from './errors.js'
+import { check, IMPLEMENTATION_SPECIFIC, refusalOf, Refused } from './errors.js'
 import { Link, randomName } from './link.js'
+import { takeOptions } from './options.js'
 import { annotation, draftOf, KEY, PROBLEM, servedOf } from './records.js'
 import { Emitter } from './signals.js'
 import { checkTopic, matches } from './topics.js'
@@ -61,7 +62,7 @@ export class Service extends Emitter {
    */
   constructor(filter, handler, options, parts) {
     super()
-    checkOptions(options, ['group', 'concurrency', 'session'])
+    options = takeOptions(options, ['group', 'concurrency', 'session'])
     checkTopic(filter, true)
     const { group, session, concurrency = 8 } = options
     check(typeof handler === 'function', 'the handler must be a function')

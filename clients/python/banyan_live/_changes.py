@@ -1,14 +1,16 @@
 """The value that follows a stored one: by a function, or by a merge patch."""
 
 import enum
+import json
 import time
+from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
 from ._errors import Refused
 from ._json import Original
 from ._options import ValueOptions
-from ._records import Draft, TopicRecord, decode, draft_of
+from ._records import Draft, TopicRecord, decode, draft_of, encode
 
 
 class Marker(enum.Enum):
@@ -64,14 +66,22 @@ class Former:
         return replace(draft, content_type=content_type, pairs=pairs, extras=extras)
 
 
-def patched(target: object, patch: object) -> object:
-    """RFC 7396."""
+def patch_of(patch: object, warn: Callable[[str], object]) -> Callable[[object], object]:
+    """Returns a function that applies a merge patch (RFC 7396). It shares no object with `patch`."""
     if not isinstance(patch, dict):
-        return patch
-    members = dict(target) if isinstance(target, dict) else {}
-    for name, value in patch.items():
-        if value is None:
-            members.pop(name, None)
-        else:
-            members[name] = patched(members.get(name), value)
-    return members
+        payload, _, doubt = encode([patch])
+        if doubt:
+            warn(doubt)
+        return lambda _: json.loads(payload)[0]
+    changes = {name: None if value is None else patch_of(value, warn) for name, value in patch.items()}
+
+    def apply(target: object) -> object:
+        members = dict(target) if isinstance(target, dict) else {}
+        for name, patched in changes.items():
+            if patched:
+                members[name] = patched(members.get(name))
+            else:
+                members.pop(name, None)
+        return members
+
+    return apply

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Literal, Self, TypeVar, Unpack, get_args, overload
 
-from ._changes import DELETE, KEEP, Former, Marker, patched
+from ._changes import DELETE, KEEP, Former, Marker, patch_of
 from ._connection import Received
 from ._copy import MARKER, Copy
 from ._errors import ConditionFailed, Refused, Unavailable
@@ -19,6 +19,7 @@ from ._history import Past, Step, Version, read_past, steps_of, versions_of
 from ._link import DatabaseState, Link
 from ._live import Live, validator_of
 from ._options import (
+    Call,
     ConnectOptions,
     EventOptions,
     HistoryOptions,
@@ -26,6 +27,8 @@ from ._options import (
     ServeOptions,
     WriteOptions,
     check_options,
+    eager,
+    take_options,
 )
 from ._queue import Queue
 from ._records import Draft, Message, TopicRecord, draft_of, encode, event_of
@@ -161,22 +164,26 @@ class Database:
         query = {"step_s": seconds, "path": path, **({"step_offset_s": offset} if offset else {})}
         return await read_past(self._link, filter, query, options, steps_of)
 
-    async def put(self, topic: str, value: object, **options: Unpack[WriteOptions]) -> Written:
+    @eager
+    def put(self, topic: str, value: object, **options: Unpack[WriteOptions]) -> Call[Written]:
         """Returns when a majority of the nodes has the value on disk, and the connected copies show it.
 
         Strings are written as text, bytes as they are, and all else as JSON.
         """
-        return await self._write_in_turn(draft_of("put", topic, value, options), options)
+        return self._write_in_turn(draft_of("put", topic, value, options), options)
 
-    async def delete(self, topic: str, **options: Unpack[WriteOptions]) -> Written:
-        return await self._write_in_turn(draft_of("delete", topic, "", options), options)
+    @eager
+    def delete(self, topic: str, **options: Unpack[WriteOptions]) -> Call[Written]:
+        return self._write_in_turn(draft_of("delete", topic, "", options), options)
 
-    async def edit(self, topic: str, change: Callable[[Any], object], **options: Unpack[EventOptions]) -> Written:
+    @eager
+    def edit(self, topic: str, change: Callable[[Any], object], **options: Unpack[EventOptions]) -> Call[Written]:
         """Writes the result of `change`, and starts again if another write came first.
 
         `change` gets `None` if there is no value, and returns the new one, `KEEP` or `DELETE`. Unchanged bytes, content
         type, properties and expiry stay.
         """
+        options = take_options(options)
 
         def draft(record: TopicRecord[Any] | None, former: Former, value: object) -> Draft | None:
             if value is None and not (record and record.value is None):
@@ -185,10 +192,12 @@ class Database:
                 return None
             return draft_of("delete", topic, "", {}) if value is DELETE else former.edited_to(topic, value, options)
 
-        return await self._replace(topic, change, draft, options)
+        return self._replace(topic, change, draft, options)
 
-    async def patch(self, topic: str, changes: dict[str, Any], **options: Unpack[EventOptions]) -> Written:
+    @eager
+    def patch(self, topic: str, changes: dict[str, Any], **options: Unpack[EventOptions]) -> Call[Written]:
         """Like `edit`: sets these members of a JSON object, and removes those that are `None` (RFC 7396)."""
+        options = take_options(options)
 
         def draft(record: TopicRecord[Any] | None, former: Former, value: object) -> Draft:
             if not record:
@@ -199,10 +208,12 @@ class Database:
 
         if not isinstance(changes, dict):
             raise Refused("a patch must be an object, in which None removes a member")
-        return await self._replace(topic, lambda value: patched(value, changes), draft, options)
+        return self._replace(topic, patch_of(changes, partial(self._report, "warning")), draft, options)
 
-    async def update(self, topic: str, change: Callable[[Any], object], **options: Unpack[EventOptions]) -> Written:
+    @eager
+    def update(self, topic: str, change: Callable[[Any], object], **options: Unpack[EventOptions]) -> Call[Written]:
         """Prefer `edit`. Here `None` deletes the value, and content type, properties and expiry are replaced."""
+        options = take_options(options)
 
         def draft(record: TopicRecord[Any] | None, former: Former, value: object) -> Draft:
             if isinstance(value, Marker):
@@ -216,11 +227,12 @@ class Database:
                 self._report("warning", f"update() deletes {topic}, because its function has returned None: {advice}")
             return draft_of("delete", topic, "", options)
 
-        return await self._replace(topic, change, draft, options, is_exact=False)
+        return self._replace(topic, change, draft, options, is_exact=False)
 
-    async def transaction(
+    @eager
+    def transaction(
         self, request: Mapping[str, Any], *, reply_to: str = "replies", timeout: float | None = None
-    ) -> TransactionResult:
+    ) -> Call[TransactionResult]:
         """Runs `then` if all conditions in `if` hold, otherwise `else`: at one revision, all or nothing."""
         try:
             operations = [each for name in ("then", "else") for one in request.get(name, []) for each in one.values()]
@@ -230,6 +242,11 @@ class Database:
         body, _, doubt = encode(dict(request))
         if doubt:
             self._report("warning", doubt)
+        return self._transact(topics, body, reply_to, timeout)
+
+    async def _transact(
+        self, topics: Sequence[str], body: bytes, reply_to: str, timeout: float | None
+    ) -> TransactionResult:
         exchange = Exchange(self._link, "$db/txn", body, reply_to)
         async with self.queue.turn(topics, timeout):
             await self._link.wait(self._writer.drained(), timeout)
@@ -238,16 +255,18 @@ class Database:
         await asyncio.gather(*shown, return_exceptions=True)
         return TransactionResult(answer["succeeded"], answer["revision"], answer["results"])
 
-    async def publish(self, topic: str, value: object, **options: Unpack[EventOptions]) -> None:
+    @eager
+    def publish(self, topic: str, value: object, **options: Unpack[EventOptions]) -> Call[None]:
         """Sends an event: it is delivered, but not stored as a value."""
         check_options(options, EventOptions)
-        await self._publish(draft_of("event", topic, value, options), options.get("timeout") or self._link.timeout)
+        return self._publish(draft_of("event", topic, value, options), options.get("timeout") or self._link.timeout)
 
-    async def request(self, topic: str, value: object = None, **options: Unpack[RequestOptions]) -> Message[Any]:
+    @eager
+    def request(self, topic: str, value: object = None, **options: Unpack[RequestOptions]) -> Call[Message[Any]]:
         """Sends an event, and returns the first answer. Raises `HandlerFailed`, or `NoAnswer` after the timeout."""
         check_options(options, RequestOptions)
         reply_to, timeout = options.get("reply_to", "replies"), options.get("timeout") or self._link.timeout
-        return await self._requests.send(draft_of("event", topic, value, options), reply_to, timeout)
+        return self._requests.send(draft_of("event", topic, value, options), reply_to, timeout)
 
     def serve(self, filter: str, handler: Handler, **options: Unpack[ServeOptions]) -> Service:
         """Calls `handler` for each new message, sends its result or error to the caller, and then acknowledges it."""
@@ -318,7 +337,6 @@ class Database:
         is_exact: bool = True,
     ) -> Written:
         """Writes the draft for the result of `change`, and starts again if another write came first."""
-        check_options(options, EventOptions)
         check_topic(topic)
         pause, timeout = 0.002, options.get("timeout") or self._link.timeout
         async with self.queue.turn([topic], timeout):

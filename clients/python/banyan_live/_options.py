@@ -1,14 +1,22 @@
-"""The keyword arguments of the calls."""
+"""The arguments of the calls."""
 
+import asyncio
+import functools
+import inspect
 import os
 import ssl
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+import sys
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from datetime import datetime
-from typing import Literal, TypedDict
+from typing import Any, Literal, NoReturn, ParamSpec, TypedDict, TypeVar
 
 from paho.mqtt.client import Client
 
 from ._errors import Refused
+
+T = TypeVar("T")
+P = ParamSpec("P")
+Call = Coroutine[Any, Any, T]
 
 # User properties. A name that occurs several times has a list.
 Properties = Mapping[str, str | Sequence[str]]
@@ -95,3 +103,37 @@ def check_options(options: Mapping[str, object], kind: type) -> None:
         raise Refused("timeout must be a positive number of seconds")
     if not isinstance(options.get("tls"), ssl.SSLContext | None):
         raise Refused("tls must be an ssl.SSLContext; for the authorities of the system, use mqtts:// alone")
+
+
+def take_options(options: EventOptions) -> EventOptions:
+    """Checks them, and returns a copy that shares no object with the caller."""
+    check_options(options, EventOptions)
+    if not (properties := options.get("properties")):
+        return options | {"properties": {}} if "properties" in options else options
+    copy = {name: [*values] if isinstance(values, list) else values for name, values in dict(properties).items()}
+    return options | {"properties": copy}
+
+
+def eager(begin: Callable[P, Call[T]]) -> Callable[P, Call[T]]:
+    """For a method that reads its arguments, and returns the coroutine that does the rest.
+
+    The body of an `async def` runs only when its task starts, and by then the caller may have reused the arguments.
+    Errors still arise at the `await`.
+    """
+
+    async def fail(error: Exception) -> NoReturn:
+        raise error
+
+    @functools.wraps(begin)
+    def call(*given: P.args, **named: P.kwargs) -> Call[T]:
+        try:
+            return begin(*given, **named)
+        except Exception as error:  # noqa: BLE001 - the coroutine raises it
+            return fail(error)
+
+    # Mocks and frameworks recognise an asynchronous method by this mark.
+    if sys.version_info >= (3, 12):
+        inspect.markcoroutinefunction(call)
+    else:
+        vars(call)["_is_coroutine"] = vars(asyncio.coroutines)["_is_coroutine"]
+    return call

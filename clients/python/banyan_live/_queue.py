@@ -13,7 +13,7 @@ from typing import Any, Unpack
 from ._connection import Answer
 from ._errors import QUOTA_EXCEEDED, BanyanError, OutcomeUnknown, Refused, Superseded
 from ._link import Link, Session
-from ._options import ValueOptions, check_options
+from ._options import Call, ValueOptions, check_options, eager
 from ._process import steady
 from ._records import Draft, TopicRecord, decode, draft_of, properties_of
 from ._signals import Signal
@@ -108,10 +108,11 @@ class Queue:
         """The number of topics whose write is not confirmed yet."""
         return len(self.entries)
 
-    async def put(self, topic: str, value: object, **options: Unpack[ValueOptions]) -> None:
+    @eager
+    def put(self, topic: str, value: object, **options: Unpack[ValueOptions]) -> Call[None]:
         """Returns when the write is kept locally."""
         check_options(options, ValueOptions)
-        await self._add(draft_of("put", topic, value, options))
+        return self._add(draft_of("put", topic, value, options))
 
     async def delete(self, topic: str) -> None:
         await self._add(draft_of("delete", topic, "", {}))

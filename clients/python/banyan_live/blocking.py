@@ -63,7 +63,8 @@ def _call(action: Callable[[], T]) -> T:
 
 
 def _waiting(method: Callable[Concatenate[Any, P], Awaitable[T]]) -> Callable[Concatenate[Any, P], T]:
-    @functools.wraps(method)
+    # Without the attributes of `method`, which can mark it as asynchronous.
+    @functools.wraps(method, updated=())
     def wrapped(self: Any, /, *given: P.args, **named: P.kwargs) -> T:
         return _wait(lambda: method(self._inner, *given, **named))
 

@@ -51,11 +51,23 @@ async function follow(name, source, stream) {
 const PLANT = z.object({ water: z.number(), unit: z.string().default('l') })
 const TEAM = z.object({ people: z.array(z.object({ name: z.string() })) })
 
+/** As a program that reuses its objects. */
+function overwrite(object) {
+  if (object instanceof Date) return void object.setTime(0)
+  if (typeof object !== 'object' || !object) return
+  for (const name of Object.keys(object)) {
+    overwrite(object[name])
+    object[name] = 'overwritten'
+  }
+  object.signal = AbortSignal.abort(new Error('overwritten'))
+}
+
 const sourceOf = (name) => followed.get(name).source
 
 const steps = {
   connect(urls, options) {
     db = library.connect(urls, options)
+    overwrite(options)
     reports = { warning: [], error: [], disconnect: [] }
     for (const event in reports) db.on(event, (detail) => reports[event].push(detail))
     refusals = []
@@ -67,10 +79,15 @@ const steps = {
   reports: (event) => reports[event].splice(0),
   listen: (event) => db.on(event, () => {}) && reports.warning.pop(),
   setClock: (seconds) => void (Date.now = () => realNow() + seconds * 1000),
-  returning: (call, topic, value) => db[call](topic, () => value),
+  returning: (call, topic, value, options) => db[call](topic, () => value, options),
   setting: (call, topic, members) => db[call](topic, (value) => (members ? { ...value, ...members } : value)),
   arranging: (topic, items) => db.edit(topic, (team) => ({ ...team, people: items.map((item) => team.people[item] ?? item) })),
   writeBack: (name, topic, members) => db.put(topic, { ...sourceOf(name).get(topic).value, ...members }),
+  changing(...step) {
+    const result = attempt(step)
+    step.forEach(overwrite)
+    return result
+  },
   together: (...several) => Promise.all(several.map(attempt)),
   serve(name, filter, options) {
     handled = []

@@ -19,6 +19,7 @@ import banyan_live
 # The place of the options among the arguments of a step.
 OPTIONS_AT = {"connect": 1, "put": 2, "publish": 2, "queue.put": 2, "delete": 1, "get": 1, "list": 1}
 OPTIONS_AT |= {"history": 1, "historySteps": 2, "patch": 2, "transaction": 1, "request": 2, "serve": 2}
+OPTIONS_AT |= {"returning": 3}
 REAL_TIME = time.time
 
 
@@ -82,8 +83,8 @@ class Steps:
     def set_clock(self, seconds: int) -> None:
         time.time = lambda: REAL_TIME() + seconds
 
-    def returning(self, call: str, topic: str, value: object = None) -> object:
-        return getattr(self.db, call)(topic, lambda _: value)
+    def returning(self, call: str, topic: str, value: object = None, **options: Any) -> object:
+        return getattr(self.db, call)(topic, lambda _: value, **options)
 
     def setting(self, call: str, topic: str, members: dict[str, object] | None = None) -> object:
         def change(value: Any) -> object:
@@ -101,6 +102,11 @@ class Steps:
         value = self.followed[name].source[topic].value
         changed = value | members if isinstance(value, dict) else dataclasses.replace(value, **members)
         return self.db.put(topic, changed)
+
+    def changing(self, *step: Any) -> object:
+        result = begin(self, *step)
+        overwrite(list(step))
+        return result
 
     def together(self, *several: list[Any]) -> object:
         return asyncio.gather(*(attempt(self, step) for step in several))
@@ -229,17 +235,24 @@ def plain(value: Any) -> object:
     return {re.sub("_(.)", lambda found: found[1].upper(), name): getattr(value, name) for name in names}
 
 
-async def perform(steps: Steps, name: str, *given: Any) -> object:
+def overwrite(value: Any) -> None:
+    """As a program that reuses its objects."""
+    for key in value if isinstance(value, dict) else range(len(value)) if isinstance(value, list) else []:
+        overwrite(value[key])
+        value[key] = "overwritten"
+
+
+def begin(steps: Steps, name: str, *given: Any) -> object:
     at = OPTIONS_AT.get(name, len(given))
     options = {snake(key): value for fields in given[at:] for key, value in fields.items()}
     step = attrgetter(snake(name))(steps if hasattr(steps, snake(name)) else steps.db)
-    result = step(*given[:at], **options) if callable(step) else step
-    return await result if inspect.isawaitable(result) else result
+    return step(*given[:at], **options) if callable(step) else step
 
 
 async def attempt(steps: Steps, step: list[Any]) -> object:
     try:
-        return await perform(steps, *step)
+        result = begin(steps, *step)
+        return await result if inspect.isawaitable(result) else result
     except banyan_live.BanyanError as error:
         return error
 

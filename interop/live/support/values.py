@@ -1,5 +1,6 @@
-"""Unusual values in the Python library. It needs no node."""
+"""Unusual values and uses of the Python library. It needs no node."""
 
+import asyncio
 import enum
 import json
 import unittest
@@ -9,6 +10,7 @@ from typing import Any
 
 import pydantic
 
+from banyan_live import Database, blocking
 from banyan_live._json import Original
 from banyan_live._records import draft_of
 
@@ -54,6 +56,10 @@ class Values(unittest.TestCase):
         original = Original('[{"name":"eve","name":"ana"}]')
         text = original.spell([{"name": "bob"}, *original.value])
         self.assertEqual(text, '[{"name":"bob"},{"name":"eve","name":"ana"}]')
+
+    def test_asynchronous_calls_are_marked(self) -> None:
+        self.assertTrue(asyncio.iscoroutinefunction(Database.put))
+        self.assertFalse(asyncio.iscoroutinefunction(blocking.Database.put))
 
 
 unittest.main()
