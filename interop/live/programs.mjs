@@ -7,7 +7,7 @@ import { readFileSync, statSync, writeFileSync } from 'node:fs'
 import { connect } from '../../clients/js/src/index.js'
 import { becomes, eventually, PATIENCE_MS, range, step, ticks, withLifetime } from '../support/check.mjs'
 import { directory, freePort, launch, logTo, run } from '../support/sandbox.mjs'
-import { KINDS, python, startClient } from './support/clients.mjs'
+import { KINDS, newPage, python, root, serve, startClient } from './support/clients.mjs'
 import { asAdmin, enforce, PASSWORD, startNodes, stockClient } from './support/nodes.mjs'
 
 const [node] = await startNodes('programs', 1)
@@ -136,6 +136,23 @@ def app(request, respond):
   server.kill()
   await once(server, 'exit')
   assert.doesNotMatch(readFileSync(`${directory}/web.log`, 'utf8'), /Traceback/)
+})
+
+await check('IndexedDB flushes the queue to the disk, and only the queue', async () => {
+  const page = await newPage()
+  const source = readFileSync(`${root}clients/js/src/store-indexeddb.js`)
+  await page.goto(await serve((path) => (path === '/store.js' ? source : '')))
+  const durabilities = await page.evaluate(async () => {
+    const [{ prototype }, seen] = [globalThis.IDBDatabase, []]
+    const { transaction } = prototype
+    prototype.transaction = function (...given) {
+      return seen[seen.push(transaction.apply(this, given)) - 1]
+    }
+    const store = await (await import('/store.js')).open('durability', '')
+    for (const space of ['$queue', 'a/#']) await store.write(space, [['key', {}]])
+    return seen.map(({ durability }) => durability)
+  })
+  assert.deepEqual(durabilities, ['strict', 'default'])
 })
 
 await check('a second connection leaves the locks of a store', async () => {

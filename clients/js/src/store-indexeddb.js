@@ -19,7 +19,8 @@ export async function open(name, user) {
       return new Map(await resultOf(database.transaction('rows').objectStore('rows').getAll(range)))
     },
     async write(space, rows, version) {
-      const transaction = database.transaction('rows', 'readwrite')
+      // By default, browsers do not wait for the disk. A copy can be loaded again, but a queued write exists nowhere else.
+      const transaction = database.transaction('rows', 'readwrite', { durability: space === '$queue' ? 'strict' : 'default' })
       const table = transaction.objectStore('rows')
       if (version !== undefined && version !== ((await resultOf(table.get([user, space, ''])))?.[1].version ?? 0)) return false
       for (const [key, row] of rows) {
