@@ -168,8 +168,10 @@ export interface TransactionResult {
   results: any[]
 }
 
-/** An event of QoS 0 has none of these members. */
+/** An event of QoS 0 has no `cursor`, `timestamp` or `publisher`. */
 export interface ServedMessage<T = unknown> extends Message<T> {
+  /** A deletion has an empty payload, and an event can have one. */
+  readonly kind: 'value' | 'deletion' | 'event'
   /** Its position in the cluster's log, such as `0.412.0`. A repeated delivery has the same. */
   readonly cursor?: string
   /** The timestamp of a value, or the time at which the cluster has accepted an event. */

@@ -128,13 +128,15 @@ export function contentOf({ topic, payload, retain, properties: { contentType, u
   return { topic, bytes: new Uint8Array(/** @type {Buffer} */ (payload)), contentType, properties }
 }
 
-/** @type {(packet: IPublishPacket) => ServedMessage<any>} for a connection with `banyan-cursors` */
+/** @type {(packet: IPublishPacket) => ServedMessage<any>} for a connection with `banyan-cursors` and Retain As Published */
 export function servedOf(packet) {
   const content = contentOf(packet)
   const [cursor, time, publisher] = OF_CURSORS.map((name) => annotation(packet, name))
   const properties = Object.fromEntries(Object.entries(content.properties).filter(([name]) => !OF_CURSORS.includes(name)))
   const timestamp = time ? new Date(Math.round(Number(time) * 1000)) : undefined
-  return withValue({ ...content, properties, cursor, timestamp, publisher })
+  /** @type {ServedMessage['kind']} */
+  const kind = !packet.retain ? 'event' : content.bytes.length ? 'value' : 'deletion'
+  return withValue({ ...content, kind, properties, cursor, timestamp, publisher })
 }
 
 /** @type {(packet: IPublishPacket) => TopicRecord | undefined} `undefined` for a deletion */

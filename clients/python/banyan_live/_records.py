@@ -45,13 +45,15 @@ class Message(Generic[T]):
 
 @dataclass(frozen=True, slots=True)
 class ServedMessage(Message[T]):
-    """For an event of QoS 0, these members are `None`."""
+    """For an event of QoS 0, `cursor`, `timestamp` and `publisher` are `None`."""
 
     cursor: str | None
     """Its position in the cluster's log, such as `0.412.0`. A repeated delivery has the same."""
     timestamp: datetime | None
     """The timestamp of a value, or the time at which the cluster has accepted an event."""
     publisher: str | None
+    kind: Literal["value", "deletion", "event"] = "event"
+    """A deletion has an empty payload, and an event can have one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -177,13 +179,21 @@ def event_of(message: Received) -> Message[Any]:
 
 
 def served_of(message: Received) -> ServedMessage[Any]:
-    """For a connection with `banyan-cursors`."""
+    """For a connection with `banyan-cursors` and Retain As Published."""
     event = event_of(message)
     cursor, seconds, publisher, _ = map(dict(message.pairs).get, OF_CURSORS)
     properties = {name: value for name, value in event.properties.items() if name not in OF_CURSORS}
     timestamp = datetime.fromtimestamp(float(seconds), UTC) if seconds else None
     return ServedMessage(
-        event.topic, event.value, event.bytes, event.content_type, properties, cursor, timestamp, publisher
+        event.topic,
+        event.value,
+        event.bytes,
+        event.content_type,
+        properties,
+        cursor,
+        timestamp,
+        publisher,
+        kind="event" if not message.retain else "value" if message.payload else "deletion",
     )
 
 

@@ -59,6 +59,7 @@ class Followed:
 class Steps:
     def __init__(self) -> None:
         self.followed: dict[str, Followed] = {}
+        self.served: object = None
         self.services: dict[str, banyan_live.Service] = {}
 
     def connect(self, urls: list[str], **options: Any) -> None:
