@@ -1,4 +1,5 @@
-// The libraries where programs run: on full disks, with short tokens, beside stock clients, and in crowded or forked processes.
+// The libraries where programs run: on full disks and slow links, with short tokens, beside stock clients,
+// and in crowded or forked processes.
 
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -9,6 +10,7 @@ import { becomes, eventually, PATIENCE_MS, range, step, ticks, withLifetime } fr
 import { directory, freePort, launch, logTo, run } from '../support/sandbox.mjs'
 import { KINDS, newPage, python, root, serve, startClient } from './support/clients.mjs'
 import { asAdmin, enforce, PASSWORD, startNodes, stockClient } from './support/nodes.mjs'
+import { throttle } from './support/throttle.mjs'
 
 const [node] = await startNodes('programs', 1)
 await enforce(node)
@@ -137,6 +139,65 @@ def app(request, respond):
   await once(server, 'exit')
   assert.doesNotMatch(readFileSync(`${directory}/web.log`, 'utf8'), /Traceback/)
 })
+
+let slowNodes
+
+/** Runs `action` in each client, behind a link of `rate` bytes a second. */
+async function behindThrottle(title, { rate, keepAlive = 2 }, action) {
+  await check(`slow link: ${title}`, async () => {
+    slowNodes ??= await startNodes('slow', 1)
+    const results = await Promise.allSettled(
+      clients.map(async ({ kind, call, addressOf, relay }) => {
+        const proxy = await throttle(slowNodes[0].ports[relay.listener])
+        await call('connect', [addressOf(proxy.port)], { keepAlive, timeout: PATIENCE_MS })
+        await call('get', 'none')
+        proxy.rate = rate
+        await action({ kind, call, proxy }).finally(() => call('close'))
+      }),
+    )
+    assert.deepEqual(
+      results.flatMap(({ reason }) => reason?.message ?? []),
+      [],
+    )
+  })
+}
+
+// A node reads no PINGREQ while it has 256 KiB to send, so the value is not much larger.
+await behindThrottle('a copy loads a value that takes longer than the keep alive', { rate: 50_000 }, async ({ kind, call }) => {
+  await fetch(`${slowNodes[0].url}/v1/topics/down/${kind}`, { method: 'PUT', body: 'x'.repeat(300_000) })
+  await call('live', 'c', `down/${kind}`)
+  await becomes(() => call('status', 'c').then(({ state }) => state), 'live')
+  assert.deepEqual(await call('reports', 'disconnect'), [], kind)
+})
+
+await behindThrottle(
+  'a value that the socket accepts bit by bit extends keep alive and timeout',
+  { rate: 500_000, keepAlive: 4 },
+  async ({ kind, call }) => {
+    // A browser does not see the buffer of the system, which holds megabytes on loopback.
+    if (kind === 'chromium') return
+    await call('put', `up/${kind}`, { $length: 4_000_000 }, { timeout: 6000 })
+    assert.deepEqual(await call('reports', 'disconnect'), [], kind)
+  },
+)
+
+await behindThrottle(
+  'a value that fits into the buffers gets more time on the next connection',
+  { rate: 20_000 },
+  async ({ kind, call }) => {
+    await call('put', `up/${kind}`, { $length: 100_000 }, { timeout: 40_000 })
+    await call('transaction', { then: [{ put: { topic: `up/${kind}`, payload: { $length: 100_000 } } }] }, { timeout: 40_000 })
+  },
+)
+
+for (const [load, size] of Object.entries({ 'small writes': 1, 'large writes': 1_000_000 })) {
+  await behindThrottle(`a dead link ends, despite ${load}`, { rate: 0 }, async ({ kind, call }) => {
+    await eventually(async () => {
+      await call('queue.put', `dead/${kind}/${crypto.randomUUID()}`, { $length: size })
+      assert.match((await call('reports', 'disconnect'))[0]?.reason ?? '', /timeout/i)
+    })
+  })
+}
 
 await check('IndexedDB flushes the queue to the disk, and only the queue', async () => {
   const page = await newPage()

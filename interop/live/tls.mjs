@@ -12,6 +12,7 @@ import { startNodes } from './support/nodes.mjs'
 const PYTHON = `import ssl, sys
 from banyan_live.blocking import connect
 with connect(sys.argv[1], tls=ssl.create_default_context(cafile=sys.argv[2]), timeout=int(sys.argv[3]) / 1000) as db:
+    db.put("large", bytes(1_000_000))
     db.put("python", sys.argv[1])
     print(db.live("python")["python"].value, end="")`
 

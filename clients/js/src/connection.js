@@ -4,6 +4,7 @@ import mqtt from 'mqtt'
 
 import { TIMER_MS_MAX } from './deadline.js'
 import { Emitter } from './signals.js'
+import { Traffic } from './traffic.js'
 
 /** @import { IClientOptions, IPublishPacket, MqttClient } from 'mqtt' */
 
@@ -25,11 +26,15 @@ import { Emitter } from './signals.js'
  * @property {IClientOptions} options
  * @property {() => Promise<string | undefined>} [newPassword]
  * @property {Worker} [worker]
+ * @property {() => boolean} isUploading
+ * @property {() => number} patience the silence that ends the connection while it is uploading, in periods of the keep alive
  */
 
 /** A node without a quorum holds a CONNECT for 5 s. */
 export const CONNECT_TIMEOUT_MS = 6000
 export const FOREIGN = 'this broker is not Banyan 0.2 or later: check the address'
+/** The reason of MQTT.js. */
+export const SILENT = 'Keepalive timeout'
 /** The options of MQTT.js that the library needs for itself. */
 export const FIXED = /** @type {const} */ ({ protocolVersion: 5, clean: true, reconnectPeriod: 0, resubscribe: false })
 const KEEP_ALIVE_S = 20
@@ -51,7 +56,7 @@ function answerOf({ reasonCode, granted, properties = {} }) {
 /** @type {(token: any) => IClientOptions['properties']} */
 const methodOf = (token) => ({ authenticationMethod: 'token', authenticationData: token })
 
-/** @extends {Emitter<{ data: void, open: Session, message: IPublishPacket, end: { code: number, reason: string } }>} */
+/** @extends {Emitter<{ open: Session, message: IPublishPacket, end: { code: number, reason: string } }>} */
 export class Connection extends Emitter {
   isEnded = false
   /** @type {Session | undefined} */
@@ -69,9 +74,10 @@ export class Connection extends Emitter {
    * @param {URL} url
    * @param {Settings} settings
    */
-  constructor(url, { options, newPassword, worker }) {
+  constructor(url, { options, newPassword, worker, isUploading, patience }) {
     super()
     const renews = newPassword && TOKEN.test(String(options.password))
+    this.traffic = new Traffic(isUploading)
     this.#newPassword = newPassword
     this.#token = options.password
     const client = (this.#client = mqtt.connect(url.href, {
@@ -79,6 +85,7 @@ export class Connection extends Emitter {
       keepalive: KEEP_ALIVE_S,
       ...options,
       ...FIXED,
+      wsOptions: this.traffic.wsOptions(options.wsOptions),
       ...(renews && { password: undefined }),
       clean: !worker?.sessionExpiryInterval,
       properties: {
@@ -93,9 +100,19 @@ export class Connection extends Emitter {
       },
     }))
     if (worker) client.handleMessage = (_, done) => done(UNACKNOWLEDGED)
+    this.traffic.watch(client)
+    // MQTT.js calls this after 1.5 periods without an acknowledgement, and then after each half. The node needs the PINGREQ.
+    client.onKeepaliveTimeout = () =>
+      this.traffic.silence < (isUploading() ? patience() : 1) * client.keepalive * 1000 ? client.sendPing() : this.end(SILENT)
+    // An answer postpones the next PINGREQ by a period. After a late one, that would exceed the limit of the node.
+    let sentAt = 0
+    client.on('packetsend', () => (sentAt = performance.now()))
+    client.on('packetreceive', ({ cmd }) => {
+      const isLate = client.keepalive && performance.now() - sentAt > (client.keepalive * 1000) / 4
+      if (isLate && /ack|pingresp|auth/.test(cmd) && this.#session) this.#send({ cmd: 'pingreq' })
+    })
     const stream = Object(client.stream)
     stream.on('data', () => {
-      this.emit('data', undefined)
       // Over TCP, the acknowledgements of one chunk leave together, and at once.
       if (!stream.setNoDelay?.()) return
       stream.cork()
@@ -181,6 +198,7 @@ export class Connection extends Emitter {
     this.isEnded = true
     clearTimeout(this.#renewal)
     this.#client.end(true)
+    this.traffic.stop()
     this.emit('end', { code, reason })
   }
 }

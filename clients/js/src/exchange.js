@@ -22,6 +22,7 @@ export async function exchange(link, topic, body, { replyTo = 'replies', ...opti
   checkTopic(replyTo)
   options.signal?.throwIfAborted()
   const [id, writes] = [randomName(), topic === '$db/txn']
+  const { size } = new Blob([body])
   const responseTopic = `${replyTo}/${id}`
   const stops = [() => link.request((client) => client.unsubscribe(responseTopic))]
   /** @type {Session[]} the connections on which it may have run */
@@ -34,7 +35,8 @@ export async function exchange(link, topic, body, { replyTo = 'replies', ...opti
     function publish(session) {
       const properties = { responseTopic, ...(writes && { userProperties: { [`${session.prefix}write-id`]: id } }) }
       attempts.push(session)
-      link.request(
+      link.upload(
+        size,
         (client) => client.publish(topic, body, { qos: 1, properties }),
         (answer) => answer.code >= 0x80 && attempts.pop() && refuse(answer),
       )
@@ -46,7 +48,7 @@ export async function exchange(link, topic, body, { replyTo = 'replies', ...opti
       if (!writes && !session.prefix) return reject(new Refused('this node has no histories: upgrade to Banyan 0.3'))
       if (writes && attempts.some(({ cluster }) => cluster !== session.cluster))
         return reject(new Refused('the cluster was replaced'))
-      if (new Blob([body]).size + OVERHEAD_BYTES > session.packetMax) {
+      if (size + OVERHEAD_BYTES > session.packetMax) {
         return reject(new Refused(`the request exceeds packet_bytes_max (${session.packetMax}): split it`))
       }
       link.request(

@@ -1,7 +1,7 @@
 // The connection to one node after another.
 
 import { Addresses } from './addresses.js'
-import { CONNECT_TIMEOUT_MS, Connection, FOREIGN } from './connection.js'
+import { CONNECT_TIMEOUT_MS, Connection, FOREIGN, SILENT } from './connection.js'
 import { within } from './deadline.js'
 import { check, NotAllowed, Refused, Unavailable } from './errors.js'
 import { SeenTimes } from './seen.js'
@@ -13,6 +13,8 @@ import { Emitter } from './signals.js'
 
 /** Writes of this size can explain a silence. */
 const UPLOAD_BYTES = 65_536
+/** The most periods of the keep alive for which they can. */
+const PATIENCE_MAX = 16
 /** Reason codes: of brokers without MQTT 5, of refused logins, and of nodes that drain. */
 const OLD_BROKER = [0x01, 0x84]
 const LOGIN_REFUSED = [0x83, 0x85, 0x86, 0x87, 0x8c, 0x90]
@@ -33,14 +35,19 @@ export class Link extends Emitter {
   seen = new SeenTimes(() => this.lastSession?.now() ?? 0)
   /** @type {Error | undefined} present once it is refused or closed */
   error
-  /** The size of the writes in flight, bytes. */
-  uploading = 0
+  /** The size of the payloads in flight, bytes. */
+  #uploading = 0
   #options
   #worker
   #addresses
   #clientId = `live-${randomName()}`
-  /** Counts received chunks and attempts to connect. */
+  /** Counts attempts to connect, and the signs of life of ended connections. */
   #activity = 0
+  /**
+   * Buffers on the way can hide the progress of an upload. So if a connection fell silent during one, the repetition gets more
+   * periods of the keep alive. A dead link still fails at the next attempt to connect.
+   */
+  #patience = 1
 
   /**
    * @param {string[]} addresses
@@ -100,8 +107,9 @@ export class Link extends Emitter {
       options: { clientId: this.#clientId, ...(username !== undefined && { username, password }), ...further },
       newPassword: typeof given === 'function' ? () => this.#password() : undefined,
       worker: this.#worker,
+      isUploading: () => this.#isUploading,
+      patience: () => this.#patience,
     }))
-    connection.on('data', () => this.#activity++)
     connection.on('message', (packet) => this.emit('message', packet))
     connection.on('open', (session) => {
       this.session = this.lastSession = session
@@ -110,10 +118,17 @@ export class Link extends Emitter {
     })
     return new Promise((resolve) =>
       connection.on('end', (cause) => {
+        if (cause.reason === SILENT && this.#isUploading) this.#patience = Math.min(4 * this.#patience, PATIENCE_MAX)
+        this.#activity += connection.traffic.signs
         this.connection = this.session = undefined
+        this.#uploading = 0
         resolve(cause)
       }),
     )
+  }
+
+  get #isUploading() {
+    return this.#uploading >= UPLOAD_BYTES
   }
 
   /**
@@ -136,19 +151,41 @@ export class Link extends Emitter {
   }
 
   /**
+   * As `request`, for a packet with a payload of `size` bytes.
+   *
+   * @type {(size: number, ...request: Required<Parameters<Connection['request']>>) => void}
+   */
+  upload(size, send, answered) {
+    if (this.session) this.#uploading += size
+    this.request(send, (answer) => {
+      const wasUploading = this.#isUploading
+      this.#uploading -= size
+      if (wasUploading && !this.#isUploading) this.#patience = 1
+      answered(answer)
+    })
+  }
+
+  /**
    * Waits for `promise`. After a silent third of the timeout it tries another node. The timeout does not end while the link
-   * is online and `isInLine`: a large load, or a write behind many others, is no failure.
+   * is online and `isInLine`: a large load, or a write behind many others, is no failure. It starts again with each part of a
+   * large transfer, but only on the first connection: a write must not be repeated later than the cluster remembers it.
    *
    * @type {<T>(promise: Promise<T>, options?: CallOptions, isInLine?: () => boolean) => Promise<T>}
    */
   wait(promise, { timeout = this.timeout, signal } = {}, isInLine = () => true) {
+    /** @type {Connection | undefined} */
+    let first
     return within(promise, {
       timeout,
       signal,
-      activity: () => this.#activity,
+      activity: () => this.#activity + (this.connection?.traffic.signs ?? 0),
+      transfer: () => (first ??= this.session && this.connection)?.traffic.parts ?? 0,
       isInLine: () => this.session && isInLine(),
-      // An attempt to connect has its own limit.
-      onSilence: () => this.uploading < UPLOAD_BYTES && (this.session || !this.connection) && this.interrupt('timeout'),
+      onSilence: () => {
+        const isExplained = this.#isUploading || this.connection?.traffic.isReceivingUnseen
+        // An attempt to connect has its own limit.
+        if (!isExplained && (this.session || !this.connection)) this.interrupt('timeout')
+      },
       failure: () => new Unavailable(`no node has answered: ${this.#addresses.problem}: check the addresses and the cluster`),
     })
   }

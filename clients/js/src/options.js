@@ -18,7 +18,7 @@ function copyOf(value, copies = new Map()) {
   if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value)
   const isData = isObject(value) && (!copies.size || [Object.prototype, null].includes(Object.getPrototypeOf(value)))
   if (!Array.isArray(value) && (!isData || Symbol.iterator in value)) return value
-  const copy = Array.isArray(value) ? [...value] : { ...value }
+  const copy = Object(Array.isArray(value) ? [...value] : { ...value })
   copies.set(value, copy)
   for (const name of Object.keys(copy)) copy[name] = copyOf(copy[name], copies)
   return copy

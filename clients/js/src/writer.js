@@ -55,7 +55,7 @@ export class Writer {
   constructor(link) {
     this.#link = link
     link.on('state', () => {
-      this.#inFlight = link.uploading = 0
+      this.#inFlight = 0
       this.#send()
     })
   }
@@ -111,8 +111,8 @@ export class Writer {
       ...(expiresIn && { messageExpiryInterval: Math.ceil(expiresIn) }),
     }
     this.#inFlight++
-    this.#link.uploading += bytes.length
-    this.#link.request(
+    this.#link.upload(
+      bytes.length,
       (client) => client.publish(topic, /** @type {Buffer} */ (bytes), { qos: 1, retain, properties: packet }),
       (answer) => this.#settle(write, session, answer),
     )
@@ -122,7 +122,6 @@ export class Writer {
   #settle(write, session, answer) {
     const { code, annotations } = answer
     this.#writes.delete(write)
-    this.#link.uploading -= write.draft.bytes.length
     if (code < 0x80) write.resolve({ revision: Number(annotations.revision ?? 0), applied: !annotations.superseded })
     else {
       // A node checks rights and room before it finds the answer to an earlier attempt.

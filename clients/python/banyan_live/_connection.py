@@ -5,6 +5,7 @@ import contextlib
 import queue
 import selectors
 import socket
+import sys
 import threading
 import time
 from collections.abc import Callable
@@ -20,6 +21,12 @@ from paho.mqtt.reasoncodes import ReasonCode
 
 DEFAULT_PORTS = {"mqtt": 1883, "mqtts": 8883, "ws": 80, "wss": 443}
 KEEP_ALIVE_S = 20
+SILENT = "keep alive timeout"
+# The socket accepts only so many bytes that it cannot send yet. A larger buffer would hide the progress of an upload.
+UNSENT_BYTES_MAX = 32_768
+# Less is no upload: a proxy also acknowledges the PINGREQ for a node that is gone.
+UPLOAD_BYTES_MIN = 4096
+FRAME_BYTES_MAX = 65_536
 # The thread stops reading while the event loop is this far behind.
 BACKLOG_MAX = 10_000
 # Messages that follow each other this closely are collected, since a change of thread costs as much as reading one.
@@ -49,6 +56,17 @@ def _read_text(buffer: bytes, length_max: int) -> Any:
 
 
 _paho.readUTF = _read_text
+
+
+def _unacknowledged_of(stream: Any) -> int:
+    """The bytes that Linux has accepted for a socket, and its peer has not acknowledged. Elsewhere it returns 0."""
+    if sys.platform == "linux":
+        import fcntl
+        import termios
+
+        with contextlib.suppress(OSError):
+            return int.from_bytes(fcntl.ioctl(stream.fileno(), termios.TIOCOUTQ, bytes(4)), sys.byteorder)
+    return 0
 
 
 def properties_for(packet: int, **values: object) -> paho.mqtt.properties.Properties:
@@ -107,7 +125,19 @@ class Connection(Client):
         self.token: str | None = None
         """For the authentication method `token`."""
         self._worker = worker or Worker(0, 0)
-        self.received_bytes = 0
+        self.signs = 0
+        """Counts the signs of life."""
+        self.parts = 0
+        """Counts those that show the progress of an upload."""
+        self.patience = 1
+        """The wait for a sign of life after a PINGREQ, in periods of the keep alive."""
+        self._is_full = False
+        """Whether the socket accepts no more bytes."""
+        self._unacknowledged = 0
+        """The unacknowledged bytes of the socket in the last idle round, or 0 if a byte was received since."""
+        self._pinged_at = time.monotonic()
+        self._awaited_since: float | None = None
+        """The time of the first PINGREQ after the last sign of life."""
         self.awaited: dict[int | None, Callable[[Answer], object]] = {}
         """By packet identifier; 0 for CONNACK and AUTH."""
         self.ended: asyncio.Future[Answer] = asyncio.get_running_loop().create_future()
@@ -146,8 +176,10 @@ class Connection(Client):
                 properties=asked,
             )
             self._with_socket(lambda raw: raw.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1))
+            if option := getattr(socket, "TCP_NOTSENT_LOWAT", None):
+                self._with_socket(lambda raw: raw.setsockopt(socket.IPPROTO_TCP, option, UNSENT_BYTES_MAX))
             if not self.ended.done():
-                while self.socket() and not self._turn(timeout):
+                while self.socket() and not self._turn(min(timeout, self.keepalive / 4 or timeout)):
                     pass
         except Exception as error:  # noqa: BLE001 - every failure leads to the next address
             problem = str(error) or repr(error)
@@ -161,15 +193,49 @@ class Connection(Client):
         waker: Any = self._sockpairR
         # TLS may have decrypted more than was read.
         is_pending = hasattr(stream, "pending") and stream.pending()
+        wants_write = self.want_write()
         with Selector() as selector:
-            selector.register(stream, selectors.EVENT_READ | (selectors.EVENT_WRITE if self.want_write() else 0))
+            selector.register(stream, selectors.EVENT_READ | (selectors.EVENT_WRITE if wants_write else 0))
             selector.register(waker, selectors.EVENT_READ)
-            ready = [key.fileobj for key, _ in selector.select(0 if is_pending else timeout)]
+            ready = {
+                key.fileobj: events
+                for key, events in selector.select(0 if is_pending or (wants_write and not self._is_full) else timeout)
+            }
         if waker in ready:
             waker.recv(65_536)
-        if (is_pending or stream in ready) and (failure := self.loop_read()):
+        has_room = bool(ready.get(stream, 0) & selectors.EVENT_WRITE)
+        former, self._unacknowledged = (
+            self._unacknowledged,
+            self._unacknowledged if ready else _unacknowledged_of(stream),
+        )
+        # The socket of a dead link accepts bytes too, until it is full. Only new room proves that the peer reads.
+        if (self._is_full and has_room) or (former >= UPLOAD_BYTES_MIN and self._unacknowledged < former):
+            self.parts += 1
+            self._note_life()
+        self._is_full = wants_write and not has_room
+        if is_pending or ready.get(stream, 0) & selectors.EVENT_READ:
+            failure = self.loop_read()
+            self._unacknowledged = 0
+            self._note_life()
+            if failure:
+                return failure
+        if self.want_write() and not self._is_full and (failure := self.loop_write()):
             return failure
-        return (self.want_write() and self.loop_write()) or self.loop_misc()
+        return self._keep_alive()
+
+    def _note_life(self) -> None:
+        self.signs += 1
+        self._awaited_since = None
+
+    def _keep_alive(self) -> MQTTErrorCode:
+        """Replaces `loop_misc`, which demands a PINGRESP even while that waits behind a large packet."""
+        now, period = time.monotonic(), self.keepalive
+        if self._awaited_since is not None and now - self._awaited_since >= self.patience * period:
+            raise TimeoutError(SILENT)
+        if not period or now - self._pinged_at < period or not self.is_connected():
+            return MQTTErrorCode.MQTT_ERR_SUCCESS
+        self._pinged_at, self._awaited_since = now, self._awaited_since or now
+        return self._send_pingreq()
 
     @property
     def _method(self) -> dict[str, object]:
@@ -200,10 +266,12 @@ class Connection(Client):
         # Beneath TLS, whose state belongs to the thread.
         self._with_socket(lambda raw: socket.socket.shutdown(raw, socket.SHUT_RDWR))
 
-    def _sock_recv(self, bufsize: int) -> bytes:
-        received = super()._sock_recv(bufsize)
-        self.received_bytes += len(received)
-        return received
+    def _sock_send(self, buf: bytes | bytearray) -> int:
+        # paho-mqtt masks a WebSocket frame slowly, and as a whole before it sends a byte.
+        if sent := super()._sock_send(buf[:FRAME_BYTES_MAX] if self.transport == "websockets" else buf):
+            return sent
+        # The socket has taken only a part of a frame. For the result 0, paho-mqtt would discard the packet.
+        raise BlockingIOError
 
     def _with_socket(self, action: Callable[[socket.socket], object]) -> None:
         outer = self.socket()

@@ -83,7 +83,9 @@ class Exchange:
         properties = properties_for(PacketTypes.PUBLISH, ResponseTopic=self._response_topic, UserProperty=key)
         self._attempts.append(session)
         sent = session.connection.publish(self._topic, self._body, 1, properties=properties)
-        session.connection.awaited[sent.mid] = lambda answer: self._is_refusal(answer) and self._attempts.pop()
+        self._link.upload(
+            session, len(self._body), sent.mid, lambda answer: self._is_refusal(answer) and self._attempts.pop()
+        )
 
     def _is_refusal(self, answer: Answer) -> bool:
         if answer.code >= FAILURE_MIN:

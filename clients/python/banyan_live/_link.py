@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Literal, TypeVar
 from urllib.parse import SplitResult, urlsplit
 
-from ._connection import DEFAULT_PORTS, Answer, Connection, Received, Worker
+from ._connection import DEFAULT_PORTS, SILENT, Answer, Connection, Received, Worker
 from ._errors import BanyanError, NotAllowed, Refused, Unavailable
 from ._options import ConnectOptions
 from ._process import in_child, steady
@@ -31,6 +31,8 @@ CONNECT_TIMEOUT_S = 6
 SILENCE_S_MIN = 1
 # Writes of this size can explain a silence.
 UPLOAD_BYTES = 65_536
+# The most periods of the keep alive for which they can.
+PATIENCE_MAX = 16
 # Reason codes: of brokers without MQTT 5, of refused logins, and of nodes that drain.
 OLD_BROKER = 0x84
 LOGIN_REFUSED = (0x83, 0x85, 0x86, 0x87, 0x8C, 0x90)
@@ -72,7 +74,7 @@ class Session:
         window = int(annotations.get("sequence-window", 0))
         self.connection = connection
         self.uploading = 0
-        """The size of the writes in flight, bytes."""
+        """The size of the payloads in flight, bytes."""
         self.cluster = annotations["cluster"]
         self.prefix = "banyan-" if "sequence-window" in annotations else ""
         """Of control properties; empty at a node of 0.2."""
@@ -82,6 +84,10 @@ class Session:
         self._time, self._steady = float(annotations["time"]), steady()
         self.lag = min(self._steady - began_at, 2)
         """The most by which `now` is behind, seconds."""
+
+    @property
+    def is_uploading(self) -> bool:
+        return self.uploading >= UPLOAD_BYTES
 
     def now(self) -> float:
         """The cluster's clock."""
@@ -106,6 +112,9 @@ class Link:
         self._client_id = options.get("client_id") or f"live-{secrets.token_hex(12)}"
         self._problems: dict[str, str] = {}
         self._attempts = 0
+        self._patience = 1
+        """Buffers on the way can hide the progress of an upload. So if a connection fell silent during one, the
+        repetition gets more periods of the keep alive. A dead link still fails at the next attempt to connect."""
         self._pause_ended = asyncio.Event()
         self._task = asyncio.create_task(self._run(urls))
         in_child(self._orphan)
@@ -120,6 +129,8 @@ class Link:
                 code, reason, _ = await self._attempt(url)
             except Exception as error:  # noqa: BLE001 - the function for the password may need a network too
                 code, reason = 0, repr(error)
+            if reason == SILENT and self.session and self.session.is_uploading:
+                self._patience = min(4 * self._patience, PATIENCE_MAX)
             self.session = None
             if self.state == "online" and not code and reason.startswith("closed without"):
                 reason = "connection lost"
@@ -214,7 +225,22 @@ class Link:
 
     @property
     def _activity(self) -> tuple[int, int]:
-        return self._attempts, self.session.connection.received_bytes if self.session else 0
+        return self._attempts, self.session.connection.signs if self.session else 0
+
+    def upload(self, session: Session, size: int, packet_id: int, answered: Callable[[Answer], object]) -> None:
+        """Counts a payload of `size` bytes as in flight, until the answer to its packet arrives."""
+
+        def settle(answer: Answer) -> None:
+            was_uploading = session.is_uploading
+            session.uploading -= size
+            if was_uploading and not session.is_uploading:
+                self._patience = session.connection.patience = 1
+            answered(answer)
+
+        session.uploading += size
+        if session.is_uploading:
+            session.connection.patience = self._patience
+        session.connection.awaited[packet_id] = settle
 
     def interrupt(self, problem: str) -> None:
         """Ends the present connection or pause."""
@@ -226,17 +252,21 @@ class Link:
         """After a silent third of the timeout it tries another node.
 
         The timeout does not end while the link is online and `is_in_line`: a large load, or a write behind many others,
-        is no failure.
+        is no failure. It starts again with each part of a large upload, but only on the first connection: a write must
+        not be repeated later than the cluster remembers it.
         """
         third = (timeout or self.timeout) / 3
         task = asyncio.ensure_future(work)
         try:
-            for thirds in itertools.count(1):
-                activity = self._activity
+            thirds, first = 0, self.session
+            while True:
+                activity, parts = self._activity, first.connection.parts if first else 0
                 await asyncio.wait([task], timeout=None if third == math.inf else third)
                 if task.done():
                     break
-                is_uploading = self.session and self.session.uploading >= UPLOAD_BYTES
+                first = first or self.session
+                thirds = 0 if first and first.connection.parts != parts else thirds + 1
+                is_uploading = self.session and self.session.is_uploading
                 if activity == self._activity and third >= SILENCE_S_MIN and not is_uploading:
                     self.interrupt("timeout")
                 if thirds > 2 and not (self.session and activity != self._activity and is_in_line()):

@@ -108,10 +108,11 @@ def check_options(options: Mapping[str, object], kind: type) -> None:
 def take_options(options: EventOptions) -> EventOptions:
     """Checks them, and returns a copy that shares no object with the caller."""
     check_options(options, EventOptions)
-    if not (properties := options.get("properties")):
-        return options | {"properties": {}} if "properties" in options else options
-    copy = {name: [*values] if isinstance(values, list) else values for name, values in dict(properties).items()}
-    return options | {"properties": copy}
+    copy = options.copy()
+    if "properties" in options:
+        given = dict(options["properties"] or {})
+        copy["properties"] = {name: [*each] if isinstance(each, list) else each for name, each in given.items()}
+    return copy
 
 
 def eager(begin: Callable[P, Call[T]]) -> Callable[P, Call[T]]:

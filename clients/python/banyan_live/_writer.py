@@ -117,15 +117,13 @@ class Writer:
             **draft.extras,
         )
         self._in_flight.append(write)
-        session.uploading += len(draft.payload)
         sent = session.connection.publish(draft.topic, draft.payload, 1, write.retain, properties)
-        session.connection.awaited[sent.mid] = partial(self._settle, write, session)
+        self._link.upload(session, len(draft.payload), sent.mid, partial(self._settle, write, session))
 
     def _settle(self, write: Write, session: Session, answer: Answer) -> None:
         if session is not self._link.session:
             return
         self._in_flight.remove(write)
-        session.uploading -= len(write.draft.payload)
         if answer.code >= FAILURE_MIN:
             # A node checks rights and room before it finds the answer to an earlier attempt.
             if write.first is session or answer.code == IMPLEMENTATION_SPECIFIC:

@@ -65,7 +65,8 @@ function overwrite(object) {
 const sourceOf = (name) => followed.get(name).source
 
 const steps = {
-  connect(urls, options) {
+  connect(urls, { keepAlive, ...options }) {
+    if (keepAlive) options.mqtt = { keepalive: keepAlive }
     db = library.connect(urls, options)
     overwrite(options)
     reports = { warning: [], error: [], disconnect: [] }

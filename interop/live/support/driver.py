@@ -12,9 +12,10 @@ from datetime import UTC, datetime
 from operator import attrgetter
 from typing import Any
 
-import pydantic
-
 import banyan_live
+import pydantic
+from banyan_live import _connection
+from banyan_live._connection import KEEP_ALIVE_S
 
 # The place of the options among the arguments of a step.
 OPTIONS_AT = {"connect": 1, "put": 2, "publish": 2, "queue.put": 2, "delete": 1, "get": 1, "list": 1}
@@ -62,7 +63,8 @@ class Steps:
         self.served: object = None
         self.services: dict[str, banyan_live.Service] = {}
 
-    def connect(self, urls: list[str], **options: Any) -> None:
+    def connect(self, urls: list[str], keep_alive: int = KEEP_ALIVE_S, **options: Any) -> None:
+        _connection.KEEP_ALIVE_S = keep_alive
         self.db = banyan_live.connect(*urls, **options)
         self.refusals: list[object] = []
         self.db.on("refused", lambda write: self.refusals.append([write.topic, type(write.error).__name__]))

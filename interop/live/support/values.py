@@ -9,7 +9,6 @@ from datetime import date
 from typing import Any
 
 import pydantic
-
 from banyan_live import Database, blocking
 from banyan_live._json import Original
 from banyan_live._records import draft_of
