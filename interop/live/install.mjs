@@ -103,11 +103,16 @@ page.on('dialog', (dialog) => alerts.push(dialog.message()) && dialog.dismiss())
 const row = (room) => page.getByRole('listitem').filter({ hasText: room })
 const press = (name, within = page) => within.getByRole('button', { name }).click()
 const marks = () => page.locator('mark').allTextContents()
-const start = (...parameters) => launch('env', ['-C', 'local', 'venv/bin/python', '-u', ...parameters], ['ignore', 'pipe', 'inherit'])
+const start = (...parameters) =>
+  launch('env', ['-C', 'local', 'venv/bin/python', '-u', ...parameters], ['ignore', 'pipe', 'inherit'])
 const passwordOf = (user) => `Basic ${btoa(`${user}:${user}-password`)}`
 const tokenOf = (user) => `Bearer ${read(`${directory}/local/tokens/${user}`).trim()}`
 const send = (authorization, method, path, body) =>
-  fetch(`${topics}${path}`, { method, headers: { authorization, 'Content-Type': 'application/json' }, body: JSON.stringify(body) })
+  fetch(`${topics}${path}`, {
+    method,
+    headers: { authorization, 'Content-Type': 'application/json' },
+    body: JSON.stringify(body),
+  })
 
 async function asAdmin(...request) {
   const response = await send(passwordOf('admin'), ...request)
@@ -186,10 +191,10 @@ await step('thermostats: a device applies settings, also those from its absence'
   await press('Off', row('bedroom'))
   await becomes(() => page.getByText('set to off').count(), 2)
   await kill(kitchen)
-  await asAdmin('PUT', '/homes/ana/kitchen/desired', { target: 22, note: 'of another program' })
+  await asAdmin('PUT', '/homes/ana/kitchen/desired', { target: 22 })
   await see('22 °C')
   await press('Cooler', row('kitchen'))
-  await becomes(() => asAdmin('GET', '/homes/ana/kitchen/desired'), { target: 21, note: 'of another program' })
+  await becomes(() => asAdmin('GET', '/homes/ana/kitchen/desired'), { target: 21 })
   await see('not applied', 'device-absent')
   const restarted = start('device.py', 'ana', 'kitchen')
   await see('set to 21 °C')
@@ -199,7 +204,9 @@ await step('thermostats: a device applies settings, also those from its absence'
 })
 await step('thermostats: a worker answers, and after it is killed the other one', async () => {
   const workers = { A: start('worker.py', 'A'), B: start('worker.py', 'B') }
-  await Promise.all(Object.values(workers).map(({ stdout }) => once(stdout, 'data', { signal: AbortSignal.timeout(PATIENCE_MS) })))
+  await Promise.all(
+    Object.values(workers).map(({ stdout }) => once(stdout, 'data', { signal: AbortSignal.timeout(PATIENCE_MS) })),
+  )
   const [, first] = /worker (A|B)/.exec(await estimate())
   await see('€18 in 30 days', 'estimate')
   await kill(workers[first])

@@ -93,11 +93,14 @@ await check('stock clients ask and answer', async () => {
   })
 })
 
-await check('JavaScript refuses text that was spread into an object', async () => {
+await check('JavaScript recognises text that was spread into an object', async () => {
   await asAdmin(node, 'POST', 'publish', { topic: 'sensor', payload: '{"temp":NaN}', retain: true })
   const change = (value) => ({ ...value, interval: 5 })
   await assert.rejects(db.update('sensor', change), /not JSON/)
-  await assert.rejects(db.put('sensor', change((await db.get('sensor')).value)), /not JSON/)
+  const warnings = []
+  const stop = db.on('warning', (text) => warnings.push(text))
+  await db.put('sensor', change((await db.get('sensor')).value)).finally(stop)
+  assert.match(String(warnings), /spread/)
 })
 
 await check('Python connects with 1,100 open files', async () => {

@@ -1,7 +1,7 @@
 // Values as payloads, and messages as records.
 
 import { check, Refused } from './errors.js'
-import { Original } from './json.js'
+import { isObject, Original } from './json.js'
 import { checkTopic } from './topics.js'
 
 /** @import { IPublishPacket } from 'mqtt' */
@@ -31,6 +31,7 @@ const PROPERTIES_MAX = 27
 const METADATA_BYTES_MAX = 15_000
 const NO_PROPERTIES = Object.freeze({})
 const HALF_CHARACTER = 'a text contains half of a character, which is written as U+FFFD'
+const SPREAD_TEXT = 'an object has one member for each character: was a text that is not JSON spread into it?'
 
 const encoder = new TextEncoder()
 const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
@@ -40,6 +41,10 @@ export const sizeOf = (parts) => encoder.encode(JSON.stringify(parts)).length
 
 /** @param {string[]} texts */
 const doubtOf = (texts) => (texts.some((text) => /\p{Cs}/u.test(text)) ? HALF_CHARACTER : undefined)
+
+/** @param {unknown} value */
+const isSpreadText = (value) =>
+  isObject(value) && [0, 1, 2].every((at) => typeof value[at] === 'string' && value[at].length === 1)
 
 /** @param {unknown} value */
 export const isBytes = (value) => ArrayBuffer.isView(value) || value instanceof ArrayBuffer
@@ -52,7 +57,7 @@ export function encode(value, original) {
   if (value instanceof ArrayBuffer) return [new Uint8Array(value.slice(0)), 'application/octet-stream']
   try {
     original ??= new Original()
-    return [encoder.encode(original.spell(value)), 'application/json', original.doubt]
+    return [encoder.encode(original.spell(value)), 'application/json', isSpreadText(value) ? SPREAD_TEXT : original.doubt]
   } catch (error) {
     const reason = error instanceof RangeError ? 'it contains itself, or is nested too deeply' : Object(error).message
     throw new Refused(`the value is not JSON, convert it first: ${reason}`)
