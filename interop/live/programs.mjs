@@ -165,9 +165,8 @@ async function behindThrottle(title, { rate, keepAlive = 2 }, action) {
   })
 }
 
-// A node reads no PINGREQ while it has 256 KiB to send, so the value is not much larger.
-await behindThrottle('a copy loads a value that takes longer than the keep alive', { rate: 50_000 }, async ({ kind, call }) => {
-  await fetch(`${slowNodes[0].url}/v1/topics/down/${kind}`, { method: 'PUT', body: 'x'.repeat(300_000) })
+await behindThrottle('a copy loads a value that takes longer than the keep alive', { rate: 150_000 }, async ({ kind, call }) => {
+  await fetch(`${slowNodes[0].url}/v1/topics/down/${kind}`, { method: 'PUT', body: 'x'.repeat(1_000_000) })
   await call('live', 'c', `down/${kind}`)
   await becomes(() => call('status', 'c').then(({ state }) => state), 'live')
   assert.deepEqual(await call('reports', 'disconnect'), [], kind)

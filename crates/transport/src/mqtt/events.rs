@@ -20,7 +20,7 @@ use tokio::time::{Instant, Sleep};
 
 use super::buffers::{self, Transferred};
 use super::large_packets::LargePacket;
-use super::task::Task;
+use super::task::{Task, WRITE_BYTES_MAX};
 
 /// Something that a task must handle.
 pub(super) enum Event {
@@ -107,6 +107,10 @@ impl Task {
                 return Err(io::ErrorKind::WriteZero.into());
             }
             self.connection.count_bytes(0, written);
+            // The client takes bytes, and its pings were not read because so many wait for it.
+            if self.write.bytes.len() + written >= WRITE_BYTES_MAX {
+                self.connection.on_stall();
+            }
             if let Some(driver) = self.driver.active_mut() {
                 driver.count_sent(written);
             }

@@ -46,7 +46,7 @@ use super::{MqttSettings, buffers};
 /// Size at which no further messages are added to the write buffer, bytes.
 pub(super) const WRITE_BYTES_TARGET: usize = 64 * 1024;
 /// Size of unsent data at which the node stops reading from the client, bytes.
-const WRITE_BYTES_MAX: usize = 4 * WRITE_BYTES_TARGET;
+pub(super) const WRITE_BYTES_MAX: usize = 4 * WRITE_BYTES_TARGET;
 /// Number of SUBSCRIBEs with unsent retained messages at which the node stops reading from the client, unless they wait
 /// for its acknowledgements.
 const REPLAYS_MAX: usize = 8;
