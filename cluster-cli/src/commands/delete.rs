@@ -1,6 +1,9 @@
 //! `banyanctl delete`: deletes one topic, or all topics that match a filter.
 
+use std::io::IsTerminal;
+
 use banyan_api::write::{DeleteAnswer, DeleteFilterAnswer};
+use banyan_core::limits::DELETE_FILTER_TOPICS_MAX;
 use clap::Args;
 use ureq::http::Method;
 
@@ -8,6 +11,7 @@ use super::plural::plural;
 use crate::client::{Call, Client};
 use crate::error::CliError;
 use crate::output::Output;
+use crate::{ask, complain};
 
 /// Arguments of `delete`.
 #[derive(Debug, Args)]
@@ -21,10 +25,10 @@ pub(crate) struct Delete {
     /// Timestamp of the deletion, in Unix time; a deletion older than the stored value changes nothing
     #[arg(long, value_name = "TIME", conflicts_with = "filter")]
     timestamp: Option<String>,
-    /// Delete the topics that match this topic filter, at one revision; many or large ones take several calls
+    /// Delete the topics that match this topic filter; many or large ones take several revisions
     #[arg(long)]
     filter: Option<String>,
-    /// With --filter: maximum number of topics to delete
+    /// With --filter: maximum number of topics to delete [default: all]
     #[arg(long, requires = "filter", conflicts_with = "topic")]
     limit: Option<u32>,
     /// With --filter: keep topics that were written after this revision, such as that of a dry run or an export
@@ -33,34 +37,91 @@ pub(crate) struct Delete {
     /// With --filter: only count the matching topics
     #[arg(long, requires = "filter", conflicts_with = "topic")]
     dry_run: bool,
+    /// With --filter: do not ask for confirmation at a terminal
+    #[arg(long, requires = "filter", conflicts_with = "topic")]
+    yes: bool,
 }
 
 impl Delete {
     /// Deletes and prints the result.
     pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
-        let call = Call {
+        if self.filter.is_none() {
+            return print_one(&client.fetch(&self.call(None, false))?, output);
+        }
+        if self.dry_run {
+            return print_many(&self.count(client)?, true, output);
+        }
+        // Scripts have no terminal, or redirect one of the two.
+        if !self.yes && !output.is_json() && std::io::stdin().is_terminal() && std::io::stdout().is_terminal() {
+            self.confirm(client)?;
+        }
+        print_many(&self.delete_many(client)?, false, output)
+    }
+
+    fn count(&self, client: &Client) -> Result<DeleteFilterAnswer, CliError> {
+        client.fetch(&self.call(Some(self.limit_after(0)), true))
+    }
+
+    fn confirm(&self, client: &Client) -> Result<(), CliError> {
+        let DeleteFilterAnswer { deleted, more, .. } = self.count(client)?;
+        if deleted == 0 {
+            return Ok(());
+        }
+        let has_uncounted = more && self.limit.is_none_or(|limit| u64::from(limit) > deleted);
+        let over = if has_uncounted { "more than " } else { "" };
+        ask::to_confirm(
+            &format!("This deletes {over}{}. Type yes to continue:", plural(deleted, "topic")),
+            "yes",
+        )
+    }
+
+    /// Repeats the request until the limit or the last topic. The answer has the sum, and the revision of the last part.
+    fn delete_many(&self, client: &Client) -> Result<DeleteFilterAnswer, CliError> {
+        let mut deleted = 0;
+        loop {
+            let part = client.fetch(&self.call(Some(self.limit_after(deleted)), false));
+            let part: DeleteFilterAnswer = part.inspect_err(|_| {
+                if deleted > 0 {
+                    complain(&format_args!(
+                        "{} deleted before this error; run it again",
+                        plural(deleted, "topic")
+                    ));
+                }
+            })?;
+            deleted += part.deleted;
+            if !part.more || self.limit_after(deleted) == 0 {
+                return Ok(DeleteFilterAnswer { deleted, ..part });
+            }
+        }
+    }
+
+    /// The limit of the request that follows `deleted` topics.
+    fn limit_after(&self, deleted: u64) -> u64 {
+        let left = self
+            .limit
+            .map_or(u64::MAX, |limit| u64::from(limit).saturating_sub(deleted));
+        left.min(DELETE_FILTER_TOPICS_MAX.into())
+    }
+
+    fn call(&self, limit: Option<u64>, is_dry_run: bool) -> Call<'static> {
+        Call {
             method: Method::DELETE,
             path: "/v1/topics",
             query: vec![
                 ("topic", self.topic.clone()),
                 ("filter", self.filter.clone()),
-                ("limit", self.limit.map(|limit| limit.to_string())),
+                ("limit", limit.map(|limit| limit.to_string())),
                 (
                     "unchanged_since",
                     self.unchanged_since.map(|revision| revision.to_string()),
                 ),
-                ("dry_run", self.dry_run.then(|| "true".to_owned())),
+                ("dry_run", is_dry_run.then(|| "true".to_owned())),
             ],
             headers: vec![
                 ("If-Match", self.if_revision.map(|revision| format!("\"{revision}\""))),
                 ("Banyan-Timestamp", self.timestamp.clone()),
             ],
             body: Vec::new(),
-        };
-        if self.filter.is_some() {
-            print_many(&client.fetch(&call)?, self.dry_run, output)
-        } else {
-            print_one(&client.fetch(&call)?, output)
         }
     }
 }
@@ -92,7 +153,11 @@ fn print_many(answer: &DeleteFilterAnswer, dry_run: bool, output: &mut Output<'_
     } else {
         "deleted at"
     };
-    let more = if *more { "; more topics match, run it again" } else { "" };
+    let more = match (more, dry_run) {
+        (false, _) => "",
+        (true, false) => "; more topics match, run it again",
+        (true, true) => "; more topics match",
+    };
     output.line(&format!(
         "{} {what} revision {revision}{kept}{more}",
         plural(deleted, "topic")
