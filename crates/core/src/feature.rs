@@ -169,6 +169,9 @@ pub const ADDRESSES_SINKS: FeatureLevel = FeatureLevel(6);
 /// Sinks write dead letters. A dead letter names its cause, and can be sent again.
 pub const RETRIES_LETTERS: FeatureLevel = FeatureLevel(6);
 
+/// A transaction's deletes by filter reach their limits, or it is refused.
+pub const DELETES_WHOLE: FeatureLevel = FeatureLevel(6);
+
 /// The level that a request needs, and the part of it that needs the level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Need {

@@ -72,8 +72,11 @@ pub const ENTRY_WORK_MAX: usize = 8 * 1024 * 1024;
 /// The work that each batch may do even after that, so that one node's costly commands do not delay the ordinary ones of another.
 pub const BATCH_WORK_MIN: usize = 1024 * 1024;
 
-/// The work after which a command deletes no further topic by filter: about 10,000 small values.
+/// The work after which a delete by filter ends, unless it is part of a transaction: about 10,000 small values.
 pub const DELETE_WORK_MAX: usize = 12 * 1024 * 1024;
+
+/// Most work of the names that one transaction deletes by filter: about 60,000 short ones.
+pub const TRANSACTION_DELETE_WORK_MAX: usize = 64 * 1024 * 1024;
 
 /// Most bytes of replaced values that one transaction copies, for histories and for sessions that have not received them.
 pub const TRANSACTION_COPIED_BYTES_MAX: usize = 32 * 1024 * 1024;

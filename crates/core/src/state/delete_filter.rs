@@ -1,5 +1,7 @@
 //! Deletes the topics of a filter, and searches them beforehand.
 
+use std::collections::BTreeSet;
+
 use super::matches::{Matches, Search};
 use super::names::name_work;
 use super::rows::{Current, StoredRecord, TopicKey};
@@ -24,11 +26,44 @@ impl DeleteFilter {
     /// The work that a node expects of deleting `record`. Its value counts even if it is not copied, since apply may have to read it.
     #[must_use]
     pub fn expected_work(topic: &TopicName, record: &TopicRecord) -> usize {
-        2 * name_work(topic.len(), topic.levels().count()) + record.as_bytes().len()
+        Self::work_of_name(topic) + record.as_bytes().len()
+    }
+
+    /// The work of deleting `topic`, apart from its value.
+    #[must_use]
+    pub fn work_of_name(topic: &TopicName) -> usize {
+        2 * name_work(topic.len(), topic.levels().count())
     }
 }
 
 impl State {
+    /// Adds the topics that `delete` would delete to `deleted`, which has those of earlier steps. Returns whether their names fit into
+    /// `room`, which is work. Changes nothing.
+    pub(super) fn weigh_delete(
+        &mut self,
+        delete: &DeleteFilter,
+        deleted: &mut BTreeSet<TopicName>,
+        room: &mut usize,
+    ) -> Result<bool, ApplyError> {
+        let mut left = delete.limit.min(DELETE_FILTER_TOPICS_MAX) as usize;
+        let mut matches = self.matches(Search::ascending(&delete.filter, None), delete.found.as_deref())?;
+        while left > 0
+            && let Some((topic, record)) = self.next_match(&mut matches, left)?
+        {
+            let written = match record {
+                Some(record) => Some(record.revision()),
+                None => self.current(&TopicKey::of(&topic))?.value_revision(),
+            };
+            if written.is_some_and(|written| !delete.keeps(written)) && deleted.insert(topic.clone()) {
+                let Some(rest) = room.checked_sub(DeleteFilter::work_of_name(&topic)) else {
+                    return Ok(false);
+                };
+                (*room, left) = (rest, left - 1);
+            }
+        }
+        Ok(true)
+    }
+
     pub(super) fn delete_filter(
         &mut self,
         delete: &DeleteFilter,

@@ -7,13 +7,13 @@ use super::rows::{Current, TopicKey};
 use super::write::MissingExpiry;
 use super::{Applied, ApplyError, Outcome, State};
 use crate::authorize::Sight;
-use crate::command::{Condition, Expectation, ListStep, Operation, Patch, Put, Step, Test, Transaction};
-use crate::feature::BOUNDS_WORK;
+use crate::command::{Condition, Delete, Expectation, ListStep, Operation, Patch, Put, Step, Test, Transaction};
+use crate::feature::{BOUNDS_WORK, DELETES_WHOLE};
 use crate::json::Json;
 use crate::keyspace::{TopicRecord, topic_key};
 use crate::limits::{
-    DELETE_FILTER_TOPICS_MAX, ENTRY_READ_BYTES_MAX, TRANSACTION_COPIED_BYTES_MAX, TRANSACTION_EXAMINED_BYTES_MAX,
-    TRANSACTION_READ_BYTES_MAX, TRANSACTION_SCAN_BYTES,
+    DELETE_FILTER_TOPICS_MAX, ENTRY_READ_BYTES_MAX, TRANSACTION_COPIED_BYTES_MAX, TRANSACTION_DELETE_WORK_MAX,
+    TRANSACTION_EXAMINED_BYTES_MAX, TRANSACTION_READ_BYTES_MAX, TRANSACTION_SCAN_BYTES,
 };
 use crate::topic::TopicName;
 
@@ -133,7 +133,7 @@ impl State {
         } else {
             transaction.otherwise
         };
-        if self.position.feature_level >= BOUNDS_WORK && self.copies_too_much(&branch)? {
+        if self.position.feature_level >= BOUNDS_WORK && self.changes_too_much(&branch)? {
             return Ok(Outcome::TooCostly);
         }
         let mut steps = Vec::with_capacity(branch.len());
@@ -160,7 +160,9 @@ impl State {
                 }
             });
         }
+        self.scratch.work.is_weighed = self.position.feature_level >= DELETES_WHOLE;
         let results = self.run_steps(steps, sight, applied)?;
+        self.scratch.work.is_weighed = false;
         Ok(Outcome::Transacted(Box::new(Transacted {
             succeeded,
             revision: self.position.revision,
@@ -168,15 +170,26 @@ impl State {
         })))
     }
 
-    /// Whether histories and sessions would keep too many bytes of the values that the puts and deletes of `branch` replace.
-    fn copies_too_much(&mut self, branch: &[Step]) -> Result<bool, ApplyError> {
-        let topics = branch.iter().filter_map(|step| match step {
-            Step::Write(Operation::Put(put)) => Some(&put.topic),
-            Step::Write(Operation::Delete(delete)) => Some(&delete.topic),
-            _ => None,
-        });
+    /// Whether `branch` would delete too many topics by filter, or histories and sessions would keep too many bytes of the values that it
+    /// replaces.
+    fn changes_too_much(&mut self, branch: &[Step]) -> Result<bool, ApplyError> {
+        let (mut topics, mut room) = (BTreeSet::new(), TRANSACTION_DELETE_WORK_MAX);
+        for step in branch {
+            match step {
+                Step::Write(Operation::Put(Put { topic, .. }) | Operation::Delete(Delete { topic, .. })) => {
+                    topics.insert(topic.clone());
+                }
+                Step::Write(Operation::DeleteFilter(delete))
+                    if self.position.feature_level >= DELETES_WHOLE
+                        && !self.weigh_delete(delete, &mut topics, &mut room)? =>
+                {
+                    return Ok(true);
+                }
+                _ => {}
+            }
+        }
         let mut bytes = 0;
-        for topic in BTreeSet::from_iter(topics) {
+        for topic in &topics {
             let key = TopicKey::of(topic);
             if let Current::Record(stored) = self.current(&key)?
                 && (self.definitions.histories.covering(topic).is_some() || self.is_awaited(topic, &stored.head))

@@ -24,6 +24,8 @@ pub(super) struct Work {
     before_item: usize,
     /// `done` when the current command began, or the item if that has no commands.
     before_command: usize,
+    /// Whether the deletes of the current command were weighed before it began, and so run to their limits.
+    pub(super) is_weighed: bool,
 }
 
 impl Work {
@@ -48,7 +50,7 @@ impl State {
 
     /// Whether the current command must delete no further topic by filter.
     pub(super) fn is_delete_full(&self) -> bool {
-        self.has_worked(self.scratch.work.before_command, DELETE_WORK_MAX)
+        !self.scratch.work.is_weighed && self.has_worked(self.scratch.work.before_command, DELETE_WORK_MAX)
     }
 
     /// Whether the current batch must be interrupted before `next`.

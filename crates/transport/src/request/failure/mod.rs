@@ -107,9 +107,9 @@ impl Failure {
             Outcome::TooCostly => Self::new(
                 ProblemKind::PayloadTooLarge,
                 format!(
-                    "The values to compare and patch have more than {TRANSACTION_EXAMINED_BYTES_MAX} bytes, or the \
-                     replaced values that histories and sessions keep have more than {TRANSACTION_COPIED_BYTES_MAX}. \
-                     Compare revisions instead, or split the transaction."
+                    "The values to compare and patch have more than {TRANSACTION_EXAMINED_BYTES_MAX} bytes, the \
+                     replaced values that histories and sessions keep have more than {TRANSACTION_COPIED_BYTES_MAX}, or the \
+                     filters delete too many topics. Nothing was written. Compare revisions instead, lower a limit, or split the transaction."
                 ),
             ),
             Outcome::KeyReused => Self::new(
