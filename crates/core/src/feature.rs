@@ -172,6 +172,9 @@ pub const RETRIES_LETTERS: FeatureLevel = FeatureLevel(6);
 /// A transaction's deletes by filter reach their limits, or it is refused.
 pub const DELETES_WHOLE: FeatureLevel = FeatureLevel(6);
 
+/// An issuer may state whether the text of a claim lists several roles.
+pub const SPLITS_ROLES: FeatureLevel = FeatureLevel(6);
+
 /// The level that a request needs, and the part of it that needs the level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Need {

@@ -407,10 +407,18 @@ impl Authenticator {
             return Proof::Settled(self.user_of_token(text, directory).map(Proved::by_token));
         }
         if let Some(text) = credentials.jwt() {
-            match Verdict::of(text, directory, self.rules.log_time_us()).result {
+            let verdict = Verdict::of(text, directory, self.rules.log_time_us());
+            let has_unsplit_roles = verdict.has_unsplit_roles();
+            match verdict.result {
                 // An imported password may begin like a token.
                 Err(Cause::Malformed) => {}
-                result => return Proof::Settled(result.ok().map(Proved::by_token)),
+                result => {
+                    return Proof::Settled(
+                        result
+                            .ok()
+                            .map(|credential| Proved::by_jwt(credential, has_unsplit_roles)),
+                    );
+                }
             }
         }
         match (user, password) {

@@ -22,8 +22,10 @@ pub(crate) enum Means {
     /// The password with this hash.
     Password(Arc<str>),
     Certificate(Arc<ClientCertificate>),
-    /// A token or a JWT.
-    Token,
+    Token {
+        /// Whether it is a JWT that lacks a role only because a claim is not split at its spaces.
+        has_unsplit_roles: bool,
+    },
 }
 
 impl Proved {
@@ -41,7 +43,11 @@ impl Proved {
     }
 
     pub(crate) const fn by_token(credential: Credential) -> Self {
-        let means = Means::Token;
+        Self::by_jwt(credential, false)
+    }
+
+    pub(crate) const fn by_jwt(credential: Credential, has_unsplit_roles: bool) -> Self {
+        let means = Means::Token { has_unsplit_roles };
         Self { credential, means }
     }
 
@@ -62,7 +68,7 @@ impl Proved {
                 Some(issuer) => self.credential.issuer() == Some(issuer),
                 None => user.is_some_and(|user| user.certificate),
             },
-            Means::Token => true,
+            Means::Token { .. } => true,
         };
         let token = self.credential.token.as_ref().and_then(|id| directory.token(id));
         let bounds = || {

@@ -28,6 +28,10 @@ pub struct IssuerSettings {
     /// The claims that contain roles; by default `roles`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub roles_from: Vec<String>,
+    /// Whether spaces separate roles if such a claim is a text. By default they do in `scope`, `scp` and `roles`, and in other claims only
+    /// if each word is one of `claim_roles`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub split_roles: Option<bool>,
     /// Values of these claims that stand for one of `claim_roles`, such as the id of a group: value to role.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub role_values: BTreeMap<String, String>,

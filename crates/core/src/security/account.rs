@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::{ClusterRight, Limits, Rule};
-use crate::feature::{FeatureLevel, HAS_CA_ISSUERS, HAS_PROVIDERS, HAS_SECURITY};
+use crate::feature::{FeatureLevel, HAS_CA_ISSUERS, HAS_PROVIDERS, HAS_SECURITY, SPLITS_ROLES};
 
 /// Whether the rules apply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -103,6 +103,8 @@ pub struct Issuer {
     pub keys_url: Option<String>,
     /// The claims that have a meaning.
     pub claims: ClaimPaths,
+    /// Whether spaces separate roles in the text of a claim; `None`: that depends on the claim and its words.
+    pub splits_roles: Option<bool>,
     /// Instead of all these: the certificates of its CAs, as PEM.
     pub ca: Option<String>,
     /// The subjects or common names that are refused.
@@ -144,7 +146,9 @@ impl Issuer {
     /// The level at which members can read it.
     #[must_use]
     pub fn feature_level(&self) -> FeatureLevel {
-        if self.keys_url.is_some() || self.claims != ClaimPaths::default() {
+        if self.splits_roles.is_some() {
+            SPLITS_ROLES
+        } else if self.keys_url.is_some() || self.claims != ClaimPaths::default() {
             HAS_PROVIDERS
         } else if self.ca.is_some() || !self.denied.is_empty() {
             HAS_CA_ISSUERS

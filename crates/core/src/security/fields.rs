@@ -21,6 +21,8 @@ const CA: u8 = 0b010;
 const DENIED: u8 = 0b100;
 const KEYS_URL: u8 = 0b0_1000;
 const CLAIM_PATHS: u8 = 0b1_0000;
+const SPLIT_ROLES: u8 = 0b10_0000;
+const WHOLE_ROLES: u8 = 0b100_0000;
 const BY_TOKEN: u8 = 0b01;
 const BY_CLAIMS: u8 = 0b10;
 
@@ -143,7 +145,9 @@ impl Issuer {
                 | flag(self.ca.is_some(), CA)
                 | flag(!self.denied.is_empty(), DENIED)
                 | flag(self.keys_url.is_some(), KEYS_URL)
-                | flag(self.claims != ClaimPaths::default(), CLAIM_PATHS),
+                | flag(self.claims != ClaimPaths::default(), CLAIM_PATHS)
+                | flag(self.splits_roles == Some(true), SPLIT_ROLES)
+                | flag(self.splits_roles == Some(false), WHOLE_ROLES),
         );
         out.extend_from_slice(&self.created.to_be_bytes());
         out.extend_from_slice(&self.revision.to_be_bytes());
@@ -168,8 +172,14 @@ impl Issuer {
     }
 
     pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        let flags = reader.flags(NOT_BEFORE | CA | DENIED | KEYS_URL | CLAIM_PATHS)?;
+        let flags = reader.flags(NOT_BEFORE | CA | DENIED | KEYS_URL | CLAIM_PATHS | SPLIT_ROLES | WHOLE_ROLES)?;
         Ok(Self {
+            splits_roles: match flags & (SPLIT_ROLES | WHOLE_ROLES) {
+                0 => None,
+                SPLIT_ROLES => Some(true),
+                WHOLE_ROLES => Some(false),
+                _ => return Err(DecodeError::Flags(flags)),
+            },
             created: reader.u64()?,
             revision: reader.u64()?,
             not_before_us: reader.u64_if(flags & NOT_BEFORE)?,

@@ -15,7 +15,8 @@ use banyan_core::security::{Action, ClusterRight, Credential, EVERYONE, Mode, Ri
 use banyan_core::topic::{SubscriptionFilter, TopicFilter, TopicName};
 use parking_lot::{Mutex, RwLock};
 
-use crate::proof::Proved;
+use crate::jwt::SPLIT_ADVICE;
+use crate::proof::{Means, Proved};
 use crate::{Login, LoginError, Refusal, Rules, sign_in};
 
 /// Shortest interval at which the end of a feed's credentials is looked for.
@@ -457,8 +458,24 @@ impl Access {
             user: self.user().as_deref().map(str::to_owned),
             action,
             topic,
-            reason,
+            reason: self.with_advice(reason),
         });
+    }
+
+    /// Adds to the `reason` of a refusal the setting that may have cost the client a role.
+    #[must_use]
+    pub fn with_advice(&self, reason: String) -> String {
+        match &*self.principal.read() {
+            Principal::User(proved)
+                if proved.means
+                    == (Means::Token {
+                        has_unsplit_roles: true,
+                    }) =>
+            {
+                format!("{reason}; {SPLIT_ADVICE}")
+            }
+            _ => reason,
+        }
     }
 
     /// Records a subscription that was refused because of the rules.

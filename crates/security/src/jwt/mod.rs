@@ -17,6 +17,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use self::keys::PublicKey;
 pub use self::keys::usable_keys;
 use self::payload::Payload;
+pub(crate) use self::payload::SPLIT_ADVICE;
 
 /// How nearly every token begins: `{"` in base64.
 const PREFIX: &str = "eyJ";
@@ -97,6 +98,12 @@ pub(crate) fn is_subject(issuer: &str, subject: &str) -> bool {
 }
 
 impl<'a> Verdict<'a> {
+    /// Whether the token lacks a role only because a claim is not split at its spaces.
+    pub(crate) fn has_unsplit_roles(&self) -> bool {
+        let read = self.token.as_ref().zip(self.issuer);
+        read.is_some_and(|(token, (_, issuer))| token.payload.has_unsplit_roles(issuer))
+    }
+
     pub(crate) fn of(text: &'a str, directory: &'a Directory, now_us: u64) -> Self {
         let Some(token) = Token::parse(text) else {
             let cause = if text.len() > BYTES_MAX {

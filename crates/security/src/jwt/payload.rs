@@ -20,6 +20,10 @@ const ATTRIBUTES_MAX: usize = 32;
 /// Longest value of an attribute, bytes.
 const ATTRIBUTE_BYTES_MAX: usize = 256;
 
+/// Follows a refusal if [`Payload::has_unsplit_roles`].
+pub(crate) const SPLIT_ADVICE: &str = "a word in the token's claim is a role, but the claim is read as one value; if spaces separate its \
+                                       roles, set the issuer with `--split-roles always`";
+
 #[derive(Deserialize)]
 pub(super) struct Payload(pub(super) Map<String, Value>);
 
@@ -52,6 +56,17 @@ impl Payload {
             .filter_map(|value| role_for(value, issuer))
             .cloned()
             .collect()
+    }
+
+    /// Whether splitting a claim at its spaces would give a further role, and the issuer has no setting on that.
+    pub(super) fn has_unsplit_roles(&self, issuer: &Issuer) -> bool {
+        let texts = paths_or(&issuer.claims.roles, "roles").filter_map(|path| find(&self.0, path)?.as_str());
+        let words = texts
+            .filter(|text| role_for(text, issuer).is_none())
+            .flat_map(str::split_whitespace);
+        let mut roles = words.filter_map(|word| role_for(word, issuer));
+        let given = self.roles(issuer);
+        issuer.splits_roles.is_none() && roles.any(|role| !given.contains(role))
     }
 
     fn claimed(&self, issuer: &Issuer) -> Vec<&str> {
@@ -116,8 +131,12 @@ impl Payload {
             ),
         ];
         let lists = lists.into_iter().filter(|(_, names)| !names.is_empty());
+        let unsplit = self
+            .has_unsplit_roles(issuer)
+            .then(|| format!("A role is missing: {SPLIT_ADVICE}."));
         lists
             .map(|(text, names)| format!("{text}: {}.", names.join(", ")))
+            .chain(unsplit)
             .collect()
     }
 }
@@ -136,7 +155,8 @@ fn last_name(path: &str) -> &str {
 /// Whether spaces separate several values in the `text` of a claim. "assistant manager" must not give the role `manager`.
 fn is_list(path: &str, text: &str, issuer: &Issuer) -> bool {
     let is_role = |value| role_for(value, issuer).is_some();
-    !is_role(text) && (LISTS.contains(&last_name(path)) || text.split_whitespace().all(is_role))
+    let by_default = || LISTS.contains(&last_name(path)) || text.split_whitespace().all(is_role);
+    !is_role(text) && issuer.splits_roles.unwrap_or_else(by_default)
 }
 
 /// Dots lead into objects, and may also be part of a name, as in `https://example.org/roles`.

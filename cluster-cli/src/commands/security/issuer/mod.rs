@@ -99,6 +99,11 @@ fn details(settings: &IssuerSettings) -> Vec<String> {
     lines.extend(settings.roles_from.iter().map(|claim| format!("--roles-from {claim}")));
     lines.extend(
         settings
+            .split_roles
+            .map(|splits| format!("--split-roles {}", if splits { "always" } else { "never" })),
+    );
+    lines.extend(
+        settings
             .role_values
             .iter()
             .map(|(value, role)| format!("--role-value {role}={value}")),

@@ -6,7 +6,7 @@ use banyan_api::security::{IssuerSettings, Jwks};
 use banyan_runtime::clock::{Clock, SystemClock};
 use banyan_runtime::files::pem;
 use banyan_security::usable_authorities;
-use clap::Args;
+use clap::{Args, ValueEnum};
 use ureq::http::Method;
 
 use super::fetch;
@@ -16,6 +16,14 @@ use crate::commands::json_mistake::json_mistake;
 use crate::commands::security::{change, path, report, warn};
 use crate::error::CliError;
 use crate::output::Output;
+
+/// When the text of a claim is split into roles.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum SplitRoles {
+    Always,
+    Never,
+    Auto,
+}
 
 /// Arguments of `issuer set`.
 #[derive(Debug, Args)]
@@ -55,6 +63,9 @@ pub(crate) struct Set {
     /// A claim that contains roles, such as realm_access.roles; can be repeated. By default `roles`
     #[arg(long, value_name = "CLAIM")]
     roles_from: Vec<String>,
+    /// Whether spaces separate roles in the text of these claims. By default, auto: only in scope, scp and roles, or if each word is a role
+    #[arg(long, value_name = "WHEN")]
+    split_roles: Option<SplitRoles>,
     /// A value in these claims that stands for a --claim-role, such as the id of a group; can be repeated. ROLE= removes its values
     #[arg(long = "role-value", value_name = "ROLE=VALUE", value_parser = parse_pair)]
     role_values: Vec<(String, String)>,
@@ -130,6 +141,9 @@ impl Set {
             (&mut settings.roles_from, &self.roles_from),
         ] {
             set(setting, Some(given).filter(|given| !given.is_empty()));
+        }
+        if let Some(when) = self.split_roles {
+            settings.split_roles = (when != SplitRoles::Auto).then_some(when == SplitRoles::Always);
         }
         let is_replaced = |role: &String| self.role_values.iter().any(|(given, _)| given == role);
         settings

@@ -177,6 +177,7 @@ mod tests {
         };
         let issuer = Issuer {
             keys_url: Some("https://id.example.org/keys".to_owned()),
+            splits_roles: Some(true),
             claims: crate::security::ClaimPaths {
                 audience: vec!["azp".to_owned()],
                 roles: vec!["a.b".to_owned()],

@@ -61,6 +61,7 @@ pub(in crate::http) async fn put(
         keys,
         keys_url: settings.keys_url,
         claims,
+        splits_roles: settings.split_roles,
         ca,
         denied: settings.deny.as_deref().map(names).unwrap_or_default(),
         roles: names(&settings.roles),
@@ -112,7 +113,9 @@ fn claims_of(settings: &api::IssuerSettings) -> Result<ClaimPaths, Failure> {
         .iter()
         .chain(&claims.roles)
         .chain(claims.attributes.values());
-    let mistake = if settings.ca.is_some() && (claims != ClaimPaths::default() || settings.keys_url.is_some()) {
+    let is_for_tokens =
+        claims != ClaimPaths::default() || settings.keys_url.is_some() || settings.split_roles.is_some();
+    let mistake = if settings.ca.is_some() && is_for_tokens {
         "ca: an issuer of certificates has no `keys_url` and no claims; set another issuer for tokens.".to_owned()
     } else if let Some(path) = paths.find(|path| path.is_empty() || path.starts_with(['$', '/', '.'])) {
         format!("`{path}` is not a claim: write its name, or a path such as `realm_access.roles`.")
@@ -180,6 +183,7 @@ fn render(name: &str, issuer: &Issuer) -> api::Issuer {
             keys_url: issuer.keys_url.clone(),
             audience_from: issuer.claims.audience.clone(),
             roles_from: issuer.claims.roles.clone(),
+            split_roles: issuer.splits_roles,
             role_values: issuer.claims.role_values.clone(),
             attributes: issuer.claims.attributes.clone(),
             ca: issuer.ca.clone(),

@@ -195,7 +195,10 @@ impl Failure {
                 format!("{detail} Send a token (Authorization: Bearer), or a user name with its password (Basic)."),
             ),
             (Some(_), Refused::Ended(_)) => Self::new(ProblemKind::InvalidCredentials, detail),
-            (Some(_), Refused::Denied(_)) => Self::new(ProblemKind::Forbidden, detail),
+            (Some(_), Refused::Denied(_)) => Self::new(
+                ProblemKind::Forbidden,
+                sentence(&access.with_advice(refused.to_string())),
+            ),
         }
     }
 
