@@ -1,5 +1,6 @@
 //! `/v1/sinks`: webhooks and PostgreSQL tables to which the cluster sends messages.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 
 use schemars::JsonSchema;
@@ -15,7 +16,7 @@ use crate::messages::MessageItem;
 pub struct SinkSettings {
     /// 1 to 16 topic filters.
     pub filters: Vec<String>,
-    /// The URL of a webhook, or `postgres://USER@HOST/DATABASE`; without credentials.
+    /// The URL of a webhook, or one of libpq such as `postgres://USER@HOST/DATABASE`; without credentials.
     pub to: String,
     /// For PostgreSQL: `TABLE` or `SCHEMA.TABLE`. The table is created if it is missing.
     pub table: Option<String>,
@@ -34,6 +35,15 @@ pub struct SinkSettings {
     /// The most items of a batch: 1 to 500, which is the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub batch_items: Option<NonZeroU16>,
+    /// For a webhook: whether each request has one item, as an object, in place of an array.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub single: bool,
+    /// For a webhook: further headers of its requests. Their values are shown as `null`, and `null` keeps a value as long as `to` stays.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub headers: BTreeMap<String, Option<String>>,
+    /// The CA certificates that the sink trusts, or the server's own, as PEM. The default is `sync_ca`, or else those of the system.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca: Option<String>,
     /// Whether the sink is paused. Its messages wait.
     #[serde(default)]
     pub paused: bool,

@@ -1,7 +1,7 @@
 //! The address of a database or a document on another server.
 
 use http::Uri;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 /// `http[s]://HOST[:PORT]/PATH`.
 #[derive(Debug, Clone)]
@@ -78,90 +78,9 @@ impl RemoteUrl {
     }
 }
 
-/// `postgres://USER@HOST[:PORT]/DATABASE[?sslmode=MODE]`.
-#[derive(Debug, Clone)]
-pub struct PostgresUrl {
-    /// Host and port, and whether TLS is used.
-    pub server: RemoteUrl,
-    /// The role.
-    pub user: String,
-    /// The database.
-    pub database: String,
-}
-
-impl PostgresUrl {
-    /// Whether `text` has the scheme of PostgreSQL.
-    #[must_use]
-    pub fn is_meant(text: &str) -> bool {
-        text.starts_with("postgres://") || text.starts_with("postgresql://")
-    }
-
-    /// # Errors
-    /// As [`RemoteUrl::parse`].
-    pub fn parse(text: &str) -> Result<Self, &'static str> {
-        const FORM: &str = "write a URL such as postgres://banyan@db.example:5432/iot";
-        let (user, rest) = text
-            .split_once("://")
-            .and_then(|(_, rest)| rest.split_once('@'))
-            .ok_or(FORM)?;
-        if user.contains(':') {
-            return Err("the URL is shown to others, so give the password apart from it");
-        }
-        let (rest, query) = rest.split_once('?').unwrap_or((rest, "sslmode=verify-full"));
-        let mut server = RemoteUrl::parse_or(&format!("http://{rest}"), FORM)?;
-        server.has_tls = match query {
-            "sslmode=verify-full" | "sslmode=verify-ca" | "sslmode=require" => true,
-            "sslmode=disable" => false,
-            _ => return Err("the only parameter is sslmode: verify-full, which is the default, or disable"),
-        };
-        if server.authority == server.host {
-            server.port = 5432;
-        }
-        let decoded = |part: &str| {
-            let name = percent_decode_str(part).decode_utf8().ok().map(String::from);
-            name.filter(|name| !name.is_empty() && !name.contains(char::is_control))
-                .ok_or(FORM)
-        };
-        Ok(Self {
-            user: decoded(user)?,
-            database: decoded(server.path.trim_start_matches('/'))?,
-            server,
-        })
-    }
-}
-
 /// `text` as one segment of a path, or as the value of a parameter.
 #[must_use]
 pub fn encode(text: &str) -> String {
     const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
     utf8_percent_encode(text, ENCODED).to_string()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn postgres_has_verified_tls_unless_it_is_disabled() {
-        let parts =
-            |text| PostgresUrl::parse(text).map(|url| (url.user, url.server.port, url.database, url.server.has_tls));
-        assert_eq!(
-            parts("postgres://a%40b@db/iot"),
-            Ok(("a@b".into(), 5432, "iot".into(), true))
-        );
-        assert_eq!(
-            parts("postgresql://a@[::1]:80/x?sslmode=disable"),
-            Ok(("a".into(), 80, "x".into(), false))
-        );
-        for text in [
-            "postgres://a:secret@db/iot",
-            "postgres://a@db/iot?password=secret",
-            "postgres://a@db/iot?sslmode=prefer",
-            "postgres://db/iot",
-            "postgres://a@db",
-            "postgres://a%00@db/iot",
-        ] {
-            assert!(parts(text).is_err_and(|advice| !advice.contains("secret")), "{text}");
-        }
-    }
 }

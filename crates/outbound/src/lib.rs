@@ -6,7 +6,7 @@
 //! | [`sinks`] | webhooks and PostgreSQL |
 //! | `supervisor` | runs the jobs and sinks that the leader has given to this node |
 //! | [`provider`] | fetching the keys of an identity provider |
-//! | `connection` | TLS and HTTP/1.1 over the node's network |
+//! | `connection` | TLS and HTTP/1.1 over the node's network, and through a proxy |
 //! | [`spool`] | HTTP bodies of any size |
 
 mod connection;

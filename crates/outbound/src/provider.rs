@@ -17,7 +17,7 @@ use banyan_service::issuer_keys::FetchKeys;
 use banyan_settings::Remotes;
 use serde::Deserialize;
 
-use crate::connection::{ConnectError, Connector};
+use crate::connection::{Ca, ConnectError, Connector};
 
 /// Time for both requests.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -76,7 +76,7 @@ async fn fetch(service: &Service, url: &str, iss: &str) -> Result<String> {
 }
 
 async fn get(service: &Service, url: &RemoteUrl) -> Result<Document> {
-    let connector = Connector::new(service, url.clone(), None).map_err(advise)?;
+    let connector = Connector::new(service, url.clone(), Ca::System).map_err(advise)?;
     let mut connection = connector.connect(&Remotes::default()).await.map_err(advise)?;
     let request = Request::get(&url.path)
         .header(ACCEPT, "application/json")

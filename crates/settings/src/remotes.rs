@@ -38,14 +38,19 @@ impl Remotes {
     /// Whether a job may connect to `address`, which `host` resolves to. Only a listed network permits a link-local one.
     #[must_use]
     pub fn permit(&self, host: &str, address: IpAddr) -> bool {
-        let host = host.to_ascii_lowercase();
-        let matches = |name: &String| name.strip_prefix('*').map_or(*name == host, |end| host.ends_with(end));
-        let is_named = *self == Self::default() || self.names.iter().any(matches);
         let is_link_local = match address.to_canonical() {
             IpAddr::V4(address) => address.is_link_local(),
             IpAddr::V6(address) => address.is_unicast_link_local(),
         };
-        is_named && !is_link_local || self.networks.iter().any(|network| network.contains(address))
+        self.permit_name(host) && !is_link_local || self.networks.iter().any(|network| network.contains(address))
+    }
+
+    /// The same for a host whose addresses only a proxy can find.
+    #[must_use]
+    pub fn permit_name(&self, host: &str) -> bool {
+        let host = host.to_ascii_lowercase();
+        let matches = |name: &String| name.strip_prefix('*').map_or(*name == host, |end| host.ends_with(end));
+        *self == Self::default() || self.names.iter().any(matches)
     }
 }
 

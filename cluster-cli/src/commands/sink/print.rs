@@ -61,8 +61,8 @@ pub(super) fn show(sink: &Sink, now: u64, output: &mut Output<'_>) -> Result<(),
             gap.from, gap.through
         )
     });
-    let is_reduced =
-        (1..settings.batch_items.map_or(BATCH_ITEMS, |items| items.get().into())).contains(&sink.next_batch_items);
+    let is_reduced = !settings.single
+        && (1..settings.batch_items.map_or(BATCH_ITEMS, |items| items.get().into())).contains(&sink.next_batch_items);
     let letters = format!(
         "{} at {}/#; `sink retry` sends them again",
         count_text(sink.stored_letters),
@@ -72,6 +72,18 @@ pub(super) fn show(sink: &Sink, now: u64, output: &mut Output<'_>) -> Result<(),
         ("sends", Some(format!("{sends} of {}", settings.filters.join(" ")))),
         ("to", Some(settings.to.clone())),
         ("table", settings.table.clone()),
+        (
+            "headers",
+            (!settings.headers.is_empty())
+                .then(|| Vec::from_iter(settings.headers.keys().map(String::as_str)).join(", ")),
+        ),
+        (
+            "trusts",
+            settings
+                .ca
+                .as_ref()
+                .map(|pem| output::counted(pem.matches("-----BEGIN").count() as u64, "certificate")),
+        ),
         ("state", Some(state(sink).to_owned())),
         ("node", sink.node.map(|node| node.to_string())),
         ("error", progress.error.clone()),

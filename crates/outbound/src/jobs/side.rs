@@ -53,7 +53,7 @@ pub(super) struct Side {
 enum Server {
     /// This node, for the user with this name.
     Own(String),
-    Other(Remote),
+    Other(Box<Remote>),
 }
 
 /// The members of a database's description that a job uses.
@@ -100,7 +100,7 @@ impl Side {
             parts: Arc::clone(parts),
             path: url.path.clone(),
             label: url.authority.clone(),
-            server: Server::Other(Remote::new(parts, url, secret)?),
+            server: Server::Other(Remote::new(parts, url, secret)?.into()),
             is_banyan: false,
             instance: None,
         };

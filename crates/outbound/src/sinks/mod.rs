@@ -29,7 +29,9 @@ use banyan_core::keyspace::sync::Sink;
 use banyan_service::Service;
 use banyan_settings::Remotes;
 
+pub use self::postgres::PostgresUrl;
 pub use self::target::Target;
+use crate::connection::Ca;
 use crate::supervisor::supervise;
 
 /// The servers to which sinks may connect.
@@ -39,6 +41,13 @@ pub struct Permitted {
     pub remotes: Remotes,
     /// The setting `sync_ca`.
     pub ca: Option<PathBuf>,
+}
+
+impl Permitted {
+    /// The authorities of a sink: its `own`, or else those of the node.
+    fn authorities<'a>(&'a self, own: Option<&'a str>) -> Ca<'a> {
+        own.map_or(Ca::of(self.ca.as_deref()), Ca::Pem)
+    }
 }
 
 /// Runs the sinks of this node until it is dropped. If two nodes run a sink for a moment, a table accepts each batch once, and a webhook

@@ -16,7 +16,8 @@ use banyan_runtime::blocking;
 use banyan_runtime::log_limit::LogLimit;
 use banyan_service::feeds::{Message, Tap};
 use banyan_service::sinks::{
-    Attempt, BATCH_ITEMS_MAX, Batch, Content, Definition, Item, ItemKey, Place, REPORT_INTERVAL, Reporter, Source,
+    Attempt, BATCH_ITEMS_MAX, Batch, Content, Definition, Item, ItemKey, Place, REPORT_INTERVAL, Reporter, Secrets,
+    Source,
 };
 use banyan_service::{Consistency, Service};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -168,7 +169,30 @@ impl Runner<'_> {
         }
         self.confirm(batch);
         self.clear_error();
-        Ok(batch.has_more)
+        Ok(self.refill_table(batch) || batch.has_more)
+    }
+
+    /// Begins a new pass if the table has lost its rows, unless `batch` has begun one. Returns whether it does.
+    fn refill_table(&mut self, batch: &Batch) -> bool {
+        let (mark, has_lost_rows) = self.target.as_mut().map(Target::take_mark).unwrap_or_default();
+        let has_reset = batch
+            .items
+            .first()
+            .is_some_and(|item| matches!(item.content, Content::Reset));
+        let starts_over = has_lost_rows && !has_reset;
+        if starts_over {
+            tracing::warn!(
+                sink = self.name,
+                "table was emptied or replaced; sink sends all values again"
+            );
+        }
+        self.reporter.with(|report| {
+            report.table = mark;
+            if starts_over {
+                report.place.start_over();
+            }
+        });
+        starts_over
     }
 
     /// Returns the error after which the sink waits, unless it can go on at once.
@@ -222,9 +246,13 @@ impl Runner<'_> {
     fn open_target(&mut self, snapshot: &StateSnapshot) -> Result<()> {
         if self.target.is_none() {
             let secret = blocking::read(true, || snapshot.sink_secret(self.name)).map_err(TargetError::new)?;
-            let secret = secret.map(|secret| String::from_utf8_lossy(&secret).into_owned());
-            let target = Target::new(self.service, self.permitted, self.name, self.definition, secret);
-            self.target = Some(target.map_err(TargetError::new)?);
+            let secrets = Secrets::decode(secret.as_deref(), self.definition);
+            let target = Target::new(self.service, self.permitted, self.name, self.definition, secrets);
+            self.target = Some(
+                target
+                    .map_err(TargetError::new)?
+                    .with_mark(self.reporter.with(|report| report.table)),
+            );
         }
         Ok(())
     }

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use banyan_api::sink::SinkCredential;
-use banyan_api::url::PostgresUrl;
+use banyan_runtime::net::tls::remotes::Trust;
 use banyan_service::Service;
-use banyan_service::sinks::{Content, Definition, Item, ItemKey};
+use banyan_service::sinks::{Content, Definition, Item, ItemKey, Secrets, TableMark};
 
 use super::Permitted;
-use super::postgres::Table;
+use super::postgres::{PostgresUrl, Table};
 use super::webhook::Webhook;
-use crate::connection::{ConnectError, excerpt};
+use crate::connection::{Ca, ConnectError, excerpt};
 
 /// Time for the answer to a batch, apart from its transfer.
 const ANSWER_TIME: Duration = Duration::from_secs(30);
@@ -62,11 +62,11 @@ enum Kind {
 pub struct Target {
     kind: Kind,
     /// Removed from errors, which may quote the request.
-    secret: Option<String>,
+    secrets: Secrets,
 }
 
 impl Target {
-    /// The target of the sink `name`, with the `secret` of the kind that `definition` names.
+    /// The target of the sink `name`, with the `secrets` that `definition` names.
     ///
     /// # Errors
     /// A setting is invalid; the text says what to write.
@@ -75,23 +75,26 @@ impl Target {
         permitted: &Permitted,
         name: &str,
         definition: &Definition,
-        secret: Option<String>,
+        secrets: Secrets,
     ) -> Result<Self, String> {
-        let credential = match (definition.credential, secret.as_deref()) {
-            (Some(_), None) => {
-                return Err("its credential is not in backups; add the sink again, with the credential".to_owned());
-            }
-            (credential, secret) => credential.zip(secret),
-        };
+        if !secrets.are_complete(definition) {
+            return Err("its credential and headers are not in backups; add the sink again, with these".to_owned());
+        }
+        if let Some(pem) = &definition.settings.ca
+            && let Err(ConnectError::Tls(error)) = Ca::Pem(pem).trust(Trust::Host)
+        {
+            return Err(error);
+        }
+        let credential = definition.credential.zip(secrets.credential.as_deref());
         let kind = match (PostgresUrl::is_meant(&definition.settings.to), credential) {
             (true, None | Some((SinkCredential::Password, _))) => {
                 let password = credential.map(|(_, password)| password);
                 Kind::Table(Table::new(service, permitted, name, definition, password)?.into())
             }
             (true, _) => return Err("PostgreSQL takes a password, not a secret or token".to_owned()),
-            (false, _) => Kind::Webhook(Webhook::new(service, permitted, name, definition, credential)?.into()),
+            (false, _) => Kind::Webhook(Webhook::new(service, permitted, name, definition, &secrets)?.into()),
         };
-        Ok(Self { kind, secret })
+        Ok(Self { kind, secrets })
     }
 
     /// Sends an empty batch.
@@ -106,6 +109,22 @@ impl Target {
     /// Whether it stores the key of its last item, which an empty batch compares.
     pub(super) const fn has_cursor(&self) -> bool {
         matches!(self.kind, Kind::Table(_))
+    }
+
+    /// The same target, whose table was last seen with `mark`.
+    pub(super) fn with_mark(mut self, mark: Option<TableMark>) -> Self {
+        if let Kind::Table(table) = &mut self.kind {
+            table.mark = mark;
+        }
+        self
+    }
+
+    /// The table as it was last seen, and whether others have emptied or replaced it since the last call.
+    pub(super) fn take_mark(&mut self) -> (Option<TableMark>, bool) {
+        match &mut self.kind {
+            Kind::Table(table) => (table.mark, std::mem::take(&mut table.has_lost_rows)),
+            Kind::Webhook(_) => (None, false),
+        }
     }
 
     /// Sends the `items` that follow `previous`.
@@ -133,10 +152,7 @@ impl Target {
             .blaming(Blame::Unknown))
         });
         sent.map_err(|error| TargetError {
-            text: match &self.secret {
-                Some(secret) => error.text.replace(secret, "(hidden)"),
-                None => error.text,
-            },
+            text: self.secrets.hide_in(error.text),
             ..error
         })
     }
@@ -176,7 +192,10 @@ impl From<ConnectError> for TargetError {
             ConnectError::Other(error) => Self::new(format!(
                 "cannot connect: {error}; check host and port, and that the target runs"
             )),
-            other => Self::new(other.with_settings_of_jobs()),
+            ConnectError::Tls(_) => Self::new(format!(
+                "{error}; --ca-file names the trusted authorities of this sink, and the setting `sync_ca` those of all"
+            )),
+            other => Self::new(other),
         }
     }
 }

@@ -1,18 +1,18 @@
-//! Posts batches as JSON arrays, with the signature of Standard Webhooks (standardwebhooks.com) or a bearer token.
+//! Posts batches as JSON arrays, or single items, with the signature of Standard Webhooks (standardwebhooks.com) or a bearer token.
 
 use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::Request;
-use axum::http::StatusCode;
 use axum::http::header::{AUTHORIZATION, CONTENT_TYPE, USER_AGENT};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use banyan_api::messages::MessageItem;
 use banyan_api::record::{decode_base64, encode_base64};
 use banyan_api::sink::{SinkCredential, SinkItem, SinkItemContent};
 use banyan_api::url::RemoteUrl;
 use banyan_service::Service;
 use banyan_service::record::{self, Shown};
-use banyan_service::sinks::{Content, Definition, Item};
+use banyan_service::sinks::{Content, Definition, Item, Secrets};
 use futures_util::StreamExt;
 use ring::hmac;
 use tokio::time::{Instant, timeout};
@@ -31,6 +31,23 @@ const BODY_TIME: Duration = Duration::from_secs(1);
 /// Shortest key, as the standard demands, bytes.
 const KEY_BYTES_MIN: usize = 24;
 
+/// Headers that belong to the connection or to the sink.
+const RESERVED_HEADERS: [&str; 13] = [
+    "banyan-sink",
+    "connection",
+    "content-encoding",
+    "content-length",
+    "expect",
+    "host",
+    "te",
+    "trailer",
+    "transfer-encoding",
+    "upgrade",
+    "webhook-id",
+    "webhook-signature",
+    "webhook-timestamp",
+];
+
 enum Proof {
     None,
     Signature(Box<hmac::Key>),
@@ -44,6 +61,10 @@ pub(super) struct Webhook {
     sink_name: String,
     sink_id: String,
     proof: Proof,
+    headers: HeaderMap,
+    secrets: Secrets,
+    ca: Option<String>,
+    is_single: bool,
     /// Kept until an error, so that a retry reads the trusted authorities again.
     connector: Option<Connector>,
     idle: Option<(Connection, Instant)>,
@@ -55,13 +76,16 @@ impl Webhook {
         permitted: &Permitted,
         name: &str,
         definition: &Definition,
-        credential: Option<(SinkCredential, &str)>,
+        secrets: &Secrets,
     ) -> Result<Self, String> {
         let url = RemoteUrl::parse_webhook(&definition.settings.to).map_err(|advice| format!("to: {advice}"))?;
         if definition.settings.table.is_some() {
             return Err("table: only PostgreSQL has one; omit it".to_owned());
         }
-        let proof = match credential {
+        if definition.settings.ca.is_some() && !url.has_tls {
+            return Err("ca: it has no effect without TLS; write https:// in the URL".to_owned());
+        }
+        let proof = match definition.credential.zip(secrets.credential.as_deref()) {
             None => Proof::None,
             Some((SinkCredential::Secret, secret)) => Proof::Signature(key_of(secret)?.into()),
             Some((SinkCredential::Token, token)) if token.bytes().all(|byte| byte.is_ascii_graphic()) => {
@@ -78,7 +102,11 @@ impl Webhook {
             url,
             sink_name: name.to_owned(),
             sink_id: definition.id.clone(),
+            headers: headers_of(secrets, &proof)?,
             proof,
+            secrets: secrets.clone(),
+            ca: definition.settings.ca.clone(),
+            is_single: definition.settings.single,
             connector: None,
             idle: None,
         })
@@ -91,25 +119,31 @@ impl Webhook {
             .await
             .map_err(|error| TargetError::broken(&error))?;
         let (head, body) = response.into_parts();
-        let mut text = Vec::new();
+        // These statuses may be the proxy's own.
+        let proxy = connection
+            .proxy()
+            .filter(|_| matches!(head.status.as_u16(), 403 | 407 | 502..=504));
+        let (proxy, mut text) = (
+            proxy
+                .map(|proxy| format!(". The request went {proxy}"))
+                .unwrap_or_default(),
+            Vec::new(),
+        );
         if timeout(BODY_TIME, read_start(body, &mut text)).await == Ok(true) {
             self.idle = Some((connection, Instant::now()));
         }
         if head.status.is_success() {
             return Ok(());
         }
-        let mut text = String::from_utf8_lossy(&text).into_owned();
-        if let Proof::Token(token) = &self.proof {
-            // Before the text is cut.
-            text = text.replace(token, "(hidden)");
-        }
+        // Before the text is cut.
+        let text = self.secrets.hide_in(String::from_utf8_lossy(&text).into_owned());
         let quoted = Some(excerpt(text.trim())).filter(|text| !text.is_empty() && !text.starts_with('<'));
         let quoted = quoted.map(|text| format!(" ({text})")).unwrap_or_default();
         Err(TargetError {
             text: format!(
-                "the webhook answers {}{quoted}; {}",
+                "the webhook answers {}{quoted}; {}{proxy}",
                 head.status,
-                advice(head.status, items)
+                advice(head.status, items, self.is_single)
             ),
             blame: if matches!(head.status.as_u16(), 400 | 413 | 422) {
                 Blame::Content
@@ -127,7 +161,13 @@ impl Webhook {
         {
             return Ok(connection);
         }
-        let new = || Connector::new(&self.service, self.url.clone(), self.permitted.ca.as_deref());
+        let new = || {
+            Connector::new(
+                &self.service,
+                self.url.clone(),
+                self.permitted.authorities(self.ca.as_deref()),
+            )
+        };
         let connector = self.connector.take().map_or_else(new, Ok)?;
         let connection = connector.connect(&self.permitted.remotes).await?;
         self.connector = Some(connector);
@@ -137,7 +177,12 @@ impl Webhook {
     fn request(&self, items: &[Item]) -> Result<Request, TargetError> {
         let shown = Shown::whole(self.service.control_names());
         let items = Vec::from_iter(items.iter().map(|item| render(&self.sink_name, item, shown)));
-        let body = serde_json::to_vec(&items).map_err(TargetError::new)?;
+        let body = match (self.is_single, items.as_slice()) {
+            (true, []) => serde_json::to_vec(&serde_json::json!({ "kind": "test", "sink": self.sink_name })),
+            (true, [item]) => serde_json::to_vec(item),
+            _ => serde_json::to_vec(&items),
+        };
+        let body = body.map_err(TargetError::new)?;
         // Equal only for equal batches, because receivers may discard a request whose id they have seen.
         let mut hash = Xxh3::new();
         hash.update(self.sink_id.as_bytes());
@@ -165,8 +210,28 @@ impl Webhook {
                 )
             }
         };
-        request.body(Body::from(body)).map_err(TargetError::new)
+        let mut request = request.body(Body::from(body)).map_err(TargetError::new)?;
+        request.headers_mut().extend(self.headers.clone());
+        Ok(request)
     }
+}
+
+fn headers_of(secrets: &Secrets, proof: &Proof) -> Result<HeaderMap, String> {
+    let mut headers = HeaderMap::new();
+    for (name, value) in &secrets.headers {
+        // An invalid name may be a misplaced value.
+        let name = HeaderName::try_from(name)
+            .map_err(|_| "headers: write names of letters, digits and -, such as X-Api-Key")?;
+        if RESERVED_HEADERS.contains(&name.as_str()) || name == AUTHORIZATION && matches!(proof, Proof::Token(_)) {
+            return Err(format!("headers: {name} is set by the sink, or not supported; omit it"));
+        }
+        let value =
+            HeaderValue::from_str(value).map_err(|_| format!("headers: write the value of {name} on one line"))?;
+        if headers.insert(&name, value).is_some() {
+            return Err(format!("headers: {name} is given twice; join its values with a comma"));
+        }
+    }
+    Ok(headers)
 }
 
 fn key_of(secret: &str) -> Result<hmac::Key, String> {
@@ -190,12 +255,17 @@ async fn read_start(body: Body, out: &mut Vec<u8>) -> bool {
     false
 }
 
-const fn advice(status: StatusCode, items: &[Item]) -> &'static str {
+const fn advice(status: StatusCode, items: &[Item], is_single: bool) -> &'static str {
     match status.as_u16() {
         300..400 => "redirects are not followed, so give the final URL",
         401 | 403 => "check the secret or token on both sides",
         404 | 405 => "check the path of the URL, which must accept POST",
-        400 | 413 | 422 if items.is_empty() => "it must accept a JSON array, also an empty one",
+        400 | 413 | 422 if items.is_empty() && is_single => {
+            "it must accept an item of the kind `test`, or add the sink with --no-try"
+        }
+        400 | 413 | 422 if items.is_empty() => {
+            "it must accept a JSON array, also an empty one; with --single it gets objects"
+        }
         400 | 413 | 422 => "make it accept the item, or skip that",
         _ => "check the log of the receiver",
     }

@@ -5,6 +5,7 @@
 //! | module | responsibility |
 //! |---|---|
 //! | `stored` | the settings and the progress in its row |
+//! | `secrets` | its credential, and the values of its headers |
 //! | `place` | items, their order, and where a sink continues |
 //! | `source` | reads the next items |
 //! | `batch_size` | the number of items that a target takes at a time |
@@ -15,6 +16,7 @@ mod batch_size;
 mod observe;
 mod place;
 mod reporter;
+mod secrets;
 mod source;
 mod stored;
 
@@ -32,9 +34,10 @@ use parking_lot::Mutex;
 pub use self::batch_size::{Attempt, BatchSize};
 pub use self::place::{Content, Item, ItemKey, Place};
 pub use self::reporter::Reporter;
+pub use self::secrets::Secrets;
 pub use self::source::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX, Batch, Source};
 pub(crate) use self::stored::counts_of;
-pub use self::stored::{Definition, Passed, Report};
+pub use self::stored::{Definition, Passed, Report, TableMark};
 use crate::layers::Layers;
 
 /// Interval at which a changed report is stored.

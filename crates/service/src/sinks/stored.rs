@@ -55,6 +55,18 @@ pub struct Report {
     /// The number of failed requests with the first item, and the last error, for its dead letter.
     #[serde(default)]
     pub last_failure: (u32, String),
+    /// In the mode `state`: the table at `place`.
+    #[serde(default)]
+    pub table: Option<TableMark>,
+}
+
+/// The facts about a table by which a sink detects that others have emptied or replaced it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TableMark {
+    /// The sum of the numbers of its files. A new table and `TRUNCATE` change it, and so do `VACUUM FULL` and `CLUSTER`.
+    pub files: i64,
+    /// Whether it has any row.
+    pub has_rows: bool,
 }
 
 /// The counts of a sink's node. Apply has the others.
@@ -81,9 +93,11 @@ impl Definition {
     /// The most items of a batch.
     #[must_use]
     pub fn batch_items_max(&self) -> usize {
-        self.settings
-            .batch_items
-            .map_or(BATCH_ITEMS_MAX, |items| BATCH_ITEMS_MAX.min(items.get().into()))
+        match self.settings.batch_items {
+            _ if self.settings.single => 1,
+            Some(items) => BATCH_ITEMS_MAX.min(items.get().into()),
+            None => BATCH_ITEMS_MAX,
+        }
     }
 
     /// The stored form.

@@ -2,51 +2,55 @@
 //!
 //! The table `banyan_sinks` has the key of the last item that a sink has written. One statement moves that key, if it is the one before
 //! the batch, and only then writes the rows. So a repeated batch, or one of a second runner, changes nothing, and a runner that stalls
-//! holds no lock.
+//! holds no lock. Nothing outlasts a transaction, so a pooler may give each one another connection.
 //!
 //! | file | responsibility |
 //! |---|---|
-//! | this one | the connection, and the errors of the server |
+//! | this one | the transactions, and the errors of the server |
+//! | `url` | the URLs of libpq |
+//! | `connect` | the choice of a host, TLS and the login |
 //! | `statements` | the SQL |
 //! | `columns` | the parameters of a batch |
 //! | `jsonb` | the payloads that the type `jsonb` can hold |
 
 mod columns;
+mod connect;
 mod jsonb;
 mod statements;
+mod url;
 
-use banyan_api::url::PostgresUrl;
+use banyan_api::sink::SinkMode;
 use banyan_service::Service;
-use banyan_service::sinks::{Content, Definition, Item, ItemKey};
-use tokio_postgres::config::SslMode;
+use banyan_service::sinks::{Content, Definition, Item, ItemKey, TableMark};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
-use tokio_postgres::{Client, Config, NoTls};
-use tokio_util::task::AbortOnDropHandle;
+use tokio_postgres::{Client, Row};
 
 use self::columns::Columns;
+use self::connect::{Connection, Servers};
 use self::statements::Statements;
+pub use self::url::PostgresUrl;
+use self::url::SslMode;
 use super::Permitted;
 use super::target::{Blame, Sent, TargetError};
-use crate::connection::{Connector, excerpt};
+use crate::connection::{ConnectError, excerpt};
 
 type Parameter<'a> = (&'a (dyn ToSql + Sync), Type);
-
-/// Closed when it is dropped.
-struct Connection {
-    client: Client,
-    _driver: AbortOnDropHandle<Result<(), tokio_postgres::Error>>,
-}
 
 pub(super) struct Table {
     service: Service,
     permitted: Permitted,
-    url: PostgresUrl,
-    config: Config,
+    ca: Option<String>,
+    servers: Servers,
     sink_id: String,
     sink_name: String,
     statements: Statements,
     connection: Option<Connection>,
+    is_state: bool,
+    /// In the mode `state`: the table after the last transaction.
+    pub(super) mark: Option<TableMark>,
+    /// Whether a transaction has found that others have emptied or replaced the table since the one before.
+    pub(super) has_lost_rows: bool,
 }
 
 impl Table {
@@ -59,25 +63,24 @@ impl Table {
     ) -> Result<Self, String> {
         let settings = &definition.settings;
         let url = PostgresUrl::parse(&settings.to).map_err(|advice| format!("to: {advice}"))?;
-        let mut config = Config::new();
-        // The stream that it gets has TLS already.
-        config.ssl_mode(SslMode::Disable);
-        config
-            .user(&url.user)
-            .dbname(&url.database)
-            .application_name(format!("banyan {name}"));
-        if let Some(password) = password {
-            config.password(password);
+        if settings.ca.is_some() && (url.ssl_mode < SslMode::Require || url.trusts_system) {
+            return Err("ca: it has no effect with this sslmode or sslrootcert; omit these from the URL".to_owned());
+        }
+        if settings.single || !settings.headers.is_empty() {
+            return Err("headers and single: only a webhook has them; omit them".to_owned());
         }
         Ok(Self {
             service: service.clone(),
             permitted: permitted.clone(),
-            url,
-            config,
+            ca: settings.ca.clone(),
+            servers: Servers::new(url, name, password),
             sink_id: definition.id.clone(),
             sink_name: name.to_owned(),
             statements: Statements::new(settings.table.as_deref().unwrap_or_default(), settings.mode)?,
             connection: None,
+            is_state: settings.mode == SinkMode::State,
+            mark: None,
+            has_lost_rows: false,
         })
     }
 
@@ -94,14 +97,16 @@ impl Table {
         sent
     }
 
-    async fn write_after(&self, client: &Client, previous: ItemKey, items: &[Item]) -> Result<Sent, TargetError> {
+    async fn write_after(&mut self, client: &Client, previous: ItemKey, items: &[Item]) -> Result<Sent, TargetError> {
         if !items.is_empty() && self.write(client, previous, items).await? {
             return Ok(Sent::Confirmed);
         }
-        let row = client
-            .query_typed_opt(&self.statements.read_key, &self.identity())
+        let (rows, marks) = self
+            .transact(client, &self.statements.read_key, &self.identity())
             .await?;
-        let row = row
+        self.observe(marks);
+        let row = rows
+            .first()
             .ok_or_else(|| TargetError::new("the row of the sink in banyan_sinks was deleted; it is created again"))?;
         let number = |column: usize| row.try_get::<_, i64>(column).map(i64::unsigned_abs);
         let stored = ItemKey {
@@ -119,7 +124,7 @@ impl Table {
     }
 
     /// Returns whether the table was at `previous`.
-    async fn write(&self, client: &Client, previous: ItemKey, items: &[Item]) -> Result<bool, TargetError> {
+    async fn write(&mut self, client: &Client, previous: ItemKey, items: &[Item]) -> Result<bool, TargetError> {
         let last = items.last().and_then(|item| item.key).unwrap_or(previous);
         let keys = [previous, last].map(|key| [key.pass, key.revision, key.ordinal.into()].map(u64::cast_signed));
         let columns = Columns::of(items, &self.service);
@@ -135,7 +140,49 @@ impl Table {
             Some(Content::Complete) => &self.statements.write_and_sweep,
             _ => &self.statements.write,
         };
-        Ok(!client.query_typed(statement, &parameters).await?.is_empty())
+        let (rows, marks) = self.transact(client, statement, &parameters).await?;
+        self.observe(marks);
+        Ok(!rows.is_empty())
+    }
+
+    /// Runs `statement` in a transaction of its own. Returns its rows, and the table before and after it.
+    async fn transact(
+        &self,
+        client: &Client,
+        statement: &str,
+        parameters: &[Parameter<'_>],
+    ) -> Result<(Vec<Row>, Option<[TableMark; 2]>), tokio_postgres::Error> {
+        // All five are sent at once, in this order. After an error, COMMIT rolls back.
+        let (begun, before, rows, after, committed) = futures_util::join!(
+            client.batch_execute(statements::BEGIN),
+            self.inspect(client),
+            client.query_typed(statement, parameters),
+            self.inspect(client),
+            client.batch_execute("COMMIT"),
+        );
+        let ((), before, rows, after, ()) = (begun?, before?, rows?, after?, committed?);
+        Ok((rows, before.zip(after).map(Into::into)))
+    }
+
+    async fn inspect(&self, client: &Client) -> Result<Option<TableMark>, tokio_postgres::Error> {
+        if !self.is_state {
+            return Ok(None);
+        }
+        let row = client
+            .query_typed_one(&self.statements.inspect, &[(&self.statements.table, Type::TEXT)])
+            .await?;
+        Ok(Some(TableMark {
+            files: row.try_get(0)?,
+            has_rows: row.try_get(1)?,
+        }))
+    }
+
+    fn observe(&mut self, marks: Option<[TableMark; 2]>) {
+        if let Some([before, after]) = marks {
+            let former = self.mark.replace(after);
+            self.has_lost_rows |=
+                former.is_some_and(|former| former.files != before.files || former.has_rows && !before.has_rows);
+        }
     }
 
     /// The key of its row in `banyan_sinks`.
@@ -143,32 +190,20 @@ impl Table {
         [(&self.sink_id, Type::TEXT), (&self.statements.table, Type::TEXT)]
     }
 
-    async fn connect(&self) -> Result<Connection, TargetError> {
-        let connector = Connector::new(&self.service, self.url.server.clone(), self.permitted.ca.as_deref())?;
-        let stream = connector.for_postgres().open(&self.permitted.remotes).await?;
-        let (client, driver) = self.config.connect_raw(stream, NoTls).await?;
-        let is_utf8 = driver.parameter("server_encoding") == Some("UTF8");
-        let mut connection = Connection {
-            client,
-            _driver: AbortOnDropHandle::new(tokio::spawn(driver)),
-        };
-        if !is_utf8 {
-            return Err(TargetError::new(
-                "the database cannot hold all topics; create one with ENCODING 'UTF8'",
-            ));
-        }
-        self.create_missing(&mut connection.client).await?;
+    async fn connect(&mut self) -> Result<Connection, TargetError> {
+        let ca = self.permitted.authorities(self.ca.as_deref());
+        let connection = self.servers.connect(&self.service, &self.permitted.remotes, ca).await?;
+        self.create_missing(&connection.client).await?;
         // Without items the statement changes nothing, but the server checks its columns and rights.
         self.write(&connection.client, ItemKey::default(), &[]).await?;
         Ok(connection)
     }
 
     /// A table that is created anew has no items, whatever its former key.
-    async fn create_missing(&self, client: &mut Client) -> Result<(), TargetError> {
+    async fn create_missing(&self, client: &Client) -> Result<(), TargetError> {
         let (sql, identity) = (&self.statements, self.identity());
-        client.batch_execute(statements::SESSION).await?;
-        let transaction = client.transaction().await?;
-        let client = transaction.client();
+        // After an error the connection is closed, which rolls back.
+        client.batch_execute(statements::BEGIN).await?;
         // `CREATE TABLE IF NOT EXISTS` needs the right to create even if the table exists.
         let names: [Parameter<'_>; 2] = [(&sql.cursors, Type::TEXT), (&sql.table, Type::TEXT)];
         let missing = client.query_typed_one(statements::MISSING, &names).await?;
@@ -183,19 +218,23 @@ impl Table {
             client.batch_execute(&sql.create_table).await?;
             client.execute_typed(&sql.clear_key, &identity).await?;
         }
-        transaction.commit().await?;
-        Ok(())
+        Ok(client.batch_execute("COMMIT").await?)
     }
 }
 
 impl From<tokio_postgres::Error> for TargetError {
     fn from(error: tokio_postgres::Error) -> Self {
         let Some(error) = error.as_db_error() else {
-            let lacks_password =
-                std::error::Error::source(&error).is_some_and(|cause| cause.to_string() == "password missing");
-            return match lacks_password {
-                true => Self::new("PostgreSQL demands a password; give that of the user"),
-                false => Self::broken(&error),
+            let cause = std::error::Error::source(&error);
+            if let Some(error) = cause.and_then(|cause| cause.downcast_ref::<ConnectError>()) {
+                return error.clone().into();
+            }
+            return match cause.map(ToString::to_string).as_deref() {
+                Some("password missing") => Self::new("PostgreSQL demands a password; give that of the user"),
+                Some("server does not support TLS") => {
+                    Self::new("the server offers no TLS; switch it on there, or add ?sslmode=disable to the URL")
+                }
+                _ => Self::broken(&error),
             };
         };
         // Data exceptions, violated constraints, exceeded limits, and exceptions that a trigger raises.

@@ -9,8 +9,11 @@
 
 use banyan_api::sink::SinkMode;
 
-/// The server ends what the node has given up: a statement that waits for a lock, and the transaction of a runner that stalls.
-pub(super) const SESSION: &str = "SET lock_timeout = '25s'; SET idle_in_transaction_session_timeout = '5s'";
+/// The server ends what the node has given up: a statement that waits for a lock, and the transaction of a runner that stalls. It
+/// confirms a commit only when that is on its disk.
+pub(super) const BEGIN: &str =
+    "BEGIN; SET LOCAL lock_timeout = '25s'; SET LOCAL idle_in_transaction_session_timeout = '5s';
+    SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'";
 /// Whether each of two tables is missing.
 pub(super) const MISSING: &str = "SELECT to_regclass($1) IS NULL, to_regclass($2) IS NULL";
 
@@ -30,6 +33,8 @@ pub(super) struct Statements {
     pub(super) add_key: String,
     pub(super) clear_key: String,
     pub(super) read_key: String,
+    /// Returns a number that changes with the files of the table and its partitions, and whether it has rows. Its parameter is the name.
+    pub(super) inspect: String,
     /// Returns one row if it has moved the key, and otherwise none.
     pub(super) write: String,
     /// Also deletes the rows of earlier passes, which reads the whole table.
@@ -88,6 +93,10 @@ impl Statements {
             add_key: format!("INSERT INTO {cursors} VALUES ($1, $2, $3, 0, 0, 0, now()) ON CONFLICT DO NOTHING"),
             clear_key: format!("UPDATE {cursors} SET (pass, revision, ordinal) = (0, 0, 0) WHERE {OF_SINK}"),
             read_key: format!("SELECT pass, revision, ordinal FROM {cursors} WHERE {OF_SINK}"),
+            inspect: format!(
+                "SELECT coalesce(sum(pg_relation_filenode(id)::int8), 0)::int8, EXISTS (SELECT FROM {table})
+                FROM (SELECT to_regclass($1)::oid UNION ALL SELECT inhrelid FROM pg_inherits WHERE inhparent = to_regclass($1)) AS part(id)"
+            ),
             // The parts of one statement must not change the same row.
             write_and_sweep: format!(
                 "{write}, swept AS (

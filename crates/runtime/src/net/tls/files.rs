@@ -107,7 +107,7 @@ pub(super) fn read(path: &Path, is_secret: bool) -> Result<Vec<u8>, TlsError> {
     pem::read_from(file).map_err(failed)
 }
 
-fn certificates(path: &Path, file: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+pub(super) fn certificates(path: &Path, file: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     pem::certificates(file).map_err(|error| TlsError::Content {
         path: path.to_path_buf(),
         expected: "certificate",

@@ -8,6 +8,7 @@
 //! | [`peers`] | mutual TLS between nodes |
 //! | `refusal` | the causes of failed handshakes |
 //! | [`reload`] | reloading configurations when their files change |
+//! | [`remotes`] | the servers that jobs and sinks accept |
 //! | [`validity`] | the ends of certificates |
 
 pub mod certificate;

@@ -8,9 +8,9 @@ use banyan_core::limits::{SINK_FILTERS_MAX, SINK_FORMER_FILTERS_MAX, SINKS_MAX};
 use banyan_core::position::MessagePosition;
 use banyan_core::state::StateSnapshot;
 use banyan_core::topic::{TopicFilter, TopicName};
-use banyan_outbound::sinks::Target;
+use banyan_outbound::sinks::{PostgresUrl, Target};
 use banyan_runtime::blocking;
-use banyan_service::sinks::{BATCH_ITEMS_MAX, Definition};
+use banyan_service::sinks::{BATCH_ITEMS_MAX, Definition, Secrets};
 
 use super::{refused, too_many};
 use crate::http::access::Caller;
@@ -19,7 +19,9 @@ use crate::http::respond::problem::Failure;
 use crate::request::message::refuse_reserved;
 
 /// Largest body, bytes.
-const BODY_BYTES_MAX: usize = 32 * 1024;
+const BODY_BYTES_MAX: usize = 64 * 1024;
+/// Most headers of a webhook.
+const HEADERS_MAX: usize = 32;
 
 /// A sink that is about to be set.
 pub(super) struct Proposal {
@@ -33,7 +35,7 @@ pub(super) struct Proposal {
 impl Proposal {
     pub(super) fn new(http: &Caller, name: &str, body: &[u8], snapshot: &StateSnapshot) -> Result<Self, Failure> {
         let mut settings: SinkSettings = json::parse_up_to(body, BODY_BYTES_MAX)?;
-        let (filters, given) = (filters_of(&settings)?, take_credential(&mut settings)?);
+        let filters = filters_of(&settings)?;
         check_options(name, &settings)?;
         let (sink, need) = (snapshot.sinks().get(name), need_of(&settings));
         let former = match sink {
@@ -50,24 +52,9 @@ impl Proposal {
                 "The mode of a sink cannot be changed. Choose another name, or remove this sink first.",
             ));
         }
-        let (credential, secret) = match (given, former.credential) {
-            (Some((credential, secret)), _) if !secret.is_empty() => (Some(credential), Some(secret)),
-            (Some(_), _) | (None, None) => (None, None),
-            // A secret never goes to another server than the one it was given for.
-            (None, Some(_)) if former.settings.to != settings.to => {
-                return Err(Failure::body(
-                    "Give the secret, token or password again with a new URL; an empty one stands for none.",
-                ));
-            }
-            (None, credential) => {
-                let stored = blocking::read(true, || snapshot.sink_secret(name));
-                let stored = stored.map_err(|error| Failure::unavailable(&error.to_string()))?;
-                (
-                    credential,
-                    stored.map(|secret| String::from_utf8_lossy(&secret).into_owned()),
-                )
-            }
-        };
+        let stored = blocking::read(true, || snapshot.sink_secret(name));
+        let stored = stored.map_err(|error| Failure::unavailable(&error.to_string()))?;
+        let (credential, secrets) = take_secrets(&mut settings, &former, Secrets::decode(stored.as_deref(), &former))?;
         let is_state = settings.mode == SinkMode::State;
         let selection = |one: &SinkSettings| (one.filters.clone(), one.to.clone(), one.table.clone());
         let starts_over = is_state && selection(&former.settings) != selection(&settings);
@@ -82,14 +69,14 @@ impl Proposal {
             &http.settings.sink_targets,
             name,
             &definition,
-            secret.clone(),
+            secrets.clone(),
         );
         let job = ChangeJob {
             name: name.to_owned(),
             revision: sink.map_or(0, |sink| sink.revision),
             change: JobChange::Put {
                 definition: definition.encode(),
-                secret: Some(secret.unwrap_or_default().into()),
+                secret: Some(secrets.encode()),
                 is_paused: definition.settings.paused,
                 starts_over,
             },
@@ -122,6 +109,10 @@ fn need_of(settings: &SinkSettings) -> Need {
         (settings.send_late, "send_late"),
         (settings.dead_letters.is_some(), "dead_letters"),
         (settings.batch_items.is_some(), "batch_items"),
+        (settings.single, "single"),
+        (!settings.headers.is_empty(), "headers"),
+        (settings.ca.is_some(), "ca"),
+        (PostgresUrl::is_extended(&settings.to), "this form of a URL"),
     ];
     let used = options.into_iter().find(|(is_used, _)| *is_used);
     used.map_or(Need::NONE, |(_, name)| Need::of(ADDRESSES_SINKS, name))
@@ -133,6 +124,19 @@ fn check_options(name: &str, settings: &SinkSettings) -> Result<(), Failure> {
         .is_some_and(|items| usize::from(items.get()) > BATCH_ITEMS_MAX)
     {
         return Err(Failure::body(format!("batch_items: write 1 to {BATCH_ITEMS_MAX}.")));
+    }
+    if settings.single && settings.batch_items.is_some() {
+        return Err(Failure::body(
+            "batch_items: with single, each request has one item; omit one of them.",
+        ));
+    }
+    if settings.headers.len() > HEADERS_MAX {
+        return Err(Failure::body(format!("headers: write at most {HEADERS_MAX}.")));
+    }
+    if settings.ca.as_ref().is_some_and(|pem| pem.contains("PRIVATE KEY")) {
+        return Err(Failure::body(
+            "ca: it is shown to others, so remove the private key from it.",
+        ));
     }
     if settings.send_late && settings.mode == SinkMode::State {
         return Err(Failure::body(
@@ -164,6 +168,37 @@ fn filters_of(settings: &SinkSettings) -> Result<Vec<TopicFilter>, Failure> {
         .iter()
         .map(|text| Ok(TopicFilter::parse(text)?))
         .collect()
+}
+
+/// Removes the secrets from `settings`. Those that it omits are `stored` with the `former` definition.
+fn take_secrets(
+    settings: &mut SinkSettings,
+    former: &Definition,
+    mut stored: Secrets,
+) -> Result<(Option<SinkCredential>, Secrets), Failure> {
+    // A secret never goes to another server than the one it was given for.
+    let has_moved = former.settings.to != settings.to;
+    let (kind, credential) = match (take_credential(settings)?, former.credential) {
+        (Some((kind, secret)), _) if !secret.is_empty() => (Some(kind), Some(secret)),
+        (Some(_), _) | (None, None) => (None, None),
+        (None, Some(_)) if has_moved => {
+            return Err(Failure::body(
+                "Give the secret, token or password again with a new URL; an empty one stands for none.",
+            ));
+        }
+        (None, kind) => (kind, stored.credential),
+    };
+    let headers = settings.headers.iter_mut().map(|(name, given)| {
+        let value = given
+            .take()
+            .or_else(|| stored.headers.remove(name).filter(|_| !has_moved));
+        let value = value.ok_or_else(|| {
+            Failure::body("headers: null keeps a stored value, for the same URL only; write the value.")
+        })?;
+        Ok((name.clone(), value))
+    });
+    let headers = headers.collect::<Result<_, Failure>>()?;
+    Ok((kind, Secrets { credential, headers }))
 }
 
 fn take_credential(settings: &mut SinkSettings) -> Result<Option<(SinkCredential, String)>, Failure> {
