@@ -26,7 +26,7 @@
 //! | [`position`] | the place of a message in the order of all changes |
 //! | [`gap`] | revisions whose messages a session has missed |
 //! | [`tally`] | the numbers of messages that were delivered, given up or dropped |
-//! | [`dead_letter`] | the value that holds a message which a sink or group has given up |
+//! | [`dead_letter`] | the owners and causes of the messages which sinks and groups have given up |
 //! | [`cause`] | the causes for which a connection ends |
 //! | [`wire`] | the fields of commands and rows as bytes |
 //! | [`authorize`] | whether the rights of a client permit an operation |

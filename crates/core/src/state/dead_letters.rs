@@ -4,11 +4,12 @@
 use bytes::Bytes;
 
 use super::history::Author;
+use super::letter_format::{self, Draft, Opened};
 use super::rows::TopicKey;
 use super::work::ROW_WORK;
 use super::{Applied, ApplyError, Change, Group, Outcome, State};
 use crate::command::{Condition, Delete, GiveUp, Put, RetryLetters};
-use crate::dead_letter::{self, Draft, Failure, LetterCause, LetterOwner, Opened};
+use crate::dead_letter::{Failure, LetterCause, LetterOwner};
 use crate::feature::{HAS_GROUP_POLICIES, RETRIES_LETTERS};
 use crate::keyspace::message::message_key;
 use crate::keyspace::{Audience, Message, TopicRecord};
@@ -92,7 +93,7 @@ impl State {
             let Some(taken) = topic.as_ref().map(|topic| self.letter_at(topic)).transpose()?.flatten() else {
                 break;
             };
-            if !dead_letter::is_of_other_filter(&taken, filter) {
+            if !letter_format::is_of_other_filter(&taken, filter) {
                 break;
             }
             topic = TopicName::parse(&format!("{}/{position}-{number}", policy.dead_letters_of(name))).ok();
@@ -191,7 +192,7 @@ impl State {
             self.scratch.work.add(ROW_WORK);
             let position = MessagePosition::first_of(self.position.revision + 1);
             let letter = self.letter_at(topic)?.filter(|letter| retry.owner.has_written(letter));
-            let Some(opened) = letter.and_then(|letter| dead_letter::open(&letter, position)) else {
+            let Some(opened) = letter.and_then(|letter| letter_format::open(&letter, position)) else {
                 continue;
             };
             match sink {

@@ -47,7 +47,7 @@
 //! | `group_policy`, `group_order` | the policies of groups; the owners of keys |
 //! | `idle_groups` | groups that outlive their members |
 //! | `fates` | counting the messages that are delivered, given up or dropped |
-//! | `retries`, `dead_letters` | messages that members fail to acknowledge |
+//! | `retries`, `dead_letters`, `letter_format` | messages that members or the targets of sinks fail on |
 //! | `recent` | the indexes by position, until the next checkpoint |
 //! | `security` | users, roles and tokens |
 //! | `origin` | incarnations and sequences of origins |
@@ -130,6 +130,7 @@ mod image;
 mod interest;
 mod interruptions;
 mod invariants;
+mod letter_format;
 mod lookups;
 mod losses;
 mod matches;
