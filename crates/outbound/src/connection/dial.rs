@@ -40,7 +40,10 @@ impl Tls {
 
     pub(crate) async fn secure(&self, stream: BoxStream) -> Result<TlsStream<BoxStream>, ConnectError> {
         let secured = self.connector.connect(self.name.clone(), stream).await;
-        secured.map_err(|error| ConnectError::Tls(remotes::explain(&error)))
+        secured.map_err(|error| match remotes::explain(&error) {
+            (cause, true) => ConnectError::Tls(cause),
+            (cause, false) => ConnectError::Explained(format!("TLS: {cause}")),
+        })
     }
 }
 

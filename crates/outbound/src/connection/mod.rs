@@ -57,11 +57,12 @@ pub(crate) enum Ca<'a> {
 pub(crate) enum ConnectError {
     #[error("the setting `sync_remotes` does not permit this host")]
     NotPermitted,
+    /// Other authorities may remedy it.
     #[error("TLS: {0}")]
     Tls(String),
     /// With what to do.
     #[error("{0}")]
-    Proxy(String),
+    Explained(String),
     #[error("{0}")]
     Other(String),
 }

@@ -94,8 +94,10 @@ impl HttpProxy {
         dial(service, &self.server.host, self.server.port, None, greet)
             .await
             .map_err(|error| match error {
-                ConnectError::Tls(cause) | ConnectError::Other(cause) => failed(&self.named, cause),
-                ConnectError::NotPermitted | ConnectError::Proxy(_) => failed(&self.named, "it has no address"),
+                ConnectError::Tls(cause) | ConnectError::Explained(cause) | ConnectError::Other(cause) => {
+                    failed(&self.named, cause)
+                }
+                ConnectError::NotPermitted => failed(&self.named, "it has no address"),
             })
     }
 
@@ -147,5 +149,5 @@ impl Forwarding {
 }
 
 fn failed(proxy: &Proxy, cause: impl Display) -> ConnectError {
-    ConnectError::Proxy(format!("{cause}, {proxy}"))
+    ConnectError::Explained(format!("{cause}, {proxy}"))
 }

@@ -259,6 +259,7 @@ const fn advice(status: StatusCode, items: &[Item], is_single: bool) -> &'static
     match status.as_u16() {
         300..400 => "redirects are not followed, so give the final URL",
         401 | 403 => "check the secret or token on both sides",
+        407 => "write user and password in the URL of the proxy",
         404 | 405 => "check the path of the URL, which must accept POST",
         400 | 413 | 422 if items.is_empty() && is_single => {
             "it must accept an item of the kind `test`, or add the sink with --no-try"

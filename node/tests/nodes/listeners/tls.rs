@@ -431,7 +431,7 @@ fn job_trusts_only_the_authorities_in_its_file() {
         "/v1/sync/jobs/link",
         &format!(r#"{{"database":"home","remote":"{remote}"}}"#),
     );
-    for expected in ["invalid peer certificate", r#""in_sync":true"#] {
+    for expected in ["no trusted authority has signed", r#""in_sync":true"#] {
         wait::until(expected, READY_TIMEOUT, || {
             node.get("/v1/sync/jobs/link").1.contains(expected).then_some(())
         });

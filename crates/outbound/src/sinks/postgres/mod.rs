@@ -193,16 +193,25 @@ impl Table {
     async fn connect(&mut self) -> Result<Connection, TargetError> {
         let ca = self.permitted.authorities(self.ca.as_deref());
         let connection = self.servers.connect(&self.service, &self.permitted.remotes, ca).await?;
-        self.create_missing(&connection.client).await?;
+        // Another sink may create the same tables at the same time. The second attempt finds them.
+        if let Err(error) = self.create_missing(&connection.client).await {
+            if !matches!(
+                error.code(),
+                Some(&(SqlState::UNIQUE_VIOLATION | SqlState::DUPLICATE_TABLE | SqlState::DUPLICATE_OBJECT))
+            ) {
+                return Err(error.into());
+            }
+            connection.client.batch_execute("ROLLBACK").await?;
+            self.create_missing(&connection.client).await?;
+        }
         // Without items the statement changes nothing, but the server checks its columns and rights.
         self.write(&connection.client, ItemKey::default(), &[]).await?;
         Ok(connection)
     }
 
     /// A table that is created anew has no items, whatever its former key.
-    async fn create_missing(&self, client: &Client) -> Result<(), TargetError> {
+    async fn create_missing(&self, client: &Client) -> Result<(), tokio_postgres::Error> {
         let (sql, identity) = (&self.statements, self.identity());
-        // After an error the connection is closed, which rolls back.
         client.batch_execute(statements::BEGIN).await?;
         // `CREATE TABLE IF NOT EXISTS` needs the right to create even if the table exists.
         let names: [Parameter<'_>; 2] = [(&sql.cursors, Type::TEXT), (&sql.table, Type::TEXT)];
@@ -218,7 +227,7 @@ impl Table {
             client.batch_execute(&sql.create_table).await?;
             client.execute_typed(&sql.clear_key, &identity).await?;
         }
-        Ok(client.batch_execute("COMMIT").await?)
+        client.batch_execute("COMMIT").await
     }
 }
 
@@ -234,6 +243,9 @@ impl From<tokio_postgres::Error> for TargetError {
                 Some("server does not support TLS") => {
                     Self::new("the server offers no TLS; switch it on there, or add ?sslmode=disable to the URL")
                 }
+                Some("server did not use channel binding") => Self::new(
+                    "the server has not used channel binding, which needs TLS and SCRAM; omit channel_binding from the URL",
+                ),
                 _ => Self::broken(&error),
             };
         };
@@ -251,6 +263,7 @@ impl From<tokio_postgres::Error> for TargetError {
                 "grant the user CREATE on the schema, or all rights on the table and on banyan_sinks"
             }
             SqlState::READ_ONLY_SQL_TRANSACTION => "name the primary server",
+            SqlState::UNDEFINED_OBJECT => "check the parameter `options` of the URL",
             SqlState::LOCK_NOT_AVAILABLE => "end the transaction that locks the table",
             _ if error.code().code().starts_with("42") => {
                 "name a table that does not exist yet, or give this one the columns and key of such a table"

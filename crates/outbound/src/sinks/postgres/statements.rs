@@ -94,8 +94,9 @@ impl Statements {
             clear_key: format!("UPDATE {cursors} SET (pass, revision, ordinal) = (0, 0, 0) WHERE {OF_SINK}"),
             read_key: format!("SELECT pass, revision, ordinal FROM {cursors} WHERE {OF_SINK}"),
             inspect: format!(
-                "SELECT coalesce(sum(pg_relation_filenode(id)::int8), 0)::int8, EXISTS (SELECT FROM {table})
-                FROM (SELECT to_regclass($1)::oid UNION ALL SELECT inhrelid FROM pg_inherits WHERE inhparent = to_regclass($1)) AS part(id)"
+                "WITH RECURSIVE banyan_part(id) AS (
+                    SELECT to_regclass($1)::oid UNION ALL SELECT inhrelid FROM pg_inherits JOIN banyan_part ON inhparent = id
+                ) SELECT coalesce(sum(pg_relation_filenode(id)::int8), 0)::int8, EXISTS (SELECT FROM {table}) FROM banyan_part"
             ),
             // The parts of one statement must not change the same row.
             write_and_sweep: format!(

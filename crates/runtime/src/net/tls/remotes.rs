@@ -4,7 +4,7 @@
 //! creates each of them:
 //!
 //! - one that is itself among the authorities, although it is marked as a CA;
-//! - one of X.509 version 1 that an authority has signed directly;
+//! - one of X.509 version 1, if no CA above it has name constraints;
 //! - one that has its host in the common name, if it has no alternative names.
 
 use std::io;
@@ -27,6 +27,9 @@ use x509_parser::oid_registry as oid;
 use x509_parser::x509::X509Version;
 
 use super::{TlsError, files, provider};
+
+/// The longest chain above a certificate of version 1.
+const INTERMEDIATES_MAX: usize = 6;
 
 /// The CA certificates that are trusted instead of those of the system.
 #[derive(Debug, Clone)]
@@ -69,17 +72,34 @@ impl Authorities {
     }
 
     /// Whether they vouch for `server` in a way that webpki does not support.
-    fn vouch_for(&self, server: &X509Certificate<'_>, algorithms: &WebPkiSupportedAlgorithms) -> bool {
-        let has_signed = |ca: X509Certificate<'_>| {
-            let (signed, signature) = (server.tbs_certificate.as_ref(), &server.signature_value.data);
-            ca.subject() == server.issuer()
-                && matches!(ca.name_constraints(), Ok(None))
-                && is_signed_by(&ca, algorithms.all, signed, signature)
-        };
-        self.certificates.iter().any(|trusted| {
-            trusted.as_ref() == server.as_raw()
-                || server.version() == X509Version::V1 && parse(trusted).is_ok_and(has_signed)
-        })
+    fn vouch_for(
+        &self,
+        server: &X509Certificate<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+        algorithms: &WebPkiSupportedAlgorithms,
+    ) -> bool {
+        let is_trusted = self
+            .certificates
+            .iter()
+            .any(|trusted| trusted.as_ref() == server.as_raw());
+        if is_trusted || server.version() != X509Version::V1 {
+            return is_trusted;
+        }
+        let is_root =
+            |ca: &X509Certificate<'_>| ca.is_ca() || ca.version() == X509Version::V1 && ca.subject() == ca.issuer();
+        let roots = Vec::from_iter(self.certificates.iter().flat_map(parse).filter(is_root));
+        let sent = intermediates.iter().take(INTERMEDIATES_MAX).flat_map(parse);
+        let sent = Vec::from_iter(sent.filter(|ca| ca.is_ca() && is_valid_at(ca, now)));
+        let mut certificate = server;
+        for depth in 0..=sent.len() {
+            let is_issuer = |ca: &&X509Certificate<'_>| has_issued(ca, certificate, depth, algorithms);
+            match (roots.iter().find(is_issuer), sent.iter().find(is_issuer)) {
+                (None, Some(issuer)) => certificate = issuer,
+                (root, _) => return root.is_some(),
+            }
+        }
+        false
     }
 
     /// Whether one of them may certify only some hosts. webpki compares these with alternative names alone.
@@ -105,29 +125,37 @@ pub fn connector(trust: Trust) -> Result<TlsConnector, TlsError> {
     Ok(Arc::new(builder.with_no_client_auth()).into())
 }
 
-/// The cause of a failed handshake, without advice on settings.
+/// The cause of a failed handshake, and whether other authorities could remedy it. Otherwise the text has the remedy.
 #[must_use]
-pub fn explain(error: &io::Error) -> String {
+pub fn explain(error: &io::Error) -> (String, bool) {
+    use CertificateError::{
+        BadSignature, Expired, ExpiredContext, NotValidForName, NotValidForNameContext, Other, UnknownIssuer,
+    };
     let Some(Error::InvalidCertificate(cause)) = error.get_ref().and_then(|inner| inner.downcast_ref()) else {
-        return error.to_string();
+        return (format!("{error}; check that this port has TLS 1.2 or 1.3"), false);
     };
     let of_webpki = match cause {
-        CertificateError::Other(other) => other.0.downcast_ref(),
+        Other(other) => other.0.downcast_ref(),
         _ => None,
     };
-    match (cause, of_webpki) {
-        (CertificateError::UnknownIssuer, _) => "no trusted authority has signed the server's certificate".to_owned(),
-        (_, Some(webpki::Error::CaUsedAsEndEntity)) => {
-            "the server's certificate is that of a CA, such as a self-signed one, and is not itself trusted".to_owned()
+    let (fault, is_of_trust) = match (cause, of_webpki) {
+        (UnknownIssuer | BadSignature, _) | (_, Some(webpki::Error::UnsupportedCertVersion)) => {
+            return (
+                "no trusted authority has signed the server's certificate".to_owned(),
+                true,
+            );
         }
-        (_, Some(webpki::Error::UnsupportedCertVersion)) => {
-            "the server's certificate is of X.509 version 1, so the CA that has signed it must itself be trusted"
-                .to_owned()
+        (_, Some(webpki::Error::CaUsedAsEndEntity)) => (
+            "is that of a CA, such as a self-signed one, and is not itself trusted",
+            true,
+        ),
+        (NotValidForName | NotValidForNameContext { .. }, _) => {
+            ("does not name this host; write a host that it names", false)
         }
-        (CertificateError::NotValidForName, _) => "the server's certificate does not name this host".to_owned(),
-        (CertificateError::Expired, _) => "the server's certificate has expired, or is not valid yet".to_owned(),
-        _ => error.to_string(),
-    }
+        (Expired | ExpiredContext { .. }, _) => ("has expired, or is not valid yet; renew it", false),
+        _ => return (error.to_string(), true),
+    };
+    (format!("the server's certificate {fault}"), is_of_trust)
 }
 
 /// The channel binding `tls-server-end-point` of a server's certificate (RFC 5929 §4.1).
@@ -164,9 +192,8 @@ impl ServerCertVerifier for Verifier {
         };
         let (server, strict) = (parse(certificate)?, ParsedCertificate::try_from(certificate));
         let strict = strict.as_ref().map_err(Error::clone);
-        if authorities.vouch_for(&server, &self.algorithms) {
-            let validity_s = server.validity().not_before.timestamp()..=server.validity().not_after.timestamp();
-            if !validity_s.contains(&now.as_secs().cast_signed()) {
+        if authorities.vouch_for(&server, intermediates, now, &self.algorithms) {
+            if !is_valid_at(&server, now) {
                 return Err(CertificateError::Expired.into());
             }
         } else {
@@ -228,6 +255,38 @@ impl ServerCertVerifier for Verifier {
 fn parse<'a>(certificate: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, Error> {
     let parsed = x509_parser::parse_x509_certificate(certificate);
     Ok(parsed.map_err(|_| CertificateError::BadEncoding)?.1)
+}
+
+fn is_valid_at(certificate: &X509Certificate<'_>, now: UnixTime) -> bool {
+    let validity = certificate.validity();
+    (validity.not_before.timestamp()..=validity.not_after.timestamp()).contains(&now.as_secs().cast_signed())
+}
+
+/// Whether `ca` has signed `certificate`, and may certify any server through `depth` further CAs (RFC 5280 §6.1.4).
+fn has_issued(
+    ca: &X509Certificate<'_>,
+    certificate: &X509Certificate<'_>,
+    depth: usize,
+    algorithms: &WebPkiSupportedAlgorithms,
+) -> bool {
+    let depth_max = ca
+        .basic_constraints()
+        .map(|basic| basic.and_then(|basic| basic.value.path_len_constraint));
+    ca.subject() == certificate.issuer()
+        && matches!(ca.name_constraints(), Ok(None))
+        && depth_max.is_ok_and(|max| max.is_none_or(|max| depth <= max as usize))
+        && ca
+            .key_usage()
+            .is_ok_and(|usage| usage.is_none_or(|usage| usage.value.key_cert_sign()))
+        && ca
+            .extended_key_usage()
+            .is_ok_and(|usage| usage.is_none_or(|usage| usage.value.server_auth))
+        && is_signed_by(
+            ca,
+            algorithms.all,
+            certificate.tbs_certificate.as_ref(),
+            &certificate.signature_value.data,
+        )
 }
 
 fn is_signed_by(
