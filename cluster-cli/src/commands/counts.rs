@@ -4,6 +4,7 @@ use banyan_api::counts::{Counts, Retried};
 use ureq::http::Method;
 
 use crate::client::{Call, Client};
+use crate::complain;
 use crate::error::CliError;
 use crate::output::{Output, count_text, counted, printable};
 
@@ -47,5 +48,15 @@ pub(super) fn retry(client: &Client, path: &str, output: &mut Output<'_>) -> Res
             "{} left, because no group of this name subscribes to their topics; start a worker, and repeat the command",
             counted(kept, "dead letter")
         ))),
+    }
+}
+
+/// Warns if a consumer had `count` dead letters beneath `former`, and now has its letters beneath `current`.
+pub(super) fn warn_of_left_letters(count: u64, former: &str, current: &str) {
+    if count > 0 && former != current {
+        complain(&printable(&format!(
+            "warning: {} left at {former}/#; to retry them, set the former --dead-letters again",
+            counted(count, "dead letter")
+        )));
     }
 }

@@ -4,6 +4,7 @@ mod policy;
 mod print;
 
 use banyan_api::group::{Groups, NamedGroups, Skipped};
+use banyan_core::dead_letter::LetterOwner;
 use clap::Subcommand;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use ureq::http::Method;
@@ -61,15 +62,8 @@ impl Commands {
         match self {
             Self::List => print::list(&fetch_all(client)?, output),
             Self::Show { name } => print::named(&client.fetch(&Call::get(&path(name, "")))?, output),
-            Self::Set { name, changes } => {
-                let former = match client.fetch::<NamedGroups>(&Call::get(&path(name, ""))) {
-                    Err(CliError::NotFound(_)) => None,
-                    named => named?.policy,
-                };
-                let policy = changes.applied_to(former.unwrap_or_default());
-                change_setting(client, Call::get(&path(name, "/policy")), Some(&policy), output)
-            }
-            Self::Reset { name } => change_setting(client, Call::get(&path(name, "/policy")), None::<&()>, output),
+            Self::Set { name, changes } => change_policy(client, name, Some(changes), output),
+            Self::Reset { name } => change_policy(client, name, None, output),
             Self::Retry { name } => counts::retry(client, &path(name, "/retry"), output),
             Self::Skip { name, cursor, yes } => {
                 let cursor = cursor.clone().map_or_else(|| choose_oldest(client, name, *yes), Ok)?;
@@ -86,6 +80,25 @@ impl Commands {
             }
         }
     }
+}
+
+/// Without `changes`, deletes the policy.
+fn change_policy(
+    client: &Client,
+    name: &str,
+    changes: Option<&PolicyChanges>,
+    output: &mut Output<'_>,
+) -> Result<(), CliError> {
+    let former = match client.fetch::<NamedGroups>(&Call::get(&path(name, ""))) {
+        Err(CliError::NotFound(_)) => NamedGroups::default(),
+        named => named?,
+    };
+    let policy = changes.map(|changes| changes.applied_to(former.policy.unwrap_or_default()));
+    change_setting(client, Call::get(&path(name, "/policy")), policy.as_ref(), output)?;
+    let root = policy.and_then(|policy| policy.dead_letters);
+    let current = LetterOwner::Group(name.to_owned()).subtree(root.as_deref());
+    counts::warn_of_left_letters(former.stored_letters, &former.dead_letters, &current);
+    Ok(())
 }
 
 fn path(name: &str, rest: &str) -> String {

@@ -22,7 +22,7 @@ const CA_BYTES_MAX: usize = 48 * 1024;
 #[derive(Debug, Args)]
 pub(crate) struct Add {
     /// The name of the sink
-    name: String,
+    pub(super) name: String,
     /// Up to 16 topic filters
     #[arg(required = true, value_name = "FILTER")]
     filters: Vec<String>,

@@ -84,7 +84,11 @@ impl Commands {
             Self::Show(Named { name }) if output.is_json() => return output.json(&fetch(name)?),
             Self::Show(Named { name }) => return print::show(&fetch(name)?, list()?.now, output),
             Self::Retry(Named { name }) => return counts::retry(client, &path(name, "/retry"), output),
-            Self::Add(add) => (add.send(client)?, "set; `banyanctl sink list` shows its progress"),
+            Self::Add(add) => {
+                let (former, sink) = (fetch(&add.name).unwrap_or_default(), add.send(client)?);
+                counts::warn_of_left_letters(former.stored_letters, &former.letters_topic, &sink.letters_topic);
+                (sink, "set; `banyanctl sink list` shows its progress")
+            }
             Self::Pause(Named { name }) => (call(Method::POST, name, "/pause", Vec::new())?, "paused"),
             Self::Run { name, from_start } => {
                 let query = vec![("from_start", Some(from_start.to_string()))];
