@@ -22,6 +22,7 @@ const LABELS: &[&str] = &[
     "cause",
     "cluster",
     "consistency",
+    "consumer",
     "direction",
     "kind",
     "listener",

@@ -47,13 +47,15 @@ const CHANGES: &[(&str, &str, &str, &str)] = &[
     ("PUT /v1/presence", "/v1/presence", r#"{"topic":"presence/%c"}"#, "presence set: topic presence/%c"),
     ("DELETE /v1/presence", "/v1/presence", "", "presence switched off"),
     ("PUT /v1/groups/{name}/policy", "/v1/groups/g/policy", r#"{"key_levels":2}"#, "policy of group g set: key_levels 2, ack_timeout_s none"),
-    ("DELETE /v1/groups/{name}/policy", "/v1/groups/g/policy", "", "policy of group g deleted"),
     ("POST /v1/groups/{name}/skip", "/v1/groups/g/skip?cursor=0.{job}.0", "", "message 0.{job}.0 of group g skipped"),
-    ("PUT /v1/sinks/{name}", "/v1/sinks/k", r#"{"filters":["k/#"],"to":"http://{http}/none","token":"a-token","paused":true}"#, "sink k set: filters k/#, to http://127."),
+    ("POST /v1/groups/{name}/retry", "/v1/groups/g/retry", "", "1 dead letters of group g sent again"),
+    ("DELETE /v1/groups/{name}/policy", "/v1/groups/g/policy", "", "policy of group g deleted"),
+    ("PUT /v1/sinks/{name}", "/v1/sinks/k", r#"{"filters":["k/#"],"to":"http://{http}/none","token":"a-token","headers":{"X-Key":"{secret}"},"paused":true}"#, "sink k set: filters k/#, to http://127."),
     ("POST /v1/sinks/{name}/run", "/v1/sinks/k/run", "", "paused false"),
     ("POST /v1/sinks/{name}/pause", "/v1/sinks/k/pause", "", "paused true"),
     ("DELETE /v1/sinks/{name}", "/v1/sinks/k", "", "sink k deleted"),
     ("POST /v1/sinks/{name}/skip", "/v1/sinks/refusing/skip?cursor=0.{job}.0", "", "skip 0.{job}.0"),
+    ("POST /v1/sinks/{name}/retry", "/v1/sinks/refusing/retry", "", "1 dead letters of sink refusing sent again"),
     ("PUT /v1/views/{name}", "/v1/views/v", r#"{"filter":"v/#","key":"topic"}"#, "view v set"),
     ("DELETE /v1/views/{name}", "/v1/views/v", "", "view v deleted"),
     ("PUT /v1/sync/databases/{*name}", "/v1/sync/databases/s", "", "database s set"),
@@ -177,6 +179,12 @@ fn each_route_that_changes_something_has_one_line() {
             "{sign-in}" => (By::Token(token["token"].as_str().unwrap()), Value::Null),
             body => (ADMIN, fill(body).into()),
         };
+        if *route == "POST /v1/sinks/{name}/retry" {
+            until("the dead letter", ANSWER_TIMEOUT, || {
+                let sink = ask_at(http, ADMIN, "GET", "/v1/sinks/refusing", &[], &Value::Null);
+                (sink.ok().json()["stored_letters"] == 1).then_some(())
+            });
+        }
         let answer = ask_at(http, by, method, &path, &[], &body);
         let line = lines.next(&format!(
             "the line of {route}, which has answered {}",

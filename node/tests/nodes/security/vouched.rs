@@ -36,7 +36,7 @@ impl Issuer {
         let now_s = SystemTime::UNIX_EPOCH.elapsed().expect("a time").as_secs();
         let payload = json!({
             "iss": "https://id.example.org", "aud": "banyan", "sub": subject, "iat": now_s, "exp": now_s + expires_s,
-            "roles": ["plant", "admin"], "line": "7",
+            "roles": ["plant", "admin"], "line": "7", "permissions": "plant billing",
         });
         let encode = |text: &Value| BASE64_URL_SAFE_NO_PAD.encode(text.to_string());
         let signed = format!("{}.{}", encode(&json!({ "alg": "EdDSA" })), encode(&payload));
@@ -193,4 +193,36 @@ fn a_newer_token_extends_a_connection() {
     client.expect("b/1", "seen");
     renew(&mut client, &token("bob", "allow read #", 600));
     assert_eq!(client.end_reason(), ReasonCode::NotAuthorized);
+}
+
+#[test]
+fn an_issuer_states_whether_spaces_separate_roles_and_a_refusal_names_that() {
+    let (node, issuer, path) = (secured(), Issuer::new(), format!("{ISSUERS}/idp"));
+    set_role(&node, "plant", &["allow read plant/#"]);
+    put(&node, ADMIN, "/v1/topics/plant/oven", &json!("on")).ok();
+    let (mut settings, token) = (issuer.settings(&["plant"]), issuer.token("ann", 600));
+    settings["roles_from"] = json!(["permissions"]);
+    for (split_roles, status, has_advice) in [
+        (Value::Null, 403, true),
+        (json!(true), 200, false),
+        (json!(false), 403, false),
+    ] {
+        settings["split_roles"] = split_roles;
+        put(&node, ADMIN, &path, &settings).ok();
+        assert_eq!(
+            get(&node, ADMIN, &path).ok().json()["split_roles"],
+            settings["split_roles"]
+        );
+        let read = get(&node, By::Token(&token), "/v1/topics/plant/oven");
+        let checked = ask(
+            &node,
+            ADMIN,
+            "POST",
+            "/v1/security/check-jwt",
+            &[],
+            &json!({ "token": token }),
+        );
+        let advice = [&read.text, &checked.text].map(|text| text.contains("--split-roles always"));
+        assert_eq!((read.status, advice), (status, [has_advice; 2]), "{settings}");
+    }
 }

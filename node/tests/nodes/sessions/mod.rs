@@ -11,10 +11,12 @@
 //! | [`retained`] | retained messages of a session |
 //! | [`shared`] | shared subscriptions over three nodes |
 //! | [`policies`] | workers that crash and hang; the order of keys; dead letters |
+//! | [`accounting`] | the fates of messages: restarts, failed deliveries, retries and counts |
 //! | [`cursors`] | the cursor and time of each message |
 //! | [`slow`] | connected clients that fall behind |
 //! | [`wills`] | when a will is published, and when not |
 
+mod accounting;
 mod crowds;
 mod cursors;
 mod ends;

@@ -23,10 +23,10 @@ use super::cursors::with_cursors;
 use super::{expect_silence, next_unacknowledged, publish_all, resume, session, session_once};
 use crate::in_process::Node;
 
-const FILTER: &str = "$share/g/jobs/#";
+pub(super) const FILTER: &str = "$share/g/jobs/#";
 const PATIENCE: Duration = Duration::from_secs(60);
 
-fn set_policy(node: &Node, policy: &Value) {
+pub(super) fn set_policy(node: &Node, policy: &Value) {
     let (status, answer) = node.put("/v1/groups/g/policy", &policy.to_string());
     assert_eq!(status, 200, "{answer}");
 }
@@ -48,19 +48,19 @@ fn group(node: &Node) -> Group {
     named.items.into_iter().next().unwrap_or_default()
 }
 
-fn group_once(node: &Node, as_awaited: impl Fn(&Group) -> bool) -> Group {
+pub(super) fn group_once(node: &Node, as_awaited: impl Fn(&Group) -> bool) -> Group {
     until("the group as awaited", PATIENCE, || {
         Some(group(node)).filter(&as_awaited)
     })
 }
 
-fn member(address: SocketAddr, options: &ConnectOptions) -> Client {
+pub(super) fn member(address: SocketAddr, options: &ConnectOptions) -> Client {
     let mut client = Client::connect_soon(address, options);
     client.follow(FILTER);
     client
 }
 
-fn acknowledge(client: &mut Client, publish: &Publish) -> Result<(), ClientError> {
+pub(super) fn acknowledge(client: &mut Client, publish: &Publish) -> Result<(), ClientError> {
     let packet_id = publish.packet_id.expect("QoS 1");
     client.send(&Packet::PubAck(Ack {
         packet_id,
@@ -68,11 +68,11 @@ fn acknowledge(client: &mut Client, publish: &Publish) -> Result<(), ClientError
     }))
 }
 
-fn job(name: impl Display) -> Publish {
+pub(super) fn job(name: impl Display) -> Publish {
     message(&format!("jobs/{name}"), name.to_string(), QoS::AtLeastOnce, false)
 }
 
-fn publish(node: &Node, messages: impl IntoIterator<Item = Publish>) {
+pub(super) fn publish(node: &Node, messages: impl IntoIterator<Item = Publish>) {
     publish_all(
         &mut Client::connect_soon(node.mqtt(), &ConnectOptions::v5("publisher")),
         messages.into_iter(),
@@ -134,7 +134,7 @@ fn with_bad_job(nodes: &[Node], then: impl FnOnce()) {
     });
 }
 
-fn dead_letters(node: &Node) -> Vec<Value> {
+pub(super) fn dead_letters(node: &Node) -> Vec<Value> {
     let page: Value = serde_json::from_str(&node.get("/v1/topics?filter=%2B/g/%23&details=true").1).unwrap();
     page["items"].as_array().unwrap().clone()
 }

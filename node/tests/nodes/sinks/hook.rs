@@ -1,5 +1,6 @@
 //! A webhook that records what it confirms, and whose answers a test chooses.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::Router;
@@ -21,7 +22,8 @@ struct Received {
     answer: Option<Answer>,
     /// Without repetitions, as the manual describes.
     items: Vec<Value>,
-    last_key: [u64; 3],
+    /// By the name of the sink.
+    last_keys: BTreeMap<String, [u64; 3]>,
     request_count: usize,
 }
 
@@ -33,7 +35,13 @@ pub(crate) struct Hook {
 
 impl Received {
     fn take(&mut self, headers: &HeaderMap, body: &[u8]) -> Response {
-        let items: Vec<Value> = serde_json::from_slice(body).expect("a JSON array");
+        let items = match serde_json::from_slice(body).expect("JSON") {
+            Value::Array(items) => items,
+            mut item => {
+                item["was_single"] = true.into();
+                vec![item]
+            }
+        };
         assert!(
             items.len() <= 500 && (items.len() == 1 || body.len() < 2 << 20),
             "{} items",
@@ -44,8 +52,9 @@ impl Received {
         let answer = answer.unwrap_or_else(|| StatusCode::NO_CONTENT.into_response());
         for item in items.into_iter().filter(|_| answer.status().is_success()) {
             let key = ["pass", "revision", "ordinal"].map(|name| item[name].as_u64().unwrap_or(0));
-            if item["cursor"].is_null() || key > self.last_key {
-                self.last_key = self.last_key.max(key);
+            let last_key = self.last_keys.entry(item["sink"].to_string()).or_default();
+            if item["cursor"].is_null() || key > *last_key {
+                *last_key = key.max(*last_key);
                 self.items.push(item);
             }
         }

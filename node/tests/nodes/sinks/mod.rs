@@ -1,11 +1,14 @@
 //! Sinks with a webhook. `interop/sinks` has those with PostgreSQL, and checks the signature.
 
+mod accounting;
+mod failures;
 pub(crate) mod hook;
 mod settings;
 
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use banyan_api::counts::Counts;
 use banyan_api::job::JobState;
 use banyan_api::sink::Sink;
 use banyan_mqtt::packet::{Publish, QoS};
@@ -21,7 +24,7 @@ use crate::sessions::publish_all;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
-fn ctl(node: &Node, line: &str) -> Ran {
+pub(crate) fn ctl(node: &Node, line: &str) -> Ran {
     let ran = run_at(&format!("http://{}", node.server().http_addresses()[0]), line);
     ran.show(line);
     ran
@@ -44,7 +47,7 @@ fn sink_once(node: &Node, as_awaited: impl Fn(&Sink) -> bool) -> Sink {
     })
 }
 
-fn await_alarm(node: &Node, alarm: &str, is_raised: bool) {
+pub(crate) fn await_alarm(node: &Node, alarm: &str, is_raised: bool) {
     until(alarm, PATIENCE, || {
         (node.get("/v1/cluster").1.contains(alarm) == is_raised).then_some(())
     });
@@ -60,6 +63,24 @@ fn event(topic: &str, payload: impl AsRef<[u8]>) -> Publish {
 
 fn publish(node: &Node, messages: impl IntoIterator<Item = Publish>) {
     publish_all(&mut node.client("device"), messages.into_iter());
+}
+
+/// Waits until nothing waits for the sink, and it has exactly these counts.
+#[track_caller]
+fn await_counts(node: &Node, delivered: u64, dead_letters: u64, dropped: &[(&str, u64)]) {
+    let expected = counts(delivered, dead_letters, dropped);
+    sink_once(node, |sink| sink.waiting == 0 && sink.counts == expected);
+}
+
+pub(crate) fn counts(delivered: u64, dead_letters: u64, dropped: &[(&str, u64)]) -> Counts {
+    Counts {
+        delivered,
+        dead_letters,
+        dropped: dropped
+            .iter()
+            .map(|(cause, count)| ((*cause).to_owned(), *count))
+            .collect(),
+    }
 }
 
 /// Each item as `KIND TOPIC PAYLOAD`.
@@ -232,6 +253,8 @@ fn dropped_messages_become_a_gap_and_a_sleeping_device_keeps_its_command() {
     assert!((first..=first + 301).all(is_announced) && items.len() < 200);
     node.connect(&sleeper).expect("commands/1", "open");
 
+    let delivered = items.iter().filter(|item| item["kind"] != "gap").count() as u64;
+    await_counts(&node, delivered, 0, &[("retention", 302 - delivered)]);
     assert!(
         sink_once(&node, |sink| sink.progress.sent == items.len() as u64)
             .progress
@@ -298,31 +321,4 @@ fn a_state_sink_sends_all_values_and_then_the_latest_changes() {
     assert!(
         again.len() == 500 && again[0]["kind"] == "reset" && again[0]["pass"].as_u64() > changes[0]["pass"].as_u64()
     );
-}
-
-#[test]
-fn events_of_qos_0_are_sent_at_most_once_and_counted() {
-    let (nodes, hook) = (Node::three(), Hook::start());
-    add(&nodes[0], &hook, "");
-    publish(&nodes[0], [event("a/first", "")]);
-    hook.take_through("topic", "a/first");
-    let send = |node: &Node, payload| {
-        let mut device = node.client("device");
-        device
-            .publish_unacknowledged(message("a/1", payload, QoS::AtMostOnce, false))
-            .unwrap();
-        device.write("b/sent", "1");
-    };
-    hook.answer_always(StatusCode::BAD_GATEWAY);
-    send(&nodes[0], "lost");
-    sink_once(&nodes[0], |sink| sink.progress.qos0_dropped == 1);
-    hook.answer_always(StatusCode::OK);
-    for (node, payload) in nodes.iter().zip(["0", "1", "2"]) {
-        send(node, payload);
-        let items = hook.take_through("payload", payload);
-        assert!(items.len() == 1 && items[0]["cursor"].is_null(), "{items:?}");
-    }
-    sink_once(&nodes[0], |sink| {
-        (sink.progress.qos0_sent, sink.progress.qos0_dropped) == (3, 1)
-    });
 }

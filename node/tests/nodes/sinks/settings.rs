@@ -43,6 +43,34 @@ fn a_mistake_gets_one_error_that_says_what_to_do_and_sets_nothing() {
             "takes a password",
         ),
         (json!({ "table": "t" }), 400, "omit it"),
+        (json!({ "headers": { "Host": TOKEN } }), 400, "set by the sink"),
+        (
+            json!({ "headers": { "X-Key": format!("{TOKEN}\r\nHost: b") } }),
+            400,
+            "on one line",
+        ),
+        (
+            json!({ "headers": { format!("X-Key: {TOKEN}"): "" } }),
+            400,
+            "write names",
+        ),
+        (json!({ "headers": { "X-Key": null } }), 400, "write the value"),
+        (json!({ "batch_items": 501 }), 400, "1 to 500"),
+        (
+            json!({ "to": "https://localhost", "ca": "text" }),
+            400,
+            "no valid certificate",
+        ),
+        (
+            json!({ "to": format!("{postgres}?sslrootcert=ca.pem") }),
+            400,
+            "--ca-file",
+        ),
+        (
+            json!({ "to": postgres, "table": "t", "single": true }),
+            400,
+            "only a webhook",
+        ),
         (json!({ "secret": TOKEN }), 400, "openssl rand"),
         (json!({ "secret": TOKEN, "token": TOKEN }), 400, "only one"),
         (json!({ "to": postgres, "table": "t" }), 422, "check host and port"),
@@ -138,4 +166,31 @@ fn a_token_goes_only_to_its_server_and_is_never_shown() {
     });
     assert_eq!(put(&node, &other, &json!({ "token": "" })).0, 200);
     other.take_through("topic", "a/1");
+}
+
+#[test]
+fn a_webhook_gets_headers_and_single_objects() {
+    let (node, hook, other) = (Node::start(), Hook::start(), Hook::start());
+    hook.answer(|headers, items| match (headers.get("x-api-key"), items) {
+        (Some(key), [item]) if key == TOKEN && item["was_single"] == true => StatusCode::OK,
+        _ => StatusCode::FORBIDDEN,
+    });
+    super::add(&node, &hook, &format!("--single --header X-Api-Key:{TOKEN}"));
+    assert_eq!(hook.take_through("kind", "test").len(), 1);
+    let kept = json!({ "single": true, "headers": { "X-Api-Key": null } });
+    assert_eq!(put(&node, &hook, &kept).0, 200);
+    assert_eq!((put(&node, &other, &kept).0, other.request_count()), (400, 0));
+    publish(&node, (0..3).map(|number| event("a/1", number.to_string())));
+    assert_eq!(
+        hook.take_through("payload", "2")
+            .iter()
+            .filter(|item| item["kind"] == "event")
+            .count(),
+        3
+    );
+
+    let mut shown = node.get("/v1/sinks").1 + &ctl(&node, "sink show s").stdout;
+    let image = node.service().reader().local().image_after(None, usize::MAX).unwrap();
+    shown.extend(image.iter().map(|(_, row)| String::from_utf8_lossy(row)));
+    assert!(shown.contains("X-Api-Key") && !shown.contains(TOKEN));
 }

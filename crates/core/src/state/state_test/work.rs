@@ -133,3 +133,26 @@ fn a_lower_level_applies_everything_at_once_as_its_version_does() {
         assert_eq!(with_large_values(HAS_HISTORY).batch(&operations).1.changes.len(), 40);
     }
 }
+
+#[test]
+fn a_transaction_that_would_delete_too_many_names_changes_nothing() {
+    let mut node = Harness::at(crate::feature::DELETES_WHOLE);
+    node.verifies = false;
+    let long = |number: usize| format!("long/{number:05}/{}", format!("{:x<30}/", "").repeat(28));
+    let fitting =
+        crate::limits::TRANSACTION_DELETE_WORK_MAX / crate::command::DeleteFilter::work_of_name(&topic(&long(0)));
+    for numbers in Vec::from_iter(0..=fitting).chunks(100) {
+        node.batch(&Vec::from_iter(
+            numbers.iter().map(|number| put(&long(*number), "1").into()),
+        ));
+    }
+    // The second delete begins where the first one ends.
+    let mut run = |rest: usize| {
+        node.batch(&[transaction(
+            [fitting / 2, rest].map(|limit| Step::Write(delete_filter("long/#", limit as u32))),
+        )])
+    };
+    let (outcomes, applied) = run(fitting);
+    assert_eq!((outcomes, applied.changes), (vec![Outcome::TooCostly], Vec::new()));
+    assert_eq!(run(fitting - fitting / 2).1.changes.len(), fitting);
+}

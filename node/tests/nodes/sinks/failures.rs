@@ -1,0 +1,105 @@
+//! No message stops a sink for good.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use axum::http::StatusCode;
+use banyan_testing::wait::until;
+use serde_json::Value;
+
+use super::hook::Hook;
+use super::{PATIENCE, add, await_alarm, await_counts, ctl, event, lines, publish, sink_once};
+use crate::in_process::Node;
+
+#[test]
+fn an_item_that_fails_in_any_way_is_named_skipped_and_sent_again() {
+    let (node, hook, other) = (Node::start(), Hook::start(), Hook::start());
+    add(&node, &hook, "--skip-refused --dead-letters failed");
+    assert_eq!(ctl(&node, &format!("sink add other a/# --to {}", other.url)).code, 0);
+    hook.answer(|_, items| match items.iter().any(|item| item["topic"] == "a/bad") {
+        true => (StatusCode::INTERNAL_SERVER_ERROR, "KeyError"),
+        false => (StatusCode::OK, ""),
+    });
+    publish(&node, [event("a/1", "1"), event("a/bad", "poison"), event("a/1", "2")]);
+    let sink = sink_once(&node, |sink| {
+        sink.progress
+            .failing
+            .as_ref()
+            .is_some_and(|item| item.topic.as_deref() == Some("a/bad"))
+    });
+    assert_eq!(
+        (sink.counts.delivered, sink.waiting, sink.counts.dead_letters),
+        (1, 2, 0)
+    );
+
+    assert_eq!(ctl(&node, "sink skip s --yes").code, 0);
+    assert_eq!(
+        lines(&hook.take_through("payload", "2")),
+        ["event a/1 1", "gap", "event a/1 2"]
+    );
+    await_counts(&node, 2, 1, &[]);
+    await_alarm(&node, "the sink s has dead letters", true);
+    let page: Value = serde_json::from_str(&node.get("/v1/topics?filter=failed/sink:s/%23&details=true").1).unwrap();
+    let letter = page["items"][0].to_string();
+    for part in [
+        "poison",
+        r#"["dead-topic","a/bad"]"#,
+        r#"["dead-cause","skipped"]"#,
+        "KeyError",
+    ] {
+        assert!(letter.contains(part), "{letter}");
+    }
+
+    hook.answer_always(StatusCode::OK);
+    let moved = ctl(&node, &format!("sink add s a/# --to {}", hook.url));
+    assert!(moved.stderr.contains("1 dead letter left at failed/sink:s/#"));
+    add(&node, &hook, "--dead-letters failed");
+    assert_eq!(ctl(&node, "sink retry s").code, 0);
+    let again = hook.take_through("payload", "poison");
+    assert!(
+        lines(&again) == ["event a/bad poison"] && again[0]["user_properties"].as_array().is_none_or(Vec::is_empty)
+    );
+    await_counts(&node, 3, 1, &[]);
+    await_alarm(&node, "has dead letters", false);
+    publish(&node, [event("a/end", "")]);
+    assert_eq!(other.take_through("topic", "a/end").len(), 4, "each message once");
+}
+
+#[test]
+fn batches_shrink_until_they_pass_a_gateway_and_stay_small() {
+    let (node, hook, timeouts) = (Node::start(), Hook::start(), Arc::new(AtomicUsize::new(0)));
+    add(&node, &hook, "");
+    ctl(&node, "sink pause s");
+    publish(&node, (0..3_000).map(|number| event("a/1", number.to_string())));
+    let counted = Arc::clone(&timeouts);
+    hook.answer(move |_, items| match items.len() > 300 {
+        true => {
+            counted.fetch_add(1, Ordering::Relaxed);
+            StatusCode::GATEWAY_TIMEOUT
+        }
+        false => StatusCode::OK,
+    });
+    ctl(&node, "sink run s");
+    assert_eq!(hook.take_through("payload", "2999").len(), 3_000);
+    assert!((1..=3).contains(&timeouts.load(Ordering::Relaxed)), "{timeouts:?}");
+    await_counts(&node, 3_000, 0, &[]);
+}
+
+#[test]
+fn an_outage_skips_nothing_but_an_operator_can() {
+    let (node, hook) = (Node::start(), Hook::start());
+    add(&node, &hook, "--skip-refused");
+    hook.answer_always(StatusCode::SERVICE_UNAVAILABLE);
+    publish(&node, [event("a/1", "1"), event("a/2", "2")]);
+    let sink = sink_once(&node, |sink| sink.progress.failing.is_some());
+    assert_eq!((sink.waiting, sink.counts.dead_letters), (2, 0));
+    assert_eq!(ctl(&node, "sink skip s --yes").code, 0);
+    sink_once(&node, |sink| (sink.waiting, sink.counts.dead_letters) == (1, 1));
+    let requests = hook.request_count();
+    until("a further attempt", PATIENCE, || {
+        (hook.request_count() > requests).then_some(())
+    });
+    hook.answer_always(StatusCode::OK);
+    assert_eq!(lines(&hook.take_through("payload", "2")).last().unwrap(), "event a/2 2");
+    await_counts(&node, 1, 1, &[]);
+}
