@@ -100,6 +100,8 @@ pub enum Bug {
     Handover,
     /// A sink moves its cursor before its target has confirmed the batch.
     Unconfirmed,
+    /// Messages of QoS 0 are not stored for sinks.
+    Unstored,
 }
 
 #[cfg(all(feature = "planted-bugs", not(debug_assertions)))]

@@ -85,7 +85,7 @@ impl PlantedBug {
             [bank::ID] => plan.clients = ClientSet::Bank,
             ["I-70" | "I-71" | "I-72" | "I-73" | "I-74" | "I-75", ..] => scenario::views(plan),
             [history::ID, ..] => scenario::history(plan),
-            ["I-30", "I-34"] => scenario::sinks(plan),
+            ["I-30", "I-34"] | ["I-35"] => scenario::sinks(plan),
             ["I-30", ..] => scenario::fleet(plan),
             ["I-33", ..] => scenario::workers(plan),
             ["I-48", ..] => scenario::listed(plan),
@@ -329,6 +329,14 @@ pub const BUGS: &[PlantedBug] = &[
         what: "a new member of an ordered group gets keys of which others still have messages",
         invariants: &["I-33"],
         budget: 20,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "unstored",
+        planted_in: &[PlantedIn::Code(Bug::Unstored)],
+        what: "messages of QoS 0 are not stored for sinks",
+        invariants: &["I-35"],
+        budget: 3,
         needs: &[],
     },
     PlantedBug {

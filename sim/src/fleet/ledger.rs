@@ -103,6 +103,19 @@ impl Ledger {
         self.accounts.entry(reader).or_default().gaps.push(revisions);
     }
 
+    /// The number of distinct messages with a serial that have reached `reader`, or its dead letters.
+    pub(super) fn received_count(&self, reader: Reader) -> u64 {
+        self.accounts
+            .get(&reader)
+            .map_or(0, |account| account.received.len() as u64)
+    }
+
+    pub(super) fn has_gaps(&self, reader: Reader) -> bool {
+        self.accounts
+            .get(&reader)
+            .is_some_and(|account| !account.gaps.is_empty())
+    }
+
     /// Describes a message that was acknowledged, has not arrived, and lies in no gap of its reader.
     pub(crate) fn missing(&self) -> Option<String> {
         self.accounts.iter().find_map(|(reader, account)| {

@@ -2,10 +2,11 @@
 //!
 //! The scenario `workers` has only readings, and a group with a policy (I-30, I-33). In `sinks`, webhooks receive them (I-30, I-32, I-34).
 //!
-//! The model of the log drops no messages, so the clients do the checks.
+//! The model of the log drops no messages, so the clients do the checks. In all three scenarios, the counts must add up (I-35).
 //!
 //! | module | responsibility |
 //! |---|---|
+//! | `law` | compares the counts that the cluster shows with the log |
 //! | `ledger` | acknowledged and received messages, gaps, and the checks |
 //! | `publisher` | sends readings or commands, one at a time |
 //! | `receiver` | a persistent session that comes and goes |
@@ -13,6 +14,7 @@
 //! | `worker` | a member of a group with a policy |
 
 mod copy;
+mod law;
 mod ledger;
 mod publisher;
 mod receiver;
@@ -20,6 +22,7 @@ mod webhook;
 mod worker;
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -82,6 +85,9 @@ pub(crate) struct Fleet {
     pub(crate) copy: RefCell<StateCopy>,
     /// Items that webhooks have skipped because they had them already.
     pub(crate) repetitions: Cell<u64>,
+    /// Events without a cursor that the webhook of messages has got.
+    unlogged: Cell<u64>,
+    shown: RefCell<BTreeMap<Reader, law::Shown>>,
 }
 
 impl Fleet {
@@ -100,11 +106,17 @@ impl Fleet {
             ledger: RefCell::default(),
             copy: RefCell::default(),
             repetitions: Cell::default(),
+            unlogged: Cell::default(),
+            shown: RefCell::default(),
         }
     }
 
     /// Runs until the simulation ends.
     pub(crate) async fn run(&self) {
+        join(self.run_clients(), law::audit(self)).await;
+    }
+
+    async fn run_clients(&self) {
         let publishers = (0..PUBLISHERS).map(|number| publisher::run(self, number));
         if self.kind == Kind::Sinks {
             join3(
@@ -156,13 +168,20 @@ impl Fleet {
         !self.seed.is_multiple_of(4)
     }
 
-    /// Repeats a PUT of a setting until it succeeds.
+    /// Sets a setting for the first time.
     async fn set_up(&self, target: &str, setting: &Value, random: &mut StdRng) {
+        self.repeat("PUT", target, setting, random).await;
+        self.unsubscribed.update(|count| count - 1);
+    }
+
+    /// Repeats a request until it succeeds.
+    async fn repeat(&self, method: &str, target: &str, body: &Value, random: &mut StdRng) {
         loop {
             sleep(up_to_ms(200, random)).await;
-            let mut http = HttpClient::new(Arc::new(self.net.clone()), &http_address(1), &Login::default());
-            if let Some((200 | 201, _)) = http.request("PUT", target, &[], setting, TIMEOUT).await {
-                return self.unsubscribed.update(|count| count - 1);
+            let address = http_address(random.random_range(1..=self.node_count));
+            let mut http = HttpClient::new(Arc::new(self.net.clone()), &address, &Login::default());
+            if let Some((200 | 201, _)) = http.request(method, target, &[], body, TIMEOUT).await {
+                return;
             }
         }
     }

@@ -1,6 +1,6 @@
-//! Sends each message once, with QoS 2 and one in flight. A message without an answer is abandoned.
+//! Sends each message once, most with QoS 2, and one in flight. A message without an answer is abandoned.
 
-use banyan_core::metadata::Metadata;
+use banyan_core::metadata::MetadataBuilder;
 use banyan_mqtt::QoS;
 use banyan_mqtt::packet::{Ack, Packet, Publish};
 use rand::Rng;
@@ -15,6 +15,62 @@ use crate::client::mqtt::{Incoming, MqttClient, MqttError, number_property};
 use crate::history::Serial;
 
 const READING_BYTES: usize = 1_000;
+
+/// The way in which a message is published.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Form {
+    Plain,
+    Qos0,
+    /// It lasts for a second.
+    Expiring,
+    /// A write with an old timestamp.
+    Late,
+}
+
+impl Form {
+    pub(super) fn of(serial: Serial, kind: Kind) -> Self {
+        match (serial.counter + serial.client) % 23 {
+            _ if is_command(serial, kind) => Self::Plain,
+            // Neither sessions nor groups without a policy count these.
+            0..3 if kind != Kind::Devices => Self::Qos0,
+            3..5 => Self::Expiring,
+            5 => Self::Late,
+            _ => Self::Plain,
+        }
+    }
+}
+
+fn is_command(serial: Serial, kind: Kind) -> bool {
+    serial.client == 0 && kind == Kind::Devices
+}
+
+/// The readers whose filters match `topic`.
+pub(super) fn readers_of(kind: Kind, topic: &str) -> Vec<Reader> {
+    match (kind, topic.split_once('/')) {
+        (Kind::Sinks, _) => vec![Reader::Archive],
+        (Kind::Workers, _) => vec![Reader::Group],
+        (Kind::Devices, Some(("data", _))) => vec![Reader::Archive, Reader::Group],
+        (Kind::Devices, Some((_, device))) => vec![Reader::Device(device.parse().expect("a number"))],
+        (Kind::Devices, None) => (0..DEVICES).map(Reader::Device).collect(),
+    }
+}
+
+fn topic_of(serial: Serial, kind: Kind, random: &mut StdRng) -> String {
+    let Serial { client, counter } = serial;
+    // Other values would replace most before they expire.
+    let own = (Form::of(serial, kind) == Form::Expiring).then(|| format!("x{}", counter % 50));
+    match (kind, random.random_range(0..=DEVICES)) {
+        (Kind::Sinks, _) => format!("data/{client}/{}", own.unwrap_or_else(|| (counter % 20).to_string())),
+        (Kind::Workers, _) => format!(
+            "data/{client}-{}/{}",
+            key_of(serial).1,
+            own.unwrap_or_else(|| (counter % 3).to_string())
+        ),
+        _ if !is_command(serial, kind) => format!("data/{client}{}", own.unwrap_or_default()),
+        (_, DEVICES) => "all".to_owned(),
+        (_, device) => format!("cmd/{device}"),
+    }
+}
 
 pub(super) async fn run(fleet: &Fleet, client: u32) {
     let client_id = format!("publisher-{client}");
@@ -38,37 +94,33 @@ pub(super) async fn run(fleet: &Fleet, client: u32) {
 }
 
 async fn publish(fleet: &Fleet, mqtt: &mut MqttClient, serial: Serial, random: &mut StdRng) -> Result<(), MqttError> {
-    let is_reading = serial.client > 0 || fleet.kind != Kind::Devices;
-    let (topic, readers) = match random.random_range(0..=DEVICES) {
-        _ if fleet.kind == Kind::Sinks => (
-            format!("data/{}/{}", serial.client, serial.counter % 20),
-            vec![Reader::Archive],
-        ),
-        _ if fleet.kind == Kind::Workers => {
-            let (client, key) = key_of(serial);
-            (
-                format!("data/{client}-{key}/{}", serial.counter % 3),
-                vec![Reader::Group],
-            )
-        }
-        _ if is_reading => (format!("data/{}", serial.client), vec![Reader::Archive, Reader::Group]),
-        DEVICES => ("all".to_owned(), (0..DEVICES).map(Reader::Device).collect()),
-        device => (format!("cmd/{device}"), vec![Reader::Device(device)]),
-    };
-    let retain = random.random_ratio(1, 3);
+    let (is_reading, form) = (!is_command(serial, fleet.kind), Form::of(serial, fleet.kind));
+    let topic = topic_of(serial, fleet.kind, random);
+    let retain = random.random_ratio(1, 3) || form == Form::Late;
     let packet_id = (serial.counter % 1_000) as u16 + 1;
+    let mut metadata = MetadataBuilder::new();
+    if form == Form::Late {
+        metadata.user_property("timestamp", "1000000000");
+    }
     mqtt.send(&Packet::Publish(Box::new(Publish {
         dup: false,
-        qos: QoS::ExactlyOnce,
+        qos: if form == Form::Qos0 {
+            QoS::AtMostOnce
+        } else {
+            QoS::ExactlyOnce
+        },
         retain,
         topic: topic.clone().into(),
-        packet_id: Some(packet_id),
-        message_expiry_s: None,
+        packet_id: (form != Form::Qos0).then_some(packet_id),
+        message_expiry_s: (form == Form::Expiring).then_some(1),
         topic_alias: None,
         subscription_ids: Vec::new(),
-        metadata: Metadata::empty(),
+        metadata: metadata.build().expect("valid properties"),
         payload: serial.payload(if is_reading { READING_BYTES } else { 0 }).into(),
     })));
+    if form == Form::Qos0 {
+        return Ok(());
+    }
     let until = Instant::now() + TIMEOUT;
     let received = loop {
         if let Incoming::PubRec(received) = mqtt.next(until).await? {
@@ -78,11 +130,17 @@ async fn publish(fleet: &Fleet, mqtt: &mut MqttClient, serial: Serial, random: &
     if received.reason.is_failure() {
         return Err(MqttError::Refused(received.reason));
     }
-    // An event that no session stores may have no revision, but all of these have subscribers.
-    let revision = number_property(&received.user_properties, "revision").expect("a revision in PUBREC");
-    fleet.ledger.borrow_mut().on_acknowledged(serial, revision, &readers);
-    if retain && fleet.kind == Kind::Sinks {
-        fleet.copy.borrow_mut().on_acknowledged(topic, revision);
+    // Only I-35 covers the others, but a sink sends a value also after its expiry.
+    if form == Form::Plain || form == Form::Expiring && retain && fleet.kind == Kind::Sinks {
+        // An event that no session stores may have no revision, but all of these have subscribers.
+        let revision = number_property(&received.user_properties, "revision").expect("a revision in PUBREC");
+        fleet
+            .ledger
+            .borrow_mut()
+            .on_acknowledged(serial, revision, &readers_of(fleet.kind, &topic));
+        if retain && form == Form::Plain && fleet.kind == Kind::Sinks {
+            fleet.copy.borrow_mut().on_acknowledged(topic, revision);
+        }
     }
     mqtt.send(&Packet::PubRel(Ack {
         packet_id,

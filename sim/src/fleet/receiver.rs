@@ -85,7 +85,7 @@ impl Receiver {
         let mut ledger = fleet.ledger.borrow_mut();
         if let Some(gap) = gap_of(publish) {
             ledger.on_gap(self.reader, gap);
-        } else if !is_exact || session.unreleased.insert(packet_id) {
+        } else if (!is_exact || session.unreleased.insert(packet_id)) && !publish.payload.is_empty() {
             let serial = Serial::of_payload(&publish.payload).expect("a serial");
             ledger.on_received(self.reader, serial, is_exact);
         }

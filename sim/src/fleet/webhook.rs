@@ -1,7 +1,9 @@
 //! The target of a sink. It fails, stalls, refuses large batches and loses its answers, and skips repetitions as the manual describes.
+//! Its operator pauses the sink, and changes its settings.
 
 use std::cell::{Cell, RefCell};
 use std::io;
+use std::pin::pin;
 
 use banyan_runtime::net::{BoxStream, Net};
 use futures_util::stream::{FuturesUnordered, StreamExt};
@@ -12,9 +14,12 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::time::{sleep, timeout};
 
 use super::ledger::Reader;
-use super::{Fleet, Phase, TIMEOUT, up_to_ms};
+use super::{Fleet, PUBLISHERS, Phase, TIMEOUT, up_to_ms};
 use crate::cluster::CLIENTS;
 use crate::history::Serial;
+
+/// The webhook of messages refuses one in this many.
+const POISON_EVERY: u32 = 300;
 
 struct Webhook<'a> {
     fleet: &'a Fleet,
@@ -32,11 +37,30 @@ pub(super) async fn run(fleet: &Fleet, is_of_state: bool) {
     };
     let mut listener = fleet.net.bind(&format!("0.0.0.0:{port}")).await.expect("a free port");
     let mut random = fleet.random(mode);
-    // The filters have backlogs of their own, which retention shortens at different times.
-    let sink = json!({ "filters": ["data/0/#", "data/+/1", "data/#"], "mode": mode, "to": format!("http://{CLIENTS}:{port}") });
-    fleet
-        .set_up(&format!("/v1/sinks/{mode}?try=false"), &sink, &mut random)
-        .await;
+    let (path, to) = (format!("/v1/sinks/{mode}"), format!("http://{CLIENTS}:{port}"));
+    let mut sink = json!({ "filters": filters(0), "mode": mode, "to": to, "skip_refused": true });
+    fleet.set_up(&format!("{path}?try=false"), &sink, &mut random).await;
+    let operate = async {
+        let random = &mut fleet.random(&path);
+        loop {
+            sleep(up_to_ms(8_000, random)).await;
+            if fleet.phase.get() != Phase::Traffic {
+                continue;
+            }
+            fleet
+                .repeat("POST", &format!("{path}/pause"), &Value::Null, random)
+                .await;
+            sleep(up_to_ms(1_500, random)).await;
+            if is_of_state || random.random_ratio(1, 3) {
+                fleet.repeat("POST", &format!("{path}/run"), &Value::Null, random).await;
+            } else {
+                (sink["filters"], sink["send_late"]) =
+                    (filters(random.random_range(0..3)), random.random_bool(0.5).into());
+                fleet.repeat("PUT", &format!("{path}?try=false"), &sink, random).await;
+            }
+        }
+    };
+    let mut operate = pin!(operate);
     let webhook = Webhook {
         fleet,
         is_of_state,
@@ -47,10 +71,24 @@ pub(super) async fn run(fleet: &Fleet, is_of_state: bool) {
     loop {
         tokio::select! {
             biased;
+            () = &mut operate => {}
             Some(_) = connections.next() => {}
             accepted = listener.accept() => connections.extend(accepted.map(|(stream, _)| webhook.serve(stream))),
         }
     }
+}
+
+/// Sets of filters that all match every reading. Each filter has a backlog of its own, which retention shortens at another time.
+fn filters(number: u32) -> Value {
+    match number {
+        0 => json!(["data/0/#", "data/+/1", "data/#"]),
+        1 => json!(["data/+/+"]),
+        _ => (0..PUBLISHERS).map(|client| format!("data/{client}/#")).collect(),
+    }
+}
+
+fn serial_of(item: &Value) -> Option<Serial> {
+    Serial::of_payload(item["payload"].as_str()?.as_bytes())
 }
 
 impl Webhook<'_> {
@@ -69,6 +107,14 @@ impl Webhook<'_> {
                 2 => 503,
                 3 => return Ok(()),
                 _ if has_faults && items.len() > 20 => 413,
+                _ if !self.is_of_state
+                    && items
+                        .iter()
+                        .filter_map(serial_of)
+                        .any(|serial| serial.counter.is_multiple_of(POISON_EVERY)) =>
+                {
+                    422
+                }
                 _ => {
                     items.iter().for_each(|item| self.take(item));
                     200
@@ -88,6 +134,9 @@ impl Webhook<'_> {
             |name| item[name].as_u64().expect("a number"),
             |name| item[name].as_str().unwrap_or_default(),
         );
+        if item["cursor"].is_null() {
+            return self.fleet.unlogged.update(|count| count + 1);
+        }
         let key = ["pass", "revision", "ordinal"].map(number);
         if key <= self.last_key.get() {
             return self.fleet.repetitions.update(|count| count + 1);
@@ -101,11 +150,8 @@ impl Webhook<'_> {
                 .borrow_mut()
                 .on_item(kind, text("topic"), number("revision")),
             "gap" => ledger.on_gap(Reader::Archive, number("from")..=number("through")),
-            _ => ledger.on_received(
-                Reader::Archive,
-                Serial::of_payload(text("payload").as_bytes()).expect("a serial"),
-                true,
-            ),
+            "deletion" => {}
+            _ => ledger.on_received(Reader::Archive, serial_of(item).expect("a serial"), true),
         }
     }
 }

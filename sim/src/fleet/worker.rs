@@ -25,14 +25,20 @@ pub(super) const fn key_of(serial: Serial) -> (u32, u32) {
     (serial.client, serial.counter % KEYS)
 }
 
-/// Sets the policy, and then reads the dead letters.
+/// Sets the policy, and then changes its timeout and reads the dead letters.
 pub(super) async fn operate(fleet: &Fleet) {
     let mut random = fleet.random("operator");
-    let policy = json!({ "key_levels": fleet.is_ordered().then_some(2), "ack_timeout_s": 2, "max_deliveries": 4 });
+    let mut policy = json!({ "key_levels": fleet.is_ordered().then_some(2), "ack_timeout_s": 2, "max_deliveries": 4 });
     fleet.set_up("/v1/groups/workers/policy", &policy, &mut random).await;
     loop {
         let _ = read_dead_letters(fleet, &mut random).await;
         sleep(up_to_ms(1_000, &mut random)).await;
+        if fleet.phase.get() == Phase::Traffic {
+            policy["ack_timeout_s"] = random.random_range(2..=3).into();
+            fleet
+                .repeat("PUT", "/v1/groups/workers/policy", &policy, &mut random)
+                .await;
+        }
     }
 }
 
@@ -146,17 +152,20 @@ impl Worker<'_> {
             self.fleet.ledger.borrow_mut().on_gap(Reader::Group, gap);
             return Ok(());
         }
-        let serial = Serial::of_payload(&publish.payload).expect("a serial");
+        // An expiry has none.
+        let Some(serial) = Serial::of_payload(&publish.payload) else {
+            return Ok(());
+        };
         if self.random.random_ratio(1, 4) {
             sleep(up_to_ms(20, &mut self.random)).await;
         }
         if (serial.counter + 50 * serial.client).is_multiple_of(POISON_EVERY) {
             return Err(MqttError::Closed);
         }
-        self.fleet
-            .ledger
-            .borrow_mut()
-            .on_done(serial, self.fleet.is_ordered().then(|| key_of(serial)));
+        self.fleet.ledger.borrow_mut().on_done(
+            serial,
+            (self.fleet.is_ordered() && publish.packet_id.is_some()).then(|| key_of(serial)),
+        );
         Ok(())
     }
 }

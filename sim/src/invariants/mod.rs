@@ -39,6 +39,7 @@
 //! | I-32 | also around gaps, messages arrive in order, and those of QoS 2 once | the same |
 //! | I-33 | in an ordered group, no message is done before an earlier one of its key | the scenario `workers` |
 //! | I-34 | the target of a sink in the mode `state` ends with every acknowledged value | the scenario `sinks` |
+//! | I-35 | each message of a sink, a group or a persistent session is counted once: as delivered, as a dead letter, or as dropped with its cause | the log; the scenarios `fleet`, `workers` and `sinks` |
 //! | I-42 | the vote is on disk before entries of its term | every moment |
 //! | I-45 | a damaged log is refused, never treated as a shorter one | every moment, disks |
 //! | I-46 | a failed sync ends the process | every moment |

@@ -10,9 +10,12 @@ use crate::faults::plan::ClientSet;
 use crate::fleet::{Fleet, Kind, Phase};
 use crate::history::Violation;
 use crate::invariants::coverage::SINK_REPETITIONS;
+use crate::model::Replay;
 
 /// Time for publishers to get their last answers.
 const LAST_ANSWERS_US: u64 = 3_000_000;
+/// Time between two replays of the log.
+const AUDIT_US: u64 = 2_000_000;
 
 pub(super) fn whole(run: &mut Run<'_>) -> Result<(), Violation> {
     let plan = &run.config.plan;
@@ -63,10 +66,21 @@ fn phases(run: &mut Run<'_>, fleet: &Fleet) -> Result<(), Violation> {
                 (None, Some(disorder)) => run.check_time(healed_at, "I-33", &disorder)?,
                 (None, None) => match fleet.copy.borrow().difference() {
                     Some(difference) => run.check_time(healed_at, "I-34", &difference)?,
-                    None => return Ok(()),
+                    None if !run.cluster.now().is_multiple_of(AUDIT_US) => {}
+                    None => match imbalance(run, fleet) {
+                        Some(imbalance) => run.check_time(healed_at, "I-35", &imbalance)?,
+                        None => return Ok(()),
+                    },
                 },
             }
         }
+    }
+}
+
+fn imbalance(run: &Run<'_>, fleet: &Fleet) -> Option<String> {
+    match Replay::under(run.log.committed(), &run.settings) {
+        Ok(replay) => fleet.imbalance(&replay),
+        Err(error) => Some(error.to_string()),
     }
 }
 

@@ -26,6 +26,7 @@ use crate::keyspace::message::message_key;
 use crate::keyspace::sync::own_backlog;
 use crate::keyspace::{Audience, Message, MessageContent, RecordHead};
 use crate::limits::MESSAGE_BACKLOGS_MAX;
+use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
 use crate::topic::TopicName;
 
@@ -196,7 +197,7 @@ impl State {
     /// The sinks that wait for a message of QoS 0, if there are any.
     fn audience_of_qos_0(&self, topic: &TopicName, position: MessagePosition) -> Option<Audience> {
         let sinks = (self.position.feature_level >= ADDRESSES_SINKS).then(|| self.sinks_of(topic, position))?;
-        (!sinks.is_empty()).then_some(Audience { sinks, is_late: false })
+        (!sinks.is_empty() && !planted(Bug::Unstored)).then_some(Audience { sinks, is_late: false })
     }
 
     /// The effect of marks at this feature level.
