@@ -177,6 +177,8 @@ export interface ServedMessage<T = unknown> extends Message<T> {
   /** The timestamp of a value, or the time at which the cluster has accepted an event. */
   readonly timestamp?: Date
   readonly publisher?: string
+  /** 1 at first, and one more after each failure. Only a group counts failures across workers and connections. */
+  readonly attempt: number
 }
 
 export type Handler<T = unknown> = (message: ServedMessage<T>) => unknown
@@ -188,6 +190,8 @@ export interface ServeOptions {
   concurrency?: number
   /** The client identifier of a persistent session, in which messages wait while the service is away. */
   session?: string
+  /** Repeats a message without a caller until its handler succeeds. A group with `--max-deliveries` does so anyway, up to that limit. */
+  retry?: boolean
 }
 
 export interface Service {

@@ -42,6 +42,9 @@ const KEEP_ALIVE_S = 20
 const TOKEN = /^(bnyn_|eyJ[\w-]+\.[\w-]+\.[\w-]+$)/
 const RENEWAL_MS_MIN = 100
 const REAUTHENTICATE = 0x19
+const UNSPECIFIED_ERROR = 0x80
+/** A node keeps this much of the reason of a failure. */
+const REASON_BYTES_MAX = 512
 /** With an error, MQTT.js sends no PUBACK. */
 const UNACKNOWLEDGED = new Error()
 
@@ -51,6 +54,13 @@ function answerOf({ reasonCode, granted, properties = {} }) {
   const standard = Object(mqtt.ReasonCodes)[code] || `reason code ${code}`
   const { reasonString = standard, userProperties = {}, maximumPacketSize = Infinity } = properties
   return { code, reason: reasonString, annotations: userProperties, packetMax: maximumPacketSize }
+}
+
+/** @param {string} text becomes a valid string of MQTT [MQTT-1.5.4] */
+function reasonOf(text) {
+  const bytes = new TextEncoder().encode(text.slice(0, REASON_BYTES_MAX).replace(/[\p{Cc}\p{NChar}]/gu, ' '))
+  // `stream` omits a character that is cut.
+  return new TextDecoder().decode(bytes.subarray(0, REASON_BYTES_MAX), { stream: true })
 }
 
 /** @type {(token: any) => IClientOptions['properties']} */
@@ -69,6 +79,8 @@ export class Connection extends Emitter {
   #token
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #renewal
+  /** @type {{ reason: string, timer: ReturnType<typeof setTimeout> } | undefined} present once `handBack` has sent its DISCONNECT */
+  #handedBack
 
   /**
    * @param {URL} url
@@ -93,7 +105,7 @@ export class Connection extends Emitter {
           annotate: 'on',
           'banyan-annotate': 'on',
           'banyan-own-properties': 'on',
-          ...(worker && { 'banyan-cursors': 'on' }),
+          ...(worker && { 'banyan-cursors': 'on', 'banyan-failures': 'on' }),
         },
         ...worker,
         ...(renews && methodOf(this.#token)),
@@ -173,12 +185,25 @@ export class Connection extends Emitter {
 
   /** @param {object} packet one for which MQTT.js has no public call */
   #send(packet) {
-    if (!this.isEnded) this.#client['_sendPacket'](packet, undefined, undefined, true)
+    if (!this.isEnded && !this.#handedBack) this.#client['_sendPacket'](packet, undefined, undefined, true)
   }
 
-  /** @param {IPublishPacket} packet */
-  acknowledge({ qos, messageId }) {
-    if (qos) this.#send({ cmd: 'puback', messageId, reasonCode: 0 })
+  /** @type {(packet: IPublishPacket, failure?: string) => void} with `failure`, it reports a failed delivery */
+  acknowledge({ qos, messageId }, failure) {
+    const verdict = failure && { reasonCode: UNSPECIFIED_ERROR, properties: { reasonString: reasonOf(failure) } }
+    if (qos) this.#send({ cmd: 'puback', messageId, reasonCode: 0, ...verdict })
+  }
+
+  /**
+   * Ends the connection with a DISCONNECT, so that groups take its messages back without counting a failure. The node closes
+   * the socket: a reset from this side could discard the last packets.
+   *
+   * @param {string} reason
+   */
+  handBack(reason) {
+    if (this.isEnded || this.#handedBack) return
+    this.#send({ cmd: 'disconnect', reasonCode: 0 })
+    this.#handedBack = { reason, timer: setTimeout(() => this.end(reason), CONNECT_TIMEOUT_MS) }
   }
 
   /** @type {(send: (client: MqttClient) => void, answered?: (answer: Answer) => void) => void} */
@@ -189,7 +214,7 @@ export class Connection extends Emitter {
 
   /** With a DISCONNECT, so that the node publishes no will. */
   leave() {
-    return this.#client.endAsync()
+    return this.#handedBack ? this.until('end', () => this.isEnded) : this.#client.endAsync()
   }
 
   /** @type {(reason: string, code?: number) => void} */
@@ -197,8 +222,9 @@ export class Connection extends Emitter {
     if (this.isEnded) return
     this.isEnded = true
     clearTimeout(this.#renewal)
+    clearTimeout(this.#handedBack?.timer)
     this.#client.end(true)
     this.traffic.stop()
-    this.emit('end', { code, reason })
+    this.emit('end', { code, reason: (!code && this.#handedBack?.reason) || reason })
   }
 }

@@ -25,7 +25,10 @@ const RESERVED = /^(banyan-.*|revision|timestamp|publisher|reset(-revision)?|wri
 const OWN = 'banyan-own-'
 /** The key of a message in an ordered group. */
 export const KEY = 'banyan-key'
-const OF_CURSORS = ['banyan-cursor', 'banyan-time', 'banyan-publisher', KEY]
+/** The number of this delivery, if a group would take the message back; and the group's limit, if it has one. */
+export const ATTEMPT = 'banyan-attempt'
+export const ATTEMPTS_MAX = 'banyan-max-attempts'
+const OF_WORKERS = ['banyan-cursor', 'banyan-time', 'banyan-publisher', KEY, ATTEMPT, ATTEMPTS_MAX]
 /** The limits of a node, less the properties that the library adds. A node disconnects a client that exceeds them. */
 const PROPERTIES_MAX = 27
 const METADATA_BYTES_MAX = 15_000
@@ -122,6 +125,12 @@ export function annotation(packet, name) {
   return Array.isArray(values) ? values.at(-1) : values
 }
 
+/** @type {(packet: IPublishPacket, name: string) => number | undefined} a node of 0.4 passes on any text of a publisher */
+export function countOf(packet, name) {
+  const text = annotation(packet, name) ?? ''
+  return packet.qos && /^[1-9]\d{0,9}$/.test(text) ? Number(text) : undefined
+}
+
 /** @type {(packet: IPublishPacket) => Content} */
 export function contentOf({ topic, payload, retain, properties: { contentType, userProperties = {} } = {} }) {
   /** @type {Properties} */
@@ -133,15 +142,20 @@ export function contentOf({ topic, payload, retain, properties: { contentType, u
   return { topic, bytes: new Uint8Array(/** @type {Buffer} */ (payload)), contentType, properties }
 }
 
-/** @type {(packet: IPublishPacket) => ServedMessage<any>} for a connection with `banyan-cursors` and Retain As Published */
-export function servedOf(packet) {
+/**
+ * For the connection of a worker, with Retain As Published. `retries` counts the worker's own repetitions.
+ *
+ * @type {(packet: IPublishPacket, retries: number) => ServedMessage<any>}
+ */
+export function servedOf(packet, retries) {
   const content = contentOf(packet)
-  const [cursor, time, publisher] = OF_CURSORS.map((name) => annotation(packet, name))
-  const properties = Object.fromEntries(Object.entries(content.properties).filter(([name]) => !OF_CURSORS.includes(name)))
+  const [cursor, time, publisher] = OF_WORKERS.map((name) => annotation(packet, name))
+  const properties = Object.fromEntries(Object.entries(content.properties).filter(([name]) => !OF_WORKERS.includes(name)))
   const timestamp = time ? new Date(Math.round(Number(time) * 1000)) : undefined
   /** @type {ServedMessage['kind']} */
   const kind = !packet.retain ? 'event' : content.bytes.length ? 'value' : 'deletion'
-  return withValue({ ...content, kind, properties, cursor, timestamp, publisher })
+  const attempt = (countOf(packet, ATTEMPT) ?? 1) + retries
+  return withValue({ ...content, kind, properties, cursor, timestamp, publisher, attempt })
 }
 
 /** @type {(packet: IPublishPacket) => TopicRecord | undefined} `undefined` for a deletion */

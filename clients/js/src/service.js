@@ -1,10 +1,14 @@
 // A worker. It has a connection of its own, so that its unacknowledged messages hold up no copy.
+//
+// An ordered group takes back only the message whose failure is reported. The later ones of its key stay with the worker, which
+// cannot wait for the failed one: from its third delivery on, the node sends it only to a worker that has no others. So the worker
+// starts no more handlers, lets the running ones finish, and reconnects. The group then delivers all of them again, in order.
 
 import { within } from './deadline.js'
 import { check, IMPLEMENTATION_SPECIFIC, refusalOf, Refused } from './errors.js'
 import { Link, randomName } from './link.js'
 import { takeOptions } from './options.js'
-import { annotation, draftOf, KEY, PROBLEM, servedOf } from './records.js'
+import { annotation, ATTEMPT, ATTEMPTS_MAX, countOf, draftOf, KEY, PROBLEM, servedOf } from './records.js'
 import { Emitter } from './signals.js'
 import { checkTopic, matches } from './topics.js'
 
@@ -13,7 +17,7 @@ import { checkTopic, matches } from './topics.js'
 /** @import { Connection } from './connection.js' */
 /** @import { Draft } from './records.js' */
 
-/** @typedef {{ packet: IPublishPacket, connection?: Connection, expiresAt: number }} Job */
+/** @typedef {{ packet: IPublishPacket, connection?: Connection, expiresAt: number, retries: number }} Job */
 /**
  * @typedef {object} Parts
  * @property {string[]} urls
@@ -30,6 +34,20 @@ const CONCURRENCY_MAX = 4096
 const JOBS_MAX = 100_000
 /** The node shortens it to `session_expiry_max_s`. */
 const FOR_EVER_S = 2 ** 32 - 1
+/** The pauses of the worker's own retries double between these. */
+const PAUSE_MS_MIN = 1000
+const PAUSE_MS_MAX = 30_000
+const HANDED_BACK = 'a handler has failed in a group with a key: reconnecting to keep the order'
+
+/** @param {unknown} error anything that a handler throws */
+function problemOf(error) {
+  try {
+    const { name = 'Error', message = error } = Object(error)
+    return { title: String(name), detail: String(message) }
+  } catch {
+    return { title: 'Error', detail: 'the thrown value cannot be converted to a string' }
+  }
+}
 
 /** @extends {Emitter<{ step: void }>} */
 export class Service extends Emitter {
@@ -40,13 +58,18 @@ export class Service extends Emitter {
   #filter
   #handler
   #concurrency
+  #retry
   /** Whether the cluster sends the messages of a lost connection again. */
   #isRedelivered
   #isSubscribed = false
-  /** @type {Map<string, Job[]>} by key, or else by topic; the first job is running, or its line is `#due` */
+  /** @type {Map<string, Job[]>} by key, or else by topic; the first job is running or pauses, or its line is `#due` */
   #lines = new Map()
   /** @type {string[]} */
   #due = []
+  /** @type {Set<ReturnType<typeof setTimeout>>} */
+  #pauses = new Set()
+  /** @type {Connection | undefined} an open one that has reported a failure to an ordered group */
+  #leaving
   /** Numbers of jobs: in the lines, in a handler, and begun but not acknowledged. */
   #waiting = 0
   #running = 0
@@ -62,9 +85,9 @@ export class Service extends Emitter {
    */
   constructor(filter, handler, options, parts) {
     super()
-    options = takeOptions(options, ['group', 'concurrency', 'session'])
+    options = takeOptions(options, ['group', 'concurrency', 'session', 'retry'])
     checkTopic(filter, true)
-    const { group, session, concurrency = 8 } = options
+    const { group, session, concurrency = 8, retry = false } = options
     check(typeof handler === 'function', 'the handler must be a function')
     check(
       group === undefined || (typeof group === 'string' && /^[^/+#\p{Cc}]+$/u.test(group)),
@@ -75,10 +98,12 @@ export class Service extends Emitter {
       Number.isInteger(concurrency) && concurrency > 0 && concurrency <= CONCURRENCY_MAX,
       `concurrency must be 1 to ${CONCURRENCY_MAX}`,
     )
+    check(typeof retry === 'boolean', 'retry must be true or false')
     this.#parts = parts
     this.#filter = filter
     this.#handler = handler
     this.#concurrency = concurrency
+    this.#retry = retry
     this.#isRedelivered = Boolean(group || session)
     const mqtt = { ...parts.options.mqtt, will: undefined, clientId: session ?? `serve-${randomName()}` }
     const worker = {
@@ -88,7 +113,12 @@ export class Service extends Emitter {
     const link = (this.#link = new Link(parts.urls, { ...parts.options, mqtt }, worker))
     link.on('message', (packet) => this.#receive(packet))
     link.on('disconnect', parts.disconnected)
-    link.on('state', () => (link.error ? this.#fail(link.error) : this.#subscribe(group ? `$share/${group}/${filter}` : filter)))
+    link.on('state', () => {
+      if (link.error) return this.#fail(link.error)
+      this.#subscribe(group ? `$share/${group}/${filter}` : filter)
+      this.#leaving = undefined
+      this.#advance()
+    })
   }
 
   get ready() {
@@ -133,6 +163,7 @@ export class Service extends Emitter {
       packet,
       connection,
       expiresAt: performance.now() + (packet.properties?.messageExpiryInterval ?? Infinity) * 1000,
+      retries: 0,
     })
     this.#lines.set(key, line)
     this.#waiting++
@@ -147,36 +178,66 @@ export class Service extends Emitter {
   }
 
   #advance() {
-    while (this.#due.length && this.#running < this.#concurrency && !this.error) this.#work(String(this.#due.shift()))
+    while (this.#due.length && this.#running < this.#concurrency && !this.error && !this.#leaving) {
+      this.#work(String(this.#due.shift()))
+    }
   }
 
   /** @param {string} key */
   async #work(key) {
     const line = this.#lines.get(key) ?? []
-    const [{ packet, connection, expiresAt }] = line
+    const [job] = line
+    const { packet, connection, expiresAt } = job
     const isOutdated = (connection?.isEnded && packet.qos && this.#isRedelivered) || expiresAt < performance.now()
     this.#running++
     this.#unfinished++
-    const outcome = await (isOutdated ? undefined : this.#handle(packet))
+    const outcome = await (isOutdated ? undefined : this.#handle(job))
+    const repeater = outcome && 'error' in outcome ? this.#repeaterOf(packet) : undefined
+    const failure = repeater === 'group' ? Object.values(problemOf(outcome?.error)).join(': ') : undefined
+    const isOrdered = annotation(packet, KEY) !== undefined
+    if (failure && isOrdered && !connection?.isEnded) this.#leaving = connection
     const answered = outcome && this.#answer(packet, outcome).catch(this.#parts.report)
-    const acknowledged = Promise.resolve(answered).then(() => connection?.acknowledge(packet))
+    const acknowledged = Promise.resolve(answered).then(() => repeater === 'worker' || connection?.acknowledge(packet, failure))
     // If the next message of a key were acknowledged first, a crash would repeat only this older one.
-    if (annotation(packet, KEY) !== undefined) await acknowledged
+    if (isOrdered) await acknowledged
     this.#running--
-    this.#waiting--
-    line.shift()
-    if (line.length) this.#due.push(key)
-    else this.#lines.delete(key)
+    if (repeater === 'worker') this.#pause(key, job)
+    else {
+      this.#waiting--
+      line.shift()
+      if (line.length) this.#due.push(key)
+      else this.#lines.delete(key)
+    }
     this.#advance()
     await acknowledged
     this.#unfinished--
+    if (!this.#unfinished && !this.error) this.#leaving?.handBack(HANDED_BACK)
     this.emit('step', undefined)
   }
 
-  /** @type {(packet: IPublishPacket) => Promise<{ value?: unknown, error?: unknown }>} */
-  async #handle(packet) {
+  /** @type {(packet: IPublishPacket) => 'group' | 'worker' | undefined} the side that repeats a message whose handler has failed */
+  #repeaterOf(packet) {
+    if (packet.properties?.responseTopic) return undefined
+    if (countOf(packet, this.#retry ? ATTEMPT : ATTEMPTS_MAX)) return 'group'
+    return this.#retry ? 'worker' : undefined
+  }
+
+  /** @type {(key: string, job: Job) => void} the job stays first in its line, and leaves its handler's place to other lines */
+  #pause(key, job) {
+    if (this.error) return
+    const resume = () => {
+      this.#pauses.delete(timer)
+      this.#due.push(key)
+      this.#advance()
+    }
+    const timer = setTimeout(resume, Math.min(PAUSE_MS_MIN * 2 ** job.retries++, PAUSE_MS_MAX))
+    this.#pauses.add(timer)
+  }
+
+  /** @type {(job: Job) => Promise<{ value?: unknown, error?: unknown }>} */
+  async #handle({ packet, retries }) {
     try {
-      return { value: await this.#handler(servedOf(packet)) }
+      return { value: await this.#handler(servedOf(packet, retries)) }
     } catch (error) {
       return { error }
     }
@@ -192,8 +253,7 @@ export class Service extends Emitter {
       if (responseTopic) await send(responseTopic, outcome.value ?? null)
     } catch (error) {
       if (!responseTopic) throw error
-      const { name = 'Error', message = error } = Object(error)
-      await send(responseTopic, { title: String(name), detail: String(message) }, PROBLEM)
+      await send(responseTopic, problemOf(error), PROBLEM)
     }
   }
 
@@ -203,6 +263,7 @@ export class Service extends Emitter {
 
   async #close() {
     this.error ??= new Refused('the service is closed')
+    this.#pauses.forEach(clearTimeout)
     this.emit('step', undefined)
     const failure = () => new Refused(`${this.#filter}: closed while handlers were running`)
     const finished = this.until('step', () => !this.#unfinished)

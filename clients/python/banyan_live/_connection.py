@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import queue
+import re
 import selectors
 import socket
 import sys
@@ -18,6 +19,8 @@ from paho.mqtt.client import Client, MQTTMessage, MQTTv5
 from paho.mqtt.enums import CallbackAPIVersion, MQTTErrorCode
 from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.reasoncodes import ReasonCode
+
+from ._topics import CHARACTER
 
 DEFAULT_PORTS = {"mqtt": 1883, "mqtts": 8883, "ws": 80, "wss": 443}
 KEEP_ALIVE_S = 20
@@ -37,6 +40,13 @@ EXTRAS = ("ResponseTopic", "CorrelationData", "PayloadFormatIndicator")
 # The first byte of AUTH, which paho-mqtt neither sends nor reads, and its reason code.
 AUTH = 0xF0
 REAUTHENTICATE = 0x19
+# The first bytes of packets that paho-mqtt cannot send as a worker needs them, and the reason code of a failure.
+PUBACK = 0x40
+DISCONNECT = 0xE0
+UNSPECIFIED_ERROR = 0x80
+# A node keeps this much of the reason of a failure.
+REASON_BYTES_MAX = 512
+NONCHARACTERS = "\ufdd0-\ufdef" + "".join(chr(plane << 16 | last) for plane in range(17) for last in (0xFFFE, 0xFFFF))
 # `select` refuses descriptors from 1,024, except on Windows, which has no `poll`.
 Selector = getattr(selectors, "PollSelector", selectors.SelectSelector)
 
@@ -75,6 +85,12 @@ def properties_for(packet: int, **values: object) -> paho.mqtt.properties.Proper
         if value:
             setattr(properties, name, value)
     return properties
+
+
+def _reason_of(text: str) -> str:
+    """A valid string of MQTT [MQTT-1.5.4]."""
+    valid = re.sub(f"(?s)(?!{CHARACTER}).|[{NONCHARACTERS}]", " ", text[:REASON_BYTES_MAX])
+    return valid.encode()[:REASON_BYTES_MAX].decode(errors="ignore")
 
 
 class Answer(NamedTuple):
@@ -141,6 +157,8 @@ class Connection(Client):
         self.awaited: dict[int | None, Callable[[Answer], object]] = {}
         """By packet identifier; 0 for CONNACK and AUTH."""
         self.ended: asyncio.Future[Answer] = asyncio.get_running_loop().create_future()
+        self.handed_back: Answer | None = None
+        """Present once `hand_back` has sent its DISCONNECT."""
         self._received = received
         self._inbox: queue.SimpleQueue[Callable[[], object]] = queue.SimpleQueue()
         self._has_room = threading.Event()
@@ -158,11 +176,16 @@ class Connection(Client):
     def loop_forever(self, timeout: float = 1.0, retry_first_connection: bool = False) -> MQTTErrorCode:
         """The thread. It also connects, because paho-mqtt does not report why its own attempt has failed."""
         problem = "closed without an answer (wrong port, or no quorum)"
-        cursors = [("banyan-cursors", "on")] if self._worker.receive_maximum else []
+        of_worker = [("banyan-cursors", "on"), ("banyan-failures", "on")] if self._worker.receive_maximum else []
         try:
             asked = properties_for(
                 PacketTypes.CONNECT,
-                UserProperty=[("annotate", "on"), ("banyan-annotate", "on"), ("banyan-own-properties", "on"), *cursors],
+                UserProperty=[
+                    ("annotate", "on"),
+                    ("banyan-annotate", "on"),
+                    ("banyan-own-properties", "on"),
+                    *of_worker,
+                ],
                 ReceiveMaximum=self._worker.receive_maximum,
                 SessionExpiryInterval=self._worker.session_expiry_s,
                 **self._method,
@@ -244,8 +267,12 @@ class Connection(Client):
     def renew(self, token: str) -> None:
         self.token = token
         properties: Any = properties_for(PacketTypes.AUTH, **self._method)
-        body = bytes([REAUTHENTICATE]) + properties.pack()
-        self._packet_queue(AUTH, bytes([AUTH]) + _paho.VariableByteIntegers.encode(len(body)) + body, 0, 0)
+        self._send_raw(AUTH, bytes([REAUTHENTICATE]) + properties.pack())
+
+    def _send_raw(self, first_byte: int, body: bytes) -> None:
+        """paho-mqtt gets no type of the packet, so it does not act on it."""
+        if not self.handed_back:
+            self._packet_queue(0, bytes([first_byte]) + _paho.VariableByteIntegers.encode(len(body)) + body, 0, 0)
 
     def _packet_handle(self) -> MQTTErrorCode:
         if self._in_packet["command"] != AUTH:
@@ -254,14 +281,32 @@ class Connection(Client):
         self._answer(0, ReasonCode(PacketTypes.AUTH), properties)
         return MQTTErrorCode.MQTT_ERR_SUCCESS
 
-    def acknowledge(self, message: Received) -> None:
-        if message.packet_id and not self.ended.done():
-            self.ack(message.packet_id, 1)
+    def acknowledge(self, message: Received, failure: str | None = None) -> None:
+        """With `failure`, it reports a failed delivery."""
+        if not message.packet_id or self.ended.done():
+            return
+        body = message.packet_id.to_bytes(2)
+        if failure:
+            properties: Any = properties_for(PacketTypes.PUBACK, ReasonString=_reason_of(failure))
+            body += bytes([UNSPECIFIED_ERROR]) + properties.pack()
+        self._send_raw(PUBACK, body)
+
+    def hand_back(self, reason: str, timeout: float) -> None:
+        """Ends the connection with a DISCONNECT, so that groups take its messages back without counting a failure.
+
+        The node closes the socket: a reset from this side could discard the last packets.
+        """
+        if self.ended.done() or self.handed_back:
+            return
+        self._send_raw(DISCONNECT, b"")
+        self.handed_back = Answer(0, reason)
+        timer = self.ended.get_loop().call_later(timeout, self.end, self.handed_back)
+        self.ended.add_done_callback(lambda _: timer.cancel())
 
     def end(self, cause: Answer) -> None:
         """Drops the connection, and all packets that have not been handled."""
         if not self.ended.done():
-            self.ended.set_result(cause)
+            self.ended.set_result(cause if cause.code else self.handed_back or cause)
         self._has_room.set()
         # Beneath TLS, whose state belongs to the thread.
         self._with_socket(lambda raw: socket.socket.shutdown(raw, socket.SHUT_RDWR))

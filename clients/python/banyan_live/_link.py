@@ -285,7 +285,8 @@ class Link:
         self._enter("closed", Refused("the database is closed"))
         if session:
             # With a DISCONNECT, so that the node publishes no will.
-            session.connection.disconnect()
+            if not session.connection.handed_back:
+                session.connection.disconnect()
             await asyncio.wait([self._task], timeout=1)
         self._task.cancel()
         await asyncio.wait([self._task])

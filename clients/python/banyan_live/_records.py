@@ -21,7 +21,10 @@ RESERVED = re.compile("banyan-.*|revision|timestamp|publisher|reset(-revision)?|
 OWN = "banyan-own-"
 # The key of a message in an ordered group.
 KEY = "banyan-key"
-OF_CURSORS = ("banyan-cursor", "banyan-time", "banyan-publisher", KEY)
+# The number of this delivery, if a group would take the message back; and the group's limit, if it has one.
+ATTEMPT = "banyan-attempt"
+ATTEMPTS_MAX = "banyan-max-attempts"
+OF_WORKERS = ("banyan-cursor", "banyan-time", "banyan-publisher", KEY, ATTEMPT, ATTEMPTS_MAX)
 # The limits of a node, less the properties that the library adds. A node disconnects a client that exceeds them.
 PROPERTIES_MAX = 27
 METADATA_BYTES_MAX = 15_000
@@ -54,6 +57,8 @@ class ServedMessage(Message[T]):
     publisher: str | None
     kind: Literal["value", "deletion", "event"] = "event"
     """A deletion has an empty payload, and an event can have one."""
+    attempt: int = 1
+    """1 at first, and one more after each failure. Only a group counts failures across workers and connections."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -178,11 +183,17 @@ def event_of(message: Received) -> Message[Any]:
     return Message(message.topic, value, message.payload, message.content_type, properties)
 
 
-def served_of(message: Received) -> ServedMessage[Any]:
-    """For a connection with `banyan-cursors` and Retain As Published."""
+def count_of(message: Received, name: str) -> int | None:
+    """A node of 0.4 passes on any text of a publisher."""
+    text = dict(message.pairs).get(name, "")
+    return int(text) if message.packet_id and re.fullmatch("[1-9][0-9]{0,9}", text) else None
+
+
+def served_of(message: Received, retries: int) -> ServedMessage[Any]:
+    """For the connection of a worker, with Retain As Published. `retries` counts the worker's own repetitions."""
     event = event_of(message)
-    cursor, seconds, publisher, _ = map(dict(message.pairs).get, OF_CURSORS)
-    properties = {name: value for name, value in event.properties.items() if name not in OF_CURSORS}
+    cursor, seconds, publisher, *_ = map(dict(message.pairs).get, OF_WORKERS)
+    properties = {name: value for name, value in event.properties.items() if name not in OF_WORKERS}
     timestamp = datetime.fromtimestamp(float(seconds), UTC) if seconds else None
     return ServedMessage(
         event.topic,
@@ -194,6 +205,7 @@ def served_of(message: Received) -> ServedMessage[Any]:
         timestamp,
         publisher,
         kind="event" if not message.retain else "value" if message.payload else "deletion",
+        attempt=(count_of(message, ATTEMPT) or 1) + retries,
     )
 
 

@@ -1,4 +1,10 @@
-"""A worker. It has a connection of its own, so that its unacknowledged messages hold up no copy."""
+"""A worker. It has a connection of its own, so that its unacknowledged messages hold up no copy.
+
+An ordered group takes back only the message whose failure is reported. The later ones of its key stay with the worker,
+which cannot wait for the failed one: from its third delivery on, the node sends it only to a worker that has no others.
+So the worker starts no more handlers, lets the running ones finish, and reconnects. The group then delivers all of them
+again, in order.
+"""
 
 import asyncio
 import inspect
@@ -8,15 +14,15 @@ import time
 from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
-from typing import Any, NamedTuple, Self
+from typing import Any, Literal, NamedTuple, Self
 
 from paho.mqtt.subscribeoptions import SubscribeOptions
 
 from ._connection import Answer, Connection, Received, Worker
 from ._errors import FAILURE_MIN, IMPLEMENTATION_SPECIFIC, BanyanError, Refused, refusal_of
-from ._link import Link
+from ._link import CONNECT_TIMEOUT_S, Link
 from ._options import ConnectOptions, ServeOptions, check_options
-from ._records import KEY, PROBLEM, ServedMessage, draft_of, served_of
+from ._records import ATTEMPT, ATTEMPTS_MAX, KEY, PROBLEM, ServedMessage, count_of, draft_of, served_of
 from ._requests import Publish
 from ._signals import Signal, in_thread
 from ._topics import check_topic, matches
@@ -30,12 +36,25 @@ CONCURRENCY_MAX = 4096
 JOBS_MAX = 100_000
 # The node shortens it to `session_expiry_max_s`.
 FOR_EVER_S = 2**32 - 1
+# The pauses of the worker's own retries double between these.
+PAUSE_S_MIN = 1
+PAUSE_S_MAX = 30
+HANDED_BACK = "a handler has failed in a group with a key: reconnecting to keep the order"
 
 
 class Job(NamedTuple):
     message: Received
     connection: Connection
     expires_at: float
+    retries: int = 0
+
+
+def _problem_of(error: Exception) -> dict[str, str]:
+    try:
+        detail = str(error)
+    except Exception:  # noqa: BLE001 - `__str__` is the program's
+        detail = "the exception cannot be converted to a string"
+    return {"title": type(error).__name__, "detail": detail}
 
 
 class Parts(NamedTuple):
@@ -62,6 +81,9 @@ class Service:
             raise Refused("session must be a client identifier")
         if not (isinstance(concurrency, int) and 0 < concurrency <= CONCURRENCY_MAX):
             raise Refused(f"concurrency must be 1 to {CONCURRENCY_MAX}")
+        self._retry = options.get("retry", False)
+        if not isinstance(self._retry, bool):
+            raise Refused("retry must be True or False")
         self._filter, self._handler, self._parts, self._concurrency = filter, handler, parts, concurrency
         self._subscription = f"$share/{group}/{filter}" if group else filter
         self._is_redelivered = bool(group or session)
@@ -69,8 +91,11 @@ class Service:
         self._is_subscribed = False
         self._error: BanyanError | None = None
         self._lines: dict[str, deque[Job]] = {}
-        """By key, or else by topic; the first job is running, or its line is due."""
+        """By key, or else by topic; the first job is running or pauses, or its line is due."""
         self._due = deque[str]()
+        self._pauses: dict[str, asyncio.TimerHandle] = {}
+        self._leaving: Connection | None = None
+        """An open one that has reported a failure to an ordered group."""
         self._waiting = self._running = 0
         self._tasks: set[asyncio.Task[None]] = set()
         self._closed: asyncio.Task[None] | None = None
@@ -79,7 +104,7 @@ class Service:
         self._link = link = Link(parts.addresses, parts.options | {"client_id": session or ""}, worker)
         link.messages.on(self._receive)
         link.disconnects.on(parts.disconnected)
-        link.states.on(lambda _: self._end(link.error) if link.error else self._subscribe())
+        link.states.on(self._follow_link)
 
     @property
     def ready(self) -> Awaitable[None]:
@@ -113,9 +138,19 @@ class Service:
     async def __aexit__(self, *_: object) -> None:
         await self.close()
 
+    def _follow_link(self, _: object) -> None:
+        if self._link.error:
+            self._end(self._link.error)
+            return
+        self._subscribe()
+        self._leaving = None
+        self._advance()
+
     def _end(self, error: BanyanError | None) -> asyncio.Task[None]:
         if not self._closed:
             self._error, self._closed = error, asyncio.create_task(self._close())
+            for pause in self._pauses.values():
+                pause.cancel()
             self._steps.emit(None)
             if error:
                 self._parts.report(error)
@@ -171,19 +206,33 @@ class Service:
         return None
 
     def _advance(self) -> None:
-        while self._due and self._running < self._concurrency and not self._closed:
+        while self._due and self._running < self._concurrency and not self._closed and not self._leaving:
             self._running += 1
             task = asyncio.create_task(self._work(self._due.popleft()))
             self._tasks.add(task)
-            task.add_done_callback(self._tasks.discard)
+            task.add_done_callback(self._finish)
+
+    def _finish(self, task: asyncio.Task[None]) -> None:
+        self._tasks.discard(task)
+        if self._leaving and not self._tasks and not self._closed:
+            self._leaving.hand_back(HANDED_BACK, CONNECT_TIMEOUT_S)
 
     async def _work(self, key: str) -> None:
-        message, connection, expires_at = self._lines[key][0]
+        message, connection, expires_at, retries = self._lines[key][0]
         is_lost = connection.ended.done() and message.packet_id and self._is_redelivered
         is_outdated = is_lost or expires_at < time.monotonic()
-        outcome = None if is_outdated else await self._handle(served_of(message))
+        outcome = None if is_outdated else await self._handle(served_of(message, retries))
+        failure = None
+        if isinstance(outcome, Exception) and (repeater := self._repeater_of(message)):
+            if repeater == "worker":
+                self._pause(key)
+                self._parts.report(outcome)
+                return
+            failure = ": ".join(_problem_of(outcome).values())
         # If the next message of a key were acknowledged first, a crash would repeat only this older one.
         is_ordered = KEY in dict(message.pairs)
+        if failure and is_ordered and not connection.ended.done():
+            self._leaving = connection
         if not is_ordered:
             self._release(key)
         try:
@@ -191,9 +240,33 @@ class Service:
                 await self._answer(message, outcome)
         except Exception as error:  # noqa: BLE001 - also that of a handler without a caller
             self._parts.report(error)
-        connection.acknowledge(message)
+        connection.acknowledge(message, failure)
         if is_ordered:
             self._release(key)
+
+    def _repeater_of(self, message: Received) -> Literal["group", "worker"] | None:
+        """The side that repeats a message whose handler has failed."""
+        if message.extras.get("ResponseTopic"):
+            return None
+        if count_of(message, ATTEMPT if self._retry else ATTEMPTS_MAX):
+            return "group"
+        return "worker" if self._retry else None
+
+    def _pause(self, key: str) -> None:
+        """The job stays first in its line, and leaves its handler's place to other lines."""
+
+        def resume() -> None:
+            del self._pauses[key]
+            self._due.append(key)
+            self._advance()
+
+        job = self._lines[key][0]
+        self._lines[key][0] = job._replace(retries=job.retries + 1)
+        if not self._closed:
+            pause = min(PAUSE_S_MIN * 2**job.retries, PAUSE_S_MAX)
+            self._pauses[key] = asyncio.get_running_loop().call_later(pause, resume)
+        self._running -= 1
+        self._advance()
 
     def _release(self, key: str) -> None:
         self._running, self._waiting = self._running - 1, self._waiting - 1
@@ -237,4 +310,4 @@ class Service:
         except Exception as error:
             if not topic:
                 raise
-            await send({"title": type(error).__name__, "detail": str(error)}, PROBLEM)
+            await send(_problem_of(error), PROBLEM)
