@@ -93,6 +93,31 @@ await check('stock clients ask and answer', async () => {
   })
 })
 
+await check('a blocking handler is retried, and a program ends during the pause of a retry', async () => {
+  const inThreads = `import threading
+${inPython()}
+attempts, failed = [], threading.Event()
+def handle(message):
+    attempts.append(message.attempt)
+    raise ValueError
+db.on("error", lambda _: len(attempts) == 2 and failed.set())
+service = db.serve("retried/python", handle, retry=True)
+db.publish("retried/python", 1)
+failed.wait()
+service.close()
+print(attempts[:2])`
+  assert.equal(await run(python[0], [...python.slice(1), '-c', inThreads]), '[1, 2]\n')
+  const inNode = `import { connect } from '${root}clients/js/src/index.js'
+    const db = connect('${address}', ${JSON.stringify(login)})
+    const failed = new Promise((resolve) => db.on('error', resolve))
+    await db.serve('retried/node', () => Promise.reject(), { retry: true }).ready
+    await db.publish('retried/node', 1)
+    await failed
+    await db.close()
+    console.log(process.getActiveResourcesInfo().includes('Timeout'))`
+  assert.equal(await run('node', ['--input-type=module', '--eval', inNode]), 'false\n')
+})
+
 await check('JavaScript recognises text that was spread into an object', async () => {
   await asAdmin(node, 'POST', 'publish', { topic: 'sensor', payload: '{"temp":NaN}', retain: true })
   const change = (value) => ({ ...value, interval: 5 })

@@ -58,6 +58,14 @@ function stepsAround({ kind: username, relay, urls, attempt }, name) {
       while (messages.length) await admin('POST', 'publish', messages.splice(0, 256))
     },
     policy: (policy) => admin('PUT', `groups/${name}/policy`, policy),
+    async letters() {
+      const { items } = await admin('GET', `topics?prefix=dead-letters/${name}`)
+      return Promise.all(items.map(async ({ topic }) => (await retainedAt(relay.nodes[0], topic)).properties.userProperties))
+    },
+    async retryLetters() {
+      const { token } = await admin('POST', 'security/me/token', { expires_s: 3600 })
+      await relay.nodes[0].ctl(`--token=${token} group retry ${name}`)
+    },
     keep: (filter) => admin('PUT', `histories/${name}`, { filter, keep_bytes: 2 ** 22 }),
     stored: async () =>
       (await admin('GET', `topics?prefix=${name}`)).items.map(({ topic, json, payload }) => [topic, json ?? JSON.parse(payload)]),

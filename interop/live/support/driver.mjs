@@ -13,6 +13,9 @@ let reports
 let handled
 /** The last of their messages. */
 let served
+/** The values for which they have returned, each with its attempt. */
+let completed
+let isBroken
 let release
 const realNow = Date.now
 
@@ -92,12 +95,16 @@ const steps = {
   together: (...several) => Promise.all(several.map(attempt)),
   serve(name, filter, options) {
     handled = []
+    completed = []
+    isBroken = false
     const released = new Promise((resolve) => (release = resolve))
     async function handle(message) {
       const { value } = (served = message)
       handled.push(value)
       if (value?.hold) await released
-      if (value?.fail) throw new TypeError(value.fail)
+      if (isBroken) throw new TypeError('outage')
+      if (value?.fail && message.attempt !== (value.until ?? 0)) throw new TypeError(value.fail.repeat(value.times ?? 1))
+      completed.push([value, message.attempt])
       return value
     }
     followed.set(name, { source: db.serve(filter, handle, options) })
@@ -111,6 +118,9 @@ const steps = {
   },
   handled: () => handled,
   served: () => served,
+  completed: () => completed,
+  countCompleted: () => new Set(completed.map(([value]) => value)).size,
+  outage: (isOn) => void (isBroken = isOn),
   release: () => release(),
   stop: (name) => sourceOf(name).close(),
   async increment(topic, times) {

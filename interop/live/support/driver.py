@@ -118,18 +118,29 @@ class Steps:
         async def handle(message: banyan_live.ServedMessage[Any]) -> object:
             self.handled.append(message.value)
             self.served = message
-            match message.value:
-                case {"hold": _}:
-                    await released.wait()
-                case {"fail": reason}:
-                    raise TypeError(reason)
+            members = message.value if isinstance(message.value, dict) else {}
+            if "hold" in members:
+                await released.wait()
+            if self.is_broken:
+                raise TypeError("outage")
+            if "fail" in members and message.attempt != members.get("until"):
+                raise TypeError(members["fail"] * members.get("times", 1))
+            self.completed.append((message.value, message.attempt))
             return message.value
 
         released = asyncio.Event()
         self.handled: list[object] = []
+        self.completed: list[tuple[object, int]] = []
+        self.is_broken = False
         self.release = released.set
         self.services[name] = self.db.serve(filter, handle, **options)
         return self.services[name].ready
+
+    def count_completed(self) -> int:
+        return len({value for value, _ in self.completed})
+
+    def outage(self, is_on: bool) -> None:
+        self.is_broken = is_on
 
     async def queue_apart(self, topic: str, value: object, urls: list[str], options: Any) -> None:
         other = banyan_live.connect(*urls, **options)
