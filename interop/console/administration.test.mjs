@@ -1,10 +1,11 @@
-// Views, sessions, sync and security, by the page alone. The last tests secure the cluster, and build on each other.
+// Groups, sinks, views, sessions, sync and security, by the page alone. The last tests secure the cluster, and build on each other.
 
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { afterEach, test } from 'node:test'
+import { rootCertificates } from 'node:tls'
 
 import mqtt from 'mqtt'
 
@@ -15,6 +16,8 @@ import { makeConflict, startNodes, write } from './support/data.mjs'
 
 const [node, other] = await startNodes()
 const open = (route) => openPage(`${node.url}/console/#/${route}`)
+const api = (method, path, body) => call(method, `${node.url}/v1/${path}`, body)
+const connect = (options) => mqtt.connectAsync({ port: node.ports.mqtt, protocolVersion: 5, reconnectPeriod: 0, ...options })
 const PASSWORD = 'corréct horse'
 await write(node, [
   ...range(300).map((index) => ({ topic: `plant/${index}`, json: { temp: index } })),
@@ -36,6 +39,31 @@ async function signIn(page, values) {
   await form.waitFor({ state: 'detached' })
 }
 
+/** Waits until the page has `expected` as the values of these names. */
+async function shows(page, expected) {
+  for (const [name, value] of Object.entries(expected))
+    await becomes(() => page.locator(`.facts dt:text-is("${name}") + dd`).first().innerText(), value)
+}
+
+/** A webhook that answers 500 to a request that contains `hook.poison`, and records the others. */
+async function startHook(context) {
+  const hook = { url: '', poison: '', requests: [] }
+  const server = createServer(async (request, response) => {
+    const body = await text(request)
+    const fails = hook.poison && body.includes(hook.poison)
+    if (!fails) hook.requests.push({ headers: request.headers, body })
+    response.writeHead(fails ? 500 : 204).end()
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  context.after(() => server.close())
+  return Object.assign(hook, { url: `http://127.0.0.1:${server.address().port}/hook` })
+}
+
+async function save(page, values = {}) {
+  await enter(dialog(page), values, 'Save')
+  await page.getByRole('dialog').waitFor({ state: 'detached' })
+}
+
 test('a group gets a policy, and its oldest message is skipped', async () => {
   const page = await open('groups')
   await create(page, 'groups', 'policy', { Group: 'workers', 'Key levels': '2', 'Topic of dead letters': 'failed' })
@@ -51,7 +79,7 @@ test('a group gets a policy, and its oldest message is skipped', async () => {
   await see(page, /The dead letter is failed\/workers\/0\./)
   await press(page, 'Delete…')
   await press(dialog(page), 'Delete')
-  await page.getByText('failed/workers/#').waitFor({ state: 'detached' })
+  await page.getByRole('heading', { name: 'Policies' }).waitFor({ state: 'detached' })
   hung.end(true)
 })
 
@@ -138,6 +166,170 @@ test('the page of a device shows its client, and keeps the cause of its end', as
   for (const text of ['from 127.0.0.1:', '3.1.1', 'commands/twin', 'taken-over']) await see(page, text)
   second.stream.destroy()
   for (const text of ['network', 'No session']) await see(page, text)
+})
+
+test('a sink shows its counts, skips a failing item, and sends the dead letter again', async (context) => {
+  const hook = Object.assign(await startHook(context), { poison: 'pumps/bad' })
+  await api('PUT', 'sinks/pumps', { filters: ['pumps/#'], to: hook.url })
+  const timestamp = Date.now() * 1000
+  await write(node, [{ topic: 'pumps/good', payload: 'new', qos: 1, timestamp }])
+  await api('POST', 'publish', [{ topic: 'pumps/good', payload: 'old', qos: 1, retain: true, timestamp: timestamp - 1e6 }])
+  await write(node, [
+    { topic: 'pumps/bad', payload: 'poison', qos: 1 },
+    { topic: 'pumps/later', payload: '1', qos: 1 },
+  ])
+  const page = await open('sinks')
+  await shows(page, { Failing: 'pumps/bad', Delivered: '1', 'Next batch': 'up to 1 item, reduced after failures' })
+  await press(page, 'Skip…')
+  await see(dialog(page), 'pumps/bad')
+  await press(dialog(page), 'Skip item')
+  await shows(page, { Delivered: '2', Waiting: '0', Dropped: '1\n1 had an older timestamp than the stored value' })
+  await see(page, '1 in all, 1 stored at')
+  await page.getByRole('link', { name: 'dead-letters/sink:pumps/#' }).click()
+  await see(page.getByRole('table'), 'poison')
+  await page.goBack()
+  hook.poison = ''
+  await press(page, 'Send again…')
+  await press(dialog(page), 'Send again')
+  await see(page, 'Sent 1 dead letter again.')
+  await shows(page, { Delivered: '3', 'Dead letters': '1 in all, none stored' })
+  assert.match(hook.requests.at(-1).body, /pumps\/bad/)
+  await api('DELETE', 'sinks/pumps')
+})
+
+test('the form of a sink keeps every setting, and changes each', async (context) => {
+  const hook = await startHook(context)
+  const kept = {
+    filters: ['spaced ', 'valves/#'],
+    to: hook.url,
+    skip_refused: true,
+    send_late: true,
+    single: true,
+    dead_letters: 'failed',
+  }
+  await api('PUT', 'sinks/valves', { ...kept, token: 'sesame', headers: { 'x-key': 'a: b', 'x-old': '1' } })
+  const stored = async (expected) => {
+    const sink = await node.get('sinks/valves')
+    assert.deepEqual(Object.fromEntries(Object.keys(expected).map((name) => [name, sink[name]])), expected)
+  }
+  const page = await open('sinks')
+  await shows(page, { Headers: 'x-key, x-old' })
+  await press(page, 'Edit')
+  await save(page)
+  await stored({ ...kept, headers: { 'x-key': null, 'x-old': null } })
+
+  await press(page, 'Edit')
+  for (const [Headers, advice] of Object.entries({ 'x-key': 'is not a header', 'x-key:\nx-key: 2': 'is given twice' })) {
+    await enter(dialog(page), { Headers }, 'Save')
+    await see(dialog(page), advice)
+  }
+  await dialog(page).getByLabel('one item in each request').uncheck()
+  await dialog(page).getByLabel('marked as late').uncheck()
+  await save(page, { Headers: 'x-key:\nx-new: c:d', 'Items of a batch': '7', 'Topic of dead letters': '' })
+  await stored({ batch_items: 7, single: undefined, send_late: undefined, dead_letters: undefined })
+  const { headers } = hook.requests.at(-1)
+  assert.deepEqual(
+    ['authorization', 'x-key', 'x-new', 'x-old'].map((name) => headers[name]),
+    ['Bearer sesame', 'a: b', 'c:d', undefined],
+  )
+  await shows(page, { Options: 'batches of up to 7 items, skips refused items' })
+  await press(page, 'Edit')
+  await save(page)
+  await stored({ batch_items: 7 })
+
+  // A CA needs TLS, which the webhook lacks. A paused sink does not try its target.
+  const secured = { filters: ['valves/#'], to: hook.url.replace('http', 'https'), ca: `${rootCertificates[0]}\n`, paused: true }
+  await api('PUT', 'sinks/valves', { ...secured, token: '' })
+  await shows(page, { Trusts: '1 certificate' })
+  await press(page, 'Edit')
+  await save(page)
+  await stored(secured)
+  await press(page, 'Edit')
+  await save(page, { 'CA certificates': '' })
+  await stored({ ca: undefined })
+  await api('DELETE', 'sinks/valves')
+})
+
+test('the form of a policy keeps every setting, and a new policy replaces none', async () => {
+  const policy = { key_levels: 2, ack_timeout_s: 90, max_deliveries: 4, dead_letters: 'failed', idle_timeout_s: 0 }
+  const stored = async () => (await node.get('groups/kept')).policy
+  await api('PUT', 'groups/kept/policy', policy)
+  const page = await open('groups')
+  await press(page, 'Edit')
+  await save(page)
+  assert.deepEqual(await stored(), policy)
+  await press(page, 'New policy')
+  await enter(dialog(page), { Group: 'kept' }, 'Save')
+  await see(dialog(page), 'This group has a policy.')
+  await press(page, 'Cancel')
+  await press(page, 'Edit')
+  await save(page, { 'Idle timeout, seconds': '600', 'Key levels': '', 'Topic of dead letters': '' })
+  assert.deepEqual(await stored(), { ack_timeout_s: 90, max_deliveries: 4, idle_timeout_s: 600 })
+  await api('DELETE', 'groups/kept/policy')
+})
+
+test('a group outlives its member, and gets its dead letter again', async () => {
+  await api('PUT', 'groups/packers/policy', { idle_timeout_s: 7000 })
+  const hung = await connect()
+  hung.handleMessage = () => {}
+  await hung.subscribeAsync('$share/packers/parcels/#', { qos: 1 })
+  await write(node, [{ topic: 'parcels/7', payload: 'stuck', qos: 1 }])
+  const page = await open('groups')
+  await press(page, 'Skip…')
+  await press(dialog(page), 'Skip message')
+  hung.end(true)
+  await see(page, 'the group ends in 1 h')
+  await see(page, '1 in all, 1 stored at dead-letters/packers/#')
+  await press(page, 'Send again…')
+  await press(dialog(page), 'Send again')
+  await shows(page, { Delivered: '0', Waiting: '1', 'Dead letters': '1 in all, none stored', Dropped: '0' })
+  const worker = await connect()
+  await worker.subscribeAsync('$share/packers/parcels/#', { qos: 1 })
+  await shows(page, { Delivered: '1', Waiting: '0' })
+  await worker.endAsync()
+})
+
+// A node answers `more` only after 10,000 letters.
+test('dead letters are sent again until none is left, and those that stay are reported', async () => {
+  const page = await open('topics')
+  const named = { dead_letters: 'dead-letters/packers', stored_letters: 10_000 }
+  const revisions = []
+  await page.route(
+    ({ pathname }) => pathname === '/v1/groups/packers',
+    (route) => route.fulfill({ json: named }),
+  )
+  await page.route('**/v1/groups/packers/retry*', (route) => {
+    const more = revisions.push(new URL(route.request().url()).searchParams.get('unchanged_since')) < 3
+    return route.fulfill({ json: { retried: more ? 9998 : 5, kept: 2, more, unchanged_since: 77 } })
+  })
+  await page.getByRole('link', { name: 'Groups' }).click()
+  await see(page, '10,000+ stored')
+  await press(page, 'Send again…')
+  await press(dialog(page), 'Send again')
+  await see(page, 'Sent 20,001 dead letters again. Kept 2 that no filter of the group packers matches.')
+  assert.deepEqual(revisions, [null, '77', '77'])
+})
+
+test('a group whose name browsers cannot send is listed', async () => {
+  const worker = await connect()
+  await worker.subscribeAsync('$share/../dots/#', { qos: 1 })
+  await see(await open('groups'), 'dots/#')
+  await worker.endAsync()
+})
+
+test('a persistent session shows its delivered and dropped messages', async () => {
+  const properties = { sessionExpiryInterval: 3600, maximumPacketSize: 500 }
+  const client = await connect({ clientId: 'small', clean: false, properties })
+  await client.subscribeAsync('orders/#', { qos: 1 })
+  await write(
+    node,
+    ['1', 'x'.repeat(1000), '3'].map((payload) => ({ topic: 'orders/small', payload, qos: 1, retain: false })),
+  )
+  const page = await open('sessions')
+  await becomes(() => page.locator('tr:has(a:text-is("small")) [data-title=Dropped]').textContent(), '1')
+  await page.getByRole('link', { name: 'small' }).click()
+  await shows(page, { Delivered: '2', Waiting: '0', Dropped: '1\n1 exceeded the client’s maximum packet size' })
+  await client.endAsync()
 })
 
 test('conflicts are resolved by keeping a version, or by merging', async () => {

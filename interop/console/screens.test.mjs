@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { afterEach, test } from 'node:test'
 
 import axe from 'axe-core'
+import mqtt from 'mqtt'
 
 import { startCluster } from '../support/cluster.mjs'
 import { call } from '../support/http.mjs'
@@ -105,6 +106,39 @@ test('search, watch, sessions and groups', async () => {
   await visit(page, 'session', 'sessions/lisbon-pump-1', '/commands', 'End session…')
   await visit(page, 'groups', 'groups', 'worker-1')
   await visit(page, 'sinks', 'sinks', 'No sinks', 'New sink')
+})
+
+test('a sink with a dead letter, a dropped message and a failing item', async () => {
+  const settings = { filters: ['alarms/#'], to: `${nodes[0].url}/absent`, batch_items: 50, headers: { 'x-tenant': 'lisbon' } }
+  await api('PUT', 'sinks/alerts?try=false', settings)
+  await write(nodes[0], [
+    { topic: 'alarms/pump-1', payload: 'dry', qos: 1 },
+    { topic: 'alarms/pump-2', payload: 'hot', qos: 1 },
+  ])
+  await api('POST', 'publish', [
+    { topic: 'alarms/pump-2', payload: 'cold', qos: 1, retain: true, timestamp: (Date.now() - 60_000) * 1000 },
+  ])
+  const page = await openPage(`${address}#/sinks`)
+  await press(page, 'Skip…')
+  await inspect(page, 'sink-skip', 'alarms/pump-1')
+  await press(dialog(page), 'Skip item')
+  await visit(page, 'sink', 'sinks', 'stored at', 'Edit', 'Send again…')
+  await api('DELETE', 'sinks/alerts')
+})
+
+test('a group without members, with a dead letter', async () => {
+  await api('PUT', 'groups/billing/policy', { idle_timeout_s: 7200 })
+  const hung = await mqtt.connectAsync(`${nodes[0].url.replace('http', 'ws')}/mqtt`, { reconnectPeriod: 0 })
+  hung.handleMessage = () => {}
+  await hung.subscribeAsync('$share/billing/invoices/#', { qos: 1 })
+  await write(nodes[0], [{ topic: 'invoices/7', payload: '1', qos: 1 }])
+  const page = await openPage(`${address}#/groups?contains=billing`)
+  await press(page, 'Skip…')
+  await press(dialog(page), 'Skip message')
+  hung.end(true)
+  await see(page, 'the group ends in')
+  await visit(page, 'idle-group', 'groups?contains=billing', 'stored at', 'Edit')
+  await api('DELETE', 'groups/billing/policy')
 })
 
 test('views and sync', async () => {

@@ -20,7 +20,13 @@ const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${node.ports.mqtt}`, { 
 const properties = { contentType: HOSTILE, responseTopic: HOSTILE, userProperties: { [HOSTILE]: HOSTILE } }
 const publish = () => client.publishAsync(HOSTILE, HOSTILE, { qos: 1, retain: true, properties })
 await client.subscribeAsync(`$share/${HOSTILE}/${HOSTILE}`, { qos: 1 })
-await call('PUT', `${node.url}/v1/sinks/hook`, { filters: [HOSTILE], to: `${node.url}/unused`, paused: true })
+await call('PUT', `${node.url}/v1/sinks/hook`, {
+  filters: [HOSTILE],
+  to: `${node.url}/unused`,
+  dead_letters: HOSTILE,
+  paused: true,
+})
+await call('PUT', `${node.url}/v1/groups/${ENCODED}/policy`, { dead_letters: HOSTILE })
 await publish()
 await makeConflict(node, HOSTILE, [{ a: HOSTILE }, { b: HOSTILE }])
 await call('PUT', `${node.url}/v1/views/rows`, { filter: '#', key: 'topic', value: '$' })

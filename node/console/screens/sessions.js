@@ -6,7 +6,8 @@ import { h } from '../ui/dom.js'
 import { field, form, submit } from '../ui/form.js'
 import * as format from '../ui/format.js'
 import { heading, linkTo, live, PAGE_ROWS, section, table, tiles } from '../ui/page.js'
-import { badge, button, empty, notify, WRITES } from '../ui/widgets.js'
+import { badge, button, empty, facts, notify, WRITES } from '../ui/widgets.js'
+import { countFacts, droppedSum } from './counts.js'
 import { disconnects, silence } from './disconnects.js'
 
 const EFFECT = 'A client is disconnected, and loses its subscriptions and waiting messages. It may connect again.'
@@ -35,6 +36,7 @@ export function open(root, { path, query }, signal) {
         ['Waiting', (session) => format.atLeast(session.lag_messages, session.lag_is_partial), 'number'],
         ['Behind by', (session) => (session.lag_messages ? format.seconds(session.lag_s) : null), 'number'],
         ['In flight', (session) => format.number(session.in_flight), 'number'],
+        ['Dropped', ({ counts }) => counts && format.number(droppedSum(counts)), 'number'],
         ['Subscriptions', (session) => format.number(session.subscription_count), 'number'],
         ['Will', (session) => (session.has_will ? 'yes' : null), 'number'],
       ],
@@ -145,7 +147,7 @@ const clientOf = ({ user, connection: shown }) =>
           format.number(shown.messages_received),
           `${format.bytes(shown.bytes_received)}, now ${shown.rate} a second`,
         ],
-        ['Delivered', format.number(shown.messages_sent), format.bytes(shown.bytes_sent)],
+        ['Received', format.number(shown.messages_sent), format.bytes(shown.bytes_sent)],
         ['Refusals', format.number(shown.refusals), 'messages and topic filters'],
       ])
     : user && h('p', 'muted', `The session belongs to ${user}.`)
@@ -176,5 +178,8 @@ function describe(session) {
   )
   const more = session.connection ? session.subscription_count - (session.subscriptions?.length ?? 0) : 0
   const omitted = more > 0 && h('p', 'muted', `The filters of ${more} more are too long to list.`)
-  return [figures, clientOf(session), silence(silent), section('Subscriptions', subscriptions, omitted)]
+  const waiting = format.atLeast(session.lag_messages, session.lag_is_partial)
+  const counts =
+    session.counts && section('Messages of QoS 1 and 2', h('div', 'card', facts(countFacts(session.counts, waiting))))
+  return [figures, clientOf(session), silence(silent), counts, section('Subscriptions', subscriptions, omitted)]
 }
