@@ -71,16 +71,19 @@ pub enum Fate {
     DeadLetter,
     /// It was discarded.
     Dropped(DropCause),
+    /// A correction: retention has dropped it after its node had read it, so it has another fate too. See [`Tally::corrected`].
+    Rescued,
 }
 
 impl Fate {
-    const COUNT: usize = 2 + DropCause::ALL.len();
+    const COUNT: usize = 3 + DropCause::ALL.len();
 
     const fn index(self) -> usize {
         match self {
             Self::Delivered => 0,
             Self::DeadLetter => 1,
-            Self::Dropped(cause) => 2 + cause as usize,
+            Self::Rescued => 2,
+            Self::Dropped(cause) => 3 + cause as usize,
         }
     }
 }
@@ -113,8 +116,8 @@ impl ConsumerKind {
 
 /// The number of messages of each fate.
 ///
-/// It is stored as a mask u16 of the numbers that are not 0, and those numbers as u64: delivered, dead letters, and then the
-/// [causes](DropCause).
+/// It is stored as a mask u16 of the numbers that are not 0, and those numbers as u64: delivered, dead letters, rescued, and then
+/// the [causes](DropCause).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Tally([u64; Fate::COUNT]);
 
@@ -135,6 +138,15 @@ impl Tally {
         for (own, other) in self.0.iter_mut().zip(other.0) {
             *own = own.saturating_add(other);
         }
+    }
+
+    /// The same without the rescued messages among those that retention has dropped.
+    #[must_use]
+    pub fn corrected(mut self) -> Self {
+        let rescued = std::mem::take(&mut self.0[Fate::Rescued.index()]);
+        let lost = &mut self.0[Fate::Dropped(DropCause::Retention).index()];
+        *lost = lost.saturating_sub(rescued);
+        self
     }
 
     /// Whether it has no message.
@@ -182,9 +194,9 @@ mod tests {
         tally.add(Fate::Delivered, 1);
         tally.add(Fate::Dropped(DropCause::Ended), 2);
         tally.encode(&mut out);
-        assert_eq!(out, b"\x04\x01\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x02");
+        assert_eq!(out, b"\x08\x01\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x02");
         let decode = |bytes: Bytes| Tally::decode(&mut FieldReader::new(&bytes, 0..bytes.len()));
         assert_eq!(decode(out.into()), Ok(tally));
-        assert!(decode(Bytes::from_static(b"\x08\0")).is_err());
+        assert!(decode(Bytes::from_static(b"\x10\0")).is_err());
     }
 }

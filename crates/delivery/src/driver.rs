@@ -410,8 +410,8 @@ impl Driver {
                 Some(position) => self.drop_assigned(position, DropCause::Expired),
                 None if *shared => {}
                 None if self.recording == Recording::All => {
-                    if position.is_some() && *qos > QoS::AtMostOnce {
-                        self.drop_passed(DropCause::Expired);
+                    if let Some(position) = position.filter(|_| *qos > QoS::AtMostOnce) {
+                        self.drop_passed(position, DropCause::Expired);
                     }
                     self.next.push_expired(connection, delivery);
                 }

@@ -79,10 +79,9 @@ impl Driver {
             (_, AckKind::Received) => {
                 let progress = self.record_soon();
                 progress.received.push(packet_id);
-                // The exchange ends like that of a delivered message.
-                if let Some(Verdict::Dropped(cause)) = verdict {
-                    progress.undelivered.push(Undelivered::Passed(cause, 1));
-                }
+                progress
+                    .undelivered
+                    .extend(verdict.map(|verdict| Undelivered::InFlight(packet_id, verdict)));
             }
         }
     }

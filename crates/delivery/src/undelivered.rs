@@ -37,11 +37,12 @@ impl Driver {
     }
 
     /// Counts a message of the session's own subscriptions that the next `Progress` passes.
-    pub(crate) fn drop_passed(&mut self, cause: DropCause) {
-        match self.next.progress.undelivered.last_mut() {
-            Some(Undelivered::Passed(last, count)) if *last == cause => *count = count.saturating_add(1),
-            _ => self.next.progress.undelivered.push(Undelivered::Passed(cause, 1)),
-        }
+    pub(crate) fn drop_passed(&mut self, position: MessagePosition, cause: DropCause) {
+        self.next.grow(size_of::<Undelivered>());
+        self.next
+            .progress
+            .undelivered
+            .push(Undelivered::Passed(position, cause));
     }
 
     /// Returns the assigned messages that would wait long for the client, if other members could have them. No `Progress` may be pending.

@@ -19,7 +19,7 @@
 //! | `survey` | one request to several members |
 //! | [`logins`], `enforcer` | refusals and password checks of all members; changed rules for open connections |
 //! | [`issuer_keys`] | fetching the keys of identity providers |
-//! | [`accounting`] | messages that were delivered, given up or dropped |
+//! | `accounting`, [`counts`] | messages that were delivered, given up or dropped |
 //! | [`groups`] | the timeouts and the oldest messages of shared subscriptions |
 //! | [`readiness`], [`status`], [`history`] | the condition of this node and its cluster, now and in the last minutes |
 //! | [`expiry`], [`last_backup`] | certificates and tokens that will expire; the age of the last backup |
@@ -29,11 +29,12 @@
 //! | [`peer_requests`] | passes the requests of other nodes to these parts |
 //! | [`components`] | clock, randomness, network, disk and stores, which the simulator replaces |
 
-pub mod accounting;
+mod accounting;
 pub mod changes;
 pub mod clients;
 pub mod components;
 pub mod connections;
+pub mod counts;
 pub mod deletes;
 pub mod disconnects;
 pub mod documents;

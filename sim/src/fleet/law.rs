@@ -148,7 +148,11 @@ impl Fleet {
         let explained = dropped("late").min(logged.late)
             + dropped("expired").min(logged.expiring)
             + dropped("qos0").min(qos_0_max)
-            + dropped("retention");
+            + dropped("retention")
+            // Retention has removed a refused message before its dead letter was written.
+            + if self.kind == Kind::Sinks { dropped("refused") } else { 0 };
+        // A session is notified of a gap also if it had read all the dropped messages before.
+        let has_gap = ledger.has_gaps(reader) && (self.kind, reader) != (Kind::Devices, Reader::Archive);
         let faults = [
             (*open_count > 0, "has messages that wait"),
             (total < logged.count, "has messages without a count"),
@@ -169,7 +173,7 @@ impl Fleet {
                 "has lost messages without a gap",
             ),
             (
-                ledger.has_gaps(reader) && dropped("retention") + counts.dead_letters == 0,
+                has_gap && dropped("retention") + dropped("refused") + counts.dead_letters == 0,
                 "has a gap without a loss",
             ),
         ];

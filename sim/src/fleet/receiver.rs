@@ -64,6 +64,8 @@ impl Receiver {
                     session.is_subscribed = true;
                     fleet.unsubscribed.update(|count| count - 1);
                 }
+                // A notice that a value has expired.
+                Ok(Incoming::Message(publish)) if publish.packet_id.is_none() && publish.payload.is_empty() => {}
                 Ok(Incoming::Message(publish)) => mqtt.send(&self.take(fleet, session, &publish)),
                 Ok(Incoming::PubRel(released)) => {
                     session.unreleased.remove(&released.packet_id);

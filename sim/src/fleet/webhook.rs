@@ -139,6 +139,10 @@ impl Webhook<'_> {
         }
         let key = ["pass", "revision", "ordinal"].map(number);
         if key <= self.last_key.get() {
+            // The sink has lost the confirmations of these messages. The gap must not excuse a loss.
+            if text("kind") == "gap" && !self.is_of_state {
+                self.fleet.ledger.borrow_mut().on_gap(Reader::Archive, 0..=0);
+            }
             return self.fleet.repetitions.update(|count| count + 1);
         }
         self.last_key.set(key);

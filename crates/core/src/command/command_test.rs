@@ -472,7 +472,7 @@ fn session_operations() -> Vec<Operation> {
                 Undelivered::InFlight(1, Verdict::Failed("no database".to_owned())),
                 Undelivered::InFlight(65_535, Verdict::Dropped(crate::tally::DropCause::TooLarge)),
                 Undelivered::Assigned(position, Verdict::Unsent),
-                Undelivered::Passed(crate::tally::DropCause::Expired, 3),
+                Undelivered::Passed(MessagePosition::first_of(3), crate::tally::DropCause::Expired),
             ],
             reads: Some(7),
             window: None,

@@ -52,8 +52,8 @@ pub struct ChangeSink {
     pub hold: SinkHold,
     /// A `Put` sets whether the sink gets late writes.
     pub sends_late: bool,
-    /// A `Report` moves the cursor only if retention has dropped exactly this many messages of the sink. Otherwise it may have dropped
-    /// some that were sent, and the node must find them before the cursor passes them.
+    /// A `Report` is accepted only if retention has dropped exactly this many messages of the sink. Otherwise it may have dropped
+    /// some that were sent, which the report would count a second time.
     pub seen_lost: Option<u64>,
     /// A `Report` writes this dead letter in the same step.
     pub give_up: Option<GiveUp>,

@@ -1,7 +1,7 @@
 //! The messages of a [`Progress`](super::Progress) that the client has not accepted.
 //!
 //! ```text
-//! undelivered  1 | packet identifier u16 | verdict      2 | position | verdict      3 | cause u8 | count u32
+//! undelivered  1 | packet identifier u16 | verdict      2 | position | verdict      3 | position | cause u8
 //! verdict      1 | cause u8                             2 | text                    3
 //! ```
 
@@ -13,12 +13,12 @@ use crate::wire::{DecodeError, FieldReader, put_field, put_position};
 /// Messages that a connection has finished without delivering them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Undelivered {
-    /// The message with this packet identifier, which is among those that are `done`.
+    /// The message with this packet identifier, which is among those that are `done` or `received`.
     InFlight(u16, Verdict),
     /// The message of a group at this position, which is among those that are `settled`.
     Assigned(MessagePosition, Verdict),
-    /// This many messages of the session's own subscriptions, which were never in flight.
-    Passed(DropCause, u32),
+    /// The message of the session's own subscriptions at this position, which was never in flight.
+    Passed(MessagePosition, DropCause),
 }
 
 /// The treatment of a message that was not delivered. Only a group takes a message back.
@@ -56,7 +56,11 @@ impl Undelivered {
                 put_position(out, *position);
                 verdict.encode(out);
             }
-            Self::Passed(cause, count) => out.extend([3, *cause as u8].into_iter().chain(count.to_be_bytes())),
+            Self::Passed(position, cause) => {
+                out.push(3);
+                put_position(out, *position);
+                out.push(*cause as u8);
+            }
         }
     }
 
@@ -64,7 +68,7 @@ impl Undelivered {
         Ok(match reader.u8()? {
             1 => Self::InFlight(reader.packet_id()?, Verdict::decode(reader)?),
             2 => Self::Assigned(reader.position()?, Verdict::decode(reader)?),
-            3 => Self::Passed(DropCause::decode(reader)?, reader.u32()?),
+            3 => Self::Passed(reader.position()?, DropCause::decode(reader)?),
             other => return Err(DecodeError::Kind(other)),
         })
     }

@@ -132,8 +132,13 @@ impl State {
             .sinks
             .get(name)
             .is_some_and(|sink| sink.source.filters.is_empty());
-        // Retention has counted a message that is gone. One before the cursor was counted by an earlier copy of this command.
-        let Some(change) = change.filter(|_| keeps_latest || cursor < position) else {
+        // An earlier copy of this command has counted it.
+        if !keeps_latest && position <= cursor {
+            return Ok(());
+        }
+        let Some(change) = change else {
+            // Retention has dropped it meanwhile, and the report has taken it out of that count.
+            self.count_for_sink(name, Fate::Dropped(DropCause::Refused), (!keeps_latest).into());
             return Ok(());
         };
         let row = self.layer.get(&message_key(position))?;

@@ -43,7 +43,7 @@ impl BacklogIndex {
         filter: &TopicFilter,
         after: MessagePosition,
         through: MessagePosition,
-    ) -> impl Iterator<Item = (MessagePosition, Loss)> + use<'_> {
+    ) -> impl DoubleEndedIterator<Item = (MessagePosition, Loss)> + use<'_> {
         let bounds = (Excluded((filter.clone(), after)), Included((filter.clone(), through)));
         let rows = (after < through).then(|| self.losses.range(bounds));
         rows.into_iter()

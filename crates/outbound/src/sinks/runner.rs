@@ -62,6 +62,7 @@ pub(super) async fn run(service: Service, permitted: Permitted, name: String, si
         probe_at: Instant::now(),
         backoff: BACKOFF,
         failure_count: 0,
+        has_advanced_expiry: false,
         skip: definition.skip.clone(),
         skip_lines: LogLimit::default(),
     };
@@ -86,6 +87,8 @@ pub(super) struct Runner<'a> {
     backoff: Backoff,
     /// The number of requests that have failed with the first item, since this runner began.
     pub(super) failure_count: u32,
+    /// Whether the last round has advanced the time by which events count as expired.
+    has_advanced_expiry: bool,
     /// The cursor of the item that an operator has given up, until the sink has passed it.
     pub(super) skip: Option<String>,
     pub(super) skip_lines: LogLimit,
@@ -143,7 +146,7 @@ impl Runner<'_> {
 
     /// Sends `batch`, or what the target must get first. Returns whether more items are ready.
     async fn send_batch(&mut self, batch: &Batch) -> Result<bool> {
-        if self.send_owed_gap().await? || self.replace_refused(batch).await? {
+        if self.send_owed_gap().await? || self.replace_refused(batch).await? || self.expire_events(batch).await? {
             return Ok(true);
         }
         if planted(Bug::Unconfirmed) {
@@ -170,6 +173,32 @@ impl Runner<'_> {
         self.confirm(batch);
         self.clear_error();
         Ok(self.refill_table(batch) || batch.has_more)
+    }
+
+    /// Advances the time of expiry if `batch` is for a table, and has an event that has expired. Returns whether the sink must read again.
+    async fn expire_events(&mut self, batch: &Batch) -> Result<bool> {
+        let now_us = self.service.log_time_us();
+        let mut events = batch
+            .items
+            .iter()
+            .filter_map(Item::message)
+            .filter(|message| !message.retain());
+        // The batch that follows an advance is sent, although further events may have expired during that commit.
+        if std::mem::take(&mut self.has_advanced_expiry)
+            || self.definition.settings.table.is_none()
+            || !events.any(|event| event.expires_at_us().is_some_and(|at_us| at_us <= now_us))
+        {
+            return Ok(false);
+        }
+        if let Sent::Elsewhere(stored) = self.send(self.place().confirmed, &[]).await? {
+            return self.continue_at(stored).await.map(|()| true);
+        }
+        self.reporter.with(|report| report.expiry_time_us = now_us);
+        while !self.reporter.store().await {
+            sleep(REPORT_INTERVAL).await;
+        }
+        self.has_advanced_expiry = true;
+        Ok(true)
     }
 
     /// Begins a new pass if the table has lost its rows, unless `batch` has begun one. Returns whether it does.
@@ -222,7 +251,13 @@ impl Runner<'_> {
 
     fn read(&self, snapshot: &StateSnapshot, items_max: usize) -> Result<Batch> {
         let (place, ages) = (self.place(), self.service.groups().ages());
-        let batch = blocking::read(true, || self.source.read(snapshot, place, items_max, &ages));
+        let expiry_time_us = match self.definition.settings.table {
+            Some(_) => self.reporter.with(|report| report.expiry_time_us),
+            None => ages.now_us,
+        };
+        let batch = blocking::read(true, || {
+            self.source.read(snapshot, place, items_max, expiry_time_us, &ages)
+        });
         batch.map_err(|error| TargetError::new(format!("this cluster: {error}")))
     }
 

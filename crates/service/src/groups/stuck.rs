@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::Ages;
 use super::timeouts::timeout_of;
-use crate::accounting::quoted;
+use crate::counts::quoted;
 
 /// A group with a connected member is stuck if its oldest message stays the same for this long, and for its timeout.
 const UNCHANGED_MAX: Duration = Duration::from_secs(60);

@@ -10,9 +10,11 @@
 //! | `source` | reads the next items |
 //! | `batch_size` | the number of items that a target takes at a time |
 //! | `reporter` | stores the progress |
+//! | [`letters`] | finds its dead letters, and those of groups |
 //! | `observe` | waiting items, metrics and alarms |
 
 mod batch_size;
+pub mod letters;
 mod observe;
 mod place;
 mod reporter;

@@ -15,11 +15,11 @@ use banyan_runtime::blocking;
 use banyan_runtime::metrics::Families;
 use banyan_runtime::metrics::sample::{counter, gauge};
 
+use super::letters::{self, LETTERS_MAX};
 use super::place::{ItemKey, Place};
 use super::stored::describe;
 use super::{BATCH_ITEMS_MAX, Batch, Sinks};
-use crate::accounting::letters::{self, LETTERS_MAX};
-use crate::accounting::summary;
+use crate::counts::summary;
 use crate::groups::{Ages, Groups};
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -109,7 +109,7 @@ impl Sinks {
             let (mut described, mut place) = describe_in(snapshot, name, sink);
             let (source, mut oldest_at) = (self.source(name, sink, &described.settings), None);
             for _ in 0..batches {
-                let batch = source.read(snapshot, place, BATCH_ITEMS_MAX, ages)?;
+                let batch = source.read(snapshot, place, BATCH_ITEMS_MAX, ages.now_us, ages)?;
                 described.waiting += match described.settings.mode {
                     SinkMode::Messages => waiting_count(snapshot, name, sink, &batch)?,
                     SinkMode::State => batch.items.len() as u64,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use banyan_api::sink::{GapReason, SinkGap};
 use banyan_broker::Message;
+use banyan_core::feature::{COUNTS_MESSAGES, FeatureLevel};
 use banyan_core::position::MessagePosition;
 use serde::{Deserialize, Serialize};
 
@@ -159,15 +160,23 @@ impl Place {
         self.read = ItemKey::default();
     }
 
-    /// The position up to which the sink needs no stored message.
-    #[must_use]
-    pub const fn cursor(&self) -> MessagePosition {
-        self.whole.position()
+    /// The position up to which the sink needs no stored message. Below the `level` of counts, the marks of retention are found from
+    /// there, so it stays before a gap until the target has that.
+    pub(super) fn cursor(&self, level: FeatureLevel) -> MessagePosition {
+        if level >= COUNTS_MESSAGES {
+            self.read
+        } else {
+            self.whole
+        }
+        .position()
     }
 
     pub(super) fn begin_after(&mut self, cursor: MessagePosition) {
-        self.whole = self.whole.max(ItemKey::new(0, cursor));
-        self.read = self.read.max(self.whole);
+        let key = ItemKey::new(0, cursor);
+        self.read = self.read.max(key);
+        if self.dropped.is_none() {
+            self.whole = self.whole.max(key);
+        }
     }
 
     /// Records that the target has everything up to `key`.

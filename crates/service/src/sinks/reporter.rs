@@ -17,6 +17,9 @@ use super::{Definition, Report, command};
 use crate::layers::Layers;
 use crate::writer::Writer;
 
+/// Attempts to store a report between two steps of retention.
+const CHECKED_ATTEMPTS: usize = 8;
+
 /// The report of one running sink.
 pub struct Reporter {
     layers: Layers,
@@ -86,6 +89,17 @@ impl Reporter {
     }
 
     async fn propose(&self, stored: &mut Stored, give_up: Option<GiveUp>) -> bool {
+        for _ in 0..CHECKED_ATTEMPTS {
+            if let Some(is_stored) = self.propose_once(stored, give_up.clone(), true).await {
+                return is_stored;
+            }
+        }
+        // Retention drops messages during each commit. Those of the next one may count as delivered and as dropped.
+        self.propose_once(stored, give_up, false).await == Some(true)
+    }
+
+    /// Returns whether the report is stored; `None` if it `is_checked`, and retention has dropped further messages before its commit.
+    async fn propose_once(&self, stored: &mut Stored, give_up: Option<GiveUp>, is_checked: bool) -> Option<bool> {
         let (mut report, passed) = {
             let current = &mut *self.current.lock();
             (current.report.clone(), std::mem::take(&mut current.passed))
@@ -93,16 +107,12 @@ impl Reporter {
         let checked_count = stored.unreleased.len();
         stored.unreleased.extend(passed);
         let Ok(rescued) = self.take_rescued(stored, checked_count) else {
-            return false;
+            return Some(false);
         };
         report.passed.rescued += rescued;
         self.with(|report| report.passed.rescued += rescued);
-        let is_released = stored
-            .unreleased
-            .first()
-            .is_none_or(|first| *first > report.place.cursor());
-        if give_up.is_none() && is_released && stored.report.as_ref() == Some(&report) {
-            return true;
+        if give_up.is_none() && stored.report.as_ref() == Some(&report) {
+            return Some(true);
         }
         let text = serde_json::to_vec(&report).expect("JSON supports the type");
         let mut change = command(
@@ -110,11 +120,29 @@ impl Reporter {
             &self.sink,
             JobChange::Report(self.layers.replica.node_id(), text.into()),
         );
-        (change.hold.cursor, change.give_up) = (report.place.cursor(), give_up);
-        change.seen_lost = stored.unreleased.first().map(|_| stored.lost_count);
+        change.give_up = give_up;
+        if !self.sink.source.filters.is_empty() {
+            change.hold.cursor = report.place.cursor(self.layers.replica.feature_level());
+        }
+        change.seen_lost = (is_checked && !stored.unreleased.is_empty()).then_some(stored.lost_count);
+        let seen_lost = change.seen_lost;
         let reply = self.writer.write(&Access::free(), Operation::from(change)).await;
         stored.report = matches!(reply, Ok(Outcome::Synced)).then_some(report);
-        stored.report.is_some()
+        let is_outdated =
+            stored.report.is_none() && seen_lost.is_some_and(|seen| self.lost_count().is_some_and(|now| now != seen));
+        (!is_outdated).then_some(stored.report.is_some())
+    }
+
+    fn lost_count(&self) -> Option<u64> {
+        let definitions = self.layers.replica.definitions();
+        Some(
+            definitions
+                .sinks
+                .get(&self.name)?
+                .source
+                .tally
+                .of(Fate::Dropped(DropCause::Retention)),
+        )
     }
 
     /// Removes the messages that the stored cursor has passed, and those that retention has dropped. Returns the number of the latter.

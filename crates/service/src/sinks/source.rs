@@ -45,6 +45,7 @@ pub struct Batch {
     pub oldest_at_us: Option<u64>,
     bytes: usize,
     items_max: usize,
+    expiry_time_us: u64,
 }
 
 /// The changes of one read from the store, and the position after which the next begins; `None` at the end.
@@ -68,7 +69,7 @@ impl Source {
         self.watch.changed_after(place.read.position()).await;
     }
 
-    /// Up to `items_max` items after `place`. Blocks.
+    /// Up to `items_max` items after `place`, without the events that have expired by `expiry_time_us`. Blocks.
     ///
     /// # Errors
     /// The store could not be read.
@@ -77,11 +78,13 @@ impl Source {
         snapshot: &StateSnapshot,
         place: Place,
         items_max: usize,
+        expiry_time_us: u64,
         ages: &Ages,
     ) -> Result<Batch, StoreError> {
         let mut batch = Batch {
             next: place,
             items_max,
+            expiry_time_us,
             ..Batch::default()
         };
         // The place may be that of a runner with a newer state. Older values must not become a part of its pass.
@@ -181,7 +184,7 @@ impl Source {
                     return Ok(());
                 }
                 if self.is_its_message(&row, queue, pass) {
-                    match self.has_expired(snapshot, &row.change, ages.now_us) {
+                    match self.has_expired(snapshot, &row.change, batch.expiry_time_us) {
                         true => batch.expired.push(key.position()),
                         false if batch.add(key, &row, ages) => {}
                         false => return Ok(()),

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::BATCH_ITEMS_MAX;
 use super::batch_size::BatchSize;
 use super::place::{ItemKey, Place};
-use crate::accounting;
+use crate::counts::counts;
 
 /// [`Sink::definition`].
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -58,6 +58,10 @@ pub struct Report {
     /// In the mode `state`: the table at `place`.
     #[serde(default)]
     pub table: Option<TableMark>,
+    /// For a table: the log time by which the events after `place` count as expired, microseconds. It is stored before it is used, so a
+    /// successor finds the same events in a batch that the table has already.
+    #[serde(default)]
+    pub expiry_time_us: u64,
 }
 
 /// The facts about a table by which a sink detects that others have emptied or replaced it.
@@ -147,14 +151,8 @@ impl Report {
         tally.add(Fate::Dropped(DropCause::Expired), expired);
         tally.add(Fate::Dropped(DropCause::Refused), refused);
         tally.add(Fate::Dropped(DropCause::Qos0), self.progress.qos0_dropped);
-        let mut counts = accounting::counts(&tally);
-        counts.dropped.retain(|cause, count| {
-            if cause == DropCause::Retention.name() {
-                *count = count.saturating_sub(rescued);
-            }
-            *count > 0
-        });
-        counts
+        tally.add(Fate::Rescued, rescued);
+        counts(&tally.corrected())
     }
 }
 

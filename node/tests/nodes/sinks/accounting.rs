@@ -97,7 +97,7 @@ fn late_writes_are_counted_or_sent_as_late() {
     assert!(
         node.get("/metrics")
             .1
-            .contains("banyan_sink_dropped_total{sink=\"s\",cause=\"late\"} 50")
+            .contains("banyan_sink_dropped_total{cause=\"late\",sink=\"s\"} 50")
     );
 
     add(&node, &hook, "--send-late");

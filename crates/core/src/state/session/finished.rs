@@ -22,18 +22,23 @@ pub(super) struct Finished {
 }
 
 impl Finished {
-    /// Finds the messages that `progress` takes from `session`. `is_done` selects its packet identifiers.
-    pub(super) fn of(session: &Session, progress: &Progress, is_done: impl Fn(u16) -> bool) -> Self {
+    /// Finds the messages that `progress` takes from `session`. `is_answered` selects its packet identifiers. One of QoS 2 counts at
+    /// its PUBREC.
+    pub(super) fn of(session: &Session, progress: &Progress, is_answered: impl Fn(u16) -> bool) -> Self {
         let mut finished = Self::default();
         let (mut by_packet_id, mut by_position) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
         for undelivered in &progress.undelivered {
             match undelivered {
                 Undelivered::InFlight(packet_id, verdict) => drop(by_packet_id.insert(*packet_id, verdict)),
                 Undelivered::Assigned(position, verdict) => by_position.entry(*position).or_default().push(verdict),
-                Undelivered::Passed(cause, count) => finished.own.add(Fate::Dropped(*cause), (*count).into()),
+                Undelivered::Passed(_, cause) => finished.own.add(Fate::Dropped(*cause), 1),
             }
         }
-        for message in session.in_flight.iter().filter(|message| is_done(message.packet_id)) {
+        for message in session
+            .in_flight
+            .iter()
+            .filter(|message| !message.received && is_answered(message.packet_id))
+        {
             let verdict = by_packet_id.get(&message.packet_id).copied();
             match (&message.shared, verdict) {
                 (Some(text), verdict) => finished.add_shared(text, message.position, verdict),

@@ -1,15 +1,23 @@
 //! Counts the messages that a session loses: those that its filters have [lost](crate::state::losses), and those that wait when it
 //! unsubscribes or ends. A message counts once for each subscription that it matches.
 
+use bytes::Bytes;
+
 use super::holders::{hold_cursor, holder, waits_for};
 use super::replace::for_each_difference;
+use crate::command::{Progress, Undelivered};
+use crate::keyspace::message::message_key;
 use crate::keyspace::{Session, SubscriptionRow};
 use crate::position::MessagePosition;
+use crate::state::backlog::has_entry;
 use crate::state::interest::{BacklogIndex, Wants};
 use crate::state::work::SMALL_WORK;
-use crate::state::{ApplyError, State, StateSnapshot};
+use crate::state::{ApplyError, ChangeKind, State, StateSnapshot};
 use crate::tally::{DropCause, Fate, Tally};
 use crate::topic::TopicFilter;
+
+/// The most entries of backlogs that one `Progress` reads to find its rescued messages.
+const RESCUE_READS_MAX: usize = 32_768;
 
 impl BacklogIndex {
     /// Adds the losses of the subscription `row` after `cursor`, up to `through`, to `tally`. Returns whether there are any.
@@ -88,15 +96,72 @@ impl State {
         Ok(passed)
     }
 
+    /// The number of messages that `progress` begins to send or passes, although retention has counted them as lost for this session.
+    pub(super) fn count_rescued(&mut self, client_id: &Bytes, progress: &Progress) -> Result<u64, ApplyError> {
+        if self.interest.index.losses.is_empty() {
+            return Ok(0);
+        }
+        self.write_appended();
+        let index = &self.interest.index;
+        let Some(session) = self.sessions.get(client_id) else {
+            return Ok(0);
+        };
+        let holders = Vec::from_iter(
+            session
+                .subscriptions
+                .values()
+                .filter_map(|row| holder(row, session.cursor)),
+        );
+        // The positions at which a filter has losses that the session has not passed.
+        let ranges = Vec::from_iter(holders.iter().filter_map(|(filter, _, after)| {
+            Some((
+                *after,
+                index
+                    .losses_between(filter, *after, MessagePosition::END)
+                    .next_back()?
+                    .0,
+            ))
+        }));
+        let sent = progress
+            .sent
+            .iter()
+            .filter(|sent| !sent.shared)
+            .map(|sent| sent.position);
+        let passed = progress.undelivered.iter().filter_map(|undelivered| match undelivered {
+            Undelivered::Passed(position, _) => Some(*position),
+            Undelivered::InFlight(..) | Undelivered::Assigned(..) => None,
+        });
+        let (mut count, mut read_count) = (0, 0);
+        for position in sent.chain(passed).take_while(|_| !ranges.is_empty()) {
+            read_count += ranges.len();
+            if read_count > RESCUE_READS_MAX {
+                break;
+            }
+            if !ranges
+                .iter()
+                .any(|(after, last)| *after < position && position <= *last)
+            {
+                continue;
+            }
+            read_count += holders.len();
+            let names = holders.iter().map(|(filter, ..)| Some((*filter).clone())).chain([None]);
+            // A record has no entry until it is superseded.
+            let waits = has_entry(names, position, |key| self.layer.get(key))?
+                || self.layer.get(&message_key(position))?.is_none()
+                    && self
+                        .read_positions(|reader| reader.message_at(position))?
+                        .is_some_and(|change| matches!(change.kind, ChangeKind::Put { .. }));
+            count += u64::from(!waits);
+        }
+        self.scratch.work.add((holders.len() + read_count) * SMALL_WORK);
+        Ok(count)
+    }
+
     /// Counts the messages in flight of a session that ends. Those of groups with QoS 1 go to other members.
     fn count_in_flight(&mut self, session: &Session) {
         let mut own = Tally::default();
-        for message in &session.in_flight {
-            let fate = if message.received {
-                Fate::Delivered
-            } else {
-                Fate::Dropped(DropCause::Ended)
-            };
+        let fate = Fate::Dropped(DropCause::Ended);
+        for message in session.in_flight.iter().filter(|message| !message.received) {
             match &message.shared {
                 Some(text) if message.qos == 2 => self.count_for_group(text, fate, 1),
                 Some(_) => {}
@@ -119,6 +184,6 @@ impl StateSnapshot {
         {
             self.backlogs.add_losses(&mut tally, row, cursor, MessagePosition::END);
         }
-        tally
+        tally.corrected()
     }
 }

@@ -13,7 +13,7 @@ use crate::keyspace::{InFlight, Session};
 use crate::limits::{EXACT_CURSOR_SUBSCRIPTIONS_MAX, GROUP_WINDOW_MAX, GROUP_WINDOW_MIN};
 use crate::position::MessagePosition;
 use crate::state::{Applied, ApplyError, Outcome, State};
-use crate::tally::Tally;
+use crate::tally::{Fate, Tally};
 
 impl State {
     /// Records messages that a connection has finished, and those it is about to send.
@@ -29,19 +29,26 @@ impl State {
         let end = MessagePosition::end_of(self.position.revision);
         let mark = (!progress.sent.is_empty()).then(|| self.mark_of(client_id)).flatten();
         let done: BTreeSet<u16> = progress.done.iter().copied().collect();
+        let received: BTreeSet<u16> = progress.received.iter().copied().collect();
         let mut own = Tally::default();
-        let finishes = !(done.is_empty() && progress.settled.is_empty() && progress.undelivered.is_empty());
+        let finishes =
+            !(done.is_empty() && received.is_empty() && progress.settled.is_empty() && progress.undelivered.is_empty());
         if finishes
             && self.counts()
             && let Some(session) = self.sessions.get(client_id)
         {
-            let finished = Finished::of(&session, progress, |packet_id| done.contains(&packet_id));
+            let finished = Finished::of(&session, progress, |packet_id| {
+                done.contains(&packet_id) || received.contains(&packet_id)
+            });
             if session.expiry_s > 0 {
                 own = finished.own;
                 self.report_for_session(client_id, &own);
             }
             drop(session);
             self.finish_shared(finished, applied)?;
+        }
+        if !(progress.sent.is_empty() && progress.undelivered.is_empty()) {
+            own.add(Fate::Rescued, self.count_rescued(client_id, progress)?);
         }
         let window_min = if self.position.feature_level >= HAS_VERDICTS {
             1
@@ -50,7 +57,6 @@ impl State {
         };
         self.change_session(client_id, Outcome::SessionChanged, |session| {
             session.tally.add_all(&own);
-            let received: BTreeSet<u16> = progress.received.iter().copied().collect();
             session.in_flight.retain(|message| !done.contains(&message.packet_id));
             for message in &mut session.in_flight {
                 message.received |= message.qos == 2 && received.contains(&message.packet_id);

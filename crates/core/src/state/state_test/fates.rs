@@ -26,7 +26,8 @@ impl Harness {
             SinkHold::default(),
         );
         alter(&mut change);
-        assert_eq!(self.batch(&[change.into()]).0, [Outcome::Synced]);
+        let is_conditional = change.seen_lost.is_some();
+        assert!(self.batch(&[change.into()]).0 == [Outcome::Synced] || is_conditional);
         verify_interest(&mut self.state);
     }
 
@@ -240,6 +241,31 @@ fn retention_counts_each_message_for_those_that_waited_for_it() {
         assert_eq!(h.of_session(client).of(LOST), lost_count);
     }
     assert!(h.state.interest.index.losses.is_empty());
+}
+
+#[test]
+fn a_message_that_was_read_before_its_drop_is_not_lost() {
+    let mut h = Harness::new();
+    h.sleeper("slow", "a");
+    let connection = h.connect("slow", false, 3_600);
+    let positions = Vec::from_iter((0..3).map(|_| h.run_changes(event("a")).1[0].position()));
+    h.trim_to(0);
+    let progress = Progress {
+        cursor: Some(positions[1]),
+        sent: vec![Sent {
+            position: positions[0],
+            packet_id: 1,
+            qos: 1,
+            shared: false,
+        }],
+        undelivered: vec![crate::command::Undelivered::Passed(positions[1], DropCause::Expired)],
+        ..Progress::default()
+    };
+    h.send(connection, progress);
+    assert_eq!(
+        [LOST, Fate::Dropped(DropCause::Expired)].map(|fate| h.of_session("slow").of(fate)),
+        [1, 1]
+    );
 }
 
 #[test]

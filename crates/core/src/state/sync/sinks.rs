@@ -50,10 +50,11 @@ impl State {
             }
             JobChange::Report(..) => {
                 let lost_count = queue.tally.of(Fate::Dropped(DropCause::Retention));
-                if change.seen_lost.is_none_or(|seen| seen == lost_count) {
-                    queue.cursor = queue.cursor.max(change.hold.cursor.min(end));
-                    queue.former.retain(|former| former.cursor > queue.cursor);
+                if change.seen_lost.is_some_and(|seen| seen != lost_count) {
+                    return Ok(SyncRefusal::Conflict.into());
                 }
+                queue.cursor = queue.cursor.max(change.hold.cursor.min(end));
+                queue.former.retain(|former| former.cursor > queue.cursor);
             }
             JobChange::Delete | JobChange::Assign(_) => {}
         }

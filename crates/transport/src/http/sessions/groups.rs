@@ -11,10 +11,10 @@ use banyan_core::dead_letter::LetterOwner;
 use banyan_core::keyspace::group::Retry;
 use banyan_core::state::{self, StateSnapshot, Unacknowledged};
 use banyan_security::Access;
-use banyan_service::accounting;
-use banyan_service::accounting::letters::{self, LETTERS_MAX};
+use banyan_service::counts::counts;
 use banyan_service::groups::Ages;
 use banyan_service::sessions::{GroupLag, group_lags, message_at};
+use banyan_service::sinks::letters::{self, LETTERS_MAX};
 use bytes::Bytes;
 
 use super::{policies, selection};
@@ -128,7 +128,7 @@ impl Renderer {
             waiting_messages: lag.messages,
             waiting_is_partial: lag.is_partial,
             paused_messages: group.paused_count() as u64,
-            counts: accounting::counts(group.tally()),
+            counts: counts(group.tally()),
             ends_in_s: group
                 .ends_at_us()
                 .map(|at_us| at_us.saturating_sub(self.ages.now_us) / 1_000_000),

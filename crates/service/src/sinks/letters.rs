@@ -9,7 +9,7 @@ use banyan_core::store::{Direction, StoreError};
 use banyan_core::tally::Fate;
 use banyan_core::topic::{TopicFilter, TopicName};
 
-use crate::sinks::Definition;
+use super::Definition;
 
 /// The most letters that one request counts or sends again.
 pub const LETTERS_MAX: usize = 10_000;
@@ -67,7 +67,7 @@ pub fn find(
 }
 
 /// The sinks and groups that have letters. Blocks.
-pub(super) fn owners(snapshot: &StateSnapshot) -> Vec<LetterOwner> {
+pub(crate) fn owners(snapshot: &StateSnapshot) -> Vec<LetterOwner> {
     let counted = snapshot
         .groups_after(None)
         .filter(|group| group.tally().of(Fate::DeadLetter) > 0);

@@ -1,55 +1,25 @@
-//! The fates of messages as operators see them: counts, metrics, and the alarms about drops and dead letters.
+//! The fates of messages as operators see them: metrics, and the alarms about drops and dead letters.
 //!
 //! Alarms and metrics contain no topics or filters, which their readers may have no right to see.
-
-pub mod letters;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use banyan_alarms::AlarmKind;
-use banyan_api::counts::Counts;
 use banyan_core::dead_letter::LetterOwner;
 use banyan_core::state::Dropped;
-use banyan_core::tally::{ConsumerKind, DropCause, Fate, Tally};
+use banyan_core::tally::{ConsumerKind, DropCause, Fate};
 use banyan_runtime::blocking;
 use banyan_runtime::metrics::Families;
 use banyan_runtime::metrics::sample::counter;
 
+use crate::counts::{quoted, summary};
 use crate::layers::Layers;
-use crate::sinks::counts_of;
+use crate::sinks::{counts_of, letters};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The time for which a drop raises the alarm, microseconds.
 const ALARM_US: u64 = 300_000_000;
-/// Characters of a name in an alarm.
-const NAME_CHARS_MAX: usize = 64;
-
-/// `tally` as the API shows it.
-#[must_use]
-pub fn counts(tally: &Tally) -> Counts {
-    Counts {
-        delivered: tally.of(Fate::Delivered),
-        dead_letters: tally.of(Fate::DeadLetter),
-        dropped: tally
-            .dropped()
-            .map(|(cause, count)| (cause.name().to_owned(), count))
-            .collect(),
-    }
-}
-
-/// `name` as a part of an alarm.
-pub(crate) fn quoted(name: &str) -> String {
-    format!("{:?}", String::from_iter(name.chars().take(NAME_CHARS_MAX)))
-}
-
-/// The detail of an alarm that applies to each of `details`.
-pub(crate) fn summary(details: &[String]) -> Option<String> {
-    details.first().map(|first| match details.len() - 1 {
-        0 => first.clone(),
-        others => format!("{first}; the same applies to {others} more"),
-    })
-}
 
 fn describe(Dropped { kind, name, cause, .. }: &Dropped) -> String {
     let text = String::from_utf8_lossy(name);

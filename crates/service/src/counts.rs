@@ -1,0 +1,33 @@
+//! The parts that sinks, groups and sessions share when they show the fates of their messages.
+
+use banyan_api::counts::Counts;
+use banyan_core::tally::{Fate, Tally};
+
+/// Characters of a name in an alarm.
+const NAME_CHARS_MAX: usize = 64;
+
+/// `tally` as the API shows it.
+#[must_use]
+pub fn counts(tally: &Tally) -> Counts {
+    Counts {
+        delivered: tally.of(Fate::Delivered),
+        dead_letters: tally.of(Fate::DeadLetter),
+        dropped: tally
+            .dropped()
+            .map(|(cause, count)| (cause.name().to_owned(), count))
+            .collect(),
+    }
+}
+
+/// `name` as a part of an alarm.
+pub(crate) fn quoted(name: &str) -> String {
+    format!("{:?}", String::from_iter(name.chars().take(NAME_CHARS_MAX)))
+}
+
+/// The detail of an alarm that applies to each of `details`.
+pub(crate) fn summary(details: &[String]) -> Option<String> {
+    details.first().map(|first| match details.len() - 1 {
+        0 => first.clone(),
+        others => format!("{first}; the same applies to {others} more"),
+    })
+}
