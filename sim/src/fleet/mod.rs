@@ -60,7 +60,7 @@ pub(crate) enum Phase {
     /// Receivers subscribe.
     Setup,
     Traffic,
-    /// Nothing is published, and no receiver sleeps.
+    /// Nothing is published, and every receiver is awake and reads.
     Ending,
 }
 

@@ -54,7 +54,7 @@ impl Receiver {
         let until = Instant::now() + up_to_ms([300, 4_000][random.random_range(0..2)], random);
         if !session.is_subscribed {
             mqtt.send(&subscribe(&self.filters, self.qos));
-        } else if random.random_ratio(1, 5) {
+        } else if random.random_ratio(1, 5) && fleet.phase.get() != Phase::Ending {
             sleep_until(until).await;
             return Ok(());
         }
