@@ -132,7 +132,7 @@ await step('each mistake gets one error that says what to do', async () => {
   await postgres.sql(`CREATE DATABASE latin OWNER banyan TEMPLATE template0 ENCODING 'LATIN1'`)
   writeFileSync(join(directory, 'typo'), 'not the password')
   await fails(`--to postgres://banyan@localhost:${await freePort()}/iot ${right}`, /check host and port/)
-  await fails(`--to postgres://banyan@127.0.0.1:${postgres.port}/iot ${right}`, /certificate not valid for name/)
+  await fails(`--to postgres://banyan@127.0.0.1:${postgres.port}/iot ${right}`, /does not name this host/)
   await fails('--to postgres://banyan@$DB/iot --table t --password-file typo', /check user and password/)
   await fails('--to postgres://banyan@$DB/iot --table t', /demands a password/)
   await fails(`--to postgres://banyan@$DB/none ${right}`, /create the database/)

@@ -1,10 +1,12 @@
 // Webhooks, a job and a key set through Squid. Only Squid has an address for the name of their host.
 
 import assert from 'node:assert/strict'
+import { lookup } from 'node:dns/promises'
 import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { createServer as createSecureServer } from 'node:https'
+import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 
@@ -21,7 +23,7 @@ const PASSWORD = 'p@ss/word'
 const [httpPort, httpsPort, openPort, guardedPort, refusingPort, absentPort] = await Promise.all(range(6).map(freePort))
 const [plainUrl, secureUrl] = [`http://${HOST}:${httpPort}`, `https://${HOST}:${httpsPort}`]
 
-for (const command of ['ca ours', 'ca theirs', `server ours receiver --host ${HOST} --host localhost`])
+for (const command of ['ca ours', 'ca theirs', `server ours receiver --host ${HOST} --host localhost --host ${hostname()}`])
   await run('banyanctl', ['cert', ...command.split(' ')])
 const signingKey = new Key()
 /** @type {Set<string>} */
@@ -110,7 +112,7 @@ async function deliver(url, error, ca = 'ours') {
 await step('an HTTPS webhook needs the CA of its certificate', async () => {
   await deliver(`https://localhost:${httpsPort}`)
   for (const ca of ['theirs', '']) await deliver(`https://localhost:${httpsPort}`, /no trusted authority.*--ca-file/, ca)
-  await deliver(`https://127.0.0.1:${httpsPort}`, /not valid for name|does not name this host/)
+  await deliver(`https://127.0.0.1:${httpsPort}`, /does not name this host/)
 })
 
 /** The error of a direct connection. */
@@ -135,6 +137,18 @@ for (const [name, variables, plainError, secureError] of CASES) {
     if (!secureError) await deliver(secureUrl, /no trusted authority/, 'theirs')
   })
 }
+
+await step('a host that the node reaches by itself works with a proxy that refuses it, or does not run', async () => {
+  const { address } = await lookup(hostname(), 4)
+  const [plain, secure] = await Promise.all([freePort(), freePort()])
+  await once(createServer(receive).listen(plain, address), 'listening')
+  await once(createSecureServer({ cert, key }, receive).listen(secure, address), 'listening')
+  for (const port of [refusingPort, absentPort]) {
+    await restartWith(both(port))
+    await deliver(`http://${hostname()}:${plain}`)
+    await deliver(`https://${hostname()}:${secure}`)
+  }
+})
 
 await step('a job through a proxy', async () => {
   const [remote] = await startCluster('remote', 1)

@@ -115,16 +115,18 @@ impl Connector {
             Some(tls) => tls.secure(stream).await.map(BoxStream::new),
             None => Ok(stream),
         };
-        let stream = match &self.proxy {
+        let direct = dial::dial(service, host, *port, Some(permitted), secure);
+        let (stream, proxy) = match &self.proxy {
             Some(proxy) => {
-                dial::in_time(async { secure(proxy.open(service, &self.url, permitted).await?).await }).await?
+                let proxied = dial::in_time(async { secure(proxy.open(service, &self.url, permitted).await?).await });
+                proxy.choose(&self.url, proxied, direct).await?
             }
-            None => dial::dial(service, host, *port, Some(permitted), secure).await?,
+            None => (direct.await?, None),
         };
         let (sender, driver) = http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
         Ok(Connection {
             host: self.url.authority.parse().map_err(io::Error::other)?,
-            forwarding: self.proxy.as_ref().and_then(|proxy| proxy.forwarding(&self.url)),
+            forwarding: proxy.and_then(|proxy| proxy.forwarding(&self.url)),
             sender,
             _driver: AbortOnDropHandle::new(tokio::spawn(driver)),
         })
