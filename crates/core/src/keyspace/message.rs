@@ -542,6 +542,8 @@ mod tests {
             prop_assume!(length < whole.len());
             match (Message::parse(&whole.slice(..length)), &message.content) {
                 (Err(_), _) | (Ok(_), MessageContent::Put(_) | MessageContent::Event { .. }) => {}
+                // Lower levels store no time of expiry.
+                (Ok(_), MessageContent::Delete { expired_at_us: Some(_), .. }) if length + 8 == whole.len() => {}
                 (Ok(cut), _) => panic!("{cut:?}"),
             }
         }
