@@ -17,6 +17,7 @@ mod garbage;
 mod indexes;
 mod ingest;
 mod journals;
+mod leftovers;
 mod smoothing;
 mod snapshot;
 mod torn;
@@ -219,6 +220,7 @@ impl Stores for LsmStores {
 
 /// Opens a database that caches the descriptors of its tables in one `files_share`th of the limit of open files.
 fn open_database(directory: &Path, cache_bytes: u64, files_share: u64) -> fjall::Result<Database> {
+    leftovers::remove(directory)?;
     blocking::run_where_workers_yield(workers::THREAD_NAME, || {
         cache::with_large_shards(|| Database::builder(directory).cache_size(cache_bytes))
             .max_cached_files(Some(cached_files(files_share)))
