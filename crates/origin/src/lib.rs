@@ -387,7 +387,7 @@ impl Driver {
                     let now = Instant::now();
                     self.expire(now);
                     self.open(now);
-                    if self.stream.is_stalled(now, self.replica.stretched(STALL)) {
+                    if self.stream.is_stalled(now, self.received_until(now), self.replica.stretched(STALL)) {
                         self.resend();
                     }
                 }
@@ -531,6 +531,14 @@ impl Driver {
         }
         self.stream.mark_oldest_handed(sent);
         self.stream.mark_sent(Instant::now());
+    }
+
+    /// The leader has received all batches that were sent before this time.
+    fn received_until(&self, now: Instant) -> Option<Instant> {
+        match self.leadership.borrow().leader? {
+            leader if leader == self.replica.node_id() => Some(now),
+            leader => self.peers.received_until(leader, Lane::Origin),
+        }
     }
 
     fn hand_over(&self, leader: NodeId, term: u64, batch: Bytes) -> bool {

@@ -26,11 +26,11 @@ pub const IN_FLIGHT_MAX: usize = 3;
 
 /// Commands of one batch share the earliest of their deadlines, so these may differ by this much at most.
 const DEADLINE_SPREAD_MAX: Duration = Duration::from_secs(1);
-/// Bytes in flight that arrive within the time after which batches count as stalled.
-const USUAL_BYTES: usize = IN_FLIGHT_MAX * 2 * BATCH_BYTES_TARGET;
-/// Rate at which further bytes are expected to arrive, bytes per millisecond. Without it, large batches on a slow link would be sent again
-/// while they are in flight, and delay the following ones.
-const SLOW_LINK_BYTES_PER_MS: usize = 1024;
+/// Up to this many bytes in flight are sent again without waiting for their arrival. On a thin link, copies of more would delay the
+/// following batches.
+const CHEAP_BYTES: usize = 16 * 1024;
+/// Rate at which the leader is expected to commit bytes that have arrived, bytes per millisecond.
+const COMMIT_BYTES_PER_MS: usize = 4 * 1024;
 
 /// A `Progress` of at least this many messages goes ahead of the commands of other connections.
 const OVERTAKING_MESSAGES_MIN: usize = 32;
@@ -400,14 +400,20 @@ impl Stream {
         self.in_flight.back().is_some_and(|last| !last.handed)
     }
 
-    /// Whether batches in flight should be sent (again) at `now` without any other reason.
-    pub fn is_stalled(&self, now: Instant, stall: Duration) -> bool {
+    /// Whether batches in flight should be sent (again) at `now` without any other reason. The leader has received all that
+    /// was sent before `received_until`.
+    pub fn is_stalled(&self, now: Instant, received_until: Option<Instant>, stall: Duration) -> bool {
         let bytes: usize = self.in_flight.iter().map(|in_flight| in_flight.batch.len()).sum();
-        let in_flight_ms = bytes.saturating_sub(USUAL_BYTES) / SLOW_LINK_BYTES_PER_MS;
-        let patience = stall + Duration::from_millis(in_flight_ms as u64);
+        let patience = stall + Duration::from_millis((bytes / COMMIT_BYTES_PER_MS) as u64);
+        let waited_until = if bytes <= CHEAP_BYTES {
+            Some(now)
+        } else {
+            received_until
+        };
         let stalled = self
             .moved_at
-            .is_some_and(|at| now.saturating_duration_since(at) > patience);
+            .zip(waited_until)
+            .is_some_and(|(at, until)| until > at + patience);
         self.is_held_up() || (stalled && !self.in_flight.is_empty())
     }
 

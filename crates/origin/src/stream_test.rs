@@ -175,7 +175,7 @@ fn a_batch_that_could_not_be_handed_over_holds_up_later_ones() {
         stream.next_batch(Instant::now(), 0, 0).is_none(),
         "a later batch would leave a gap"
     );
-    assert!(stream.is_stalled(Instant::now(), STALL));
+    assert!(stream.is_stalled(Instant::now(), None, STALL));
     stream.mark_oldest_handed(1);
     assert_eq!(
         sequence_of(stream.next_batch(Instant::now(), 0, 0).expect("the next")),
@@ -228,15 +228,15 @@ fn batches_that_do_not_move_are_sent_again() {
     let mut stream = open_stream();
     send_one(&mut stream);
     let now = Instant::now();
-    assert!(!stream.is_stalled(now, STALL));
-    assert!(stream.is_stalled(now + Duration::from_secs(1), STALL));
+    assert!(!stream.is_stalled(now, None, STALL));
+    assert!(stream.is_stalled(now + Duration::from_secs(1), None, STALL));
     stream.mark_sent(now + Duration::from_secs(1));
-    assert!(!stream.is_stalled(now + Duration::from_secs(1), STALL));
+    assert!(!stream.is_stalled(now + Duration::from_secs(1), None, STALL));
 }
 
 /// It may still be on its way over a slow link.
 #[test]
-fn a_large_batch_has_longer_to_arrive() {
+fn a_large_batch_is_not_sent_again_before_it_has_arrived() {
     let mut stream = open_stream();
     let (mut queued, _reply) = command(later());
     if let Operation::Put(put) = &mut queued.command.operation {
@@ -246,8 +246,9 @@ fn a_large_batch_has_longer_to_arrive() {
     stream.next_batch(Instant::now(), 0, 0).expect("a batch");
     stream.mark_newest_handed();
     let now = Instant::now();
-    assert!(!stream.is_stalled(now + Duration::from_secs(3), STALL));
-    assert!(stream.is_stalled(now + Duration::from_secs(5), STALL));
+    let much_later = now + Duration::from_secs(60);
+    assert!(!stream.is_stalled(much_later, Some(now), STALL));
+    assert!(stream.is_stalled(much_later, Some(much_later), STALL));
 }
 
 #[test]

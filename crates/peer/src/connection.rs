@@ -1,6 +1,12 @@
 //! Reading and writing the frames of one connection, and detecting that the other side is gone.
 //!
 //! One task reads, writes and keeps the connection alive. All queued frames are written with one call per wake-up.
+//!
+//! Two kinds of links work only in part:
+//!
+//! - A link may lose large packets and pass small ones. Heartbeats would then hide that no entry arrives. So the control lane sends
+//!   *probes*: pings and pongs that fill a packet. A probe that is lost blocks its connection, and the link counts as down.
+//! - On a thin link, a ping waits behind the frames before it. The side that receives those frames then sends signs of life by itself.
 
 use std::collections::VecDeque;
 use std::io;
@@ -14,6 +20,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::time::Instant;
 
 use crate::frame::{Frame, FrameError, FrameType};
+use crate::handshake::HandshakeError;
 use crate::outbox::Outbox;
 use crate::round_trip::RoundTrip;
 
@@ -25,6 +32,10 @@ const READS_IN_A_ROW: u32 = 8;
 const DIRECT_WRITE_BYTES: usize = 32 * 1024;
 /// Small frames are collected up to this size.
 const WRITE_BYTES: usize = 256 * 1024;
+/// The body of a probe. It exceeds a jumbo frame.
+static PROBE: [u8; 9 * 1024] = [0; 9 * 1024];
+/// A side that receives bytes, but no ping or pong for this long, sends signs of life.
+const PING_DELAY_MAX: Duration = Duration::from_millis(1_200);
 
 /// A violation of the protocol by a peer. The connection is closed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -70,6 +81,8 @@ pub(crate) struct Liveness {
     tick: Duration,
     /// Interval of pings.
     pings: Option<Duration>,
+    /// Interval of the pings that are probes.
+    probes: Option<Duration>,
     /// The connection is closed when nothing was received for this long.
     silence_max: Duration,
 }
@@ -80,14 +93,47 @@ impl Liveness {
     pub(crate) const OPENER: Self = Self {
         tick: Duration::from_millis(500),
         pings: Some(Duration::from_secs(1)),
+        probes: None,
         silence_max: Duration::from_secs(3),
+    };
+    /// The same on the control lane.
+    pub(crate) const PROBER: Self = Self {
+        probes: Some(Duration::from_secs(8)),
+        ..Self::OPENER
     };
     /// For the other side: it waits somewhat longer, so that the opener detects a failure first.
     pub(crate) const ANSWERER: Self = Self {
         tick: Duration::from_secs(1),
         pings: None,
+        probes: None,
         silence_max: Duration::from_secs(5),
     };
+}
+
+/// Exchanges a probe on a new connection, so that no small frame passes a link that loses large ones.
+///
+/// `buffer` contains bytes that were read after the handshake.
+pub(crate) async fn probe(stream: &mut BoxStream, buffer: &mut BytesMut) -> Result<(), HandshakeError> {
+    let mut bytes = BytesMut::new();
+    Frame::new(FrameType::Ping, Bytes::from_static(&PROBE)).encode_header(&mut bytes);
+    bytes.extend_from_slice(&PROBE);
+    let exchange = async {
+        stream.write_all(&bytes).await?;
+        stream.flush().await?;
+        loop {
+            match Frame::decode(buffer, PEER_FRAME_BYTES_MAX)?.map(|frame| frame.frame_type) {
+                Some(FrameType::Pong) => return Ok(()),
+                Some(FrameType::Ping) => {}
+                Some(_) => return Err(HandshakeError::Unexpected),
+                None if stream.read_buf(buffer).await? == 0 => {
+                    return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
+                }
+                None => {}
+            }
+        }
+    };
+    let exchanged = tokio::time::timeout(Liveness::PROBER.silence_max, exchange).await;
+    exchanged.unwrap_or(Err(HandshakeError::LargePacketsLost))
 }
 
 /// Passes received frames to `on_frame` and writes those of `outbox`, until the connection ends. Pings are sent and
@@ -116,6 +162,8 @@ pub(crate) async fn drive(
 struct Activity<'a> {
     start: Instant,
     received_ms: AtomicU64,
+    /// Time of the last received ping or pong.
+    pinged_ms: AtomicU64,
     round_trip: &'a RoundTrip,
 }
 
@@ -124,6 +172,7 @@ impl<'a> Activity<'a> {
         Self {
             start: Instant::now(),
             received_ms: AtomicU64::new(0),
+            pinged_ms: AtomicU64::new(0),
             round_trip,
         }
     }
@@ -132,12 +181,12 @@ impl<'a> Activity<'a> {
         u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    fn mark_received(&self) {
-        self.received_ms.store(self.now_ms(), Ordering::Relaxed);
+    fn mark(&self, time_ms: &AtomicU64) {
+        time_ms.store(self.now_ms(), Ordering::Relaxed);
     }
 
-    fn silence(&self) -> Duration {
-        Duration::from_millis(self.now_ms().saturating_sub(self.received_ms.load(Ordering::Relaxed)))
+    fn since(&self, time_ms: &AtomicU64) -> Duration {
+        Duration::from_millis(self.now_ms().saturating_sub(time_ms.load(Ordering::Relaxed)))
     }
 }
 
@@ -154,7 +203,7 @@ async fn read_frames(
             match Frame::decode(&mut buffer, PEER_FRAME_BYTES_MAX) {
                 Ok(None) => break,
                 Ok(Some(frame)) => {
-                    if let Err(violation) = dispatch(frame, outbox, activity.round_trip, &mut on_frame) {
+                    if let Err(violation) = dispatch(frame, outbox, activity, &mut on_frame) {
                         return violation.into();
                     }
                 }
@@ -173,7 +222,7 @@ async fn read_frames(
         }
         match stream.read_buf(&mut buffer).await {
             Ok(0) => return End::Closed,
-            Ok(_) => activity.mark_received(),
+            Ok(_) => activity.mark(&activity.received_ms),
             Err(error) => return error.into(),
         }
     }
@@ -182,19 +231,21 @@ async fn read_frames(
 fn dispatch(
     frame: Frame,
     outbox: &Outbox,
-    round_trip: &RoundTrip,
+    activity: &Activity<'_>,
     on_frame: &mut impl FnMut(Frame) -> Result<(), Violation>,
 ) -> Result<(), Violation> {
     match frame.frame_type {
-        FrameType::Ping => outbox
-            .push(Frame::new(FrameType::Pong, Bytes::new()))
-            .map_err(|_| Violation::NotReading),
-        FrameType::Pong => {
-            round_trip.on_pong();
-            Ok(())
+        FrameType::Ping => {
+            let body = Bytes::from_static(&PROBE[..frame.body.len().min(PROBE.len())]);
+            outbox
+                .push(Frame::new(FrameType::Pong, body))
+                .map_err(|_| Violation::NotReading)?;
         }
-        _ => on_frame(frame),
+        FrameType::Pong => activity.round_trip.on_pong(),
+        _ => return on_frame(frame),
     }
+    activity.mark(&activity.pinged_ms);
+    Ok(())
 }
 
 async fn write_frames(mut stream: WriteHalf<BoxStream>, outbox: &Outbox) -> End {
@@ -241,18 +292,29 @@ async fn write_batch(
 
 async fn watch_silence(outbox: &Outbox, activity: &Activity<'_>, liveness: Liveness) -> End {
     let mut next_ping = liveness.pings.map(|_| Instant::now());
+    let mut probed_at = Instant::now();
     loop {
         if let Some((at, interval)) = next_ping.zip(liveness.pings)
             && Instant::now() >= at
         {
             next_ping = Some(at + interval);
-            activity
-                .round_trip
-                .ping(|| outbox.push(Frame::new(FrameType::Ping, Bytes::new())).is_ok());
+            activity.round_trip.ping(|| {
+                let mut body = Bytes::new();
+                if liveness.probes.is_some_and(|interval| probed_at.elapsed() >= interval) {
+                    (body, probed_at) = (Bytes::from_static(&PROBE), Instant::now());
+                }
+                outbox.push(Frame::new(FrameType::Ping, body)).is_ok()
+            });
         }
         tokio::time::sleep(liveness.tick).await;
-        if activity.silence() >= liveness.silence_max {
+        let silence = activity.since(&activity.received_ms);
+        if silence >= liveness.silence_max {
             return End::Silent;
+        }
+        if silence < liveness.tick && activity.since(&activity.pinged_ms) >= PING_DELAY_MAX {
+            // The opener must receive no pong but those of its own pings, which it measures. A full outbox sends bytes anyway.
+            let sign = liveness.pings.map_or(FrameType::Ping, |_| FrameType::Pong);
+            let _ = outbox.push(Frame::new(sign, Bytes::new()));
         }
     }
 }
@@ -269,6 +331,7 @@ mod tests {
         let liveness = Liveness {
             tick: TICK,
             pings: Some(TICK),
+            probes: None,
             silence_max: 3 * TICK,
         };
         let end = drive(
@@ -291,6 +354,7 @@ mod tests {
         let pinging = Liveness {
             tick: TICK,
             pings: Some(TICK),
+            probes: None,
             silence_max: Duration::from_secs(60),
         };
         let answering = Liveness {
@@ -323,6 +387,39 @@ mod tests {
             () = &mut relay => {}
             end = drive(BoxStream::new(near), BytesMut::new(), &near_outbox, &round_trip, pinging, |_| Ok(())) => panic!("{end}"),
             end = drive(BoxStream::new(beyond), BytesMut::new(), &far_outbox, &round_trip, answering, |_| Ok(())) => panic!("{end}"),
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_frame_may_take_longer_than_the_silence_in_either_direction() {
+        for (sending, receiving) in [
+            (Liveness::OPENER, Liveness::ANSWERER),
+            (Liveness::ANSWERER, Liveness::OPENER),
+        ] {
+            let ((sender, near), (far, receiver)) = (tokio::io::duplex(1024), tokio::io::duplex(1024));
+            let ((mut near_read, mut near_write), (mut far_read, mut far_write)) =
+                (tokio::io::split(near), tokio::io::split(far));
+            let thin = async {
+                loop {
+                    let mut bytes = [0; 1024];
+                    let count = near_read.read(&mut bytes).await.unwrap();
+                    far_write.write_all(&bytes[..count]).await.unwrap();
+                    tokio::time::sleep(Duration::from_millis(100)).await;
+                }
+            };
+            let (outboxes, round_trips) = (<[Outbox; 2]>::default(), <[RoundTrip; 2]>::default());
+            outboxes[0]
+                .push(Frame::new(FrameType::Message, Bytes::from(vec![0; 200 * 1024])))
+                .unwrap();
+            let (sender, receiver) = (BoxStream::new(sender), BoxStream::new(receiver));
+            // The receiver ends the test by refusing the frame.
+            let end = tokio::select! {
+                () = thin => unreachable!(),
+                _ = tokio::io::copy(&mut far_read, &mut near_write) => unreachable!(),
+                end = drive(sender, BytesMut::new(), &outboxes[0], &round_trips[0], sending, |_| Ok(())) => end,
+                end = drive(receiver, BytesMut::new(), &outboxes[1], &round_trips[1], receiving, |_| Err(Violation::OutOfPlace)) => end,
+            };
+            assert!(matches!(end, End::Violation(Violation::OutOfPlace)), "{end}");
         }
     }
 

@@ -162,6 +162,10 @@ pub(crate) enum HandshakeError {
     RolledBack(u64),
     #[error("the other side does not speak the peer protocol")]
     Unexpected,
+    #[error(
+        "small packets pass, but a large one gets no answer: check the MTU of both machines and of the network between them"
+    )]
+    LargePacketsLost,
 }
 
 /// The hello of a connection.

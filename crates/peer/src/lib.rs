@@ -347,6 +347,13 @@ impl Peers {
         self.link(to, Lane::Control).ok()?.connection()?.round_trip()
     }
 
+    /// The node `to` has received all that was sent on the open connection of `lane` before this time. On a fast link, that is
+    /// about a second ago.
+    #[must_use]
+    pub fn received_until(&self, to: u64, lane: Lane) -> Option<Instant> {
+        self.link(to, lane).ok()?.connection()?.received_until()
+    }
+
     /// Returns the id of the node of this cluster that listens at `address`, within `timeout`.
     ///
     /// # Errors
@@ -363,7 +370,9 @@ impl Peers {
         let link = self.link(to, lane)?;
         match tokio::time::timeout_at(deadline, link.connected()).await {
             Ok(outcome) => outcome,
-            Err(_) => Err(PeerError::Unreachable("not connected in time".to_owned())),
+            Err(_) => Err(PeerError::Unreachable(
+                link.last_error().unwrap_or_else(|| "not connected in time".to_owned()),
+            )),
         }
     }
 

@@ -116,8 +116,14 @@ impl Link {
             .ok_or_else(|| PeerError::Unreachable(state.error.clone()))
     }
 
+    /// The error of the last attempt, unless a connection has been open since.
+    pub(crate) fn last_error(&self) -> Option<String> {
+        Some(self.state.borrow().error.clone()).filter(|error| !error.is_empty())
+    }
+
     fn up(&self, connection: Arc<Connection>) {
-        self.state.send_modify(|state| state.connection = Some(connection));
+        self.state
+            .send_modify(|state| (state.connection, state.error) = (Some(connection), String::new()));
         self.refused.send_replace(false);
         self.epoch.send_modify(|epoch| *epoch += 1);
     }
@@ -213,8 +219,14 @@ async fn session(
         to,
         purpose: Purpose::Lane(lane),
     };
-    let (stream, buffer, welcome) = connect(context, address, &hello).await?;
+    let (mut stream, mut buffer, welcome) = connect(context, address, &hello).await?;
     context.processes.lock().insert(to, welcome.process_id);
+    let liveness = match lane {
+        Lane::Control => connection::probe(&mut stream, &mut buffer)
+            .await
+            .map(|()| Liveness::PROBER)?,
+        _ => Liveness::OPENER,
+    };
     let connection = Arc::new(Connection::default());
     let _guard = UpGuard {
         link,
@@ -224,7 +236,7 @@ async fn session(
     tracing::debug!(peer = to, ?lane, address, "connected to a peer");
     let take = |frame| connection.on_frame(frame);
     let (outbox, round_trip) = (&connection.outbox, &connection.round_trip);
-    Ok(connection::drive(stream, buffer, outbox, round_trip, Liveness::OPENER, take).await)
+    Ok(connection::drive(stream, buffer, outbox, round_trip, liveness, take).await)
 }
 
 /// Whether nothing listens at the address.
@@ -295,6 +307,11 @@ impl Connection {
     /// See [`RoundTrip::median`].
     pub(crate) fn round_trip(&self) -> Option<Duration> {
         self.round_trip.median()
+    }
+
+    /// See [`RoundTrip::received_until`].
+    pub(crate) fn received_until(&self) -> Option<Instant> {
+        self.round_trip.received_until()
     }
 
     /// Sends a request and waits for the response. The caller enforces `deadline`, which is sent to the other side.

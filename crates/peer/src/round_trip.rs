@@ -17,6 +17,8 @@ pub(crate) struct RoundTrip(Mutex<Inner>);
 struct Inner {
     /// When the unanswered ping was sent. Pongs do not identify their ping, so there is only one at a time.
     pinged_at: Option<Instant>,
+    /// When the last answered ping was sent.
+    received_until: Option<Instant>,
     recent: VecDeque<Duration>,
 }
 
@@ -33,11 +35,17 @@ impl RoundTrip {
     pub(crate) fn on_pong(&self) {
         let mut inner = self.0.lock();
         if let Some(pinged_at) = inner.pinged_at.take() {
+            inner.received_until = Some(pinged_at);
             inner.recent.push_back(pinged_at.elapsed());
             if inner.recent.len() > RECENT {
                 inner.recent.pop_front();
             }
         }
+    }
+
+    /// The peer has received every frame that was queued before this time, because it has answered a ping behind them.
+    pub(crate) fn received_until(&self) -> Option<Instant> {
+        self.0.lock().received_until
     }
 
     /// The median of the recent pings; `None` before the first response.

@@ -3,10 +3,10 @@
 
 use std::collections::VecDeque;
 use std::pin::{Pin, pin};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use banyan_peer::{PeerStream, StreamReceiver};
+use banyan_peer::{Lane, PeerStream, Peers, StreamReceiver};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use openraft::Raft;
@@ -18,7 +18,7 @@ use tokio::time::{Instant, Sleep};
 use super::backlog::Backlog;
 use super::{network_error, speaks_for_itself};
 use crate::format::{self, decode_append, encode_append};
-use crate::types::{AppendEntriesRequest, TypeConfig};
+use crate::types::{AppendEntriesRequest, NodeId, TypeConfig};
 
 /// Maximum number of unanswered requests of a stream.
 const REQUESTS_IN_FLIGHT_MAX: usize = 64;
@@ -29,8 +29,11 @@ const _: () = assert!(
     BYTES_IN_FLIGHT_MAX + banyan_core::limits::PEER_FRAME_BYTES_MAX < banyan_peer::STREAM_QUEUE_BYTES_MAX,
     "a full window must not overrun the follower"
 );
-/// A follower without any response for this long is stuck: the stream is closed and replication starts again.
+/// A follower without any response for this long is stuck, unless the requests are still on their way: the stream is closed and
+/// replication starts again.
 const STALL_MAX: Duration = Duration::from_secs(10);
+/// Interval at which their arrival is checked then.
+const ARRIVAL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The leader's side: a stream of responses that, while it is polled, sends the requests of `input`.
 ///
@@ -39,9 +42,13 @@ const STALL_MAX: Duration = Duration::from_secs(10);
 pub(super) struct AppendStream<S> {
     input: Option<S>,
     stream: PeerStream,
+    peers: Peers,
+    follower: NodeId,
     /// Size of each unanswered request.
     in_flight: VecDeque<usize>,
     in_flight_bytes: usize,
+    /// The beginning of the wait for the next response.
+    waiting_since: Instant,
     /// Active while requests are unanswered.
     stall: Pin<Box<Sleep>>,
     finished: bool,
@@ -50,10 +57,13 @@ pub(super) struct AppendStream<S> {
 type Item = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 impl<S: Stream<Item = AppendEntriesRequest> + Unpin> AppendStream<S> {
-    pub(super) fn new(input: S, stream: PeerStream) -> Self {
+    pub(super) fn new(input: S, stream: PeerStream, peers: Peers, follower: NodeId) -> Self {
         Self {
             input: Some(input),
             stream,
+            peers,
+            follower,
+            waiting_since: Instant::now(),
             in_flight: VecDeque::new(),
             in_flight_bytes: 0,
             stall: Box::pin(tokio::time::sleep(STALL_MAX)),
@@ -75,7 +85,7 @@ impl<S: Stream<Item = AppendEntriesRequest> + Unpin> AppendStream<S> {
                     let bytes = body.len();
                     self.stream.sender.send(body).map_err(|error| network_error(&error))?;
                     if self.in_flight.is_empty() {
-                        self.stall.as_mut().reset(Instant::now() + STALL_MAX);
+                        self.begin_wait();
                     }
                     self.in_flight.push_back(bytes);
                     self.in_flight_bytes += bytes;
@@ -85,13 +95,18 @@ impl<S: Stream<Item = AppendEntriesRequest> + Unpin> AppendStream<S> {
         Ok(())
     }
 
+    fn begin_wait(&mut self) {
+        self.waiting_since = Instant::now();
+        self.stall.as_mut().reset(self.waiting_since + STALL_MAX);
+    }
+
     /// Processes one response.
     fn on_response(&mut self, response: &Bytes) -> Item {
         let Some(bytes) = self.in_flight.pop_front() else {
             return Err(network_error(&"the follower answered an unknown request"));
         };
         self.in_flight_bytes -= bytes;
-        self.stall.as_mut().reset(Instant::now() + STALL_MAX);
+        self.begin_wait();
         let result: AppendResult<TypeConfig> = format::decode(response).map_err(|error| network_error(&error))?;
         // After a conflict or a higher vote, later requests are not answered.
         self.finished = result.is_err();
@@ -113,10 +128,14 @@ impl<S: Stream<Item = AppendEntriesRequest> + Unpin> AppendStream<S> {
             Poll::Pending if self.in_flight.is_empty() => return Poll::Pending,
             Poll::Pending => {}
         }
-        self.stall
-            .as_mut()
-            .poll(context)
-            .map(|()| Err(network_error(&"the follower is stuck")))
+        loop {
+            ready!(self.stall.as_mut().poll(context));
+            // A ping that was sent well after the request proves that the follower has had time for it.
+            if self.peers.received_until(self.follower, Lane::Append) >= Some(self.waiting_since + STALL_MAX / 2) {
+                return Poll::Ready(Err(network_error(&"the follower is stuck")));
+            }
+            self.stall.as_mut().reset(Instant::now() + ARRIVAL_INTERVAL);
+        }
     }
 }
 

@@ -188,12 +188,13 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
                 .open_stream(self.target, Lane::Append, kinds::APPEND_STREAM, timeout)
                 .await;
             let stream = opened.map_err(|error| self.error(RPCTypes::AppendEntries, timeout, &error))?;
-            let responses = AppendStream::new(input, stream).map(|response| match response {
-                Ok(Ok(_)) if self.log_hold.take_left_behind(self.target) => {
-                    Err(network_error(&"the follower is too far behind"))
-                }
-                response => response,
-            });
+            let responses =
+                AppendStream::new(input, stream, self.peers.clone(), self.target).map(|response| match response {
+                    Ok(Ok(_)) if self.log_hold.take_left_behind(self.target) => {
+                        Err(network_error(&"the follower is too far behind"))
+                    }
+                    response => response,
+                });
             Ok(Box::pin(responses) as BoxStream<'s, _>)
         })
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use banyan_peer::Lane;
 use banyan_storage::fatal::{Fatal, FatalError};
 use openraft::Raft;
 use openraft::async_runtime::Instant as _;
@@ -83,6 +84,8 @@ impl Replica {
                             .map(openraft::metrics::SerdeInstant::into_inner),
                     )
             }
+            // Entries may still arrive, but neither reads nor writes reach the leader.
+            Some(leader) if !self.peers.is_connected(leader, Lane::Control) => false,
             Some(_) => {
                 // Every heartbeat and append of the leader renews it.
                 let heard = raft_state::read(&self.raft, openraft::RaftState::vote_last_modified);
