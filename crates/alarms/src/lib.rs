@@ -13,7 +13,8 @@
 //! | `monitor`, `self_check`, `status_exchange` | the tasks: watch the quorum, check this node, request the status of the others |
 //! | [`space`] | free disk space: floor and reserve |
 //! | `room` | decides whether client writes are accepted |
-//! | `slow` | slow disks, and the choice of another leader |
+//! | `slow` | slow disks |
+//! | `succession` | the choice of another leader |
 //! | `skew` | clocks |
 //! | `divergence` | states that differ |
 //! | this one | the API for the rest of the node |
@@ -28,6 +29,7 @@ mod skew;
 mod slow;
 pub mod space;
 mod status_exchange;
+mod succession;
 pub mod vitals;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -52,6 +54,8 @@ pub use self::vitals::Vitals;
 
 /// A member's status is valid for this long.
 const STATUS_AGE_MAX: Duration = Duration::from_secs(10);
+/// A member whose status is older has missed a request.
+const FRESH_MAX: Duration = Duration::from_millis(2_500);
 /// A member's alarms are shown for this long: they may have cleared since.
 const SHOWN_MAX: Duration = Duration::from_secs(4);
 
@@ -202,13 +206,17 @@ impl Alarms {
     /// The latest status of member `node_id`, unless it is outdated.
     #[must_use]
     pub fn vitals_of(&self, node_id: u64) -> Option<Vitals> {
+        self.vitals_within(node_id, STATUS_AGE_MAX)
+    }
+
+    fn vitals_within(&self, node_id: u64, age_max: Duration) -> Option<Vitals> {
         if node_id == self.0.node_id {
             return Some(self.vitals());
         }
         let received = self.0.received.lock();
         let received = received
             .get(&node_id)
-            .filter(|received| received.at.elapsed() < STATUS_AGE_MAX)?;
+            .filter(|received| received.at.elapsed() < age_max)?;
         Some(received.vitals.clone())
     }
 

@@ -1,4 +1,4 @@
-//! The task that checks this node every second: disk space, sync times, network and applied index.
+//! The task that checks this node every second: disk space, sync times, network, applied index, and its fitness to lead.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,10 +10,10 @@ use tokio::time::Instant;
 
 use crate::board::Settled;
 use crate::monitor::{INTERVAL, Watched, every, judge_room};
-use crate::slow::Candidate;
 use crate::space::SpaceWatch;
+use crate::succession::Succession;
 use crate::vitals::{DiskSpace, SyncTime, Vitals};
-use crate::{AlarmKind, Alarms, STATUS_AGE_MAX, slow};
+use crate::{AlarmKind, Alarms, FRESH_MAX, STATUS_AGE_MAX, slow};
 
 /// Entries committed longer ago than this must be applied; otherwise the node lags.
 const LAG_MAX: Duration = Duration::from_secs(5);
@@ -23,7 +23,7 @@ const SLOW_UNTIL: Duration = Duration::from_secs(15);
 /// The round trip must exceed the bound for this long to raise the alarm, and stay below it for as long to clear it.
 const DISTANT_AFTER: Duration = Duration::from_secs(3);
 const DISTANT_UNTIL: Duration = Duration::from_secs(5);
-/// Shortest time between two attempts of a leader to hand over because of its slow disk.
+/// Shortest time between two attempts of a leader to hand over.
 const HAND_OVER_PAUSE: Duration = Duration::from_secs(60);
 /// Time limit for handing over the leadership.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -39,6 +39,8 @@ pub(crate) struct SelfCheck {
     lagging: Settled,
     /// Highest committed index that any member reported, with the time of the report.
     committed: VecDeque<(Instant, u64)>,
+    /// While this node leads.
+    succession: Option<Succession>,
     handed_over_at: Option<Instant>,
 }
 
@@ -56,6 +58,7 @@ impl SelfCheck {
             distant: Settled::new(DISTANT_AFTER, DISTANT_UNTIL),
             lagging: Settled::new(Duration::ZERO, INTERVAL),
             committed: VecDeque::new(),
+            succession: None,
             handed_over_at: None,
             alarms,
             watched,
@@ -85,7 +88,8 @@ impl SelfCheck {
             self.judge_lag(progress.committed_index);
             self.judge_distance();
             self.judge_peers();
-            self.judge_disk(sync).await;
+            self.judge_disk(sync);
+            self.judge_leadership().await;
         }
     }
 
@@ -165,7 +169,7 @@ impl SelfCheck {
         members.iter().any(|member| member.node_id == node_id && member.voter)
     }
 
-    async fn judge_disk(&mut self, sync: Option<SyncTime>) {
+    fn judge_disk(&mut self, sync: Option<SyncTime>) {
         let bound = self.alarms.0.settings.disk_slow;
         let node_id = self.watched.replica.node_id();
         // Clear only well below the bound.
@@ -176,40 +180,30 @@ impl SelfCheck {
             None => "its log had no recent syncs".to_owned(),
         });
         self.alarms.set(AlarmKind::DiskSlow, node_id, detail);
-        if let Some(sync) = sync.filter(|_| is_slow) {
-            self.hand_over(sync, bound).await;
-        }
     }
 
-    /// If this node leads, hands the leadership over to a voter whose disk is not slow.
-    async fn hand_over(&mut self, own: SyncTime, bound: Duration) {
+    /// If this node leads, hands the leadership over to a voter that would serve the cluster better.
+    async fn judge_leadership(&mut self) {
         let replica = &self.watched.replica;
-        let is_paused = self.handed_over_at.is_some_and(|at| at.elapsed() < HAND_OVER_PAUSE);
-        if is_paused || !replica.is_leader() {
+        if !replica.is_leader() {
+            self.succession = None;
             return;
         }
         let members = replica.members();
-        let candidates: Vec<_> = members
-            .iter()
-            .filter(|member| member.voter && member.node_id != replica.node_id())
-            .filter_map(|member| {
-                let vitals = self.alarms.vitals_of(member.node_id)?;
-                Some(Candidate {
-                    node_id: member.node_id,
-                    sync: vitals.sync,
-                    is_low: vitals.disk.is_some_and(|disk| disk.is_low),
-                    is_draining: vitals.is_draining,
-                })
-            })
-            .collect();
-        let Some((heir, theirs)) = slow::heir(own, bound, &candidates) else {
+        let voters = members.iter().filter(|member| member.voter);
+        let voters = voters.map(|member| (member.node_id, self.alarms.vitals_within(member.node_id, FRESH_MAX)));
+        let succession = self
+            .succession
+            .get_or_insert_with(|| Succession::new(self.alarms.0.settings.disk_slow));
+        let is_paused = self.handed_over_at.is_some_and(|at| at.elapsed() < HAND_OVER_PAUSE);
+        let Some((heir, reason)) = succession
+            .successor(replica.node_id(), &voters.collect())
+            .filter(|_| !is_paused)
+        else {
             return;
         };
         self.handed_over_at = Some(Instant::now());
-        tracing::warn!(
-            heir,
-            "this node's disk is slow (syncs take {own}): handing the leadership over to node {heir} ({theirs})"
-        );
+        tracing::warn!(heir, "{reason}: handing the leadership over to node {heir}");
         if tokio::time::timeout(HAND_OVER_TIMEOUT, replica.hand_over_to(heir))
             .await
             .is_err()

@@ -12,8 +12,6 @@ const FASTER: u64 = 4;
 pub(crate) struct Candidate {
     pub(crate) node_id: u64,
     pub(crate) sync: Option<SyncTime>,
-    pub(crate) is_low: bool,
-    pub(crate) is_draining: bool,
 }
 
 /// Whether this duration of syncs means a slow disk.
@@ -24,10 +22,9 @@ pub(crate) fn is_slow(sync: Option<SyncTime>, bound: Duration) -> bool {
 /// The next leader if the current one's syncs take `own`: the voter with the fastest disk, if that is healthy and much
 /// faster. Voters without a measurement are ignored.
 pub(crate) fn heir(own: SyncTime, bound: Duration, candidates: &[Candidate]) -> Option<(u64, SyncTime)> {
-    let healthy = candidates
+    let timed = candidates
         .iter()
-        .filter(|candidate| !candidate.is_low && !candidate.is_draining);
-    let timed = healthy.filter_map(|candidate| Some((candidate.node_id, candidate.sync?)));
+        .filter_map(|candidate| Some((candidate.node_id, candidate.sync?)));
     timed
         .filter(|(_, sync)| !is_slow(Some(*sync), bound / 2) && sync.median_us <= own.median_us / FASTER)
         .min_by_key(|(_, sync)| sync.median_us)
@@ -61,8 +58,6 @@ mod tests {
         Candidate {
             node_id,
             sync: Some(sync(median_ms)),
-            is_low: false,
-            is_draining: false,
         }
     }
 
@@ -83,18 +78,10 @@ mod tests {
             None,
             "soon slow itself"
         );
-        let low = Candidate {
-            is_low: true,
-            ..candidate(2, 1)
-        };
         let silent = Candidate {
             sync: None,
             ..candidate(3, 1)
         };
-        let draining = Candidate {
-            is_draining: true,
-            ..candidate(4, 1)
-        };
-        assert_eq!(to(&[low, silent, draining]), None);
+        assert_eq!(to(&[silent]), None);
     }
 }

@@ -16,8 +16,9 @@ use crate::board::Settled;
 use crate::divergence::NodeDigests;
 use crate::monitor::{INTERVAL, Watched, every, judge_room};
 use crate::skew::Offset;
+use crate::succession::reports;
 use crate::vitals::{DIVERGED, VITALS};
-use crate::{AlarmKind, Alarms, ReceivedStatus, STATUS_AGE_MAX, divergence, skew};
+use crate::{AlarmKind, Alarms, FRESH_MAX, ReceivedStatus, STATUS_AGE_MAX, divergence, skew};
 
 /// Time limit for the answer of a member nearby.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(900);
@@ -113,9 +114,27 @@ impl StatusExchange {
         // The remedy for an unreachable member is to replace it, which is wrong for one that has the only copy of the data.
         let is_unreachable = silent >= UNREACHABLE_AFTER && !self.strangers().contains(&node_id);
         let own_id = self.alarms.0.node_id;
-        let detail =
-            is_unreachable.then(|| format!("it has not answered node {own_id} for {} s ({error})", silent.as_secs()));
+        let detail = is_unreachable.then(|| {
+            let witness = self.reaching(node_id).filter(|_| silent >= 2 * UNREACHABLE_AFTER);
+            let link = witness
+                .map(|id| format!("; node {id} reaches it, so repair the link between nodes {own_id} and {node_id}"));
+            format!(
+                "it has not answered node {own_id} for {} s ({error}){}",
+                silent.as_secs(),
+                link.unwrap_or_default()
+            )
+        });
         self.alarms.set(AlarmKind::Unreachable, node_id, detail);
+    }
+
+    /// Another member that does not find `node_id` unreachable.
+    fn reaching(&self, node_id: u64) -> Option<u64> {
+        let received = self.alarms.0.received.lock();
+        let mut fresh = received
+            .iter()
+            .filter(|(_, received)| received.at.elapsed() < FRESH_MAX);
+        let (id, _) = fresh.find(|(_, received)| !reports(&received.vitals, AlarmKind::Unreachable, node_id))?;
+        Some(*id)
     }
 
     /// Nodes of other clusters. Until this node has a cluster, the founding reports them.
