@@ -10,7 +10,6 @@
 
 use std::fmt::Display;
 use std::io::{Read, Write};
-use std::num::NonZero;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -188,8 +187,7 @@ fn run_node(matches: &ArgMatches) -> Result<(), Failure> {
     // The log, checkpoints and hashes have threads of their own, and a task that moves between cores costs more: on two cores, a
     // second worker makes each message of a fleet a fifth more expensive.
     if std::env::var_os(WORKER_THREADS).is_none() {
-        let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
-        runtime.worker_threads(cores.saturating_sub(1).max(1));
+        runtime.worker_threads(banyan_runtime::processors::count().saturating_sub(1).max(1));
     }
     let no_threads = |error: std::io::Error| {
         let remedy = remedy_in(&error.to_string());

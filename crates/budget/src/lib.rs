@@ -19,7 +19,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use banyan_runtime::log_limit::LogLimit;
-use banyan_runtime::simulation;
+use banyan_runtime::processors;
 
 pub use self::bytes::{Budget, Reservation, SMALL_BYTES_MAX, TINY_BYTES_MAX, Waiting};
 pub use self::conditions::{ConditionError, Conditions};
@@ -52,7 +52,7 @@ pub struct Budgets {
 
 impl Default for Budgets {
     fn default() -> Self {
-        let turns = (2 * simulation::cores()).clamp(4, 16);
+        let turns = (2 * processors::count()).clamp(4, 16);
         Self {
             input: Budget::new(BYTES_MAX),
             output: Budget::new(BYTES_MAX),

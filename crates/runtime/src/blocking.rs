@@ -9,7 +9,7 @@ use futures_util::FutureExt;
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::simulation;
+use crate::{processors, simulation};
 
 /// Niceness of background work (see `nice(1)`): on a busy processor it gets about a tenth of the time of a thread that
 /// serves clients.
@@ -55,7 +55,7 @@ pub fn read<T>(may_block: bool, read: impl FnOnce() -> T) -> T {
 /// If `work` does.
 pub async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     static COMPUTE: LazyLock<Runtime> = LazyLock::new(|| {
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let cores = processors::count();
         let mut builder = Builder::new_current_thread();
         builder.thread_name("banyan-compute").max_blocking_threads(cores.max(2));
         builder
@@ -88,7 +88,7 @@ pub fn start_aside() -> io::Result<Handle> {
     if let Some(runtime) = &*aside {
         return Ok(runtime.handle().clone());
     }
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let cores = processors::count();
     let mut builder = Builder::new_multi_thread();
     builder.thread_name("banyan-aside").worker_threads((cores / 2).max(2));
     Ok(aside.insert(builder.enable_all().build()?).handle().clone())

@@ -5,6 +5,7 @@
 //! | [`clock`] | wall-clock time |
 //! | [`random`] | randomness |
 //! | [`net`] | listeners, connections and TLS |
+//! | [`processors`] | the number of processors that the memory permits |
 //! | [`simulation`] | simulator hooks where no component reaches |
 //! | [`tasks`] | tasks with a name and an owner |
 //! | [`blocking`] | work that must not run on the threads of clients and consensus |
@@ -30,6 +31,7 @@ pub mod log_limit;
 pub mod log_queue;
 pub mod metrics;
 pub mod net;
+pub mod processors;
 pub mod random;
 pub mod simulation;
 pub mod swept_map;

@@ -161,15 +161,6 @@ pub fn is_active() -> bool {
     SIMULATION.with_borrow(Option::is_some)
 }
 
-/// The number of processor cores; the same on every machine in a simulation.
-pub fn cores() -> usize {
-    if is_active() {
-        2
-    } else {
-        std::thread::available_parallelism().map_or(1, usize::from)
-    }
-}
-
 /// Random bits: from the simulation on its thread, otherwise from the operating system.
 pub fn random_u64() -> u64 {
     SIMULATION

@@ -46,7 +46,7 @@ use banyan_index::IndexSnapshot;
 use banyan_origin::{Completion, Origin};
 use banyan_peer::Peers;
 use banyan_runtime::leases::Leases;
-use banyan_runtime::simulation;
+use banyan_runtime::processors;
 use banyan_storage::IndexStores;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
@@ -111,7 +111,7 @@ impl Views {
     /// Creates the views of a node; see [`run`](Self::run).
     #[must_use]
     pub fn new(parts: ViewParts) -> Arc<Self> {
-        let cores = simulation::cores();
+        let cores = processors::count();
         Arc::new(Self {
             leases: Leases::new(parts.lease, LEASES_MAX),
             parts,

@@ -12,6 +12,7 @@ use banyan_consensus::timing::timings::Timings;
 use banyan_core::limits::TOPIC_CACHE_BYTES_DEFAULT;
 use banyan_core::state::Retention;
 use banyan_runtime::metrics::process;
+use banyan_runtime::processors;
 use banyan_runtime::trace::TelemetrySettings;
 use banyan_security::AuthenticatorSettings;
 use banyan_service::readiness::WhileCopying;
@@ -60,7 +61,7 @@ pub(super) fn service_settings(
             awaits_administrator,
             are_peers_private: !settings.insecure_peers,
             password_checks_max: match settings.password_checks_max {
-                0 => std::thread::available_parallelism().map_or(1, |count| count.get().div_ceil(2)),
+                0 => processors::count().div_ceil(2),
                 count => count,
             },
         },

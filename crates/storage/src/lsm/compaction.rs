@@ -28,7 +28,7 @@ const HIDDEN_BYTES_MANY: u64 = 64 * 1024 * 1024;
 
 /// The threads for a machine, beside the one of fjall: one for every four processors. More would find no tables that are free.
 pub(super) fn thread_count() -> usize {
-    (std::thread::available_parallelism().map_or(1, usize::from) / 4).clamp(1, 3)
+    (banyan_runtime::processors::count() / 4).clamp(1, 3)
 }
 
 /// Compacts one lsm. Any number of threads may do so at once.
